@@ -1,6 +1,5 @@
 //! Measures how long there is no coordinator after it is killed, powered off or stopped.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use muster_tests::{Cluster, Cut, Host, Mark, Options, wait};
@@ -60,42 +59,83 @@ pub(crate) fn unix_time() -> Duration {
     now.expect("it is later than 1970")
 }
 
-/// A line of the table.
-pub(crate) fn line(who: &str, end: Failure, gaps: Vec<Duration>) -> String {
-    line_of(who, end.words(), gaps)
+/// The measurements for one row of a table.
+pub(crate) struct Gaps {
+    who: String,
+    failure: String,
+    sorted: Vec<Duration>,
 }
 
-fn line_of(who: &str, words: &str, mut gaps: Vec<Duration>) -> String {
-    gaps.sort();
-    let second = |at: usize| gaps.get(at).map_or(f64::NAN, Duration::as_secs_f64);
-    let (median, last) = (second(gaps.len() / 2), second(gaps.len().saturating_sub(1)));
-    let times = gaps.len();
-    let line = format!(
-        "| {who} | {words} | {times} | {:.3} | {median:.3} | {last:.3} |",
-        second(0)
-    );
-    // Also print it now, in case the run is interrupted before the final table.
-    eprintln!("{line}");
-    line
+impl Gaps {
+    pub(crate) fn new(who: &str, end: Failure, gaps: Vec<Duration>) -> Gaps {
+        Gaps::of(who, end.words(), gaps)
+    }
+
+    fn of(who: &str, failure: &str, mut sorted: Vec<Duration>) -> Gaps {
+        sorted.sort();
+        let (who, failure) = (who.to_owned(), failure.to_owned());
+        let gaps = Gaps {
+            who,
+            failure,
+            sorted,
+        };
+        // Also print it now, in case the run is interrupted before the final table.
+        eprintln!("{}", gaps.row());
+        gaps
+    }
+
+    pub(crate) fn row(&self) -> String {
+        let Gaps {
+            who,
+            failure,
+            sorted,
+        } = self;
+        let second = |at: usize| sorted.get(at).map_or(f64::NAN, Duration::as_secs_f64);
+        let times = sorted.len();
+        let (min, median, max) = (
+            second(0),
+            second(times / 2),
+            second(times.saturating_sub(1)),
+        );
+        format!("| {who} | {failure} | {times} | {min:.3} | {median:.3} | {max:.3} |")
+    }
+
+    /// One line for each measurement, with tab-separated fields.
+    pub(crate) fn samples(&self, table: &str) -> Vec<String> {
+        let Gaps {
+            who,
+            failure,
+            sorted,
+        } = self;
+        let line = |gap: &Duration| format!("{table}\t{who}\t{failure}\t{:.4}", gap.as_secs_f64());
+        sorted.iter().map(line).collect()
+    }
+}
+
+/// The options of a cluster with this preset, and its name in a table.
+pub(crate) fn with_preset(members: usize, preset: &str) -> (Options, String) {
+    let name = match preset {
+        "lan" => "Muster".to_owned(),
+        _ => format!("Muster `{preset}`"),
+    };
+    (Options::of(members).with(&["--preset", preset]), name)
 }
 
 /// Repeatedly fails the coordinator and brings it back. Returns a row of the table.
-pub(crate) fn of_muster(members: usize, end: Failure, plan: Plan) -> String {
+pub(crate) fn of_muster(members: usize, preset: &str, end: Failure, plan: Plan) -> Gaps {
     let voters = if members < 5 { 3 } else { 5 };
-    let mut cluster = Cluster::formed(Options::of(members));
+    let (options, name) = with_preset(members, preset);
+    let mut cluster = Cluster::formed(options.clone());
     let mut gaps = Vec::new();
-    let mut removed = BTreeSet::new();
     for time in 0..plan.times {
-        // The readmission delay grows with each removal, so start a new cluster instead.
-        if end == Failure::Off && removed.contains(&cluster.coordinator()) {
+        // A new cluster forms sooner than a host that was cut off is readmitted.
+        if end == Failure::Off && time > 0 {
             drop(cluster);
-            cluster = Cluster::formed(Options::of(members));
-            removed.clear();
+            cluster = Cluster::formed(options.clone());
         }
         cluster.wait_voters(voters);
         plan.idle(time);
         let old = cluster.coordinator();
-        removed.insert(old);
         let before = cluster.wait_all_agree();
         let marks = cluster.marks();
         let others: Vec<usize> = (1..=members).filter(|number| *number != old).collect();
@@ -121,19 +161,19 @@ pub(crate) fn of_muster(members: usize, end: Failure, plan: Plan) -> String {
             news.next()?.time()?.duration_since(ended).ok()
         });
         gaps.extend(news.min());
-        match end {
-            Failure::Killed => cluster.start(old),
-            Failure::Off => cluster.network().heal(),
+        if end == Failure::Killed {
+            cluster.start(old);
+            cluster.wait_all_see_all();
         }
-        cluster.wait_all_see_all();
     }
-    line(&format!("Muster, {voters} voters"), end, gaps)
+    Gaps::new(&format!("{name}, {voters} voters"), end, gaps)
 }
 
 /// Repeatedly stops the coordinator gracefully, while polling all members for the coordinator.
-pub(crate) fn of_stops(members: usize, times: usize) -> String {
+pub(crate) fn of_stops(members: usize, preset: &str, times: usize) -> Gaps {
     let voters = if members < 5 { 3 } else { 5 };
-    let mut cluster = Cluster::formed(Options::of(members));
+    let (options, name) = with_preset(members, preset);
+    let mut cluster = Cluster::formed(options);
     let (mut gaps, mut refused) = (Vec::new(), 0);
     while gaps.len() < times {
         cluster.wait_voters(voters);
@@ -145,7 +185,7 @@ pub(crate) fn of_stops(members: usize, times: usize) -> String {
         cluster.wait_all_see_all();
     }
     let words = format!("graceful stop, {refused} requests refused");
-    line_of(&format!("Muster, {voters} voters"), &words, gaps)
+    Gaps::of(&format!("{name}, {voters} voters"), &words, gaps)
 }
 
 fn mark_of(marks: &[Mark], host: &Host) -> Mark {

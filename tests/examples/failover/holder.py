@@ -1,51 +1,77 @@
-"""Acquires a lock in etcd or ZooKeeper, prints the time, and holds it until killed: `holder.py KIND ADDRESS`. The kind
-`etcd-2` uses etcd's shortest lease, and `etcd` uses that of `etcdctl lock`."""
+"""Acquires a lock, prints the time, and holds the lock until killed: `holder.py KIND ADDRESS LOCK`.
 
+The kind `etcd-2` uses etcd's shortest lease, and `etcd` uses that of `etcdctl lock`. `consul` uses Consul's shortest
+session TTL and no lock delay. `zookeeper` uses kazoo's default settings.
+"""
+
+import base64
 import http.client
 import json
 import sys
 import threading
 import time
+from collections.abc import Callable
+from typing import Any
 
-PATIENCE = 600
-
-
-def ask(address: str, path: str, body: dict[str, object]) -> dict:
-    """Returns etcd's response."""
-    asked = http.client.HTTPConnection(address, 2379, timeout=PATIENCE)
-    asked.request("POST", path, json.dumps(body))
-    return json.loads(asked.getresponse().read())
+TIMEOUT = 600
+CONSUL_TTL = 10
+RETRY = 0.1
 
 
-def hold_etcd(address: str, seconds: int) -> None:
-    """Locks with a lease that is kept alive, as `etcdctl lock` does."""
-    lease = ask(address, "/v3/lease/grant", {"TTL": seconds})["ID"]
+def ask(server: str, method: str, path: str, body: object = None) -> Any:
+    connection = http.client.HTTPConnection(server, timeout=TIMEOUT)
+    connection.request(method, path, None if body is None else json.dumps(body))
+    return json.load(connection.getresponse())
 
-    def keep() -> None:
+
+def repeat(renew: Callable[[], object], interval: float) -> None:
+    def forever() -> None:
         while True:
-            ask(address, "/v3/lease/keepalive", {"ID": lease})
-            time.sleep(seconds / 3)
+            renew()
+            time.sleep(interval)
 
-    threading.Thread(target=keep, daemon=True).start()
-    ask(address, "/v3/lock/lock", {"name": "bGVhZGVy", "lease": lease})
+    threading.Thread(target=forever, daemon=True).start()
 
 
-def hold_zookeeper(address: str) -> None:
-    """Locks with kazoo's default settings."""
+def hold_etcd(server: str, lock: str, seconds: int) -> None:
+    """Locks with a lease that is kept alive, as `etcdctl lock` does."""
+    lease = ask(server, "POST", "/v3/lease/grant", {"TTL": seconds})["ID"]
+    repeat(lambda: ask(server, "POST", "/v3/lease/keepalive", {"ID": lease}), seconds / 3)
+    ask(server, "POST", "/v3/lock/lock", {"name": base64.b64encode(lock.encode()).decode(), "lease": lease})
+
+
+def hold_consul(server: str, lock: str) -> None:
+    """Locks with a session that also ends when gossip detects the failure of its host."""
+    session = None
+    while session is None:
+        try:
+            session = ask(server, "PUT", "/v1/session/create", {"TTL": f"{CONSUL_TTL}s", "LockDelay": "0s"})["ID"]
+        except (OSError, ValueError):
+            # This host is not yet in the catalog.
+            time.sleep(RETRY)
+    repeat(lambda: ask(server, "PUT", f"/v1/session/renew/{session}"), CONSUL_TTL / 2)
+    while not ask(server, "PUT", f"/v1/kv/{lock}?acquire={session}"):
+        (entry,) = ask(server, "GET", f"/v1/kv/{lock}?consistent")
+        if entry.get("Session"):
+            ask(server, "GET", f"/v1/kv/{lock}?index={entry['ModifyIndex']}")
+
+
+def hold_zookeeper(server: str, lock: str) -> None:
     from kazoo.client import KazooClient
 
-    client = KazooClient(hosts=f"{address}:2181")
+    client = KazooClient(hosts=server)
     client.start()
-    client.Lock("/leader").acquire()
+    client.Lock(f"/{lock}").acquire()
 
 
 def main() -> None:
-    """Waits for the lock, then holds it forever."""
-    kind, address = sys.argv[1:3]
+    kind, address, lock = sys.argv[1:]
     if kind == "zookeeper":
-        hold_zookeeper(address)
+        hold_zookeeper(f"{address}:2181", lock)
+    elif kind == "consul":
+        hold_consul(f"{address}:8500", lock)
     else:
-        hold_etcd(address, 2 if kind == "etcd-2" else 10)
+        hold_etcd(f"{address}:2379", lock, 2 if kind == "etcd-2" else 10)
     print(time.time(), flush=True)
     threading.Event().wait()
 

@@ -5,19 +5,17 @@ mod gaps;
 mod leading;
 mod peers;
 mod rolling;
+mod servers;
 
 use std::env;
 use std::fmt::Write as _;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use gaps::{Failure, Plan};
+use gaps::{Failure, Gaps, Plan};
 use muster_tests::{Cluster, Host, Options, wait};
 use peers::Peer;
 use serde_json::Value;
-
-/// The cluster sizes for failover, which give three and five voters.
-const MEMBERS: [usize; 2] = [4, 10];
 
 /// The timeout for each failover.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -34,6 +32,10 @@ fn main() -> ExitCode {
     let mut quiet = Duration::from_secs(60);
     let mut restarts: Vec<usize> = Vec::new();
     let mut locks = 0;
+    let mut stops = None;
+    let mut presets = vec!["lan".to_owned()];
+    let mut voters = vec![3, 5];
+    let mut samples = false;
     let mut words = env::args().skip(1);
     while let Some(word) = words.next() {
         let value = words.next();
@@ -50,41 +52,60 @@ fn main() -> ExitCode {
             ("--ends", Some(value), _) => ends = Failure::named(&value),
             ("--members", Some(value), _) => sizes = several(&value),
             ("--restarts", Some(value), _) => restarts = several(&value),
+            ("--stops", _, Some(number)) => stops = Some(number),
+            ("--voters", Some(value), _) if matches!(&*value, "3" | "5" | "3,5") => {
+                voters = several(&value)
+            }
+            ("--presets", Some(value), _) => {
+                let named = value.split(',').filter(|name| *name != "none");
+                presets = named.map(str::to_owned).collect();
+            }
+            ("--format", Some(value), _) if value == "samples" => samples = true,
             ("--locks", _, Some(number)) => locks = number,
             _ => {
                 eprintln!(
                     "usage: failover [--kills N] [--ends killed,off] [--calm SECONDS] \
-                     [--peers etcd,zookeeper] [--members N,N] [--seconds N] [--restarts N,N] \
-                     [--locks N]"
+                     [--peers etcd,zookeeper,consul] [--presets NAME,NAME|none] [--voters 3,5] \
+                     [--members N,N] [--seconds N] [--restarts N,N] [--locks N] [--stops N] \
+                     [--format samples]"
                 );
                 return ExitCode::from(2);
             }
         }
     }
+    // Clusters of these sizes have three and five voters.
+    let members = voters
+        .iter()
+        .map(|&voters| if voters == 3 { 4 } else { 10 });
+    let clusters = presets
+        .iter()
+        .flat_map(|preset| members.clone().map(move |size| (size, preset)));
+    let (mut coordinators, mut holders) = (Vec::new(), Vec::new());
     let plan = Plan { times: kills, calm };
-    let mut reports = Vec::new();
-    if kills > 0 {
-        let head = "| seconds without a coordinator | failure | runs | min | median | max |";
-        reports.push(format!("{head}\n|---|---|---|---|---|---|"));
-        for &end in &ends {
-            reports.extend(MEMBERS.map(|members| gaps::of_muster(members, end, plan)));
-            reports.extend(peers.iter().map(|peer| peers::of_peer(*peer, end, plan)));
-        }
-        reports.extend(MEMBERS.map(|members| gaps::of_stops(members, kills)));
+    for &end in ends.iter().filter(|_| kills > 0) {
+        let ours = clusters.clone();
+        coordinators.extend(ours.map(|(size, preset)| gaps::of_muster(size, preset, end, plan)));
+        coordinators.extend(peers.iter().map(|peer| peers::of_peer(*peer, end, plan)));
+    }
+    let stops = stops.unwrap_or(kills);
+    if stops > 0 {
+        coordinators.extend(clusters.map(|(size, preset)| gaps::of_stops(size, preset, stops)));
     }
     let plan = Plan { times: locks, calm };
-    if locks > 0 {
-        let head = "| seconds without a lock holder | failure | runs | min | median | max |";
-        reports.push(format!("{head}\n|---|---|---|---|---|---|"));
-        for &end in &ends {
-            reports.push(leading::of_muster(end, plan));
-            reports.extend(
-                peers
-                    .iter()
-                    .flat_map(|peer| peers::leading(*peer, end, plan)),
-            );
-        }
+    for &end in ends.iter().filter(|_| locks > 0) {
+        holders.extend(
+            presets
+                .iter()
+                .flat_map(|preset| leading::of_muster(preset, end, plan)),
+        );
+        holders.extend(
+            peers
+                .iter()
+                .flat_map(|peer| peers::leading(*peer, end, plan)),
+        );
     }
+    let mut reports = table("coordinator", &coordinators, samples);
+    reports.extend(table("lock holder", &holders, samples));
     reports.extend(sizes.into_iter().map(|size| quiet_cluster(size, quiet)));
     if !restarts.is_empty() {
         let head =
@@ -95,6 +116,16 @@ fn main() -> ExitCode {
     // Print the results last, after the harness's progress output.
     println!("\n{}", reports.join("\n"));
     ExitCode::SUCCESS
+}
+
+/// The lines that report the times without a `role`.
+fn table(role: &str, rows: &[Gaps], samples: bool) -> Vec<String> {
+    if samples || rows.is_empty() {
+        return rows.iter().flat_map(|gaps| gaps.samples(role)).collect();
+    }
+    let head = format!("| seconds without a {role} | failure | runs | min | median | max |");
+    let head = [head, "|---|---|---|---|---|---|".to_owned()];
+    head.into_iter().chain(rows.iter().map(Gaps::row)).collect()
 }
 
 /// Parses a list of cluster sizes. `0` gives an empty list.

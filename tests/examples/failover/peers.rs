@@ -1,4 +1,4 @@
-//! The same measurements for etcd and ZooKeeper, with three servers and default settings.
+//! The same measurements for etcd, ZooKeeper and Consul, with three servers each.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -6,13 +6,14 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use muster_tests::{Cut, Network, wait};
 use tempfile::TempDir;
 
 use crate::TIMEOUT;
-use crate::gaps::{Failure, Plan, line, unix_time};
+use crate::gaps::{Failure, Gaps, Plan, unix_time};
+use crate::servers;
 
 const SERVERS: [usize; 3] = [1, 2, 3];
 
@@ -23,6 +24,7 @@ const HOLDER: &str = include_str!("holder.py");
 pub(crate) enum Peer {
     Etcd,
     Zookeeper,
+    Consul,
 }
 
 impl Peer {
@@ -30,52 +32,34 @@ impl Peer {
         match name {
             "etcd" => Some(Peer::Etcd),
             "zookeeper" => Some(Peer::Zookeeper),
+            "consul" => Some(Peer::Consul),
             _ => None,
         }
     }
 
     fn words(self) -> (&'static str, &'static str) {
         match self {
-            Peer::Etcd => ("etcd", "etcd 3.4"),
-            Peer::Zookeeper => ("zookeeper", "ZooKeeper 3.8"),
+            Peer::Etcd => ("etcd", "etcd"),
+            Peer::Zookeeper => ("zookeeper", "ZooKeeper"),
+            Peer::Consul => ("consul", "Consul"),
         }
     }
 
     /// The command line of a server that uses this data directory.
     fn server(self, number: usize, folder: &Path) -> Vec<String> {
-        let at = |number, port| format!("{}:{port}", Network::ipv4(number, false));
+        let addresses = SERVERS.map(|of| Network::ipv4(of, false));
         match self {
-            Peer::Etcd => {
-                let url = |number, port| format!("http://{}", at(number, port));
-                let all = SERVERS
-                    .map(|of| format!("s{of}={}", url(of, 2380)))
-                    .join(",");
-                let (peer, client) = (url(number, 2380), url(number, 2379));
-                let data = folder.display();
+            Peer::Etcd => servers::etcd(number, &addresses, folder),
+            Peer::Zookeeper => servers::zookeeper(number, &addresses, folder),
+            Peer::Consul => {
+                // The Raft timing that Consul recommends for production. The default is slower.
+                let (own, seed, data) = (addresses[number - 1], addresses[0], folder.display());
                 let words = format!(
-                    "etcd --name s{number} --data-dir {data} --initial-cluster {all} \
-                     --listen-peer-urls {peer} --initial-advertise-peer-urls {peer} \
-                     --listen-client-urls {client} --advertise-client-urls {client}"
+                    "consul agent -server -bootstrap-expect 3 -node s{number} -bind {own} \
+                     -client {own} -retry-join {seed} -retry-interval 1s -data-dir {data} \
+                     -hcl disable_update_check=true -hcl performance={{raft_multiplier=1}}"
                 );
                 words.split(' ').map(str::to_owned).collect()
-            }
-            Peer::Zookeeper => {
-                let all = SERVERS.map(|of| format!("server.{of}={}:3888\n", at(of, 2888)));
-                // Debian's default settings, plus permission to use the `srvr` command.
-                let settings = format!(
-                    "tickTime=2000\ninitLimit=10\nsyncLimit=5\nclientPort=2181\ndataDir={}\n\
-                     admin.enableServer=false\n4lw.commands.whitelist=srvr\n{}",
-                    folder.display(),
-                    all.concat()
-                );
-                let file = folder.join("zoo.cfg");
-                let written = fs::write(&file, settings)
-                    .and_then(|()| fs::write(folder.join("myid"), number.to_string()));
-                written.expect("the run's folder can be written");
-                let main = "org.apache.zookeeper.server.quorum.QuorumPeerMain";
-                let words = ["java", "-cp", "/etc/zookeeper/conf:/usr/share/java/*", main];
-                let file = file.display().to_string();
-                words.map(str::to_owned).into_iter().chain([file]).collect()
             }
         }
     }
@@ -103,6 +87,16 @@ impl Servers {
         };
         SERVERS.into_iter().for_each(|number| servers.run(number));
         servers
+    }
+
+    /// Prepares for the next failure. Consul gets new servers, because it can take 30 s to
+    /// reconnect to a host that was cut off.
+    fn renewed(self) -> Servers {
+        if self.peer != Peer::Consul {
+            return self;
+        }
+        drop(self);
+        Servers::start(Peer::Consul)
     }
 
     fn run(&mut self, number: usize) {
@@ -134,12 +128,13 @@ impl Servers {
     }
 
     /// Starts a process on a host that acquires the lock.
-    fn holder(&self, number: usize, kind: &str) -> Holder {
+    fn holder(&self, number: usize, kind: &str, lock: usize) -> Holder {
         let script = self.folder.path().join("holder.py").display().to_string();
         let python = std::env::var("MUSTER_PYTHON").map(|folder| folder + "/python");
         let python = python.unwrap_or_else(|_| "python3".to_owned());
         let address = Network::ipv4(number, false).to_string();
-        let mut command = self.inside(number, &[python, script, kind.to_owned(), address]);
+        let lock = format!("{kind}-{lock}");
+        let mut command = self.inside(number, &[python, script, kind.to_owned(), address, lock]);
         let started = command.stdout(Stdio::piped()).spawn();
         let mut process = started.expect("`ip` of iproute2 is installed");
         let output = process.stdout.take().expect("it is a pipe");
@@ -170,25 +165,24 @@ impl Servers {
 
     /// Polls all servers except `old`, until the result is dropped.
     fn ask_others(&self, old: usize) -> Asking {
-        let (sender, served) = channel();
+        let (sender, elected) = channel();
         let others = SERVERS.into_iter().filter(|number| *number != old);
         let askers = others.map(|number| {
             let started = self.asker(number, false).stdout(Stdio::piped()).spawn();
             let mut asker = started.expect("`ip` of iproute2 is installed");
             let (output, sender) = (asker.stdout.take().expect("it is a pipe"), sender.clone());
+            let mut lines = BufReader::new(output).lines().map_while(Result::ok);
+            lines.next().expect("it prints a line when it is ready");
             thread::spawn(move || {
-                for line in BufReader::new(output).lines().map_while(Result::ok) {
-                    let time = line.parse().map(Duration::from_secs_f64);
-                    // The receiver is dropped once any server has served a request.
-                    if time.is_ok_and(|time| sender.send(time).is_err()) {
-                        break;
-                    }
+                if let Some(Ok(time)) = lines.next().map(|line| line.parse()) {
+                    // The receiver is dropped once any server is the leader.
+                    let _ = sender.send(Duration::from_secs_f64(time));
                 }
             });
             asker
         });
         let askers = askers.collect();
-        Asking { askers, served }
+        Asking { askers, elected }
     }
 }
 
@@ -201,8 +195,8 @@ impl Drop for Servers {
 /// The processes that poll the servers.
 struct Asking {
     askers: Vec<Child>,
-    /// The Unix time at which each served request was sent.
-    served: Receiver<Duration>,
+    /// The Unix time at which a server reported that it is the leader.
+    elected: Receiver<Duration>,
 }
 
 impl Drop for Asking {
@@ -225,27 +219,31 @@ impl Drop for Holder {
 }
 
 /// Repeatedly fails the lock holder while another process waits. Returns rows of the table.
-pub(crate) fn leading(peer: Peer, how: Failure, plan: Plan) -> Vec<String> {
+pub(crate) fn leading(peer: Peer, how: Failure, plan: Plan) -> Vec<Gaps> {
     let kinds: &[(&str, &str)] = match peer {
         Peer::Etcd => &[
-            ("etcd-2", "etcd 3.4, lease of 2 s"),
-            ("etcd", "etcd 3.4, as `etcdctl lock`"),
+            ("etcd-2", "etcd, lease of 2 s"),
+            ("etcd", "etcd, lease of 10 s"),
         ],
-        Peer::Zookeeper => &[("zookeeper", "ZooKeeper 3.8")],
+        Peer::Zookeeper => &[("zookeeper", "ZooKeeper, session of 10 s")],
+        Peer::Consul => &[("consul", "Consul, session TTL of 10 s")],
     };
-    let servers = Servers::start(peer);
     let lines = kinds.iter().map(|(kind, words)| {
+        let mut servers = Servers::start(peer);
         let mut gaps = Vec::new();
         for time in 0..plan.times {
+            if time > 0 {
+                servers = servers.renewed();
+            }
             let leader = servers.leader();
             // Avoid the host of the servers' leader.
             let hosts: Vec<usize> = SERVERS.into_iter().filter(|host| *host != leader).collect();
-            let mut first = servers.holder(hosts[0], kind);
+            let mut first = servers.holder(hosts[0], kind, time);
             first
                 .since
                 .recv_timeout(TIMEOUT)
                 .expect("nobody else has it");
-            let next = servers.holder(hosts[1], kind);
+            let next = servers.holder(hosts[1], kind, time);
             plan.idle(time);
             let ended = unix_time();
             match how {
@@ -259,7 +257,7 @@ pub(crate) fn leading(peer: Peer, how: Failure, plan: Plan) -> Vec<String> {
             gaps.extend(got.and_then(|got| got.checked_sub(ended)));
             servers.network.heal();
         }
-        line(words, how, gaps)
+        Gaps::new(words, how, gaps)
     });
     lines.collect()
 }
@@ -271,16 +269,18 @@ fn end(process: &mut Child) {
 }
 
 /// Repeatedly fails the leader and brings it back. Returns a row of the table.
-pub(crate) fn of_peer(peer: Peer, how: Failure, plan: Plan) -> String {
+pub(crate) fn of_peer(peer: Peer, how: Failure, plan: Plan) -> Gaps {
     let mut servers = Servers::start(peer);
     let mut gaps = Vec::new();
     for time in 0..plan.times {
+        if time > 0 {
+            servers = servers.renewed();
+        }
         servers.leader();
         plan.idle(time);
         let old = servers.leader();
         let asking = servers.ask_others(old);
-        let ended = SystemTime::now().duration_since(UNIX_EPOCH);
-        let ended = ended.expect("it is later than 1970");
+        let ended = unix_time();
         match how {
             Failure::Killed => servers.running[old - 1].iter_mut().for_each(end),
             Failure::Off => {
@@ -289,14 +289,13 @@ pub(crate) fn of_peer(peer: Peer, how: Failure, plan: Plan) -> String {
                 servers.network.impose(&[cut]);
             }
         }
-        let since_then = || asking.served.recv_timeout(TIMEOUT).ok();
-        let next = std::iter::from_fn(since_then).find(|at| *at > ended);
-        gaps.extend(next.map(|at| at - ended));
+        let next = asking.elected.recv_timeout(TIMEOUT).ok();
+        gaps.extend(next.and_then(|at| at.checked_sub(ended)));
         drop(asking);
         match how {
             Failure::Killed => servers.run(old),
             Failure::Off => servers.network.heal(),
         }
     }
-    line(peer.words().1, how, gaps)
+    Gaps::new(peer.words().1, how, gaps)
 }

@@ -95,6 +95,23 @@ impl Cluster {
         }
     }
 
+    /// Helps the members that gossip has missed. They would otherwise wait up to a minute for their
+    /// periodic state sync.
+    pub(crate) fn repair(&self, peer: Peer) {
+        for member in &self.members {
+            let known = lock(&member.observed)
+                .iter()
+                .map(|it| it.about)
+                .collect::<BTreeSet<_>>();
+            if known.len() < self.members.len()
+                && let Some(mut command) = peer.rejoin(&self.network, member.number)
+            {
+                // If this fails, the periodic sync still repairs the member.
+                let _ = command.output();
+            }
+        }
+    }
+
     pub(crate) fn folder(&self) -> &Path {
         self.folder.path()
     }

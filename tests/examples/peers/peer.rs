@@ -209,6 +209,23 @@ impl Peer {
         command
     }
 
+    /// A command that makes a member exchange its full state with the seed, if there is one.
+    pub(crate) fn rejoin(self, network: &Loopback, member: usize) -> Option<Command> {
+        let own = Loopback::address(member);
+        let (program, api) = match self.program {
+            Program::Serf => ("serf", format!("-rpc-addr={own}:7373")),
+            Program::Consul => ("consul", format!("-http-addr={own}:8500")),
+            Program::Muster
+            | Program::Etcd
+            | Program::Zookeeper
+            | Program::Kinship
+            | Program::Foca => return None,
+        };
+        let mut command = network.command(member);
+        command.args([program, "join", &api, &Loopback::address(1).to_string()]);
+        Some(command)
+    }
+
     /// Parses an event of Muster, or a line from the log of another program.
     pub(crate) fn read(self, line: &str) -> Vec<MemberEvent> {
         let reported = match self.program {

@@ -16,7 +16,7 @@ use crate::{requests, saturated};
 const TIMEOUT: Duration = Duration::from_secs(150);
 
 /// How long a cluster of a batch may delay the start of the next one.
-const START_TURN: Duration = Duration::from_secs(10);
+const START_TURN: Duration = Duration::from_secs(8);
 
 /// How long a failure may delay the one in the next cluster of a batch. Only programs that need
 /// longer than this to detect a failure overlap with others.
@@ -131,7 +131,15 @@ impl Row {
     ) -> bool {
         let started = batch.start(|| {
             let cluster = Cluster::start(run.peer, run.size);
-            cluster.until_all_report(Kind::Agreed, START_TURN);
+            // Serf starts quickly, but its gossip often misses a join.
+            let turn = match run.peer.program == Program::Serf {
+                true => START_TURN / 2,
+                false => START_TURN,
+            };
+            let measures_joining = matches!(self, Row::Quiet | Row::Idle);
+            if cluster.until_all_report(Kind::Agreed, turn).is_infinite() && !measures_joining {
+                cluster.repair(run.peer);
+            }
             cluster
         });
         let Some(mut cluster) = started else {
