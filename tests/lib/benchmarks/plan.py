@@ -118,7 +118,7 @@ def measurements(smoke: bool) -> list[Measurement]:
         Measurement("shards", 150, [[f"tests/shards speed --repetitions {full(3)}"]]),
         Measurement(
             "simulated",
-            90,
+            120,
             [
                 [
                     f"$MUSTER_BUILT/examples/bench-phases {'--smoke' * smoke}",
