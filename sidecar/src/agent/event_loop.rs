@@ -9,10 +9,11 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::mpsc;
 use std::task::{Context, Poll};
 
 use muster_swim::{Action, Lifecycle, SaveTicket, Stop, StreamId, Ticket, Time, Write, limits};
-use smol::channel::{Receiver, Sender, bounded};
+use smol::channel::{Receiver, bounded};
 use smol::{LocalExecutor, Task};
 
 use super::handle::Handle;
@@ -25,7 +26,7 @@ use super::sockets::{self, BATCH, Batch, Datagrams, Sockets};
 use super::storage::{Store, Writer};
 use super::streams::Streams;
 use super::trigger::JobId;
-use super::{AgentError, End, required_app};
+use super::{AgentError, End, required_app, system};
 use crate::agent::command::{Answer, Command, CommandError, Outcome, Request, outcome, reply};
 use crate::agent::input::StreamInput;
 use crate::log::Log;
@@ -64,7 +65,7 @@ pub(crate) struct EventLoop {
     memory_failed: bool,
     is_unverified: bool,
     /// Reads and writes the key file.
-    key_manager: Sender<KeyFileOp>,
+    key_manager: mpsc::Sender<KeyFileOp>,
     reload: Reload,
     /// Writes that the storage thread rejected, to be reported to the node as failed.
     unsaved: VecDeque<SaveTicket>,
@@ -108,7 +109,8 @@ impl EventLoop {
         let jobs = handle.due_jobs();
         let reloads = handle.accept_reloads();
         let reload = Reload::new(&key_manager, &executor, reloads, sender.clone());
-        let key_manager = key_manager.start(&executor, sender.clone(), handle.clock());
+        let key_manager = key_manager.start(sender.clone(), handle.clock());
+        let key_manager = key_manager.map_err(system("start the thread of the key file"))?;
         let (clock, accepted) = (handle.clock().clone(), sender.clone());
         let accepting = executor.spawn(input::accept(sockets.listener, accepted, clock));
         Ok(EventLoop {
@@ -168,6 +170,7 @@ impl EventLoop {
         missed: Option<Signal>,
         early: Vec<Action>,
     ) -> Result<End, AgentError> {
+        self.watch_keys();
         for action in early {
             self.execute(action);
         }
@@ -297,8 +300,7 @@ impl EventLoop {
                 .change(|node| node.handle_keys_kept(ticket, done, now)),
             Input::Loaded(settings, taken) => self.on_loaded(*settings, taken, now),
             Input::Reload(client) => self.reload(vec![client]),
-            Input::PollKeys => self.poll_keys(),
-            Input::KeysPolled(changed) => self.on_keys_polled(changed, now),
+            Input::KeysChanged(loaded) => self.on_keys_changed(loaded, now),
         }
     }
 

@@ -13,6 +13,7 @@ use smol::lock::SemaphoreGuardArc;
 use smol::stream::Stream;
 use smol::{LocalExecutor, Timer};
 
+use super::blocking;
 use super::keys::{self, KeyFileError};
 use super::process::Signal;
 use super::report::AcceptErrorLog;
@@ -53,10 +54,8 @@ pub(super) enum Input {
     Loaded(Box<Settings>, Result<keys::LoadedKeys, KeyFileError>),
     /// A client requests a reload.
     Reload(ReloadAnswer),
-    /// It is time to check the key file for changes.
-    PollKeys,
-    /// The key file was checked, and has these keys if it changed.
-    KeysPolled(Option<keys::LoadedKeys>),
+    /// The key file has changed, and has these keys.
+    KeysChanged(keys::LoadedKeys),
     /// A write to storage is durable, or failed with this error.
     Saved(SaveTicket, Result<(), String>),
 }
@@ -102,7 +101,7 @@ impl Resolver {
         }
         let inputs = self.inputs.clone();
         let look_up = async move {
-            let found = smol::net::resolve(&*seed).await;
+            let found = blocking::resolve(&seed).await;
             if let Err(error) = &found {
                 tracing::debug!(seed, %error, "resolve-failed");
             }

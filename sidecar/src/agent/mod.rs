@@ -5,6 +5,7 @@
 //! `streams`, `input` and `process` feed the other inputs to the loop, and the API uses `handle`.
 
 mod advertise;
+mod blocking;
 mod command;
 mod event_loop;
 pub(crate) mod events;
@@ -196,7 +197,7 @@ pub(crate) async fn load_keys(
         clock.clone(),
         KeyFileManager::default(),
     );
-    smol::unblock(move || {
+    blocking::run(move || {
         let taken = key_manager.load(path.as_deref(), &clock)?;
         Ok((key_manager, taken.ring))
     })
@@ -212,7 +213,7 @@ pub(crate) async fn identify(
             Timer::after(SEED_LOOKUP_TIMEOUT).await;
             Err(io::Error::from(io::ErrorKind::TimedOut))
         };
-        smol::future::or(smol::net::resolve(seed), late).await
+        smol::future::or(blocking::resolve(seed), late).await
     };
     let began = Instant::now();
     let own = |bound| advertise::best_host_address(bound, sockets::own_addresses().into_iter());

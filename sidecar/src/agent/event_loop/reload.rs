@@ -1,11 +1,8 @@
 //! Applies reloaded settings, and connects the key file to the loop.
 
-use std::time::Duration;
-
 use muster_swim::{KeyTicket, Keyring, Plaintext, Time};
 use smol::channel::{Receiver, Sender};
-use smol::future::or;
-use smol::{LocalExecutor, Task, Timer};
+use smol::{LocalExecutor, Task};
 
 use super::super::input::Input;
 use super::super::keys::{self, KeyFileError, KeyFileManager, KeyFileOp, LoadedKeys, WriteKeys};
@@ -13,9 +10,6 @@ use super::super::paths;
 use super::EventLoop;
 use crate::agent::command::{ReloadAnswer, ReloadError};
 use crate::settings::{Settings, SettingsError};
-
-/// How often the key file is checked for changes.
-const KEY_FILE_POLL: Duration = Duration::from_secs(5);
 
 /// The state of reloading.
 pub(super) struct Reload {
@@ -25,9 +19,7 @@ pub(super) struct Reload {
     running: Option<Vec<ReloadAnswer>>,
     /// The clients of the reload that was requested meanwhile, if there is one.
     queued: Option<Vec<ReloadAnswer>>,
-    /// The key file is being checked for changes.
-    is_polling: bool,
-    _triggers: Task<()>,
+    _forwarding: Task<()>,
 }
 
 impl Reload {
@@ -42,24 +34,15 @@ impl Reload {
             revision: key_manager.revision(),
             running: None,
             queued: None,
-            is_polling: false,
-            _triggers: executor.spawn(trigger(requests, inputs)),
+            _forwarding: executor.spawn(forward(requests, inputs)),
         }
     }
 }
 
-/// Passes reload requests to the loop, and prompts it to poll the key file.
-async fn trigger(requests: Receiver<ReloadAnswer>, inputs: Sender<Input>) {
-    loop {
-        let requested = async { requests.recv().await.ok().map(Input::Reload) };
-        let due = async {
-            Timer::after(KEY_FILE_POLL).await;
-            Some(Input::PollKeys)
-        };
-        let Some(input) = or(requested, due).await else {
-            return;
-        };
-        if inputs.send(input).await.is_err() {
+/// Passes reload requests to the loop.
+async fn forward(requests: Receiver<ReloadAnswer>, inputs: Sender<Input>) {
+    while let Ok(client) = requests.recv().await {
+        if inputs.send(Input::Reload(client)).await.is_err() {
             return;
         }
     }
@@ -98,10 +81,8 @@ impl EventLoop {
             }
         };
         self.reload.running = Some(clients);
-        // Its task lives as long as the loop.
-        let _ = self
-            .key_manager
-            .try_send(KeyFileOp::Load(Box::new(reloaded)));
+        // Its thread lives as long as the loop.
+        let _ = self.key_manager.send(KeyFileOp::Load(Box::new(reloaded)));
     }
 
     /// Completes a reload, once the key file has been read.
@@ -118,6 +99,7 @@ impl EventLoop {
         if let Some(clients) = self.reload.queued.take() {
             self.reload(clients);
         }
+        self.watch_keys();
     }
 
     /// Applies the log level, tags, keys and services, or nothing if there is an error. Returns the
@@ -161,25 +143,19 @@ impl EventLoop {
         Ok(waiting)
     }
 
-    /// Checks the key file for changes, unless it is being read already.
-    pub(super) fn poll_keys(&mut self) {
-        let is_busy = self.reload.is_polling || self.reload.running.is_some();
-        if let Some(path) = self.current.key_file.clone().filter(|_| !is_busy) {
-            self.reload.is_polling = true;
+    /// Starts or resumes the checks of the key file for changes, unless a reload is reading it.
+    pub(super) fn watch_keys(&self) {
+        if let (Some(path), None) = (self.current.key_file.clone(), &self.reload.running) {
             let revision = self.reload.revision;
-            // Its task lives as long as the loop.
-            let _ = self
-                .key_manager
-                .try_send(KeyFileOp::Poll { path, revision });
+            // Its thread lives as long as the loop.
+            let _ = self.key_manager.send(KeyFileOp::Watch { path, revision });
         }
     }
 
-    /// The key file was checked, and has these keys if it changed.
-    pub(super) fn on_keys_polled(&mut self, changed: Option<LoadedKeys>, now: Time) {
-        self.reload.is_polling = false;
-        if let Some(loaded) = changed {
-            self.apply_keys(loaded, self.current.plaintext.unwrap_or_default(), now);
-        }
+    /// Applies the keys of a key file that has changed.
+    pub(super) fn on_keys_changed(&mut self, loaded: LoadedKeys, now: Time) {
+        self.apply_keys(loaded, self.current.plaintext.unwrap_or_default(), now);
+        self.watch_keys();
     }
 
     fn apply_keys(
@@ -206,7 +182,7 @@ impl EventLoop {
             primary: ring.primary(),
             revision: self.reload.revision,
         };
-        // Its task lives as long as the loop. The core limits the number of pending writes.
-        let _ = self.key_manager.try_send(KeyFileOp::WriteKeys(write));
+        // Its thread lives as long as the loop. The core limits the number of pending writes.
+        let _ = self.key_manager.send(KeyFileOp::WriteKeys(write));
     }
 }

@@ -1,13 +1,15 @@
 //! Reads and writes the key file off the loop's thread, one operation at a time. A hung disk
 //! therefore cannot block the loop, and a reload cannot interleave with a key change.
+//!
+//! The same thread polls the file, and wakes the loop only if the file has changed.
 
 use std::path::{Path, PathBuf};
-use std::thread;
-use std::time::Duration;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use muster_swim::{KeyId, KeyTicket, Keyring, limits};
-use smol::LocalExecutor;
-use smol::channel::{Sender, unbounded};
+use smol::channel::Sender;
 use zeroize::Zeroizing;
 
 use super::file::{contents, remove_stale_files, replace};
@@ -15,6 +17,9 @@ use super::{KeyFileError, Parsed, parse};
 use crate::agent::input::Input;
 use crate::clock::Clock;
 use crate::settings::Settings;
+
+/// How often the key file is checked for changes.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A changed file is loaded only if it stays the same for this long: it may be half written.
 const SETTLE: Duration = Duration::from_millis(200);
@@ -25,8 +30,8 @@ pub(crate) enum KeyFileOp {
     WriteKeys(WriteKeys),
     /// Load the key file that these reloaded settings name.
     Load(Box<Settings>),
-    /// Load the file if it has changed since this revision.
-    Poll { path: PathBuf, revision: u64 },
+    /// Poll the file until it has changed since this revision, or until the next `Load`.
+    Watch { path: PathBuf, revision: u64 },
 }
 
 /// A keyring to be written.
@@ -66,7 +71,7 @@ enum WriteError {
     #[error(transparent)]
     Unreadable(#[from] KeyFileError),
     #[error(transparent)]
-    Unwritable(#[from] std::io::Error),
+    Unwritable(#[from] io::Error),
 }
 
 impl KeyFileManager {
@@ -176,46 +181,63 @@ impl KeyFileManager {
         Ok(())
     }
 
-    /// Starts the task that runs the operations in order, so the file ends up with the last
-    /// keyring.
+    /// Starts the thread that runs the operations in order, so the file ends up with the last
+    /// keyring. It exits when the returned sender is dropped.
     pub(in crate::agent) fn start(
         self,
-        executor: &LocalExecutor<'static>,
         inputs: Sender<Input>,
         clock: &Clock,
-    ) -> Sender<KeyFileOp> {
-        let (sender, ops) = unbounded::<KeyFileOp>();
-        let (mut key_manager, clock) = (self, clock.clone());
-        let work = async move {
-            while let Ok(op) = ops.recv().await {
-                let clock = clock.clone();
-                let done = smol::unblock(move || {
-                    let input = key_manager.run(op, &clock);
-                    (key_manager, input)
-                });
-                let input;
-                (key_manager, input) = done.await;
-                let _ = inputs.send(input).await;
-            }
-        };
-        executor.spawn(work).detach();
-        sender
+    ) -> io::Result<mpsc::Sender<KeyFileOp>> {
+        let ((sender, ops), clock) = (mpsc::channel(), clock.clone());
+        thread::Builder::new()
+            .name("muster-keys".to_owned())
+            .spawn(move || self.serve(&ops, &inputs, &clock, POLL_INTERVAL))?;
+        Ok(sender)
     }
 
-    fn run(&mut self, op: KeyFileOp, clock: &Clock) -> Input {
-        match op {
-            KeyFileOp::WriteKeys(write) => {
-                let done = self.write(&write);
-                let is_written = done.is_ok();
-                log_write(&write, done);
-                Input::KeysWritten(write.ticket, is_written)
-            }
-            KeyFileOp::Load(settings) => {
-                let loaded = self.load(settings.key_file.as_deref(), clock);
-                Input::Loaded(settings, loaded)
-            }
-            KeyFileOp::Poll { path, revision } => {
-                Input::KeysPolled(self.poll(&path, revision, clock))
+    /// Runs the operations, and polls the watched file every `interval`.
+    fn serve(
+        mut self,
+        ops: &mpsc::Receiver<KeyFileOp>,
+        inputs: &Sender<Input>,
+        clock: &Clock,
+        interval: Duration,
+    ) {
+        let mut watched: Option<(PathBuf, u64)> = None;
+        let mut next_poll = Instant::now() + interval;
+        loop {
+            let op = match watched {
+                Some(_) => ops.recv_timeout(next_poll.saturating_duration_since(Instant::now())),
+                None => ops.recv().map_err(RecvTimeoutError::from),
+            };
+            let input = match op {
+                Err(RecvTimeoutError::Disconnected) => return,
+                Err(RecvTimeoutError::Timeout) => {
+                    next_poll = Instant::now() + interval;
+                    let file = watched.as_ref();
+                    let changed = file.and_then(|(path, since)| self.poll(path, *since, clock));
+                    let Some(loaded) = changed else { continue };
+                    watched = None;
+                    Input::KeysChanged(loaded)
+                }
+                Ok(KeyFileOp::Watch { path, revision }) => {
+                    watched = Some((path, revision));
+                    continue;
+                }
+                Ok(KeyFileOp::WriteKeys(write)) => {
+                    let done = self.write(&write);
+                    let is_written = done.is_ok();
+                    log_write(&write, done);
+                    Input::KeysWritten(write.ticket, is_written)
+                }
+                Ok(KeyFileOp::Load(settings)) => {
+                    (watched, next_poll) = (None, Instant::now() + interval);
+                    let loaded = self.load(settings.key_file.as_deref(), clock);
+                    Input::Loaded(settings, loaded)
+                }
+            };
+            if inputs.send_blocking(input).is_err() {
+                return;
             }
         }
     }

@@ -14,6 +14,7 @@ use smol::{Async, Timer};
 
 use super::super::apps::fit_note;
 use super::exec;
+use crate::agent::blocking;
 use crate::agent::handle::Handle;
 use crate::agent::process_watch::ProcessWatch;
 use crate::service::{Check, Probe, ServiceSpec};
@@ -179,7 +180,7 @@ fn finding_of_status(status: Option<u16>, path: &str) -> Finding {
 /// Starts to watch the running process that a PID file names in its first line.
 async fn watch_process(path: &Path) -> Result<ProcessWatch, String> {
     let file = path.to_owned();
-    let read = smol::unblock(move || {
+    let read = blocking::run(move || {
         let mut text = String::new();
         std::fs::File::open(file)?
             .take(32)

@@ -6,6 +6,7 @@ use std::{fs, io};
 use smol::lock::{Mutex, MutexGuard};
 
 use super::ServiceFailure;
+use crate::agent::blocking;
 
 pub(super) struct File {
     path: PathBuf,
@@ -30,7 +31,7 @@ impl File {
         is_draining: bool,
     ) -> Result<MutexGuard<'_, ()>, ServiceFailure> {
         let (turn, path) = (self.turn.lock().await, self.path.clone());
-        let written = smol::unblock(move || write(&path, is_draining)).await;
+        let written = blocking::run(move || write(&path, is_draining)).await;
         written
             .map(|()| turn)
             .map_err(|error| ServiceFailure::Storage(self.path.clone(), error))

@@ -157,3 +157,30 @@ fn a_poll_loads_only_changes_and_logs_an_error_once() {
             .is_none()
     );
 }
+
+#[test]
+fn polling_wakes_the_loop_once_per_change() {
+    let mut world = World::new();
+    let (path, clock, mut revision) = (world.path(), world.clock.clone(), world.load());
+    let key_manager = std::mem::take(&mut world.key_manager);
+    let ((ops, queued), (inputs, received)) = (mpsc::channel(), smol::channel::unbounded());
+    let serving = thread::spawn(move || {
+        key_manager.serve(&queued, &inputs, &clock, Duration::from_millis(1));
+    });
+    for generation in [2, 3] {
+        let path = path.clone();
+        ops.send(KeyFileOp::Watch { path, revision })
+            .expect("the thread is running");
+        let edited = ring(&[1, 2], generation);
+        world.edit(&edited);
+        let input = received.recv_blocking();
+        let Ok(Input::KeysChanged(loaded)) = input else {
+            panic!("unexpected input: {input:?}");
+        };
+        assert_eq!(loaded.ring, Some(edited));
+        revision = loaded.revision;
+    }
+    drop(ops);
+    serving.join().expect("the thread exits");
+    assert!(received.is_empty());
+}

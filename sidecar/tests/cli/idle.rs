@@ -1,0 +1,54 @@
+//! What wakes an idle agent. Wake-ups account for most of its CPU time.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use serde_json::Value;
+
+use crate::harness::{Agent, TestDir, muster, stdout, wait_for};
+
+/// How often each thread has gone to sleep, by name, except the thread of the event loop.
+fn sleeps(agent: &Agent) -> BTreeMap<String, u64> {
+    let pid = agent.running.pid().to_string();
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).expect("the agent is running");
+    let mut sleeps = BTreeMap::new();
+    for thread in threads
+        .flatten()
+        .filter(|thread| thread.file_name() != *pid)
+    {
+        // The thread may have exited.
+        let status = fs::read_to_string(thread.path().join("status")).unwrap_or_default();
+        let field = |name| status.lines().find_map(|line| line.strip_prefix(name));
+        if let (Some(name), Some(count)) = (field("Name:"), field("voluntary_ctxt_switches:")) {
+            let count: u64 = count.trim().parse().expect("a number");
+            *sleeps.entry(name.trim().to_owned()).or_default() += count;
+        }
+    }
+    sleeps
+}
+
+#[test]
+fn other_threads_sleep_from_one_poll_of_the_key_file_to_the_next() {
+    let dir = TestDir::new();
+    let keys = dir.join("keys");
+    stdout(&mut muster(&["keys", "generate", &keys]));
+    let seed = Agent::start_with(&dir, "n1", &["--key-file", &keys]);
+    let status = stdout(&mut seed.ask(&["status", "--output", "json"]));
+    let status: Value = serde_json::from_str(&status).expect("a document");
+    // Resolving a name is blocking work, as is reading the key file.
+    let addr = status["addr"].as_str().expect("an address");
+    let addr = addr.replace("127.0.0.1", "localhost");
+    let agent = Agent::start_with(&dir, "n2", &["--key-file", &keys, "--join", &addr]);
+
+    let (mut first_poll, mut unchanged) = (0, BTreeMap::new());
+    let state = || format!("{:?}", sleeps(&agent));
+    wait_for("two polls with no other wake-up", state, || {
+        let mut others = sleeps(&agent);
+        let polls = others.remove("muster-keys")?;
+        if others != unchanged {
+            (first_poll, unchanged) = (polls, others);
+        }
+        (polls >= first_poll + 2).then_some(())
+    });
+    assert!(!unchanged.contains_key("muster-blocking"), "{unchanged:?}");
+}
