@@ -67,8 +67,9 @@ pub struct Config {
     /// The number of voters: 1, 3, 5 or 7, or 0 to choose it from the size of the cluster.
     pub voters: usize,
     /// The maximum duration of the coordinator's lease, during which a voter that granted it
-    /// supports no other coordinator. Leases are shorter while messages are fast and punctual. 500
-    /// ms to 60 s.
+    /// supports no other coordinator. Leases are shorter while messages are fast and punctual. 250
+    /// ms to 60 s. A value below 500 ms selects *short leases*: the coordinator's lease shrinks to
+    /// 250 ms instead of 800 ms, and locks and shards have leases of 1 s instead of 3 s.
     pub lease: Duration,
     /// How long a process may be unresponsive, while its host still answers, before it is declared
     /// dead. 100 ms to 10 min.
@@ -251,6 +252,28 @@ impl Config {
         }
     }
 
+    /// The preset for a quiet local network. It detects a failed host in about a quarter of a
+    /// second, for nine times the idle traffic of [`Config::lan`]. A network outage that lasts a
+    /// tenth of a second can remove a member.
+    ///
+    /// ```
+    /// use muster_swim::Config;
+    ///
+    /// assert!(Config::fast().period < Config::lan().period);
+    /// assert_eq!(Config::fast().stall_timeout, Config::lan().stall_timeout);
+    /// ```
+    pub fn fast() -> Config {
+        Config {
+            period: Duration::from_millis(500),
+            probe_timeout_min: Duration::from_millis(20),
+            probe_timeout_max: Duration::from_millis(200),
+            gossip_interval: Duration::from_millis(10),
+            reconnect_interval: Duration::from_secs(10),
+            lease: Duration::from_millis(450),
+            ..Config::lan()
+        }
+    }
+
     /// Returns an error for each setting that is out of range.
     pub fn check(&self) -> Vec<ConfigError> {
         let mut errors = Vec::new();
@@ -280,7 +303,7 @@ impl Config {
         range("reconnect_interval", self.reconnect_interval, s(1), s(3600));
         range("leave_timeout", self.leave_timeout, ms(100), s(60));
         range("forget_after", self.forget_after, s(60), s(366 * 24 * 3600));
-        range("lease", self.lease, ms(500), s(60));
+        range("lease", self.lease, ms(250), s(60));
         range("stall_timeout", self.stall_timeout, ms(100), s(600));
         range("readmission", self.readmission, ms(100), s(600));
         let mut count = |setting, value: usize, low: usize, high: usize| {

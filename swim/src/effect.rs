@@ -87,6 +87,8 @@ pub(crate) enum ToDetection {
         is_own: bool,
         is_silent: bool,
     },
+    /// A member was removed because its host does not answer, before this node suspected it.
+    HostFailed(Name),
     /// The successor on these rings is gone.
     SuccessorLost(RingSet),
     /// This node had to refute a suspicion, which speaks against its own health.

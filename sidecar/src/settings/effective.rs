@@ -60,7 +60,7 @@ impl Settings {
             (Some(given), _) => given.place.to_string(),
             (None, "name") => "host name".to_owned(),
             (None, name) if name != "preset" && setting.is_protocol() => {
-                Place::Preset(self.preset.as_str()).to_string()
+                Place::Preset(self.preset_name()).to_string()
             }
             (None, _) => "default".to_owned(),
         }

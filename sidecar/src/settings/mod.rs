@@ -9,6 +9,7 @@ mod file;
 mod flags;
 mod layer;
 mod misplaced;
+mod preset;
 mod problem;
 mod protocol;
 mod services;
@@ -33,6 +34,8 @@ use crate::access::Access;
 use crate::service::ServiceSpec;
 
 pub use flags::{Flags, Parent};
+pub(crate) use preset::AnyPreset;
+pub use preset::Preset;
 pub use problem::{Place, Problem, SettingsError};
 pub use socket::{PATH_BYTES, default_socket, prepare_directory, socket_candidates};
 pub use state::usual_data_directories;
@@ -110,7 +113,8 @@ pub struct Settings {
     pub log_level: LevelFilter,
     /// The log format.
     pub log_format: LogFormat,
-    /// The preset on which the protocol settings are based.
+    /// The preset on which the protocol settings are based. For `fast`, it is [`Preset::Lan`]; see
+    /// [`Settings::preset_name`].
     pub preset: Preset,
     /// The protocol settings.
     pub swim: Config,
@@ -122,6 +126,7 @@ pub struct Settings {
     unread: Vec<Problem>,
     /// Whether the settings are for the simulator, which also allows the presets of the papers.
     simulated: bool,
+    any_preset: AnyPreset,
     given: Layers,
 }
 
@@ -141,29 +146,6 @@ pub enum LogFormat {
     Text,
     /// One JSON object per line.
     Json,
-}
-
-/// A consistent set of values for the protocol settings.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Preset {
-    /// [`Config::lan`].
-    Lan,
-    /// [`Config::wan`].
-    Wan,
-    /// [`Config::local`].
-    Local,
-    /// [`Config::swim`].
-    Swim,
-    /// [`Config::lha_probe`].
-    LhaProbe,
-    /// [`Config::lha_suspicion`].
-    LhaSuspicion,
-    /// [`Config::buddy_system`].
-    BuddySystem,
-    /// [`Config::lifeguard`].
-    Lifeguard,
-    /// [`Config::lifeguard_tuned`].
-    LifeguardTuned,
 }
 
 /// The raw values from each source. They are kept so that the file can be reloaded.
@@ -213,63 +195,6 @@ fn is_elsewhere(seed: &str) -> bool {
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let address = host.parse::<IpAddr>();
     address.map_or(host != "localhost", |address| !address.is_loopback())
-}
-
-impl Preset {
-    /// The presets that an agent accepts.
-    pub const ALL: [Preset; 3] = [Preset::Lan, Preset::Wan, Preset::Local];
-
-    /// The presets from the SWIM and Lifeguard papers, which only the simulator accepts.
-    pub const PAPERS: [Preset; 6] = [
-        Preset::Swim,
-        Preset::LhaProbe,
-        Preset::LhaSuspicion,
-        Preset::BuddySystem,
-        Preset::Lifeguard,
-        Preset::LifeguardTuned,
-    ];
-
-    /// Looks up an agent's preset by name.
-    pub fn named(word: &str) -> Option<Preset> {
-        let mut all = Preset::ALL.into_iter();
-        all.find(|preset| preset.as_str() == word)
-    }
-
-    /// Looks up any preset by name, including those of the papers.
-    pub fn simulated(word: &str) -> Option<Preset> {
-        let mut all = Preset::ALL.into_iter().chain(Preset::PAPERS);
-        all.find(|preset| preset.as_str() == word)
-    }
-
-    /// The preset's name.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Preset::Lan => "lan",
-            Preset::Wan => "wan",
-            Preset::Local => "local",
-            Preset::Swim => "swim",
-            Preset::LhaProbe => "lha-probe",
-            Preset::LhaSuspicion => "lha-suspicion",
-            Preset::BuddySystem => "buddy-system",
-            Preset::Lifeguard => "lifeguard",
-            Preset::LifeguardTuned => "lifeguard-tuned",
-        }
-    }
-
-    /// The preset's values.
-    pub fn config(self) -> Config {
-        match self {
-            Preset::Lan => Config::lan(),
-            Preset::Wan => Config::wan(),
-            Preset::Local => Config::local(),
-            Preset::Swim => Config::swim(),
-            Preset::LhaProbe => Config::lha_probe(),
-            Preset::LhaSuspicion => Config::lha_suspicion(),
-            Preset::BuddySystem => Config::buddy_system(),
-            Preset::Lifeguard => Config::lifeguard(),
-            Preset::LifeguardTuned => Config::lifeguard_tuned(),
-        }
-    }
 }
 
 impl LogFormat {
@@ -440,7 +365,12 @@ impl Settings {
         doubts
     }
 
-    fn of_preset(preset: Preset, given: Layers) -> Settings {
+    /// The value of the `preset` setting.
+    pub fn preset_name(&self) -> &'static str {
+        self.any_preset.as_str()
+    }
+
+    fn of_preset(preset: AnyPreset, given: Layers) -> Settings {
         let known = |text| Name::new(text).expect("the literal is a valid name");
         Settings {
             cluster: known("muster"),
@@ -470,7 +400,8 @@ impl Settings {
             event_buffer: 65_536,
             log_level: LevelFilter::INFO,
             log_format: LogFormat::Text,
-            preset,
+            preset: preset.listed(),
+            any_preset: preset,
             swim: preset.config(),
             parent: None,
             has_key_variable: false,
@@ -485,7 +416,7 @@ impl Settings {
 fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
     let lowest_first = [&layers.file, &layers.variables, &layers.flags].map(Clone::clone);
     let lowest_first: Vec<&Layer> = lowest_first.iter().collect();
-    let mut settings = Settings::of_preset(preset_of(&lowest_first, Preset::named), layers);
+    let mut settings = Settings::of_preset(AnyPreset::of_layers(&lowest_first, false), layers);
     let origins = apply(&lowest_first, TABLE.iter(), &mut settings, problems);
     if !origins.contains_key("name") {
         let host = rustix::system::uname();
@@ -577,13 +508,6 @@ fn refusal(setting: &Setting, text: &str) -> Option<&'static str> {
     }
 }
 
-/// The preset of the highest layer that has a valid one. `lowest_first` is ordered lowest first.
-fn preset_of(lowest_first: &[&Layer], named: fn(&str) -> Option<Preset>) -> Preset {
-    let mut highest_first = lowest_first.iter().rev();
-    let chosen = highest_first.find_map(|layer| layer.texts("preset").find_map(named));
-    chosen.unwrap_or(Preset::Lan)
-}
-
 /// Applies the layers to `settings`, lowest first, and checks the ranges. Returns the origin of
 /// each setting that some layer sets.
 fn apply<'a>(
@@ -621,7 +545,7 @@ fn check_ranges(
     for error in settings.swim.check() {
         let (place, given) = match origins.get(error.setting) {
             Some(given) => (given.place.clone(), given.shown.clone()),
-            None => (Place::Preset(settings.preset.as_str()), error.given),
+            None => (Place::Preset(settings.preset_name()), error.given),
         };
         let allowed = values::tidy_range(&error.allowed);
         problems.push(Problem::Value {

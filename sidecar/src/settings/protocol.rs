@@ -8,7 +8,7 @@ use super::file::{self, Scope};
 use super::flags::ProtocolFlags;
 use super::layer::{self, Layer};
 use super::problem::Problem;
-use super::{Layers, Preset, Settings, TABLE, apply, preset_of};
+use super::{AnyPreset, Layers, Settings, TABLE, apply};
 
 /// Reads the protocol settings in an agent's file, and ignores its other settings.
 pub(crate) fn protocol_of_file(path: &Path, problems: &mut Vec<Problem>) -> Layer {
@@ -22,7 +22,7 @@ pub(crate) fn protocol_of_flags(flags: &ProtocolFlags) -> Layer {
 
 /// Applies the layers, lowest first, to the preset that they select.
 pub(crate) fn merge_protocol(lowest_first: &[&Layer], problems: &mut Vec<Problem>) -> Config {
-    let preset = preset_of(lowest_first, Preset::simulated);
+    let preset = AnyPreset::of_layers(lowest_first, true);
     let mut settings = Settings::of_preset(preset, Layers::default());
     settings.simulated = true;
     let protocol = TABLE.iter().filter(|setting| setting.is_protocol());

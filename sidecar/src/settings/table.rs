@@ -2,7 +2,7 @@
 
 use muster_swim::{App, Config, Name, limits};
 
-use super::{LogFormat, Preset, Settings, values};
+use super::{AnyPreset, LogFormat, Settings, values};
 
 const NAME: &str = "1 to 128 bytes of printable characters, without leading or trailing space";
 
@@ -428,15 +428,12 @@ pub static TABLE: &[Setting] = &[
         value_name: "PRESET",
         form: Form::Text,
         allowed: Allowed::Words(
-            "lan, wan or local; `muster simulate` also accepts the protocols of the papers: swim, \
-             lha-probe, lha-suspicion, buddy-system, lifeguard or lifeguard-tuned",
+            "lan, wan, local or fast; `muster simulate` also accepts the protocols of the papers: \
+             swim, lha-probe, lha-suspicion, buddy-system, lifeguard or lifeguard-tuned",
         ),
         // The preset was applied before all other settings, so this only validates the name.
-        take: |s, text| {
-            let papers = s.simulated && Preset::simulated(text).is_some();
-            papers || Preset::named(text).is_some()
-        },
-        show: |s| s.preset.as_str().to_owned(),
+        take: |s, text| AnyPreset::named(text, s.simulated).is_some(),
+        show: |s| s.preset_name().to_owned(),
     },
     duration!(
         period,
@@ -555,7 +552,10 @@ impl Setting {
 
     /// The default value, or a description of it.
     pub fn default_value(&self) -> String {
-        (self.show)(&Settings::of_preset(Preset::Lan, super::Layers::default()))
+        (self.show)(&Settings::of_preset(
+            AnyPreset::DEFAULT,
+            super::Layers::default(),
+        ))
     }
 
     /// Whether this is a field of [`muster_swim::Config`], or the preset.
@@ -608,7 +608,7 @@ impl Setting {
 
     /// Finds the valid range by applying a huge value and reading the error from `muster_swim`.
     fn range_from_core(&self) -> String {
-        let mut settings = Settings::of_preset(Preset::Lan, super::Layers::default());
+        let mut settings = Settings::of_preset(AnyPreset::DEFAULT, super::Layers::default());
         let huge = match self.form {
             Form::Duration => "1000years",
             Form::Text
@@ -630,7 +630,7 @@ impl Setting {
 
 /// The protocol settings in `config`, in the order of the table and formatted as in the file.
 pub(crate) fn of_protocol(config: &Config) -> Vec<(&'static str, String)> {
-    let mut settings = Settings::of_preset(Preset::Lan, super::Layers::default());
+    let mut settings = Settings::of_preset(AnyPreset::DEFAULT, super::Layers::default());
     settings.swim = config.clone();
     let protocol = TABLE
         .iter()

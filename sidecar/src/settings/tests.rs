@@ -263,8 +263,8 @@ fn bad_files_are_refused_with_line_column_field_and_range() {
         ),
         (
             "preset = \"moon\"",
-            "1:10: preset is \"moon\", but must be lan, wan or local; `muster simulate` also \
-             accepts the protocols of the papers: swim, lha-probe, lha-suspicion, buddy-system, \
+            "1:10: preset is \"moon\", but must be lan, wan, local or fast; `muster simulate` \
+             also accepts the protocols of the papers: swim, lha-probe, lha-suspicion, buddy-system, \
              lifeguard or lifeguard-tuned",
         ),
         (

@@ -409,6 +409,26 @@ impl Replica {
         self.set_timer(Timer::Govern, cx.now, cx);
     }
 
+    /// Handles the notice of a missed ack, which may be this node's own.
+    pub(super) fn on_missed_ack(
+        &mut self,
+        subject: &Name,
+        instance: Instance,
+        by: &Name,
+        cx: &mut Context<'_>,
+    ) {
+        let admitted = |name: &Name| self.admitted_instance(name);
+        let in_view = admitted(subject) == Some(instance) && admitted(by).is_some();
+        if let Some(term) = self.term.as_mut().filter(|_| in_view)
+            && term
+                .arbitration
+                .on_missed_ack(subject, instance, by, cx.now)
+        {
+            self.plan_probes(subject, cx);
+            self.set_timer(Timer::Govern, cx.now, cx);
+        }
+    }
+
     /// The other voters and this node.
     pub(super) fn all_voters(&self, cx: &Surroundings<'_>) -> Vec<Name> {
         let mut voters = self.other_voters(cx);

@@ -149,6 +149,29 @@ impl Replica {
         self.repeat_reports(cx);
     }
 
+    /// Notifies the coordinator that a ping was not acknowledged, so that witnesses probe while the
+    /// round continues. The notice only saves time, and is not repeated.
+    pub(super) fn notify_missed_ack(
+        &mut self,
+        subject: Name,
+        instance: Instance,
+        cx: &mut Context<'_>,
+    ) {
+        if self.decides(cx) {
+            let me = cx.me.name.clone();
+            return self.on_missed_ack(&subject, instance, &me, cx);
+        }
+        let coordinator = self.leader_name().filter(|name| *name != subject);
+        if let Some(coordinator) = coordinator.filter(|_| self.expects_verdicts(cx)) {
+            let notice = CoordinatorMessage::ProbeRequest {
+                subject,
+                instance,
+                addr: None,
+            };
+            self.send_to(&coordinator, notice, cx);
+        }
+    }
+
     /// Whether this node is one of the buddies that report a killed `subject` immediately.
     fn reports_first(&self, subject: &Name, cx: &Surroundings<'_>) -> bool {
         let buddies = cx.members.buddies_of(subject);
@@ -333,6 +356,13 @@ impl Replica {
                 }
             }
             CoordinatorMessage::Reported { seq } => self.on_reported(seq, cx),
+            CoordinatorMessage::ProbeRequest {
+                subject, instance, ..
+            } if self.decides(cx) => {
+                if let Ok(by) = Name::new(from) {
+                    self.on_missed_ack(&subject, instance, &by, cx);
+                }
+            }
             CoordinatorMessage::ProbeRequest {
                 subject,
                 instance,

@@ -14,6 +14,8 @@ use crate::wire::{Outlook, Question};
 /// An input for [`Replica::handle`].
 #[derive(Debug)]
 pub(crate) enum Input {
+    /// An instance has not acknowledged a ping, and this node's probe round continues.
+    MissedAck(Name, Instance),
     /// This node's probe round for an instance failed. It is reported to the coordinator.
     Report(Name, Instance, Silence),
     /// The result of a probe that the coordinator asked for. `asker` is `None` if that is this
@@ -76,6 +78,7 @@ pub(crate) enum Input {
 impl Replica {
     pub(crate) fn handle(&mut self, input: Input, cx: &mut Context<'_>) {
         match input {
+            Input::MissedAck(subject, instance) => self.notify_missed_ack(subject, instance, cx),
             Input::Report(subject, instance, silence) => {
                 self.report(&subject, instance, silence, cx)
             }

@@ -55,9 +55,10 @@ pub(crate) use arbitration::{
 };
 pub(crate) use catch_up::RosterParts;
 #[cfg(feature = "sim")]
-pub(crate) use consensus::SHORTEST_LEASE;
+pub(crate) use consensus::shortest_lease;
 pub(crate) use consensus::{
-    Consensus, ConsensusSettings, LOCK_RENEWAL, Outgoing, VoterNumber, longest_lock_lease,
+    Consensus, ConsensusSettings, Outgoing, VoterNumber, lock_renewal, longest_lock_lease,
+    nominal_lease,
 };
 pub(crate) use formation::FORMS_BY_LIST;
 pub(crate) use input::Input;

@@ -8,7 +8,7 @@ use super::coordinator::{REVIEW_INTERVAL, Term};
 use super::prospects::Prospects;
 use super::surroundings::{Context, Surroundings};
 use super::voter_slots::VotersChecked;
-use super::{Arbitration, Output, Replica, Timer};
+use super::{Arbitration, Output, Replica, Timer, nominal_lease};
 use crate::history::{Change, Cut, Epoch, Leader};
 use crate::members::{Instance, Name, Status};
 use crate::time::Time;
@@ -46,7 +46,7 @@ impl Replica {
     pub(crate) fn handover_left(&self, cx: &Surroundings<'_>) -> Option<Duration> {
         let resigned = self.term.as_ref().and_then(|term| term.resigned);
         let began = resigned.max(self.voting.as_ref()?.since)?;
-        let left = (cx.config.lease / HANDOVER).checked_sub(cx.now.since(began))?;
+        let left = (nominal_lease(cx.config.lease) / HANDOVER).checked_sub(cx.now.since(began))?;
         (self.is_leader(cx) && !self.decides(cx)).then_some(left)
     }
 
@@ -114,7 +114,7 @@ impl Replica {
     /// Pauses the term while there is no lease, which is usually a brief gap during a change of
     /// voters. Ends it if the gap is too long or another leader is committed.
     pub(super) fn pause_term(&mut self, cx: &mut Context<'_>) {
-        let (holds, longest) = (self.is_leader(cx), cx.config.lease);
+        let (holds, longest) = (self.is_leader(cx), nominal_lease(cx.config.lease));
         if let Some(term) = &mut self.term {
             self.timers.cancel(&Timer::Govern);
             let since = *term.paused_since.get_or_insert(cx.now);
@@ -128,7 +128,7 @@ impl Replica {
     /// at most one lease, open cases are rechecked instead of dropped, which would restart
     /// `stall_timeout`.
     pub(super) fn continue_term(&mut self, cx: &mut Context<'_>) -> bool {
-        let (epoch, longest) = (self.epoch(), cx.config.lease);
+        let (epoch, longest) = (self.epoch(), nominal_lease(cx.config.lease));
         let Some(term) = &mut self.term else {
             return false;
         };

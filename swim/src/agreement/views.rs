@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::api::Quorum;
 use super::surroundings::{Context, Surroundings};
 use super::visible_state::VisibleState;
-use super::{Adopted, Applied, Output, Replica, Timer};
+use super::{Adopted, Applied, Output, Replica, Timer, nominal_lease};
 use crate::history::{History, Roster, Signed, Transition, Verdict};
 use crate::members::{Instance, Rank, Status};
 
@@ -15,10 +15,11 @@ impl Replica {
     /// How long the quorum counts as held after the last sign of it. A voter sees one at each lease
     /// renewal. Other members learn of it through pings, which takes longer than a period.
     pub(super) fn quorum_patience(&self, cx: &Surroundings<'_>) -> Duration {
+        let lease = nominal_lease(cx.config.lease);
         if self.votes() {
-            return cx.config.lease * 3 / 2;
+            return lease * 3 / 2;
         }
-        2 * cx.config.lease + cx.config.period * 3 / 2
+        2 * lease + cx.config.period * 3 / 2
     }
 
     /// How long ago the quorum was last known to be held. For the lease holder, that is zero.

@@ -84,13 +84,21 @@ impl Detection {
                 self.probe(next, cx);
             }
         }
-        // Hosts seldom fail alone: they share racks, switches and power. If each member that hears
-        // of one probes its first successor, all members are probed now.
-        if is_silent && expects_verdict && cx.now >= self.next_early_probe {
-            self.next_early_probe = cx.now + cx.config.period * EARLY_PROBE_PERIODS;
-            if let Some(successor) = rings.successor(0).filter(|name| *name != suspect) {
-                self.probe(successor, cx);
-            }
+        if is_silent && expects_verdict {
+            self.probe_early(suspect, cx);
+        }
+    }
+
+    /// Hosts seldom fail alone: they share racks, switches and power. If each member that hears of
+    /// one probes its first successor, all members are probed now.
+    pub(super) fn probe_early(&mut self, failed: &Name, cx: &mut Context<'_>) {
+        if cx.now < self.next_early_probe || cx.local.lifecycle == Lifecycle::Leaving {
+            return;
+        }
+        self.next_early_probe = cx.now + cx.config.period * EARLY_PROBE_PERIODS;
+        let successor = cx.members.rings().successor(0);
+        if let Some(successor) = successor.filter(|name| *name != failed) {
+            self.probe(successor, cx);
         }
     }
 

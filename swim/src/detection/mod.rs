@@ -75,6 +75,8 @@ pub(crate) struct Detection {
     closed: BTreeMap<Name, Closed>,
     /// The earliest time for the next probe ahead of a heartbeat.
     next_early_probe: Time,
+    /// The earliest time for the next notice of a missed ack.
+    next_notice: Time,
     #[cfg(feature = "sim")]
     held: held::HeldProber,
     timers: Timers<Timer>,
@@ -99,6 +101,7 @@ impl Detection {
             isolation: Isolation::default(),
             closed: BTreeMap::new(),
             next_early_probe: now,
+            next_notice: now,
             #[cfg(feature = "sim")]
             held: held::HeldProber::default(),
             timers,
@@ -126,6 +129,7 @@ impl Detection {
                 is_own,
                 is_silent,
             } => self.on_suspected(&name, is_own, is_silent, cx),
+            ToDetection::HostFailed(name) => self.probe_early(&name, cx),
             ToDetection::SuccessorLost(rings) => self.on_successor_lost(&rings, cx),
             ToDetection::Refuted => self.doubt_self(1, cx),
             ToDetection::LinkBroken(name, instance, how) => {

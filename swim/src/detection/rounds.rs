@@ -20,6 +20,10 @@ use crate::wire::{Frame, Header, Message, Outlook, RelayTarget};
 /// How often a member whose host refuses is pinged.
 const REPEAT: Duration = Duration::from_millis(100);
 
+/// After a round that succeeded despite a missed ack, no missed ack is reported for this many
+/// periods.
+const FALSE_ALARM_PERIODS: u32 = 10;
+
 impl Detection {
     /// ICMP says that nobody listens at this address, so a stream is tried immediately.
     pub(crate) fn handle_refused(&mut self, at: SocketAddr, cx: &mut Context<'_>) {
@@ -165,7 +169,10 @@ impl Detection {
         let is_refused = round.stream == StreamProbe::Refused && round.ended;
         match (round.purpose, round.stage) {
             (Purpose::Reconnect, _) => self.abandon_round(seq, cx),
-            (Purpose::Watch, Stage::Direct) if !is_refused => self.ask_relays(seq, cx),
+            (Purpose::Watch, Stage::Direct) if !is_refused => {
+                self.notify_missed_ack(round, cx);
+                self.ask_relays(seq, cx);
+            }
             (Purpose::Watch, stage)
                 if stage != Stage::Direct && round.should_ping_again(cx.now) =>
             {
@@ -174,6 +181,17 @@ impl Detection {
             }
             (Purpose::Witness { .. }, Stage::Direct) => self.repeat_witness_ping(seq, cx),
             (Purpose::Watch | Purpose::Witness { .. }, _) => self.fail_round(seq, None, cx),
+        }
+    }
+
+    /// Lets the coordinator start its witnesses early, unless this node has reason to expect a false
+    /// alarm or the member is suspected already.
+    fn notify_missed_ack(&self, round: &Round, cx: &mut Context<'_>) {
+        let member = cx.members.get(round.target.as_str());
+        let is_news = member.is_some_and(|member| member.statement.status == Status::Alive);
+        let is_credible = self.health.score() == 0 && cx.now >= self.next_notice;
+        if cx.config.parts.verdicts && is_news && is_credible {
+            cx.emit(ToReplica::MissedAck(round.target.clone(), round.instance));
         }
     }
 
@@ -348,6 +366,9 @@ impl Detection {
         self.closed.remove(&round.target);
         cx.stats.probes_answered += 1;
         self.health.improve();
+        if round.stage == Stage::Indirect {
+            self.next_notice = cx.now + cx.config.period * FALSE_ALARM_PERIODS;
+        }
         witness::testify(round, Finding::Reached, cx);
         if is_direct {
             self.contacts

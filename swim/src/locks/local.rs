@@ -10,7 +10,7 @@ use super::{
     LockError, LockId, LockNews, Locks, LostCause, NewLock, Purpose, RESPONSE_TIMEOUT, RETRY,
     SINCE, Timer, Token,
 };
-use crate::agreement::{LOCK_RENEWAL, longest_lock_lease};
+use crate::agreement::{lock_renewal, longest_lock_lease};
 use crate::calls::CallOutcome;
 use crate::history::Epoch;
 use crate::leases::{Lease, LeaseContext, millis};
@@ -265,7 +265,8 @@ impl Locks {
         let wanted = self.local.wanted.values();
         let has_any = wanted.clone().any(|held| held.token().is_some());
         if has_any {
-            self.timers.set(Timer::Renew, cx.now + LOCK_RENEWAL);
+            self.timers
+                .set(Timer::Renew, cx.now + lock_renewal(cx.config));
         }
         let renewed = wanted.filter(|held| held.is_known && held.is_renewed());
         let tokens: BTreeSet<Token> = renewed.filter_map(LocalRequest::token).collect();
@@ -463,7 +464,8 @@ impl Locks {
         let warn_at = lease.warn_at();
         self.timers.set(Timer::Lost(id), warn_at);
         if !self.timers.is_set(&Timer::Renew) {
-            self.timers.set(Timer::Renew, cx.now + LOCK_RENEWAL);
+            self.timers
+                .set(Timer::Renew, cx.now + lock_renewal(cx.config));
         }
         if warn_at > cx.now {
             self.news.push_back(LockNews::Held {

@@ -8,11 +8,12 @@ use hashbrown::HashSet;
 
 use super::{Context, Membership, apps, notify_coordinator, with_verdict};
 use crate::agreement::{Adopted, Applied, Input as ToReplica, Replica, VisibleState};
-use crate::effect::{Change, ToGossip, ToParticipation, ToSync};
+use crate::effect::{Change, ToDetection, ToGossip, ToParticipation, ToSync};
 use crate::event::{
-    AppDownCause, DeadCause, Event, EventKind, MemberInfo, RemovedCause, State, UnreachableCause,
+    AppDownCause, DeadCause, Event, EventKind, MemberInfo, RemovedCause, Silence, State,
+    UnreachableCause,
 };
-use crate::history::{Cut, Leader, Transition, Verdict};
+use crate::history::{Cut, Evidence, Finding, Leader, Transition, Verdict};
 use crate::limits;
 use crate::members::{Instance, MemberId, Name, Record, Status};
 use crate::wire::{self, CoordinatorMessage};
@@ -120,8 +121,14 @@ impl Membership {
                 self.on_removed(name, *instance, EventKind::Left, cx)
             }
             Transition::Gone(name, instance, Verdict::Dead | Verdict::Up) => {
-                let cause = evidence().map_or(DeadCause::Unknown, |evidence| {
-                    DeadCause::Convicted { evidence }
+                let evidence = evidence();
+                let held = self.table.get(name.as_str());
+                let is_news = held.is_some_and(|held| held.statement.status == Status::Alive);
+                if is_news && evidence.as_deref().is_some_and(is_host_failure) {
+                    cx.emit(ToDetection::HostFailed(name.clone()));
+                }
+                let cause = evidence.map_or(DeadCause::Unknown, |evidence| DeadCause::Convicted {
+                    evidence,
                 });
                 self.on_removed(name, *instance, EventKind::Dead { cause }, cx);
             }
@@ -297,6 +304,12 @@ impl Membership {
             cx.report(info, kind);
         }
     }
+}
+
+/// Whether the first observer got no answer even from the member's host.
+fn is_host_failure(evidence: &Evidence) -> bool {
+    let first = evidence.testimonies.first();
+    first.is_some_and(|first| first.finding == Finding::Unreached(Silence::CutOff))
 }
 
 /// The event for an instance that is dead without a case of its own.

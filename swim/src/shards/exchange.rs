@@ -2,7 +2,7 @@
 
 use super::message::{Report, Request, Response, Room, Status, Version};
 use super::{Purpose, ShardCause, ShardError, Shards, Timer, WorkerId};
-use crate::agreement::{LOCK_RENEWAL, longest_lock_lease};
+use crate::agreement::{lock_renewal, longest_lock_lease};
 use crate::calls::CallOutcome;
 use crate::leases::{Lease, LeaseContext, RESPONSE_TIMEOUT, RETRY};
 use crate::limits;
@@ -25,7 +25,8 @@ impl Shards {
         }
         self.follow_coordinator(cx);
         if !self.timers.is_set(&Timer::Renew) {
-            self.timers.set(Timer::Renew, cx.now + LOCK_RENEWAL);
+            self.timers
+                .set(Timer::Renew, cx.now + lock_renewal(cx.config));
         }
         let Some((to, _, epoch)) = cx.leader.clone().filter(|_| !self.local.is_reporting) else {
             return;

@@ -24,7 +24,8 @@ pub(crate) enum CoordinatorMessage {
     },
     /// From the coordinator: acknowledges a report.
     Reported { seq: u32 },
-    /// Asks a witness to probe `subject` immediately and to report the result.
+    /// Asks a witness to probe `subject` immediately and to report the result. To the coordinator,
+    /// it is the notice of a missed ack. One of release 0.2 then only probes the subject itself.
     ProbeRequest {
         subject: Name,
         instance: Instance,

@@ -11,6 +11,7 @@ mod bytes;
 mod calls;
 mod cost;
 mod crashes;
+mod detection_time;
 mod encryption;
 mod experiments;
 mod failover;

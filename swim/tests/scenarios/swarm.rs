@@ -524,8 +524,11 @@ impl Swarm {
             .agreement(self.cluster.clock(up[0]))
             .voters
             .len();
-        let leases = 2.0 * voters.saturating_sub(1) as f64 * 3.0
-            / self.config.lease.min(ms(800)).as_secs_f64();
+        let lease = match self.config.lease < ms(500) {
+            true => ms(250),
+            false => self.config.lease.min(ms(800)),
+        };
+        let leases = 2.0 * voters.saturating_sub(1) as f64 * 3.0 / lease.as_secs_f64();
         let leases = (leases * 1.05 + 2.0) / up.len() as f64;
         // A seed address without a member might lead to another partition, so it is contacted too.
         let is_member = |seed| {

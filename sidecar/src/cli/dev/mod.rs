@@ -76,7 +76,7 @@ pub(super) struct DevArgs {
     members: u16,
 
     /// Preset for the protocol settings
-    #[arg(long, default_value = "local", value_parser = ["lan", "wan", "local"])]
+    #[arg(long, default_value = "local", value_parser = ["lan", "wan", "local", "fast"])]
     preset: String,
 
     /// Name of the cluster

@@ -3,7 +3,7 @@
 use muster_swim::Config;
 use muster_swim::sim::scenario::{Outcome, Scenario, Summary};
 
-use crate::settings::{self, Preset};
+use crate::settings::{self, AnyPreset};
 
 /// The runs of one scenario, with one set of settings or with two that are compared.
 #[derive(Clone, Copy, Debug)]
@@ -77,7 +77,7 @@ pub(super) fn described(config: &Config) -> String {
 
 /// The agent's presets, then those of the papers.
 fn presets() -> Vec<(&'static str, Config)> {
-    let all = Preset::ALL.into_iter().chain(Preset::PAPERS);
+    let all = AnyPreset::all(true);
     all.map(|preset| (preset.as_str(), preset.config()))
         .collect()
 }

@@ -124,6 +124,8 @@ pub(super) struct Case {
     pub(super) later: Vec<Name>,
     /// When the current inquiry started.
     pub(super) inquiry_started: Time,
+    /// When the witnesses that have not answered are asked again.
+    pub(super) remind_at: Time,
     /// Whether the subject refuted the suspicion during the current inquiry.
     pub(super) refuted: bool,
     /// The number of consecutive inquiries that ended as disputed, and as unclear.
@@ -152,6 +154,7 @@ impl Case {
             voters_asked: false,
             later: Vec::new(),
             inquiry_started: now,
+            remind_at: now,
             refuted: false,
             disputes: 0,
             unclear: 0,
@@ -261,6 +264,14 @@ impl Case {
         self.observers
             .iter()
             .filter(|(_, of)| of.asked)
+            .map(|(name, _)| name)
+    }
+
+    /// The witnesses that have no valid report in this inquiry.
+    pub(super) fn silent_witnesses(&self) -> impl Iterator<Item = &Name> {
+        self.observers
+            .iter()
+            .filter(|(_, of)| of.asked && of.fresh(self.inquiry).is_none())
             .map(|(name, _)| name)
     }
 

@@ -7,8 +7,7 @@
 //! for it.
 //!
 //! Hosts that are cut off together are detected one by one, as their pings become due. For them L
-//! is one observer, and after a first removal, a conviction waits briefly for another inquiry to
-//! start.
+//! is one observer, even if it has only missed an ack so far.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -31,11 +30,6 @@ pub(super) const LONGEST: Duration = Duration::from_secs(1);
 /// A hold also ends this long after the first report. An inquiry whose witnesses failed too has
 /// already been slow.
 const FROM_REPORT: Duration = Duration::from_secs(2);
-
-/// How long the conviction of a cut-off host waits for another inquiry, if a member was removed in
-/// the last two seconds. When ten hosts are cut off together, they are detected about this far
-/// apart.
-pub(super) const GATHER: Duration = Duration::from_millis(200);
 
 /// Removals this recent count towards the limit of a minority.
 const TOGETHER: Duration = Duration::from_secs(60);
@@ -77,12 +71,6 @@ impl Removed {
         self.instances
             .get(name)
             .is_some_and(|(of, _)| *of >= instance)
-    }
-
-    /// Whether a removal was so recent that more may follow from the same failure.
-    fn has_recent(&self, now: Time) -> bool {
-        let mut removed = self.instances.values();
-        removed.any(|(_, at)| now.since(*at) < 2 * LONGEST)
     }
 
     pub(super) fn expire(&mut self, now: Time) {
@@ -156,11 +144,10 @@ impl Arbitration {
 
     /// Whether no further conviction is expected, or the hold has timed out.
     fn may_release(&self, now: Time) -> bool {
-        let has_recent = self.removed.has_recent(now);
         let mut end: Option<Time> = None;
         // A refused or stalled subject waits only for `others`, a cut-off one for `any` inquiry.
         let mut others = false;
-        let mut any = false;
+        let mut any = !self.early.is_empty();
         let mut certain = false;
         for case in self.cases.values() {
             match &case.stage {
@@ -168,7 +155,6 @@ impl Arbitration {
                     let ends = held_until(case.opened, *since, *kind);
                     end = Some(end.map_or(ends, |end| end.min(ends)));
                     certain |= *kind != FailureKind::CutOff;
-                    any |= has_recent && now < *since + GATHER;
                 }
                 Stage::Inquiry { .. } if case.degraded.is_none() => {
                     any = true;
@@ -209,7 +195,7 @@ fn is_being_removed(case: &Case) -> bool {
 }
 
 /// Whether a majority of the voters failed to reach the subject themselves.
-fn voters_agree(case: &Case) -> bool {
+pub(super) fn voters_agree(case: &Case) -> bool {
     let unreached = case.voters.iter().filter(|voter| case.unreached_for(voter));
     weights::voters_agree(unreached.count(), case.voters.len())
 }

@@ -17,6 +17,10 @@ const REFUSAL_SETTLES: Duration = Duration::from_millis(20);
 /// The minimum interval between inquiries in one case.
 pub(super) const RECESS: Duration = Duration::from_secs(1);
 
+/// A witness that has not answered is asked again after this many probe rounds, because the request
+/// or its answer may have been lost.
+const REMINDER_ROUNDS: u32 = 2;
+
 impl Arbitration {
     /// Opens a case on the first report about an instance. Returns true if it needs witnesses.
     pub(super) fn open(
@@ -147,6 +151,8 @@ impl Arbitration {
             (*since, *until, *settled) = (Some(now), now + self.witness_timeout, false);
         }
         let is_fresh = !*settled;
+        case.remind_at = now + self.round * REMINDER_ROUNDS;
+        let early = self.early.take(subject, case.instance, now);
         case.set_voters(&plan.voters, subject, &self.me);
         let witnesses = std::iter::once(&self.me).chain(&plan.witnesses);
         let witnesses = witnesses.filter(|witness| *witness != subject).cloned();
@@ -154,6 +160,10 @@ impl Arbitration {
             case.later = witnesses.collect();
             return;
         }
+        let witnesses: Vec<Name> = match early {
+            Some(early) => vec![early.transfer_to(case, now)],
+            None => witnesses.collect(),
+        };
         for witness in witnesses {
             if case.ask(&witness) {
                 self.orders.push_back(ask(&witness, subject, case.instance));
@@ -231,8 +241,11 @@ impl Arbitration {
         match &mut case.stage {
             Stage::Doubted { .. } => self.on_doubted_deadline(subject, now),
             // `touch` closes the inquiry if it is over.
-            Stage::Inquiry { settled, .. } => {
+            Stage::Inquiry { settled, until, .. } => {
                 *settled = true;
+                if case.remind_at <= now && now < *until {
+                    self.remind(subject, now);
+                }
                 self.ask_later(subject);
             }
             Stage::Recess { cause, .. } => {
@@ -245,6 +258,25 @@ impl Arbitration {
             Stage::Convicted { .. } => {}
             Stage::Decided { .. } => self.begin(subject, true, now),
         }
+    }
+
+    /// Asks the silent witnesses again. If they are as many as the others, a conviction will need
+    /// the voters, so those are asked too.
+    fn remind(&mut self, subject: &Name, now: Time) {
+        let Some(case) = self.cases.get(subject) else {
+            return;
+        };
+        let needs_voters = self.tally(case, now).is_sparse();
+        let Some(case) = self.cases.get_mut(subject) else {
+            return;
+        };
+        case.remind_at = now + self.round * REMINDER_ROUNDS;
+        if needs_voters {
+            case.ask_voters();
+        }
+        let silent = case.silent_witnesses();
+        let orders = silent.map(|witness| ask(witness, subject, case.instance));
+        self.orders.extend(orders);
     }
 
     /// Asks the deferred witnesses, if too few buddies saw the process exit.
@@ -301,6 +333,7 @@ impl Arbitration {
             until: now + self.witness_timeout,
             settled: false,
         };
+        case.remind_at = now + self.round * REMINDER_ROUNDS;
         let instance = case.instance;
         if new_witnesses {
             let subject = subject.clone();
@@ -324,6 +357,7 @@ impl Arbitration {
             }
             Order::Ask { .. } | Order::PlanProbes { .. } | Order::Readmit { .. } => true,
         });
+        self.early.abandon_all();
         let mut pending = Vec::new();
         for (name, case) in &mut self.cases {
             case.replace_voters(voters, name, &self.me);
@@ -371,6 +405,7 @@ impl Arbitration {
     }
 
     pub(super) fn drop_case(&mut self, subject: &Name) {
+        self.early.abandon(subject);
         if let Some(case) = self.cases.remove(subject)
             && case.in_flux
         {
@@ -380,6 +415,7 @@ impl Arbitration {
 
     /// Stops all cases from waiting for a witness that is gone.
     pub(super) fn drop_witness(&mut self, gone: &Name, now: Time) {
+        self.early.drop_witness(gone);
         let cases = self.cases.iter_mut();
         let waited: Vec<Name> = cases
             .filter_map(|(name, case)| case.drop_witness(gone).then(|| name.clone()))
@@ -411,14 +447,15 @@ impl Arbitration {
                 settled: false,
                 ..
             } => *since + REFUSAL_SETTLES,
-            Stage::Inquiry { until, .. } => *until,
+            Stage::Inquiry {
+                since: None, until, ..
+            } => *until,
+            Stage::Inquiry { until, .. } => case.remind_at.min(*until),
             Stage::Convicted {
                 since, until, kind, ..
             } => {
                 let held = hold::held_until(case.opened, *since, *kind);
-                let ends = [(*since + hold::GATHER).min(held), held];
-                let next = ends.into_iter().find(|end| *end > self.clock);
-                next.unwrap_or(*until)
+                if held > self.clock { held } else { *until }
             }
         }
     }

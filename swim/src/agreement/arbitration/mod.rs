@@ -5,7 +5,8 @@
 //! *witness* probes it on request, and both are *observers*. An *inquiry* is one round of witness
 //! probes.
 //!
-//! 1. `on_report` opens a case, and `plan_probes` supplies its witnesses.
+//! 1. `on_report` opens a case, and `plan_probes` supplies its witnesses. They may already be
+//!    probing, since `on_missed_ack` (see `early`).
 //! 2. `on_probe_report` records their results. The inquiry closes when all have answered, or at its
 //!    deadline. The subject is then cleared, probed again, marked as degraded, or convicted.
 //! 3. `hold` delays a conviction while other cases are close to a decision, and then emits
@@ -15,6 +16,7 @@
 //! chooses witnesses, performs the orders, and reports what was committed.
 
 mod case;
+mod early;
 mod hold;
 mod inquiry;
 mod outcome;
@@ -36,6 +38,7 @@ use crate::members::{Instance, Name};
 use crate::state::Silence;
 use crate::time::Time;
 use case::Case;
+use early::EarlyInquiries;
 use hold::Removed;
 use readmission::Candidates;
 use trust::Trust;
@@ -137,6 +140,7 @@ pub(crate) struct Arbitration {
     clock: Time,
     /// At most [`limits::CASES`], by the name of the subject.
     cases: BTreeMap<Name, Case>,
+    early: EarlyInquiries,
     candidates: Candidates,
     trust: Trust,
     removed: Removed,
@@ -160,6 +164,7 @@ impl Arbitration {
             round: shortest + (shortest * 4).min(config.probe_timeout_max),
             clock: now,
             cases: BTreeMap::new(),
+            early: EarlyInquiries::default(),
             candidates: Candidates::new(me, config.readmission, witness_timeout),
             trust: Trust::default(),
             removed: Removed::default(),
@@ -235,7 +240,7 @@ impl Arbitration {
         self.finish(now);
     }
 
-    /// Supplies the witnesses for a case or for a candidate.
+    /// Supplies the witnesses for a case, an early inquiry or a candidate.
     pub(crate) fn plan_probes(&mut self, subject: &Name, plan: ProbePlan, now: Time) {
         self.clock = now;
         let before = std::mem::replace(&mut self.members, plan.members);
@@ -247,6 +252,7 @@ impl Arbitration {
             let orders = self.candidates.plan_probes(subject, &plan.witnesses, now);
             self.orders.extend(orders);
         }
+        self.ask_early(subject, &plan);
         self.ask_witnesses(subject, plan, now);
         self.touch(subject, now);
         self.finish(now);
@@ -270,6 +276,8 @@ impl Arbitration {
             self.orders.extend(order);
             return;
         }
+        self.early
+            .on_result(subject, instance, by, (finding, health), now);
         self.on_witness_result(subject, instance, by, finding, health, now);
         self.touch(subject, now);
         self.finish(now);
@@ -281,6 +289,7 @@ impl Arbitration {
     /// that loses four packets in five can still refute.
     pub(crate) fn on_refutation(&mut self, subject: &Name, now: Time) {
         self.clock = now;
+        self.early.abandon(subject);
         self.on_subject_refuted(subject, now);
         self.touch(subject, now);
         self.finish(now);
@@ -342,6 +351,7 @@ impl Arbitration {
         self.clock = now;
         self.removed.expire(now);
         self.trust.expire(now);
+        self.early.expire(now);
         let due = self.cases.iter();
         let due: Vec<Name> = due
             .filter(|(_, case)| self.deadline(case) <= now)
@@ -360,7 +370,8 @@ impl Arbitration {
     #[must_use]
     pub(crate) fn poll_timeout(&self) -> Option<Time> {
         let cases = self.cases.values().map(|case| self.deadline(case));
-        cases.chain(self.candidates.poll_timeout()).min()
+        let others = [self.candidates.poll_timeout(), self.early.poll_timeout()];
+        cases.chain(others.into_iter().flatten()).min()
     }
 
     /// The next action for the caller.
@@ -399,6 +410,7 @@ impl Arbitration {
                 "{name} has a case and is also a candidate for readmission"
             );
         }
+        self.early.check_invariants();
         self.candidates.check_invariants();
         self.trust.check_invariants();
         self.removed.check_invariants();

@@ -113,6 +113,9 @@ impl Arbitration {
         let outcome = match outcome {
             // The subject refuted the suspicion, so a conviction needs another inquiry.
             Outcome::Unreached if case.refuted => Outcome::Disputed,
+            Outcome::Unreached if tally.is_sparse() && !hold::voters_agree(case) => {
+                Outcome::Unclear
+            }
             Outcome::Unreached | Outcome::Reached | Outcome::Disputed | Outcome::Unclear => outcome,
         };
         let stalled = outcome == Outcome::Unreached && tally.kind() == FailureKind::Stalled;
@@ -291,7 +294,7 @@ impl Arbitration {
         self.cases.get(name).is_some_and(|case| case.in_flux)
     }
 
-    fn tally(&self, case: &Case, now: Time) -> Tally {
+    pub(super) fn tally(&self, case: &Case, now: Time) -> Tally {
         case.tally(
             &self.me,
             |by, observation| self.weight(by, observation, now),

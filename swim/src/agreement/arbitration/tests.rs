@@ -3,6 +3,7 @@
 
 mod accusers;
 mod cuts;
+mod early;
 mod failure_kinds;
 mod gray;
 mod harness;

@@ -107,7 +107,7 @@ impl Leases {
             longest: lasts,
             held_until: None,
             paused_until: None,
-            lock_leases: LockLeases::new(lasts.max(silence), now),
+            lock_leases: LockLeases::new(lasts, silence, now),
         }
     }
 

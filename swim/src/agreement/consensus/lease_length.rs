@@ -10,10 +10,17 @@ use std::time::Duration;
 use omnipaxos::ballot_leader_election::Ballot;
 
 use super::RENEWALS;
+use crate::config::Config;
 use crate::time::Time;
 
 /// The minimum lease, unless the `lease` setting is even shorter.
-pub(crate) const SHORTEST: Duration = Duration::from_millis(800);
+const SHORTEST: Duration = Duration::from_millis(800);
+
+/// A `lease` setting below this selects short leases (see [`Config::lease`]).
+const SHORT_BELOW: Duration = Duration::from_millis(500);
+
+/// The minimum of a short lease.
+const SHORTEST_SHORT: Duration = Duration::from_millis(250);
 
 /// The number of round trips that a lease allows for, on top of the minimum.
 const ROUND_TRIPS: u32 = 4;
@@ -29,6 +36,28 @@ const JITTER: Duration = Duration::from_millis(20);
 
 /// How long a lease stays lengthened after a delay.
 const REMEMBERED: Duration = Duration::from_secs(300);
+
+/// Whether this `lease` setting selects short leases.
+pub(super) fn is_short(setting: Duration) -> bool {
+    setting < SHORT_BELOW
+}
+
+/// The coordinator's lease on a calm network, for this `lease` setting.
+pub(crate) fn shortest_lease(setting: Duration) -> Duration {
+    match is_short(setting) {
+        true => SHORTEST_SHORT,
+        false => SHORTEST.min(setting),
+    }
+}
+
+/// The lease from which timeouts and upper bounds are derived. Short leases only speed up failover,
+/// so they count as the default. That also keeps the bounds true while some voters still have it.
+pub(crate) fn nominal_lease(setting: Duration) -> Duration {
+    match is_short(setting) {
+        true => Config::lan().lease,
+        false => setting,
+    }
+}
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LeaseLength {
@@ -65,7 +94,8 @@ impl LeaseLength {
         };
         let late = now.since(at).saturating_sub(self.lasts / RENEWALS);
         let round_trips = round_trip.map_or(self.longest, |round_trip| round_trip * ROUND_TRIPS);
-        let needs = (SHORTEST + round_trips + late * DELAYS).min(self.longest);
+        let shortest = shortest_lease(self.longest);
+        let needs = (shortest + round_trips + late * DELAYS).min(self.longest);
         if needs > self.lasts {
             self.lasts = needs;
             if late > JITTER {
@@ -135,5 +165,13 @@ mod tests {
             ms(500),
             "the setting caps the lease"
         );
+    }
+
+    #[test]
+    fn a_short_lease_adapts_too() {
+        let mut lease_length = LeaseLength::new(Config::fast().lease);
+        let calm = asked(&mut lease_length, 60, ms(1), ms(0));
+        assert!((ms(250)..ms(260)).contains(&calm), "{calm:?}");
+        assert_eq!(asked(&mut lease_length, 1, ms(1), ms(100)), ms(450));
     }
 }

@@ -14,6 +14,7 @@
 use std::time::Duration;
 
 use super::Consensus;
+use super::lease_length::{is_short, nominal_lease};
 use crate::config::Config;
 use crate::time::Time;
 
@@ -21,17 +22,36 @@ use crate::time::Time;
 const SHORTEST: Duration = Duration::from_secs(3);
 
 /// The interval at which lock leases are renewed.
-pub(crate) const RENEWAL: Duration = Duration::from_millis(250);
+const RENEWAL: Duration = Duration::from_millis(250);
+
+/// With short leases: the minimum length of a lock lease, its multiple of the coordinator's lease,
+/// and the interval at which it is renewed.
+const SHORTEST_SHORT: Duration = Duration::from_secs(1);
+const SHORT_FACTOR: u32 = 3;
+const RENEWAL_SHORT: Duration = Duration::from_millis(100);
 
 /// Two clocks can drift apart by one part in this many.
 const DRIFT: u32 = 50;
+
+/// The interval at which a member renews its leases of locks and shards.
+pub(crate) fn lock_renewal(config: &Config) -> Duration {
+    match is_short(config.lease) {
+        true => RENEWAL_SHORT,
+        false => RENEWAL,
+    }
+}
+
+/// The maximum length of a lock lease, for this `lease` setting.
+pub(crate) fn longest_lock_lease(setting: Duration) -> Duration {
+    lock_lease(nominal_lease(setting))
+}
 
 /// The length of lock leases for a coordinator lease of this length, counted from its request.
 ///
 /// A lock holder shuts down when a third of its lease is left. The other two thirds must outlast a
 /// failover, which takes slightly more than the coordinator lease, plus the time since the last
 /// renewal.
-pub(crate) fn longest_lock_lease(lease: Duration) -> Duration {
+fn lock_lease(lease: Duration) -> Duration {
     let gap = lease / 10 * 11 + RENEWAL + Duration::from_millis(50);
     (gap / 2 * 3).max(SHORTEST)
 }
@@ -41,6 +61,8 @@ pub(crate) fn longest_lock_lease(lease: Duration) -> Duration {
 pub(super) struct LockLeases {
     /// The maximum length of a lock lease.
     longest: Duration,
+    /// Whether the `lease` setting selects short leases.
+    is_short: bool,
     /// When the lock leases of all coordinators have expired.
     lock_expiry: Time,
     /// When the lock leases from before this voter got its own lease have expired.
@@ -51,10 +73,11 @@ pub(super) struct LockLeases {
 
 impl LockLeases {
     /// The state of a voter that has just started, and so assumes the longest outstanding lease.
-    /// `lease` is the maximum coordinator lease.
-    pub(super) fn new(lease: Duration, now: Time) -> LockLeases {
+    /// `earlier` is the `lease` setting before a restart, or zero.
+    pub(super) fn new(setting: Duration, earlier: Duration, now: Time) -> LockLeases {
         let mut lock_leases = LockLeases {
-            longest: longest_lock_lease(lease),
+            longest: lock_lease(nominal_lease(setting).max(earlier)),
+            is_short: is_short(setting),
             lock_expiry: now,
             former: now,
             ends: None,
@@ -67,10 +90,13 @@ impl LockLeases {
     /// The length of lock leases for a coordinator lease of this length. An operator who raises the
     /// `lease` setting wants locks to survive longer outages, however calm the network is now.
     pub(super) fn length_for(&self, lease: Duration) -> Duration {
-        if self.longest > longest_lock_lease(Config::lan().lease) {
+        if self.is_short {
+            return (lease.min(self.longest) * SHORT_FACTOR).clamp(SHORTEST_SHORT, self.longest);
+        }
+        if self.longest > lock_lease(Config::lan().lease) {
             return self.longest;
         }
-        longest_lock_lease(lease.min(self.longest)).min(self.longest)
+        lock_lease(lease.min(self.longest)).min(self.longest)
     }
 
     /// Records that all lock leases expire within `lock_expiry`. An earlier release sends no value,
@@ -138,7 +164,7 @@ mod tests {
     fn a_lock_lease_outlasts_a_failover() {
         let ms = Duration::from_millis;
         for coordinators in [0, 500, 800, 1_600, 2_400, 8_000, 60_000] {
-            let lock_lease = longest_lock_lease(ms(coordinators));
+            let lock_lease = lock_lease(ms(coordinators));
             let patience = lock_lease / 3 * 2 - RENEWAL;
             assert!(
                 patience >= ms(coordinators) / 100 * 105,

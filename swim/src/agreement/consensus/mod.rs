@@ -38,12 +38,13 @@ use message::{ConsensusMessage, Facts};
 use session::{Order, Session};
 use storage::Log;
 
+pub(crate) use lease_length::nominal_lease;
 pub(crate) use outputs::{Outgoing, Output};
 pub(crate) use storage::StoredError;
 
 #[cfg(feature = "sim")]
-pub(crate) use lease_length::SHORTEST as SHORTEST_LEASE;
-pub(crate) use lock_leases::{RENEWAL as LOCK_RENEWAL, longest_lock_lease};
+pub(crate) use lease_length::shortest_lease;
+pub(crate) use lock_leases::{lock_renewal, longest_lock_lease};
 
 /// A voter's position in its configuration, counted from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -1,6 +1,6 @@
 //! Estimates traffic on the wire, including headers and encryption overhead.
 
-use crate::agreement::SHORTEST_LEASE;
+use crate::agreement::shortest_lease;
 use crate::config::Config;
 use crate::sim::Traffic;
 use crate::sim::checks::Budget;
@@ -55,7 +55,7 @@ pub(super) fn bytes_received(traffic: &Traffic) -> u64 {
 pub(super) fn quiet_budget(config: &Config, members: usize) -> Budget {
     let pings = (config.rings as f64 + 1.0) / config.period.as_secs_f64();
     // Shorter leases are renewed proportionally more often.
-    let leases = SHORTEST_LEASE.as_secs_f64() / config.lease.min(SHORTEST_LEASE).as_secs_f64();
+    let leases = shortest_lease(Config::lan().lease).div_duration_f64(shortest_lease(config.lease));
     let voting = if config.parts.verdicts {
         30.0 * leases
     } else {

@@ -1,15 +1,17 @@
 //! How long an outage a lock survives, as `docs/locks.md` states it.
 
-use muster_swim::sim::Launch;
+use std::time::Duration;
+
+use muster_swim::sim::{Cluster, Launch, Pid};
 use muster_swim::{Config, LockNews};
 
-use super::{coordinator, new, next_news};
+use super::{coordinator, new, next_news, read_for, until_held};
 use crate::support::*;
 use crate::verdicts::agreed_with;
 
 #[test]
-fn a_lease_setting_above_the_default_lengthens_the_lease_of_locks() {
-    for (lease, expected) in [(500, 3_000), (2_400, 3_000), (8_000, 13_650)] {
+fn the_lease_setting_determines_the_lease_of_locks() {
+    for (lease, expected) in [(450, 1_000), (500, 3_000), (2_400, 3_000), (8_000, 13_650)] {
         let lease = ms(lease);
         let launch = |number| Launch {
             config: Config {
@@ -35,5 +37,61 @@ fn a_lease_setting_above_the_default_lengthens_the_lease_of_locks() {
             (ms(expected - 500)..=ms(expected)).contains(&granted),
             "{granted:?} with lease = {lease:?}"
         );
+    }
+}
+
+/// Five members with the `fast` preset, whose leases have settled.
+fn fast(seed: u64) -> (Cluster, Vec<Pid>) {
+    agreed_with(seed, 5, |at| Launch::numbered(at).config(Config::fast()))
+}
+
+#[test]
+fn with_short_leases_a_lock_passes_on_a_second_after_its_host_fails() {
+    for seed in seeds(0..10) {
+        let (mut cluster, pids) = fast(seed);
+        // One of the five is the coordinator.
+        let (holder, waiter) = (pids[seed as usize % 5], pids[(seed as usize + 1) % 5]);
+        let held = cluster.lock(holder, new(None)).expect("a valid request");
+        until_held(&mut cluster, holder, held, 5_000).expect("the lock is free");
+        let awaited = cluster.lock(waiter, new(None)).expect("a valid request");
+        assert_eq!(read_for(&mut cluster, &pids, 1_000 + 30 * seed), []);
+        cluster.crash_host(holder);
+        let failed = cluster.now();
+        until_held(&mut cluster, waiter, awaited, 5_000).expect("the waiter acquires it");
+        let took = cluster.now().since(failed);
+        println!("seed {seed}: {took:?}");
+        assert!(
+            (ms(700)..ms(1_100)).contains(&took),
+            "seed {seed}: {took:?}"
+        );
+    }
+}
+
+/// A holder stops when a third of its lease is left, so the next renewal must arrive before then.
+#[test]
+fn with_short_leases_a_holder_outlasts_the_failure_of_the_coordinators_host() {
+    for seed in seeds(0..20) {
+        let (mut cluster, pids) = fast(seed);
+        let leader = coordinator(&cluster, &pids);
+        let holder = *pids.iter().find(|pid| **pid != leader).expect("a member");
+        let lock = cluster.lock(holder, new(None)).expect("a valid request");
+        until_held(&mut cluster, holder, lock, 5_000).expect("the lock is free");
+        let (mut stops_at, mut margin) = (None, Duration::MAX);
+        for renewal in 0..30 {
+            let news = next_news(&mut cluster, holder, lock, 2_000);
+            let Some(LockNews::Held { until, lease, .. }) = news else {
+                panic!("seed {seed}: {news:?}");
+            };
+            let left = cluster.clock(holder);
+            if let Some(at) = stops_at.replace(left + (until.since(left) - lease / 3)) {
+                margin = margin.min(at.since(left));
+            }
+            if renewal == 10 {
+                cluster.run_for(ms(5 * seed));
+                cluster.crash_host(leader);
+            }
+        }
+        println!("seed {seed}: {margin:?}");
+        assert!(margin > ms(100), "seed {seed}: {margin:?}");
     }
 }

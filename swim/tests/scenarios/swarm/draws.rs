@@ -78,6 +78,9 @@ pub(super) fn config(seed: u64, size: usize) -> Config {
     let mut dice = Dice::of_topic(seed, "settings");
     let presets = [Config::lan(), Config::lan(), Config::local(), Config::wan()];
     let mut config = dice.pick(&presets).clone();
+    if Dice::of_topic(seed, "fast").chance(0.1) {
+        config = Config::fast();
+    }
     config.rings = *dice.pick(&[1, 3, 3, 5]);
     config.forget_after = *dice.pick(&[config.forget_after, secs(60)]);
     config.indirect_probes = *dice.pick(&[3, 3, 3, 0, 1, 8]);

@@ -39,6 +39,10 @@ pub(super) enum Condition {
 /// A scheduled event.
 enum Event {
     Report(Report),
+    MissedAck {
+        subject: Name,
+        by: Name,
+    },
     Testimony {
         subject: Name,
         instance: Instance,
@@ -120,6 +124,12 @@ impl Bench {
 
     pub(super) fn set_at(&mut self, when: Time, number: usize, condition: Condition) {
         self.post(when, Event::Condition(name(number), condition));
+    }
+
+    /// Schedules the notice that one member has missed an ack of another.
+    pub(super) fn miss_ack(&mut self, when: Time, by: usize, subject: usize) {
+        let (subject, by) = (name(subject), name(by));
+        self.post(when, Event::MissedAck { subject, by });
     }
 
     /// Schedules a report by one member about another.
@@ -242,6 +252,11 @@ impl Bench {
             Event::Report(report) => {
                 let subject = report.subject.clone();
                 if self.members.contains(&subject) && self.arbitration.on_report(report, now) {
+                    self.plan_probes(&subject);
+                }
+            }
+            Event::MissedAck { subject, by } => {
+                if self.arbitration.on_missed_ack(&subject, INSTANCE, &by, now) {
                     self.plan_probes(&subject);
                 }
             }

@@ -3,8 +3,13 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::sim::network::Latency;
 
-fn configs() -> [Config; 3] {
-    [Config::lan(), Config::wan(), Config::local()]
+fn configs() -> [Config; 4] {
+    [
+        Config::lan(),
+        Config::wan(),
+        Config::local(),
+        Config::fast(),
+    ]
 }
 
 #[test]
@@ -60,7 +65,7 @@ fn extreme_settings_do_not_overflow() {
 #[test]
 fn longer_timeouts_give_longer_scenarios() {
     let crash = BuiltIn::named("crash").expect("it exists");
-    let [lan, wan, local] =
+    let [lan, wan, local, _] =
         configs().map(|config| crash.scenario(50, &config, &Faults::default()).duration);
     assert!(local < lan && lan < wan, "{local:?} {lan:?} {wan:?}");
 }

@@ -1,0 +1,140 @@
+//! How soon each preset detects a failed host, what that costs, and which outages it rides out
+//! (`docs/settings.md`).
+
+use std::time::Duration;
+
+use muster_swim::sim::{Cluster, Launch, Options, Pid};
+use muster_swim::{Config, State};
+
+use crate::support::*;
+use crate::verdicts::coordinator;
+
+/// A cluster whose heartbeats and leases have settled.
+fn calm(seed: u64, members: usize, config: &Config) -> (Cluster, Vec<Pid>) {
+    let options = Options {
+        watch: false,
+        ..options()
+    };
+    let mut cluster = Cluster::new(seed, options);
+    let launch = |at| Launch::numbered(at).config(config.clone());
+    let pids = (0..members).map(|at| cluster.launch(launch(at))).collect();
+    cluster.form();
+    let phase = cluster.dice().duration(&(ms(0)..config.period));
+    cluster.run_for(config.period * 14 + phase);
+    (cluster, pids)
+}
+
+/// `count` random members, none of which votes.
+fn non_voters(cluster: &mut Cluster, count: usize) -> Vec<Pid> {
+    let mut up = cluster.up();
+    let voters = cluster.node(up[0]).agreement(cluster.now()).voters;
+    up.retain(|pid| !voters.contains(&cluster.launched(*pid).name));
+    cluster.dice().sample(&up, count)
+}
+
+fn median(what: &str, runs: u64, run: impl Fn(u64) -> Duration) -> Duration {
+    let mut times: Vec<Duration> = seeds(0..runs).into_iter().map(run).collect();
+    times.sort();
+    println!("{what}: {times:.2?}");
+    times[times.len() / 2]
+}
+
+/// The time until all survivors have the verdicts on 3 of 60 hosts.
+fn three_of_sixty(seed: u64, config: &Config) -> Duration {
+    let (mut cluster, _) = calm(seed, 60, config);
+    let gone = non_voters(&mut cluster, 3);
+    gone.iter().for_each(|pid| cluster.crash_host(*pid));
+    let up = cluster.up();
+    must(&mut cluster, secs(5), "all know", |cluster| {
+        all_see_state(cluster, &up, &gone, State::Dead)
+    })
+}
+
+#[test]
+fn three_hosts_of_sixty_are_removed_within_0_8_seconds() {
+    let took = median("lan", 21, |seed| three_of_sixty(seed, &Config::lan()));
+    assert!(took < ms(800), "{took:?}");
+}
+
+#[test]
+fn with_fast_three_hosts_of_sixty_are_removed_within_a_quarter_of_a_second() {
+    let took = median("fast", 21, |seed| three_of_sixty(seed, &Config::fast()));
+    assert!(took < ms(250), "{took:?}");
+}
+
+#[test]
+fn with_fast_the_coordinators_host_is_replaced_within_0_3_seconds() {
+    let took = median("failover", 21, |seed| {
+        let (mut cluster, _) = calm(seed, 7, &Config::fast());
+        cluster.crash_host(coordinator(&cluster).expect("there is a coordinator"));
+        must(&mut cluster, ms(600), "there is a successor", |cluster| {
+            coordinator(cluster).is_some()
+        })
+    });
+    assert!(took < ms(300), "{took:?}");
+}
+
+#[test]
+fn fast_sends_at_most_25_packets_a_second() {
+    for members in [8, 60] {
+        let (mut cluster, pids) = calm(1, members, &Config::fast());
+        let sent = |cluster: &Cluster| -> u64 {
+            let each = pids.iter().map(|pid| cluster.traffic(*pid).datagrams_sent);
+            each.sum()
+        };
+        let before = sent(&cluster);
+        cluster.run_for(secs(10));
+        let rate = (sent(&cluster) - before) as f64 / 10.0 / members as f64;
+        println!("{members} members: {rate}");
+        assert!(rate <= 25.0, "{members} members: {rate}");
+    }
+}
+
+/// Whether a member is removed because its host is unreachable for this long.
+fn is_removed_by(outage: Duration, seed: u64, config: &Config) -> bool {
+    let (mut cluster, pids) = calm(seed, 10, config);
+    let (member, began) = (non_voters(&mut cluster, 1), cluster.now());
+    // The outages drift through all phases of the heartbeats.
+    for _ in 0..12 {
+        cluster.partition(&member);
+        cluster.run_for(outage);
+        cluster.network().heal();
+        cluster.run_for(config.period * 11 + config.period / 67);
+    }
+    !event_times(&cluster, pids[0], member[0], "member-dead", began).is_empty()
+}
+
+#[test]
+fn each_preset_rides_out_its_documented_outage() {
+    let presets = [
+        ("fast", Config::fast(), 35),
+        ("local", Config::local(), 35),
+        ("lan", Config::lan(), 95),
+        ("wan", Config::wan(), 1_000),
+    ];
+    for (name, config, outage) in presets {
+        if setting("SCAN").unwrap_or(false) {
+            for step in [1, 2, 3, 4, 5, 6, 8, 12, 16, 24] {
+                let outage = config.probe_timeout_min * step - ms(4);
+                let removed = (0..8).filter(|seed| is_removed_by(outage, *seed, &config));
+                println!("{name} {outage:?}: {} of 8", removed.count());
+            }
+            continue;
+        }
+        for seed in seeds(0..4) {
+            assert!(!is_removed_by(ms(outage), seed, &config), "{name} {seed}");
+        }
+    }
+}
+
+#[test]
+fn with_fast_a_paused_process_still_has_its_stall_timeout() {
+    let config = Config::fast();
+    let (mut cluster, pids) = calm(1, 10, &config);
+    let paused = non_voters(&mut cluster, 1)[0];
+    cluster.pause(paused);
+    let took = must(&mut cluster, secs(8), "it is removed", |cluster| {
+        cluster.state(pids[0], paused) == Some(State::Dead)
+    });
+    assert!(took >= config.stall_timeout, "{took:?}");
+}
