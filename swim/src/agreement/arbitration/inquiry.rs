@@ -260,8 +260,8 @@ impl Arbitration {
         }
     }
 
-    /// Asks the silent witnesses again. If they are as many as the others, a conviction will need
-    /// the voters, so those are asked too.
+    /// Asks the silent witnesses again. If they are the majority, a conviction will need the voters,
+    /// so those are asked too. A case that stays unclear backs off instead.
     fn remind(&mut self, subject: &Name, now: Time) {
         let Some(case) = self.cases.get(subject) else {
             return;
@@ -271,6 +271,9 @@ impl Arbitration {
             return;
         };
         case.remind_at = now + self.round * REMINDER_ROUNDS;
+        if case.unclear > 0 {
+            return;
+        }
         if needs_voters {
             case.ask_voters();
         }

@@ -116,10 +116,10 @@ impl Tally {
         }
     }
 
-    /// Whether a host seems cut off, but at least half of the observers are silent themselves. The
-    /// network may then be losing everyone's packets (design: Accuracy).
+    /// Whether a host seems cut off, but most observers are silent themselves. The network
+    /// may then be losing everyone's packets (design: Accuracy).
     pub(super) fn is_sparse(&self) -> bool {
-        self.kind() == FailureKind::CutOff && self.waiting >= self.unreached_by
+        self.kind() == FailureKind::CutOff && self.waiting > self.unreached_by
     }
 
     /// The kind of failure with the most weight. A tie goes to the one with the longer wait.

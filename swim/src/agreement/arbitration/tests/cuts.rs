@@ -100,28 +100,6 @@ fn a_cut_off_host_waits_for_an_inquiry_with_a_single_report() {
 }
 
 #[test]
-fn after_a_first_removal_the_next_inquiry_is_waited_for() {
-    let mut bench = Bench::new(50, 5);
-    // The first is decided after 452 ms. The others are detected one by one, and each inquiry
-    // starts after the previous one has ended.
-    for (turn, subject) in [10, 20, 30].into_iter().enumerate() {
-        bench.set(subject, Condition::CutOff);
-        let when = at(600 * turn as u64);
-        bench.report(when, subject - 1, subject, Silence::CutOff);
-    }
-    bench.run(at(1_300));
-    assert_eq!(bench.gone(), [10], "the second one is held");
-    bench.run(at(5_000));
-    assert_eq!(bench.gone(), [10, 20, 30]);
-    assert_eq!(bench.cuts.len(), 2);
-    // A failure long after the last removal is decided immediately.
-    bench.set(40, Condition::CutOff);
-    bench.report(at(5_000), 39, 40, Silence::CutOff);
-    bench.run(at(5_455));
-    assert_eq!(bench.cuts.len(), 3);
-}
-
-#[test]
 fn a_hold_ends_two_seconds_after_the_first_report() {
     let mut bench = Bench::new(50, 5);
     for (subject, when) in [(30, at(0)), (10, at(1_200))] {

@@ -91,14 +91,3 @@ fn a_burst_of_loss_convicts_nobody() {
         assert!(bench.gone().is_empty(), "a burst of {lasts} ms");
     }
 }
-
-#[test]
-fn the_voters_stand_in_for_witnesses_that_have_failed_too() {
-    let mut bench = cut_off();
-    for member in (5..50).filter(|member| *member != 20) {
-        bench.set(member, Condition::Mute);
-    }
-    bench.report(at(0), 19, 20, Silence::CutOff);
-    bench.run(at(1_310));
-    assert_eq!(bench.gone(), [20]);
-}

@@ -117,9 +117,9 @@ fn the_voters_are_asked_when_all_witnesses_are_gone() {
     }
     bench.set(30, Condition::CutOff);
     bench.report(at(0), 0, 30, Silence::CutOff);
-    bench.run(at(1_400));
+    bench.run(at(1_200));
     assert!(bench.gone().is_empty());
-    bench.run(at(5_000));
+    bench.run(at(1_400));
     assert_eq!(bench.gone(), [30]);
 }
 
