@@ -179,8 +179,8 @@ impl Detection {
                 self.ping(seq, None, cx);
                 self.timers.set(Timer::Round(seq), cx.now + REPEAT);
             }
-            (Purpose::Witness { .. }, Stage::Direct) => self.repeat_witness_ping(seq, cx),
-            (Purpose::Watch | Purpose::Witness { .. }, _) => self.fail_round(seq, None, cx),
+            (Purpose::Witness { .. }, _) => self.on_witness_timeout(seq, cx),
+            (Purpose::Watch, _) => self.fail_round(seq, None, cx),
         }
     }
 
@@ -373,7 +373,7 @@ impl Detection {
         if is_direct {
             self.contacts
                 .note_answered(round.target.as_str(), cx.members.rings(), cx.now);
-            // Of a witness's two pings the first counts, so a member that was slow gets more time.
+            // Of a witness's pings the first counts, so a member that was slow gets more time.
             cx.emit(ToMembership::RoundTrip(
                 round.target.clone(),
                 cx.now.since(round.sent),

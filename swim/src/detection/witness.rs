@@ -8,6 +8,10 @@ use crate::effect::WitnessRequest;
 use crate::event::Silence;
 use crate::history::Finding;
 
+/// The number of pings that are spread over a witness's round. Any ack counts, so the round survives
+/// lost packets, and an outage that is over before the last ping.
+const PINGS: u32 = 4;
+
 impl Detection {
     /// Probes immediately, by datagram and by stream, without relays.
     pub(super) fn witness(&mut self, request: WitnessRequest, cx: &mut Context<'_>) {
@@ -36,21 +40,24 @@ impl Detection {
         if self.probes.start(seq, round) {
             self.ping(seq, None, cx);
             self.start_stream_probe(seq, cx);
-            self.timers
-                .set(Timer::Round(seq), cx.now + self.patience(&subject, cx) / 4);
+            self.timers.set(
+                Timer::Round(seq),
+                cx.now + self.patience(&subject, cx) / PINGS,
+            );
         }
     }
 
-    /// With a quarter of all packets lost, several witnesses would often lose a single ping at
-    /// once.
-    pub(super) fn repeat_witness_ping(&mut self, seq: u32, cx: &mut Context<'_>) {
-        if let Some(subject) = self.probes.repeat(seq).map(|round| round.target.clone()) {
-            self.ping(seq, None, cx);
-            self.timers.set(
-                Timer::Round(seq),
-                cx.now + self.patience(&subject, cx) * 3 / 4,
-            );
-        }
+    /// Sends the next ping, or ends the round after the last one.
+    pub(super) fn on_witness_timeout(&mut self, seq: u32, cx: &mut Context<'_>) {
+        let round = self.probes.repeat(seq, PINGS);
+        let Some(subject) = round.map(|round| round.target.clone()) else {
+            return self.fail_round(seq, None, cx);
+        };
+        self.ping(seq, None, cx);
+        self.timers.set(
+            Timer::Round(seq),
+            cx.now + self.patience(&subject, cx) / PINGS,
+        );
     }
 }
 

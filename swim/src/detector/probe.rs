@@ -41,8 +41,8 @@ impl Purpose {
 pub(crate) enum Stage {
     /// The direct ping was sent.
     Direct,
-    /// A witness sent a second ping.
-    Repeated,
+    /// A witness has sent this many pings.
+    Repeated(u32),
     /// The indirect probes and the stream probe were started.
     Indirect,
 }
@@ -203,11 +203,15 @@ impl Probes {
         }
     }
 
-    /// Records that a ping timed out and is sent again.
-    pub(crate) fn repeat(&mut self, seq: u32) -> Option<&Round> {
+    /// Records that a ping timed out. Returns the round, unless it has sent `most` pings.
+    pub(crate) fn repeat(&mut self, seq: u32, most: u32) -> Option<&Round> {
         let round = self.rounds.get_mut(&seq)?;
-        round.stage = Stage::Repeated;
-        Some(round)
+        let sent = match round.stage {
+            Stage::Repeated(sent) => sent,
+            Stage::Direct | Stage::Indirect => 1,
+        };
+        round.stage = Stage::Repeated(sent + 1);
+        (sent < most).then_some(round)
     }
 
     /// Handles an ack from the target or from a relay.

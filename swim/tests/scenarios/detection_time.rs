@@ -1,5 +1,5 @@
 //! How soon each preset detects a failed host, what that costs, and which outages it rides out
-//! (`docs/settings.md`).
+//! (`docs/events.md`).
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use muster_swim::sim::{Cluster, Launch, Options, Pid};
 use muster_swim::{Config, State};
 
 use crate::support::*;
-use crate::verdicts::coordinator;
+use crate::verdicts::{coordinator, view};
 
 /// A cluster whose heartbeats and leases have settled.
 fn calm(seed: u64, members: usize, config: &Config) -> (Cluster, Vec<Pid>) {
@@ -90,40 +90,40 @@ fn fast_sends_at_most_25_packets_a_second() {
     }
 }
 
-/// Whether a member is removed because its host is unreachable for this long.
+/// Whether outages of this length remove a member. They drift through all phases of its heartbeats.
 fn is_removed_by(outage: Duration, seed: u64, config: &Config) -> bool {
-    let (mut cluster, pids) = calm(seed, 10, config);
-    let (member, began) = (non_voters(&mut cluster, 1), cluster.now());
-    // The outages drift through all phases of the heartbeats.
-    for _ in 0..12 {
+    let config = Config {
+        voters: 1,
+        ..config.clone()
+    };
+    let (mut cluster, pids) = calm(seed, 6, &config);
+    let member = non_voters(&mut cluster, 1);
+    let before = view(&cluster, pids[0]);
+    for _ in 0..40 {
         cluster.partition(&member);
         cluster.run_for(outage);
         cluster.network().heal();
+        // After a false alarm, members wait for ten periods before they report a missed ack.
         cluster.run_for(config.period * 11 + config.period / 67);
     }
-    !event_times(&cluster, pids[0], member[0], "member-dead", began).is_empty()
+    view(&cluster, pids[0]) != before
 }
 
 #[test]
 fn each_preset_rides_out_its_documented_outage() {
     let presets = [
-        ("fast", Config::fast(), 35),
-        ("local", Config::local(), 35),
-        ("lan", Config::lan(), 95),
-        ("wan", Config::wan(), 1_000),
+        ("fast", Config::fast(), 75),
+        ("local", Config::local(), 75),
+        ("lan", Config::lan(), 190),
+        ("wan", Config::wan(), 950),
     ];
     for (name, config, outage) in presets {
-        if setting("SCAN").unwrap_or(false) {
-            for step in [1, 2, 3, 4, 5, 6, 8, 12, 16, 24] {
-                let outage = config.probe_timeout_min * step - ms(4);
-                let removed = (0..8).filter(|seed| is_removed_by(outage, *seed, &config));
-                println!("{name} {outage:?}: {} of 8", removed.count());
-            }
-            continue;
-        }
-        for seed in seeds(0..4) {
-            assert!(!is_removed_by(ms(outage), seed, &config), "{name} {seed}");
-        }
+        let removes = |outage| {
+            let mut seeds = seeds(0..3).into_iter();
+            seeds.any(|seed| is_removed_by(ms(outage), seed, &config))
+        };
+        assert!(!removes(outage), "{name} rides out {outage} ms");
+        assert!(removes(2 * outage), "{name} does not ride out twice that");
     }
 }
 
