@@ -504,7 +504,8 @@ pub static TABLE: &[Setting] = &[
     },
     duration!(
         lease,
-        "Maximum length of the coordinator's lease, during which no other coordinator is elected"
+        "Maximum length of the coordinator's lease, during which no other coordinator is elected. \
+         Below 500ms, the leases of locks and shards are shortened too"
     ),
     duration!(
         stall_timeout,

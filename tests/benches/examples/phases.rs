@@ -143,7 +143,8 @@ fn until_known(cluster: &mut Cluster, gone: &[Pid]) -> Vec<Observation> {
     for (at, of) in up.iter().flat_map(|at| gone.iter().map(|of| (*at, *of))) {
         while cluster.state(at, of) != Some(State::Dead) {
             assert!(cluster.now() < limit, "all know within a minute");
-            cluster.run_for(Duration::from_millis(10));
+            // Short steps, because the verdict soon removes the member from its buddies' contacts.
+            cluster.run_for(Duration::from_millis(2));
             for (reporter, event) in cluster.take_news() {
                 let mut buddies = cluster.node(reporter).contacts().into_iter();
                 let buddy = buddies.find(|buddy| buddy.name == event.member.name);
