@@ -327,6 +327,7 @@ muster_status muster_client_open(const char *socket,
  Returns the path of the agent's socket, borrowed from the client.
  */
 const char *muster_client_socket(const muster_client *client);
+muster_status muster_client_with_reuse(const muster_client *client, muster_client **reusing, muster_error **error);
 
 /*
  Frees a client. Accepts NULL.

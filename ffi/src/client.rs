@@ -14,7 +14,7 @@ use crate::failure::Failure;
 use crate::origin::{CREATE_NEW, Origin};
 use crate::text::{Content, Text};
 
-/// The maximum size of a request. It fits into the socket buffer of a new connection, so sending
+/// The maximum size of a request. It fits into the socket buffer of an idle connection, so sending
 /// never blocks and C only has to poll for readability. The agent's own limit is lower.
 const REQUEST_BYTES: usize = 128 * 1024;
 
@@ -24,7 +24,7 @@ const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 /// The problem type for a path that the agent does not have.
 const NO_SUCH_ROUTE: &str = "urn:muster:problem:no-such-route";
 
-/// A client of one agent. It holds no connection, so it is thread-safe and usable after a fork.
+/// A client of one agent. It is thread-safe and usable after a fork.
 #[derive(Debug)]
 pub struct Client {
     pub(crate) agent: muster_client::Client,
@@ -58,6 +58,14 @@ impl Client {
         let agent = muster_client::Client::find_within(socket, timeout(timeout_ms))?;
         let socket_path = Text::new(agent.socket().to_string_lossy().as_bytes());
         Ok(Client { agent, socket_path })
+    }
+
+    /// A client of the same agent whose non-blocking requests reuse connections too.
+    pub(crate) fn with_reuse(&self) -> Client {
+        Client {
+            agent: self.agent.clone().with_reuse(),
+            socket_path: Text::new(self.socket_path.as_str()),
+        }
     }
 
     /// A client of the same agent with a different timeout.

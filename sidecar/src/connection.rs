@@ -4,6 +4,7 @@ use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 
 use muster_peer::fork::ProcessLocal;
@@ -12,7 +13,13 @@ use smol::io::{AsyncRead, AsyncWrite};
 
 /// A non-blocking connection. Clones share the socket.
 #[derive(Debug)]
-pub(crate) struct Connection<S: AsFd>(Arc<Async<ProcessLocal<S>>>);
+pub(crate) struct Connection<S: AsFd>(Arc<Shared<S>>);
+
+#[derive(Debug)]
+struct Shared<S: AsFd> {
+    socket: Async<ProcessLocal<S>>,
+    is_reset: AtomicBool,
+}
 
 impl<S: AsFd> Connection<S> {
     /// Waits until `accept` returns a connection of the listener.
@@ -21,11 +28,31 @@ impl<S: AsFd> Connection<S> {
         accept: impl Fn(&L) -> io::Result<S>,
     ) -> io::Result<Connection<S>> {
         let accepting = listener.read_with(|listener| ProcessLocal::open(|| accept(listener)));
-        Ok(Connection(Arc::new(Async::new(accepting.await?)?)))
+        Ok(Connection(Arc::new(Shared {
+            socket: Async::new(accepting.await?)?,
+            is_reset: AtomicBool::new(false),
+        })))
     }
 
     pub(crate) fn socket(&self) -> &S {
-        self.0.get_ref()
+        self.0.socket.get_ref()
+    }
+
+    /// For a UNIX socket: whether the peer is known to have closed it without reading the last
+    /// data that was written.
+    pub(crate) fn is_reset(&self) -> bool {
+        self.0.is_reset.load(Ordering::Relaxed)
+    }
+
+    fn note_reset(&self, result: io::Result<usize>) -> io::Result<usize> {
+        let resets = [io::ErrorKind::ConnectionReset, io::ErrorKind::BrokenPipe];
+        if result
+            .as_ref()
+            .is_err_and(|error| resets.contains(&error.kind()))
+        {
+            self.0.is_reset.store(true, Ordering::Relaxed);
+        }
+        result
     }
 
     fn poll_write_with(
@@ -36,9 +63,9 @@ impl<S: AsFd> Connection<S> {
         loop {
             match write(self.socket()) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                result => return Poll::Ready(result),
+                result => return Poll::Ready(self.note_reset(result)),
             }
-            ready!(self.0.poll_writable(context))?;
+            ready!(self.0.socket.poll_writable(context))?;
         }
     }
 }
@@ -51,7 +78,7 @@ impl<S: AsFd> Clone for Connection<S> {
 
 impl<S: AsFd> AsFd for Connection<S> {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.0.as_fd()
+        self.0.socket.as_fd()
     }
 }
 
@@ -67,9 +94,9 @@ where
         loop {
             match self.socket().read(buffer) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                result => return Poll::Ready(result),
+                result => return Poll::Ready(self.note_reset(result)),
             }
-            ready!(self.0.poll_readable(context))?;
+            ready!(self.0.socket.poll_readable(context))?;
         }
     }
 }

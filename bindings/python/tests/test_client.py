@@ -315,8 +315,11 @@ def test_exceptions_of_signal_handlers_leave_no_stream_busy(sidecar: Any) -> Non
 
 def test_exceptions_of_signal_handlers_leave_no_connection_open(sidecar: Any) -> None:
     client = sidecar.client()
+    gc.collect()
     before = len(os.listdir("/proc/self/fd"))
     interrupted(300, client.members)
+    # The client keeps its idle connections.
+    del client
     gc.collect()
     assert len(os.listdir("/proc/self/fd")) == before
 

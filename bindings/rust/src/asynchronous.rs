@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::attached::{Attached, Attaching, AttachmentState, Changing};
 use crate::calls::{Call, CallRequest, Inbox, Outcomes};
 use crate::client::{Client, VERSION_TIMEOUT};
+use crate::consumer::{self, Consumer, ConsumerRequest};
 use crate::error::Error;
 use crate::feed::News;
 use crate::http::Request;
@@ -126,7 +127,7 @@ impl AsyncClient {
     pub async fn call(&self, call: &Call<'_>) -> Result<AsyncOutcomes, Error> {
         let request = call.request();
         let patience = call.patience();
-        let mut calling = CallRequest::new(self.socket(), &request, patience);
+        let mut calling = CallRequest::new(&self.0, &request, patience);
         match finish_async(&mut calling, patience).await {
             Ok(outcomes) => Ok(AsyncOutcomes(outcomes)),
             Err(error) => Err(self.with_agent_version(error).await),
@@ -143,6 +144,16 @@ impl AsyncClient {
         );
         match finish_async(&mut opening, self.patience()).await {
             Ok(lines) => Ok(AsyncInbox(Inbox::new(lines))),
+            Err(error) => Err(self.with_agent_version(error).await),
+        }
+    }
+
+    /// Receives calls that have already begun. See [`Client::consume`].
+    pub async fn consume(&self, topic: &str) -> Result<AsyncConsumer, Error> {
+        let requests = consumer::requests(topic);
+        let mut opening = ConsumerRequest::new(&self.0, &requests);
+        match finish_async(&mut opening, self.patience()).await {
+            Ok(consumer) => Ok(AsyncConsumer(consumer)),
             Err(error) => Err(self.with_agent_version(error).await),
         }
     }
@@ -184,7 +195,8 @@ impl AsyncClient {
     }
 
     async fn send(&self, request: &Request<'_>, patience: Duration) -> Result<Response, Error> {
-        finish_async(&mut Exchange::new(self.socket(), request), patience).await
+        let mut exchange = Exchange::new(self.socket(), request).in_pool(self.0.pool());
+        finish_async(&mut exchange, patience).await
     }
 
     /// Adds the agent's version to an error that indicates a version mismatch.
@@ -345,6 +357,29 @@ pub struct AsyncInbox(Inbox);
 
 impl AsyncInbox {
     /// Waits for the next call. After an error, such as when the agent restarts, open a new inbox.
+    pub async fn next(&mut self) -> Result<Offered, Error> {
+        finish_async(&mut self.0, Duration::MAX).await
+    }
+}
+
+/// The incoming calls of a topic, which have already begun. The async version of [`Consumer`].
+///
+/// ```no_run
+/// # async fn example() -> Result<(), muster_client::Error> {
+/// let client = muster_client::AsyncClient::find(None)?;
+/// let mut calls = client.consume("kill").await?;
+/// loop {
+///     let call = calls.next().await?;
+///     client.answer_call(call.id, 0, b"done").await?;
+/// }
+/// # }
+/// ```
+#[derive(Debug)]
+pub struct AsyncConsumer(Consumer);
+
+impl AsyncConsumer {
+    /// Waits for the next call. Dropping the future loses no call. After an error, such as when the
+    /// agent restarts, open a new consumer.
     pub async fn next(&mut self) -> Result<Offered, Error> {
         finish_async(&mut self.0, Duration::MAX).await
     }

@@ -1,13 +1,13 @@
 //! Calls between members: the request, its outcomes, and the consumer's inbox.
 
 use std::borrow::Cow;
-use std::path::Path;
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
+use crate::client::Client;
 use crate::error::Error;
 use crate::http::Request;
 use crate::lines::{Line, Lines, LinesRequest};
@@ -15,6 +15,9 @@ use crate::question::{BYTES, written};
 use crate::shapes::{CallSummary, Called, Offered};
 use crate::uri::{percent_encoded, query, target};
 use crate::waiting::{Operation, Readiness, finish};
+
+/// The reason to report if the agent has no routes for calls.
+pub(crate) const UNSUPPORTED: &str = "it does not support calls";
 
 /// The default deadline of a call.
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -239,11 +242,12 @@ pub(crate) struct CallRequest<'a> {
 impl<'a> CallRequest<'a> {
     /// `patience` is the timeout for each outcome.
     pub(crate) fn new(
-        socket: &'a Path,
+        client: &'a Client,
         request: &'a Request<'a>,
         patience: Duration,
     ) -> CallRequest<'a> {
-        let opening = LinesRequest::new(socket, request, "it does not support calls");
+        let opening = LinesRequest::new(client.socket(), request, UNSUPPORTED);
+        let opening = opening.in_pool(client.pool());
         CallRequest { opening, patience }
     }
 }

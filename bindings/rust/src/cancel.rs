@@ -64,6 +64,14 @@ impl Canceller {
         Ok(())
     }
 
+    /// Leaves the connection alone from now on, because another request may get it. If it was shut
+    /// down already, that request's write fails, and it takes another connection.
+    pub(crate) fn unfollow(&self) {
+        if !self.generation.is_inherited() {
+            self.state().socket = Weak::new();
+        }
+    }
+
     /// Whether the request was cancelled, or belongs to the parent of this process.
     pub(crate) fn is_cancelled(&self) -> bool {
         self.generation.is_inherited() || self.state().is_cancelled

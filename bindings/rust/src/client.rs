@@ -2,17 +2,20 @@
 
 use std::env;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::attached::{Attached, Attaching};
 use crate::calls::{Call, CallRequest, Inbox, Outcomes};
 use crate::connection::Connection;
+use crate::consumer::{self, Consumer, ConsumerRequest};
 use crate::error::{Attempt, Error};
 use crate::events::Events;
 use crate::http::Request;
 use crate::lines::{LinesRequest, PendingLines};
 use crate::locks::{LockLines, LockRequest, WantedLock};
 use crate::pending::{Exchange, Pending, Response};
+use crate::pool::Pool;
 use crate::question::{self, Question};
 use crate::shapes::Registration;
 use crate::shards::{
@@ -29,7 +32,8 @@ pub(crate) const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A blocking client of one agent.
 ///
-/// Each request opens its own connection, so any number of threads may share a client.
+/// Any number of threads may share a client, and a forked child may use it. A client and its clones
+/// keep up to 64 idle connections for later requests.
 ///
 /// ```no_run
 /// # fn main() -> Result<(), muster_client::Error> {
@@ -42,11 +46,23 @@ pub(crate) const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 /// # Ok(())
 /// # }
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Client {
     socket: PathBuf,
     patience: Duration,
+    pool: Arc<Pool>,
+    /// Whether the requests that expose their descriptor use the pool too.
+    always_reuses: bool,
 }
+
+impl PartialEq for Client {
+    fn eq(&self, other: &Client) -> bool {
+        (&self.socket, self.patience, self.always_reuses)
+            == (&other.socket, other.patience, other.always_reuses)
+    }
+}
+
+impl Eq for Client {}
 
 impl Client {
     /// Finds the agent at `socket`. With `None`, it uses `MUSTER_SOCKET`, or else the first of the
@@ -87,6 +103,8 @@ impl Client {
         Client {
             socket: socket.into(),
             patience: DEFAULT_TIMEOUT,
+            pool: Arc::default(),
+            always_reuses: false,
         }
     }
 
@@ -95,6 +113,24 @@ impl Client {
     #[must_use]
     pub fn with_patience(self, patience: Duration) -> Client {
         Client { patience, ..self }
+    }
+
+    /// Makes [`begin`](Client::begin), and [`begin_lines`](Client::begin_lines) for a call, reuse
+    /// connections as the blocking methods do.
+    ///
+    /// Dropping such a request may leave its descriptor open, so remove it from your event loop
+    /// first. Calls that the agent has not accepted yet may overtake each other.
+    ///
+    /// ```
+    /// let client = muster_client::Client::at("/run/muster/muster.sock").with_reuse();
+    /// ```
+    #[must_use]
+    pub fn with_reuse(self) -> Client {
+        let always_reuses = true;
+        Client {
+            always_reuses,
+            ..self
+        }
     }
 
     /// The path of the agent's socket.
@@ -123,7 +159,7 @@ impl Client {
     /// Sends a request without blocking, for your own event loop. Returns `None` if the agent
     /// cannot accept another connection now: retry shortly.
     pub fn begin(&self, request: &Request<'_>) -> Result<Option<Pending>, Error> {
-        Pending::begin(&self.socket, request)
+        Pending::begin_in(self.exposed_pool(), &self.socket, request)
     }
 
     /// Like [`begin`](Client::begin), for a response that is a stream of JSON lines, such as that
@@ -144,7 +180,7 @@ impl Client {
     /// # }
     /// ```
     pub fn begin_lines(&self, request: &Request<'_>) -> Result<Option<PendingLines>, Error> {
-        PendingLines::begin(&self.socket, request)
+        PendingLines::begin(self.exposed_pool(), &self.socket, request)
     }
 
     /// Opens an event stream without blocking. It starts after the cursor `since`, or with the next
@@ -191,10 +227,7 @@ impl Client {
     /// Sends a call. [`Outcomes`] has one outcome for each member that was called.
     pub fn call(&self, call: &Call<'_>) -> Result<Outcomes, Error> {
         let (request, patience) = (call.request(), call.patience());
-        let calling = finish(
-            &mut CallRequest::new(&self.socket, &request, patience),
-            patience,
-        );
+        let calling = finish(&mut CallRequest::new(self, &request, patience), patience);
         calling.map_err(|error| self.with_agent_version(error))
     }
 
@@ -210,6 +243,14 @@ impl Client {
         lines
             .map(Inbox::new)
             .map_err(|error| self.with_agent_version(error))
+    }
+
+    /// Like [`inbox`](Client::inbox), but each call has already begun: do the work, and answer it.
+    /// See the example of [`Consumer`].
+    pub fn consume(&self, topic: &str) -> Result<Consumer, Error> {
+        let requests = consumer::requests(topic);
+        let opened = finish(&mut ConsumerRequest::new(self, &requests), self.patience);
+        opened.map_err(|error| self.with_agent_version(error))
     }
 
     /// Requests a cluster-wide lock. Keep reading the returned lines: they report the lock's state,
@@ -279,8 +320,17 @@ impl Client {
         Attached::start(&self.socket, request, opened)
     }
 
+    pub(crate) fn pool(&self) -> &Arc<Pool> {
+        &self.pool
+    }
+
+    fn exposed_pool(&self) -> Option<&Arc<Pool>> {
+        self.always_reuses.then_some(&self.pool)
+    }
+
     fn send(&self, request: &Request<'_>, patience: Duration) -> Result<Response, Error> {
-        finish(&mut Exchange::new(&self.socket, request), patience)
+        let mut exchange = Exchange::new(&self.socket, request).in_pool(&self.pool);
+        finish(&mut exchange, patience)
     }
 
     /// Adds the agent's version to an error that indicates a version mismatch.

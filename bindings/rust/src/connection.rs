@@ -57,10 +57,30 @@ impl Connection {
     /// later.
     pub(crate) fn send(&mut self, head: &[u8], body: &[u8]) -> io::Result<()> {
         let sent = self.send_some(&[IoSlice::new(head), IoSlice::new(body)])?;
+        self.keep_unsent(head, body, sent);
+        Ok(())
+    }
+
+    /// Like `send`, but returns false if the peer has closed the connection. Nothing was sent then.
+    pub(crate) fn try_send(&mut self, head: &[u8], body: &[u8]) -> bool {
+        let parts = [IoSlice::new(head), IoSlice::new(body)];
+        let mut nothing = SendAncillaryBuffer::default();
+        let sent = sendmsg(&*self.socket, &parts, &mut nothing, SendFlags::NOSIGNAL);
+        sent.map(|sent| self.keep_unsent(head, body, sent)).is_ok()
+    }
+
+    fn keep_unsent(&mut self, head: &[u8], body: &[u8], sent: usize) {
         if sent < head.len() + body.len() {
             self.unsent = [head, body].concat().split_off(sent);
         }
-        Ok(())
+    }
+
+    /// Another owner of the socket, for the next request.
+    pub(crate) fn share(&self) -> Connection {
+        Connection {
+            socket: Arc::clone(&self.socket),
+            unsent: Vec::new(),
+        }
     }
 
     /// Whether the connection was opened by a process from which this one was forked.

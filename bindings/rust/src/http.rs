@@ -1,5 +1,4 @@
-//! A minimal sans-IO HTTP/1.1 client, for one request per connection. The decoder accepts the
-//! response in pieces of any size.
+//! A minimal sans-IO HTTP/1.1 client. The decoder accepts a response in pieces of any size.
 
 mod request;
 #[cfg(test)]

@@ -29,7 +29,7 @@
 //! | elect a leader | [`Client::lock`] with a [`WantedLock`] |
 //! | split work among workers | [`Client::run_shards`], [`ShardRunner`], [`Client::join_shards`] |
 //! | call other members | [`Client::call`] with a [`Call`] |
-//! | receive calls | [`Client::inbox`] |
+//! | receive calls | [`Client::consume`], [`Client::inbox`] |
 //! | record work in progress | [`Client::write_ledger`] |
 //! | take over a dead member's work | [`Client::left_ledgers`], [`Client::ledger`] |
 //! | read responses and errors | [`shapes`], [`Error`] |
@@ -52,6 +52,7 @@ mod cancel;
 mod client;
 mod clock;
 mod connection;
+mod consumer;
 mod error;
 mod events;
 mod feed;
@@ -61,6 +62,7 @@ mod lines;
 mod locks;
 mod methods;
 mod pending;
+mod pool;
 pub mod question;
 mod resume;
 pub mod shapes;
@@ -73,13 +75,14 @@ mod waiting;
 
 #[cfg(feature = "async")]
 pub use asynchronous::{
-    AsyncAttached, AsyncClient, AsyncEvents, AsyncInbox, AsyncLockLines, AsyncOutcomes,
-    AsyncShardInbox, AsyncShardLines,
+    AsyncAttached, AsyncClient, AsyncConsumer, AsyncEvents, AsyncInbox, AsyncLockLines,
+    AsyncOutcomes, AsyncShardInbox, AsyncShardLines,
 };
 pub use attached::{Attached, AttachmentState};
 pub use calls::{Call, Inbox, Outcomes};
 pub use cancel::Canceller;
 pub use client::Client;
+pub use consumer::Consumer;
 pub use error::{Attempt, Error};
 pub use events::{Events, EventsWaker, Waited};
 pub use feed::News;

@@ -4,6 +4,7 @@ use std::io;
 use std::marker::PhantomData;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
@@ -14,6 +15,7 @@ use crate::connection::Connection;
 use crate::error::Error;
 use crate::http::Request;
 use crate::pending::{Pending, Progress};
+use crate::pool::Pool;
 use crate::resume::{self, Observer, Resumer};
 use crate::shards::ShardHandle;
 use crate::waiting::{Operation, Readiness};
@@ -32,9 +34,21 @@ const LINE_BYTES: usize = 512 * 1024;
 /// A lock or a shard worker that is requested this way is resumed when the agent restarts.
 #[derive(Debug)]
 pub struct PendingLines {
+    /// Dropped before the reader returns its connection to the pool.
+    _unfollow: Option<Unfollow>,
     reader: LineReader,
     resumer: Option<Resumer>,
     canceller: Canceller,
+}
+
+/// Keeps a late [`Canceller::cancel`] away from the next request on a reused connection.
+#[derive(Debug)]
+struct Unfollow(Canceller);
+
+impl Drop for Unfollow {
+    fn drop(&mut self) {
+        self.0.unfollow();
+    }
 }
 
 /// The next item of a streamed response.
@@ -48,11 +62,28 @@ pub enum Line<T> {
 
 impl PendingLines {
     /// Connects and sends the request. Returns `None` if the agent's listen queue is full.
+    /// Only a call uses the pool, because other streams end with their connection.
     pub(crate) fn begin(
+        pool: Option<&Arc<Pool>>,
         socket: &Path,
         request: &Request<'_>,
     ) -> Result<Option<PendingLines>, Error> {
-        PendingLines::begin_with(socket, request, "", Canceller::new())
+        let canceller = Canceller::new();
+        let Some(pool) = pool.filter(|_| request.target().starts_with("/v1/calls/")) else {
+            return PendingLines::begin_with(socket, request, "", canceller);
+        };
+        let clock = ClockCheck::start();
+        let Some(pending) = Pending::begin_pooled(pool, socket, request, &offset_header())? else {
+            return Ok(None);
+        };
+        let followed = canceller.follow(pending.connection());
+        followed.map_err(|error| Error::disconnected(socket, error))?;
+        Ok(Some(PendingLines {
+            _unfollow: Some(Unfollow(canceller.clone())),
+            reader: LineReader::new(pending, clock),
+            resumer: None,
+            canceller,
+        }))
     }
 
     fn begin_with(
@@ -69,6 +100,7 @@ impl PendingLines {
         };
         let resumer = is_leased.then(|| Resumer::new(request, &reader));
         Ok(Some(PendingLines {
+            _unfollow: None,
             resumer: resumer.transpose()?,
             reader,
             canceller,
@@ -155,11 +187,15 @@ impl LineReader {
         let clock = ClockCheck::start();
         let headers = offset_header() + headers;
         let pending = Pending::begin_with(socket, request, &headers, connected)?;
-        Ok(pending.map(|pending| LineReader {
+        Ok(pending.map(|pending| LineReader::new(pending, clock)))
+    }
+
+    fn new(pending: Pending, clock: ClockCheck) -> LineReader {
+        LineReader {
             pending,
             unsupported: "its response is not a stream of JSON lines",
             clock,
-        }))
+        }
     }
 
     pub(crate) fn socket(&self) -> &Path {
@@ -284,6 +320,7 @@ pub(crate) struct LinesRequest<'a, T> {
     unsupported: &'static str,
     headers: String,
     canceller: Canceller,
+    pool: Option<&'a Arc<Pool>>,
     lines: Option<PendingLines>,
     of: PhantomData<fn() -> T>,
 }
@@ -301,6 +338,7 @@ impl<'a, T> LinesRequest<'a, T> {
             unsupported,
             headers: String::new(),
             canceller: Canceller::new(),
+            pool: None,
             lines: None,
             of: PhantomData,
         }
@@ -315,6 +353,12 @@ impl<'a, T> LinesRequest<'a, T> {
         }
     }
 
+    /// Reuses a connection of this pool, for a call without additional headers.
+    pub(crate) fn in_pool(self, pool: &'a Arc<Pool>) -> LinesRequest<'a, T> {
+        let pool = Some(pool);
+        LinesRequest { pool, ..self }
+    }
+
     /// Abandons the request, so that it is sent again.
     pub(crate) fn reset(&mut self) {
         self.lines = None;
@@ -327,8 +371,12 @@ impl<T: DeserializeOwned> Operation for LinesRequest<'_, T> {
     fn advance(&mut self) -> Result<Option<Lines<T>>, Error> {
         if self.lines.is_none() {
             let canceller = self.canceller.clone();
-            self.lines =
-                PendingLines::begin_with(self.socket, self.request, &self.headers, canceller)?;
+            self.lines = match self.pool {
+                Some(_) => PendingLines::begin(self.pool, self.socket, self.request)?,
+                None => {
+                    PendingLines::begin_with(self.socket, self.request, &self.headers, canceller)?
+                }
+            };
         }
         let Some(lines) = &mut self.lines else {
             return Ok(None);

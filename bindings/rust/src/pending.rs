@@ -2,6 +2,7 @@
 
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -11,6 +12,7 @@ use crate::attached::mark_write;
 use crate::connection::{Connection, READ_BYTES, RESPONSE_BYTES, Read};
 use crate::error::Error;
 use crate::http::{Decoder, Head, Request};
+use crate::pool::{self, Loan, Pool};
 use crate::waiting::{Operation, Readiness};
 
 /// A complete, successful response.
@@ -101,6 +103,8 @@ pub struct Pending {
     /// The part of the body that was received and not yet consumed.
     pub(crate) body: Vec<u8>,
     buffer: Vec<u8>,
+    /// Set if the connection may be reused after a complete response.
+    loan: Option<Loan>,
 }
 
 /// The result of one read.
@@ -121,6 +125,35 @@ impl Pending {
         Pending::begin_with(socket, &request, headers, |_| Ok(()))
     }
 
+    /// Like [`Pending::begin`], with a connection from the pool if there is one.
+    pub(crate) fn begin_in(
+        pool: Option<&Arc<Pool>>,
+        socket: &Path,
+        request: &Request<'_>,
+    ) -> Result<Option<Pending>, Error> {
+        let Some(pool) = pool else {
+            return Pending::begin(socket, request);
+        };
+        let (request, headers) = mark_write(socket, request);
+        Pending::begin_pooled(pool, socket, &request, headers)
+    }
+
+    /// Sends a request with additional header lines on a connection that returns to the pool.
+    pub(crate) fn begin_pooled(
+        pool: &Arc<Pool>,
+        socket: &Path,
+        request: &Request<'_>,
+        headers: &str,
+    ) -> Result<Option<Pending>, Error> {
+        let head = request.head_with(&[headers, pool::HEADER].concat());
+        let sent = pool.send(socket, (&head.map_err(Error::Invalid)?, request.body()));
+        let Some(sent) = sent.map_err(|error| Error::no_agent(socket, error))? else {
+            return Ok(None);
+        };
+        let (connection, loan) = sent.map_err(|error| Error::disconnected(socket, error))?;
+        Ok(Some(Pending::new(socket, connection, request, Some(loan))))
+    }
+
     /// Like [`Pending::begin`], with additional header lines. `connected` runs before anything is
     /// sent.
     pub(crate) fn begin_with(
@@ -136,13 +169,27 @@ impl Pending {
         };
         let sent = connected(&connection).and_then(|()| connection.send(&head, request.body()));
         sent.map_err(|error| Error::disconnected(socket, error))?;
-        Ok(Some(Pending {
+        Ok(Some(Pending::new(socket, connection, request, None)))
+    }
+
+    fn new(
+        socket: &Path,
+        connection: Connection,
+        request: &Request<'_>,
+        loan: Option<Loan>,
+    ) -> Pending {
+        Pending {
             socket: socket.to_owned(),
             connection,
             decoder: Decoder::new(request.method()),
             body: Vec::new(),
             buffer: vec![0; READ_BYTES],
-        }))
+            loan,
+        }
+    }
+
+    pub(crate) fn connection(&self) -> &Connection {
+        &self.connection
     }
 
     /// Whether part of the request is still to be sent.
@@ -196,13 +243,27 @@ impl Pending {
             }
         };
         let pushed = self.decoder.push(&self.buffer[..count], &mut self.body);
-        pushed.map_err(|error| Error::not_muster(&self.socket, error))?;
+        if let Err(error) = pushed {
+            self.loan = None;
+            return Err(Error::not_muster(&self.socket, error));
+        }
         if self.body.len() > RESPONSE_BYTES {
             return Err(Error::not_muster(&self.socket, "its response is too long"));
         }
         match self.decoder.is_done() {
             true => Ok(Progress::Done),
             false => Ok(Progress::More),
+        }
+    }
+}
+
+/// An incomplete response closes the connection, which cancels the request.
+impl Drop for Pending {
+    fn drop(&mut self) {
+        if let (Some(loan), Some(head)) = (self.loan.take(), self.decoder.head())
+            && self.decoder.is_done()
+        {
+            loan.give_back(&self.connection, head);
         }
     }
 }
@@ -217,6 +278,7 @@ impl AsFd for Pending {
 pub(crate) struct Exchange<'a> {
     socket: &'a Path,
     request: &'a Request<'a>,
+    pool: Option<&'a Arc<Pool>>,
     call: Option<Pending>,
 }
 
@@ -225,8 +287,15 @@ impl<'a> Exchange<'a> {
         Exchange {
             socket,
             request,
+            pool: None,
             call: None,
         }
+    }
+
+    /// Reuses a connection of this pool.
+    pub(crate) fn in_pool(self, pool: &'a Arc<Pool>) -> Exchange<'a> {
+        let pool = Some(pool);
+        Exchange { pool, ..self }
     }
 }
 
@@ -235,7 +304,7 @@ impl Operation for Exchange<'_> {
 
     fn advance(&mut self) -> Result<Option<Response>, Error> {
         if self.call.is_none() {
-            self.call = Pending::begin(self.socket, self.request)?;
+            self.call = Pending::begin_in(self.pool, self.socket, self.request)?;
         }
         self.call.as_mut().map_or(Ok(None), Pending::take)
     }

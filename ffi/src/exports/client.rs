@@ -21,14 +21,26 @@ export! {
     /// default path where an agent is listening. Waits up to `timeout_ms` for an agent to start (0:
     /// do not wait; negative: no limit).
     ///
-    /// The client holds no connection. It is thread-safe, and a child may use it after `fork`. Free
-    /// it with `muster_client_free`, which does not affect the handles that were opened with it.
+    /// The client keeps up to 64 idle connections for its blocking requests. It is thread-safe, and
+    /// a child may use it after `fork`. Free it with `muster_client_free`, which does not affect
+    /// the handles that were opened with it.
     fn muster_client_open(
         socket: *const c_char,
         timeout_ms: i64,
         client: Out<'_, Client>,
     ) -> Status {
         client.put(Client::find(socket.optional()?, timeout_ms)?);
+        Ok(())
+    }
+
+    /// Creates a client of the same agent that also reuses connections for `muster_client_call`,
+    /// and for calls with `muster_client_lines`. Free both clients, in any order.
+    ///
+    /// Taking the response of such a request, or freeing it, may leave its descriptor open: remove
+    /// it from an epoll set yourself, before this client sends another request. Calls that the
+    /// agent has not accepted yet may overtake each other.
+    fn muster_client_with_reuse(client: Option<&Client>, reusing: Out<'_, Client>) -> Status {
+        reusing.put(client.with_reuse());
         Ok(())
     }
 

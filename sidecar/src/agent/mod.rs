@@ -48,7 +48,7 @@ pub use command::{
 };
 pub use events::EventLog;
 pub(crate) use features::{
-    AppSnapshot, Resumption, Selection, ServiceFailure, Serving, ShardFailure, Worker,
+    AppSnapshot, Delivery, Resumption, Selection, ServiceFailure, Serving, ShardFailure, Worker,
 };
 pub use handle::Handle;
 pub(crate) use handle::{Listeners, Paths};

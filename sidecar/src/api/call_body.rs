@@ -13,6 +13,7 @@ use smol::Timer;
 use smol::channel::Receiver;
 use smol::stream::{self, Stream, StreamExt};
 
+use super::delivery_check::DeliveryCheck;
 use super::shared::Stopping;
 use crate::agent::{Attending, Calling};
 use crate::shapes::{CallSummary, Called, Offered};
@@ -36,6 +37,7 @@ enum Progress {
 
 /// Sends one line for each call that is offered to the consumer.
 pub(super) struct InboxBody {
+    check: Option<DeliveryCheck>,
     _attending: Attending,
     offers: Pin<Box<Receiver<ShardOffer>>>,
     keep_alive: Timer,
@@ -126,11 +128,13 @@ pub(super) fn called(member: &Name, instance: Option<Instance>, outcome: CallOut
 impl InboxBody {
     pub(super) fn new(
         attending: Attending,
+        check: Option<DeliveryCheck>,
         keep_alive_interval: Duration,
         stopping: Stopping,
     ) -> InboxBody {
         InboxBody {
             offers: Box::pin(attending.offers()),
+            check,
             _attending: attending,
             keep_alive: Timer::after(keep_alive_interval),
             keep_alive_interval,
@@ -144,6 +148,7 @@ impl InboxBody {
         }
         if let Poll::Ready(offer) = self.offers.as_mut().poll_next(context) {
             return Poll::Ready(offer.map(|(offer, shard)| {
+                let begin_by = self.check.as_mut().and_then(|check| check.send(offer.id));
                 let (body, body_base64) = text_or_base64(offer.body);
                 let offered = Offered {
                     id: offer.id.0,
@@ -153,8 +158,15 @@ impl InboxBody {
                     body_base64,
                     left_ms: u64::try_from(offer.left.as_millis()).unwrap_or(u64::MAX),
                 };
-                line(&InboxLine { offered, shard })
+                line(&InboxLine {
+                    offered,
+                    shard,
+                    begin_by,
+                })
             }));
+        }
+        if let Some(check) = &mut self.check {
+            ready!(check.poll(context));
         }
         ready!(Pin::new(&mut self.keep_alive).poll(context));
         self.keep_alive.set_after(self.keep_alive_interval);

@@ -41,6 +41,16 @@ impl ReadCheck {
     pub(super) fn is_read(&self) -> bool {
         muster_peer::unread(&self.0).is_ok_and(|bytes| bytes == 0)
     }
+
+    /// Whether it is certain that some of what was written is still unread.
+    pub(super) fn has_unread(&self) -> bool {
+        muster_peer::unread(&self.0).is_ok_and(|bytes| bytes > 0)
+    }
+
+    /// Whether the client has closed the connection without reading the last write.
+    pub(super) fn is_reset(&self) -> bool {
+        self.0.is_reset()
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,6 +9,7 @@ mod app_resume;
 mod call_body;
 mod client_clock;
 mod consul;
+mod delivery_check;
 #[cfg(feature = "fuzz")]
 pub(crate) mod fuzz;
 mod http;

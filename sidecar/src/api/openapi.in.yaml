@@ -598,6 +598,14 @@ paths:
           description: >-
             With `session`: receive only the calls to this shard. They then bypass the worker's other consumers.
           schema: *shard
+        begin_on_delivery:
+          description: >-
+            The current time, in seconds of `CLOCK_BOOTTIME`. The agent may then begin a call when it delivers it, and
+            adds `begin_by` to its line. Read from the connection only when you are ready to start a call. Cannot be
+            combined with the other parameters.
+          schema: { type: string }
+      header:
+        Muster-Clock-Offset: *clock_offset
       responses:
         200:
           description: One line for each call. Blank lines are keep-alives.

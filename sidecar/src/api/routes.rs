@@ -329,7 +329,7 @@ impl Context {
                 let clock = ClientClock::of(&head.headers)?;
                 self.call((&argument, &second), &query, clock, body).await
             }
-            Endpoint::Inbox => self.inbox(&argument, &query).await,
+            Endpoint::Inbox => self.inbox(&argument, &query, &head).await,
             Endpoint::Begin => self.begin_call(&argument).await,
             Endpoint::Answered => self.answer_call(&argument, &query, body).await,
             Endpoint::Ledgers => self.left_ledgers(&query).await,

@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hyper::body::Incoming;
+use hyper::body::{Body, Incoming};
 use hyper::header::{CONNECTION, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -27,7 +27,7 @@ use super::shared::Shared;
 use super::slots::{Slot, Slots, Usage};
 use super::socket::Listener;
 use super::stream::ResponseBody;
-use super::timer::SmolTimer;
+use super::timer::HeadTimer;
 use crate::agent::AcceptErrorLog;
 
 /// The server's limits. Each has a test.
@@ -38,6 +38,9 @@ pub(crate) struct Bounds {
     pub(super) connections: usize,
     /// Connections that hold a lock, an attachment, an inbox or a call.
     pub(super) sessions: usize,
+    /// Connections that clients may keep open between requests. Beyond it, a client is not invited
+    /// to keep its connection, and no request is rejected.
+    pub(super) reused: usize,
     /// Connections over the limit that are handled at the same time. Others wait in the listen
     /// backlog.
     pub(super) refusals: usize,
@@ -64,6 +67,10 @@ const HEADERS: usize = 64;
 /// health check fail and cause a restart.
 const ALWAYS_SERVED: [&str; 4] = ["/healthz", "/readyz", "/v1/status", "/metrics"];
 
+/// In a request: the client would like to keep the connection. In a response: it may, and the agent
+/// closes it after this many idle seconds.
+const REUSE: &str = "muster-reuse";
+
 /// How long a connection over the limit is kept open.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -75,6 +82,7 @@ impl Default for Bounds {
         Bounds {
             connections: 256,
             sessions: sessions(),
+            reused: sessions() / 8,
             refusals: 16,
             head_timeout: Duration::from_secs(30),
             body_timeout: Duration::from_secs(10),
@@ -94,7 +102,7 @@ fn sessions() -> usize {
 
 impl Bounds {
     pub(super) fn slots(&self) -> Rc<Slots> {
-        Slots::new(self.connections, self.sessions, self.refusals)
+        Slots::new(self.connections, self.sessions, self.reused, self.refusals)
     }
 }
 
@@ -150,6 +158,7 @@ impl Bounds {
         Bounds {
             connections: self.connections.div_ceil(4),
             waiting: self.waiting.div_ceil(4),
+            reused: 0,
             ..self
         }
     }
@@ -265,11 +274,11 @@ pub(super) async fn serve<D: Acceptor>(
         if let Some(read_check) = read_check.clone() {
             request.extensions_mut().insert(read_check);
         }
-        let answer = answer(&context, &caller, &slot, request);
+        let answer = answer(&context, &caller, &slot, bounds.head_timeout, request);
         async move { Ok::<_, Infallible>(answer.await) }
     });
     let connection = http1::Builder::new()
-        .timer(SmolTimer)
+        .timer(HeadTimer::default())
         .header_read_timeout(bounds.head_timeout)
         .max_buf_size(HEAD_BYTES)
         .max_headers(HEADERS)
@@ -329,10 +338,26 @@ async fn answer(
     context: &Context,
     caller: &Caller,
     slot: &Slot,
+    idle_timeout: Duration,
     request: Request<Incoming>,
 ) -> Response<ResponseBody> {
-    let Err(detail) = slot.claim(context.usage(caller, &request)) else {
-        return context.answer(caller, request).await;
+    let usage = context.usage(caller, &request);
+    let may_reuse = request.headers().contains_key(REUSE)
+        && (usage == Usage::Short || request.uri().path().starts_with("/v1/calls/"));
+    let admitted = match may_reuse && slot.is_reused() {
+        true => Ok(()),
+        false => slot.claim(usage),
+    };
+    let Err(detail) = admitted else {
+        let (head, mut body) = request.into_parts();
+        let request = Request::from_parts(head, &mut body);
+        let mut response = context.answer(caller, request).await;
+        // hyper may close a connection whose request body was not read.
+        if may_reuse && body.is_end_stream() && slot.claim(Usage::Reused).is_ok() {
+            let seconds = HeaderValue::from(idle_timeout.as_secs());
+            response.headers_mut().insert(REUSE, seconds);
+        }
+        return response;
     };
     let mut response = if ALWAYS_SERVED.contains(&request.uri().path()) {
         context.answer(caller, request).await

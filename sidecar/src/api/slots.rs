@@ -15,6 +15,8 @@ pub(super) enum Usage {
     Events,
     /// A lock, an attachment, an inbox or a call, which needs write access.
     Session,
+    /// A connection that a client library keeps open for further short requests and calls.
+    Reused,
 }
 
 /// The limit of one usage.
@@ -30,6 +32,7 @@ pub(super) struct Slots {
     short: Pool,
     events: Pool,
     sessions: Pool,
+    reused: Pool,
     /// For connections beyond the limit, until their request shows what they are for.
     overflow: Arc<Semaphore>,
 }
@@ -43,7 +46,12 @@ pub(super) struct Slot {
 
 impl Slots {
     /// `connections` applies to short requests and to streams of events, each.
-    pub(super) fn new(connections: usize, sessions: usize, overflow: usize) -> Rc<Slots> {
+    pub(super) fn new(
+        connections: usize,
+        sessions: usize,
+        reused: usize,
+        overflow: usize,
+    ) -> Rc<Slots> {
         let pool = |size| Pool {
             size,
             free: Arc::new(Semaphore::new(size)),
@@ -52,6 +60,7 @@ impl Slots {
             short: pool(connections),
             events: pool(connections),
             sessions: pool(sessions),
+            reused: pool(reused),
             overflow: Arc::new(Semaphore::new(overflow)),
         })
     }
@@ -70,6 +79,7 @@ impl Slots {
             Usage::Short => &self.short,
             Usage::Events => &self.events,
             Usage::Session => &self.sessions,
+            Usage::Reused => &self.reused,
         }
     }
 }
@@ -86,6 +96,10 @@ impl Slot {
         Ok(())
     }
 
+    pub(super) fn is_reused(&self) -> bool {
+        self.held.borrow().0 == Some(Usage::Reused)
+    }
+
     pub(super) fn is_overflow(&self) -> bool {
         self.held.borrow().0.is_none()
     }
@@ -93,7 +107,9 @@ impl Slot {
 
 fn full(usage: Usage, size: usize) -> String {
     match usage {
-        Usage::Short => format!("{size} connections are already open; close idle ones and retry"),
+        Usage::Short | Usage::Reused => {
+            format!("{size} connections are already open; close idle ones and retry")
+        }
         Usage::Events => format!("{size} event streams are already open; close some and retry"),
         Usage::Session => format!(
             "{size} requests for locks, apps, inboxes and calls are already open; close some and \

@@ -4,6 +4,7 @@ mod agreed;
 mod apps;
 mod bounds;
 mod calls;
+mod delivery;
 mod events;
 mod http;
 mod keys;

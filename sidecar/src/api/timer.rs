@@ -1,31 +1,44 @@
-//! Implements hyper's timer interface with smol's timers.
+//! Implements hyper's timer interface, which it uses for the timeout of a request's headers.
 
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use hyper::rt::{Sleep, Timer};
 
-#[derive(Clone, Copy, Debug)]
-pub(super) struct SmolTimer;
+/// The timer of one connection. Setting a smol timer wakes smol's reactor thread, so all requests
+/// share one, which is set again only when it fires. Each deadline must be later than the last.
+#[derive(Clone, Debug, Default)]
+pub(super) struct HeadTimer(Arc<Mutex<Option<smol::Timer>>>);
 
-struct Sleeping(smol::Timer);
+struct Sleeping {
+    shared: HeadTimer,
+    deadline: Instant,
+}
 
-impl Timer for SmolTimer {
+impl Timer for HeadTimer {
     fn sleep(&self, duration: Duration) -> Pin<Box<dyn Sleep>> {
-        Box::pin(Sleeping(smol::Timer::after(duration)))
+        self.sleep_until(Instant::now() + duration)
     }
 
     fn sleep_until(&self, deadline: Instant) -> Pin<Box<dyn Sleep>> {
-        Box::pin(Sleeping(smol::Timer::at(deadline)))
+        let shared = self.clone();
+        Box::pin(Sleeping { shared, deadline })
     }
 }
 
 impl Future for Sleeping {
     type Output = ();
 
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        Pin::new(&mut self.0).poll(context).map(drop)
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        let mut shared = self.shared.0.lock().unwrap_or_else(PoisonError::into_inner);
+        while Instant::now() < self.deadline {
+            let timer = shared.get_or_insert_with(|| smol::Timer::at(self.deadline));
+            ready!(Pin::new(timer).poll(context));
+            *shared = None;
+        }
+        Poll::Ready(())
     }
 }
 

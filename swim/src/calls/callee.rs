@@ -106,8 +106,8 @@ struct Incoming {
     wait: Option<Duration>,
     /// The lock and token that a local program must hold for the call to run.
     holder: Option<(Name, Token)>,
-    /// Whether a consumer has ever begun it.
-    has_begun: bool,
+    /// How many consumers have begun it.
+    begins: u32,
     stage: Stage,
 }
 
@@ -164,7 +164,7 @@ impl Callee {
     pub(super) fn begin_internal(&mut self, id: OfferId) -> Option<(Name, Vec<u8>)> {
         let offer = self.offers.get_mut(&id)?;
         offer.stage = Stage::Begun(internal::INTERNAL_CONSUMER);
-        offer.has_begun = true;
+        offer.begins += 1;
         self.bytes -= offer.body.len();
         Some((offer.topic.name.clone(), std::mem::take(&mut offer.body)))
     }
@@ -190,7 +190,7 @@ impl Calls {
             return;
         };
         // An earlier consumer may have executed it.
-        let outcome = if offer.has_begun && matches!(outcome, CallOutcome::NotDone(_)) {
+        let outcome = if offer.begins > 0 && matches!(outcome, CallOutcome::NotDone(_)) {
             CallOutcome::Unknown(Unknown::ConsumerGone)
         } else {
             outcome
@@ -456,7 +456,7 @@ impl Calls {
                 until: wanted.until,
                 wait: wanted.wait,
                 holder,
-                has_begun: false,
+                begins: 0,
                 stage: Stage::Unconfirmed,
             },
         );

@@ -213,6 +213,12 @@ impl Node {
         self.on_calls(now, |calls, cx| calls.begin_offer(offer, cx))
     }
 
+    /// Undoes [`Node::begin_call`], so that the call is only offered again. It must be certain that
+    /// the consumer has not acted on it, and that it will not without another `begin_call`.
+    pub fn undo_begin_call(&mut self, offer: OfferId, now: Time) {
+        self.on_calls(now, |calls, cx| calls.undo_begin(offer, cx));
+    }
+
     /// Answers a call that has begun. Status 0 means success. See the example of [`Node::attend`].
     pub fn answer_call(
         &mut self,

@@ -1,7 +1,11 @@
 //! Benchmarks calls between members, against requests through two NATS servers and Serf queries.
 
-use std::io::{self, BufRead, BufReader, Write};
-use std::net::TcpStream;
+#[path = "calls/nats.rs"]
+mod nats;
+#[path = "calls/round_trips.rs"]
+mod round_trips;
+
+use std::io;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::sync::Arc;
@@ -10,7 +14,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use muster_benches::rows::Options;
-use muster_benches::servers::{Members, Server, at, connected, free_ports, show, timed};
+use muster_benches::servers::{Members, Server, at, free_ports, show, timed};
 use muster_client::{Call, Client, Error};
 use tempfile::TempDir;
 
@@ -42,7 +46,7 @@ fn measure() -> io::Result<()> {
         return Ok(());
     }
     if options.wants("a call between two hosts") {
-        one(&options)?;
+        round_trips::compare(&options)?;
     }
     if options.wants("a killed process while all call") {
         deaths(&options)?;
@@ -51,34 +55,6 @@ fn measure() -> io::Result<()> {
         all(&options)?;
     }
     Ok(())
-}
-
-fn one(options: &Options) -> io::Result<()> {
-    let times = if options.smoke { 50 } else { 5_000 };
-    println!("\na call between two hosts, one after the other");
-    println!(
-        "{:>12} {:>10} {:>10} {:>10}",
-        "", "ms median", "ms 99 %", "ms most"
-    );
-    let folder = TempDir::new()?;
-    let ours = muster(folder.path(), times)?;
-    show("muster", &ours);
-    match nats(times) {
-        Ok(theirs) => {
-            show("NATS", &theirs);
-            let ratio = |part| at(&ours, part).as_secs_f64() / at(&theirs, part).as_secs_f64();
-            println!("{:>12} {:>10.2} {:>10.2}", "ratio", ratio(0.5), ratio(0.99));
-        }
-        Err(error) => println!("{:>12} not measured: {error}", "NATS"),
-    }
-    Ok(())
-}
-
-fn muster(folder: &Path, times: usize) -> io::Result<Vec<Duration>> {
-    let members = Members::start(folder, 2)?;
-    let (caller, callee) = (members.client(0)?, members.client(1)?);
-    thread::spawn(move || answer(&callee));
-    timed(times, || call(&caller, "n1", b"4711"))
 }
 
 fn call(client: &Client, member: &str, body: &[u8]) -> io::Result<()> {
@@ -227,85 +203,8 @@ fn death(folder: &Path, busy: bool) -> io::Result<(Duration, u64)> {
 
 /// Answers calls until the agent exits.
 fn answer(client: &Client) -> Result<(), Error> {
-    for call in client.inbox(TOPIC)? {
-        let call = call?;
-        client.begin_call(call.id)?;
-        client.answer_call(call.id, 0, b"done")?;
+    for call in client.consume(TOPIC)? {
+        client.answer_call(call?.id, 0, b"done")?;
     }
     Ok(())
-}
-
-fn nats(times: usize) -> io::Result<Vec<Duration>> {
-    let ports = free_ports(4)?;
-    let server = |number: usize| {
-        let mut command = Command::new("nats-server");
-        command.args(["--addr", "127.0.0.1", "--port", &ports[number].to_string()]);
-        command.args(["--cluster_name", "bench"]);
-        command.args([
-            "--cluster",
-            &format!("nats://127.0.0.1:{}", ports[2 + number]),
-        ]);
-        command.args(["--routes", &format!("nats://127.0.0.1:{}", ports[2])]);
-        Server::start(&mut command)
-    };
-    let _servers = [server(0)?, server(1)?];
-    let mut answers = client(ports[1])?;
-    answers.send(&format!("SUB {TOPIC} 1\r\nPING\r\n"))?;
-    thread::spawn(move || -> io::Result<()> {
-        loop {
-            let to = answers.message()?;
-            answers.send(&format!("PUB {to} 4\r\ndone\r\n"))?;
-        }
-    });
-    let mut asks = client(ports[0])?;
-    asks.send("SUB inbox 1\r\nPING\r\n")?;
-    asks.stream
-        .get_ref()
-        .set_read_timeout(Some(Duration::from_millis(500)))?;
-    timed(times, || {
-        asks.send(&format!("PUB {TOPIC} inbox 4\r\n4711\r\n"))?;
-        asks.message().map(drop)
-    })
-}
-
-/// A minimal NATS client.
-struct Nats {
-    stream: BufReader<TcpStream>,
-}
-
-impl Nats {
-    fn send(&mut self, text: &str) -> io::Result<()> {
-        self.stream.get_mut().write_all(text.as_bytes())
-    }
-
-    /// Waits for a message, and returns its reply subject.
-    fn message(&mut self) -> io::Result<String> {
-        loop {
-            let mut line = String::new();
-            if self.stream.read_line(&mut line)? == 0 {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
-            let words: Vec<&str> = line.split_ascii_whitespace().collect();
-            match words[..] {
-                ["MSG", _, _, _] => {
-                    self.stream.read_line(&mut String::new())?;
-                    return Ok(String::new());
-                }
-                ["MSG", _, _, to, _] => {
-                    self.stream.read_line(&mut String::new())?;
-                    return Ok(to.to_owned());
-                }
-                ["PING"] => self.send("PONG\r\n")?,
-                _ => {}
-            }
-        }
-    }
-}
-
-fn client(port: u16) -> io::Result<Nats> {
-    let mut client = Nats {
-        stream: BufReader::new(connected(port)?),
-    };
-    client.send("CONNECT {\"verbose\":false}\r\n")?;
-    Ok(client)
 }

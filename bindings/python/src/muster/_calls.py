@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import threading
+import time
 import weakref
-from typing import Any, Generator, Generic, Iterator, List, Optional, Set, Type, TypeVar
+from typing import Any, Callable, Generator, Generic, Iterator, List, Optional, Set, Type, TypeVar
 
 from . import _lib, _questions, model
 from ._waiting import GRACE, PATIENCE, RETRY_DELAY, Bell, Closing, Deadline, Waits, ask
@@ -24,11 +26,8 @@ class Lines:
     def __init__(self, client: Any, path: str, body: bytes = b"") -> None:
         self._client, self._path, self._body = client, path, body
         self._handle: Any = None
-
-    @property
-    def socket(self) -> str:
-        """The path of the agent's socket."""
-        return _lib.text(_lib.lib.muster_client_socket(self._client))
+        #: The path of the agent's socket.
+        self.socket = _lib.text(_lib.lib.muster_client_socket(client))
 
     @property
     def descriptor(self) -> Optional[int]:
@@ -73,7 +72,7 @@ class Lines:
             return None
         if line == _lib.ffi.NULL:
             raise Broken(f"the agent at {self.socket} ended the response early: check that it is running")
-        document: model.Json = _lib.body_of(line)
+        document: model.Json = _questions.read(self.socket, _parse, line)
         return document
 
     def release_shard(self, number: int, token: int) -> None:
@@ -101,6 +100,10 @@ class Lines:
             _lib.lib.muster_lines_cancel(handle)
 
 
+def _parse(line: Any) -> Any:
+    return json.loads(_lib.bytes_of(line).decode("utf-8", "replace"))
+
+
 def wait(lines: Lines, deadline: Deadline, *others: int) -> None:
     """Waits until a line may be ready, one of ``others`` is readable, or the deadline passes."""
     descriptor = lines.descriptor
@@ -118,12 +121,15 @@ class Calling:
         self.lines.send()
         self.deadline = Deadline(call.deadline + GRACE)
         self.is_over = False
+        #: Whether the agent is known to have accepted it.
+        self.is_accepted = False
 
     def next_now(self) -> Optional[model.Called]:
         """Returns the next member's outcome if one is ready."""
         line = None if self.is_over else self.lines.next_now()
         if line is None:
             return None
+        self.is_accepted = True
         # The last line is a summary.
         self.is_over = "asked" in line
         return None if self.is_over else _questions.read(self.lines.socket, model.called_of, line)
@@ -131,6 +137,34 @@ class Calling:
     def check(self) -> None:
         """Raises if the call's deadline and the grace period have passed."""
         self.deadline.check(self.lines.socket)
+
+
+class Connections:
+    """Chooses the connections of one client's calls, so that they are delivered in order.
+
+    ``call_all`` returns before the agent has accepted the call. The agent serves new connections in
+    order, but a request on a reused one could overtake them.
+    """
+
+    def __init__(self, client: Any) -> None:
+        self._fresh = client
+        #: The client handle whose requests reuse connections.
+        self.reusing = _lib.with_reuse(client)
+        self._unawaited: "Set[weakref.ref[Calling]]" = set()
+
+    def start(self, call: _questions.Call) -> Calling:
+        """Sends a call for which the caller does not wait yet."""
+        calling = Calling(self._fresh, call)
+        self._unawaited.add(weakref.ref(calling, self._unawaited.discard))
+        return calling
+
+    def start_awaited(self, call: _questions.Call) -> Calling:
+        """Sends a call whose caller does nothing else until it has the outcome."""
+        for ref in self._unawaited.copy():
+            if (earlier := ref()) is not None and not earlier.is_accepted:
+                return Calling(self._fresh, call)
+            self._unawaited.discard(ref)
+        return Calling(self.reusing, call)
 
 
 def answer_of(call: _questions.Call, called: Optional[model.Called]) -> model.Called:
@@ -190,7 +224,8 @@ class Offer:
         #: The number of the shard that was called, if the target was a shard.
         self.shard: Optional[int] = line.get("shard")
         self.claim = Claim()
-        self.has_begun = False
+        # The agent may have begun the call on delivery, on condition that it is read in time.
+        self.has_begun: bool = "begin_by" in line and _boot_time() < line["begin_by"]
         self.is_answered = False
         #: Whether the call has been answered, or its caller is no longer waiting.
         self.is_over = False
@@ -227,6 +262,10 @@ class Offer:
             self._finish()
 
 
+def _boot_time() -> float:
+    return time.clock_gettime(time.CLOCK_BOOTTIME)
+
+
 def offer_of(line: model.Json) -> "tuple[int, str, str, bytes]":
     """Parses a line of an inbox into the call's ID, sender, topic and body."""
     return int(line["id"]), str(line["from"]), str(line["topic"]), model.bytes_of(line, "body")
@@ -252,7 +291,9 @@ class Offers(Generic[OfferT]):
         self._max_concurrent = max_concurrent
         self._claims: "Set[weakref.ref[Claim]]" = set()
         self._client, self._path, self._kind = client, _questions.inbox(topic, session), kind
-        self.lines = Lines(client, self._path)
+        # A worker may decline a call to a shard, so such a call must not begin on delivery.
+        self._begins_on_delivery = session is None
+        self.lines = self._request()
         #: Earlier connections, which stay open until the agent has accepted the current one.
         self._before: List[Any] = []
         #: Whether the agent has ever accepted this consumer.
@@ -292,7 +333,7 @@ class Offers(Generic[OfferT]):
             if self.last is not None:
                 self._claims.add(weakref.ref(self.last.claim))
             self.lines.move_to(self._before)
-            self.lines, self.last = Lines(self._client, self._path), None
+            self.lines, self.last = self._request(), None
         self._claims = {ref for ref in self._claims if (claim := ref()) and claim.is_held}
         if len(self._claims) >= self._max_concurrent:
             # Without a connection, `wait` returns after a short pause.
@@ -304,15 +345,26 @@ class Offers(Generic[OfferT]):
         self._is_consistent = True
         return self.last
 
+    def _request(self) -> Lines:
+        query = f"?begin_on_delivery={_boot_time()}" if self._begins_on_delivery else ""
+        return Lines(self._client, self._path + query)
+
     def _take(self) -> Optional[OfferT]:
         try:
             line = self.lines.next_now()
+        except Refused as refused:
+            if refused.problem != "invalid-request" or not self._begins_on_delivery:
+                raise
+            # Agents before 0.3 reject the parameter.
+            self._begins_on_delivery = False
+            self.lines = self._request()
+            return self._take()
         except (NoAgent, Broken):
             if not self.is_agreed:
                 raise
             # Keep reconnecting, in case the agent restarts.
             self._before.clear()
-            self.lines = Lines(self._client, self._path)
+            self.lines = self._request()
             return None
         if self.lines.is_agreed:
             self.is_agreed = True
@@ -349,8 +401,8 @@ class Outcomes(Waking):
     Closing it or dropping the last reference cancels the call wherever it has not started.
     """
 
-    def __init__(self, client: Any, call: _questions.Call, waits: Optional[Waits] = None) -> None:
-        super().__init__("call", Calling(client, call))
+    def __init__(self, calling: Calling, waits: Optional[Waits] = None) -> None:
+        super().__init__("call", calling)
         self._waits = waits or Waits()
 
     def __iter__(self) -> Iterator[model.Called]:
@@ -375,14 +427,33 @@ class Outcomes(Waking):
         raise StopIteration
 
 
-def call_one(client: Any, asked: _questions.Call, waits: Waits) -> model.Called:
+def call_one(connections: Connections, asked: _questions.Call, waits: Waits) -> model.Called:
     """Calls one member, and waits for its answer."""
-    with Outcomes(client, asked, waits) as outcomes:
-        try:
-            called = next(outcomes, None)
-        except (Broken, Closed, Silent) as error:
-            raise unreported(asked, error) from error
+    check = waits.checker()
+    calling = connections.start_awaited(asked)
+    try:
+        # Cancelling the request makes its descriptor readable.
+        with waits.waking(calling.lines.end):
+            called = _first_outcome(calling, check)
+    except (Broken, Closed, Silent) as error:
+        raise unreported(asked, error) from error
+    finally:
+        calling.lines.move_to([])
     return answer_of(asked, called)
+
+
+def _first_outcome(calling: Calling, check: Callable[[], None]) -> Optional[model.Called]:
+    while True:
+        check()
+        wait(calling.lines, calling.deadline)
+        try:
+            called = calling.next_now()
+        except Broken:
+            check()
+            raise
+        if called is not None or calling.is_over:
+            return called
+        calling.check()
 
 
 class Call(Offer):

@@ -9,7 +9,7 @@ from types import TracebackType
 from typing import Any, Dict, Iterable, Iterator, List, Mapping, Optional, Type, TypeVar, Union
 
 from . import _lib, _questions, _services, model
-from ._calls import MAX_CONCURRENT, Inbox, Outcomes, call_one
+from ._calls import MAX_CONCURRENT, Connections, Inbox, Outcomes, call_one
 from ._locks import Lease, Lock
 from ._questions import Question
 from ._shard_threads import Handler, Work, Worker
@@ -35,7 +35,8 @@ class Client(Closing):
     """
 
     def __init__(self, socket: Optional[Path] = None, *, wait: float = 0.0) -> None:
-        self._handle = _lib.open_client(_lib.path_of(socket), wait)
+        self._connections = Connections(_lib.open_client(_lib.path_of(socket), wait))
+        self._handle = self._connections.reusing
         self._waits = Waits()
 
     def close(self) -> None:
@@ -178,7 +179,7 @@ class Client(Closing):
         n1 did not execute 'kill': it has no consumer for this topic; start one, then retry
         """
         call = _questions.one(target, topic, body, deadline, instance, key, redeliver, shard_key)
-        return call_one(self._handle, call, self._waits)
+        return call_one(self._connections, call, self._waits)
 
     def call_all(
         self,
@@ -200,7 +201,7 @@ class Client(Closing):
         n1 not-done no-consumer
         """
         call = _questions.call(target, topic, body, deadline, instance, key, redeliver, shard_key)
-        return Outcomes(self._handle, call, self._waits)
+        return Outcomes(self._connections.start(call), self._waits)
 
     def inbox(
         self,

@@ -173,6 +173,11 @@ def open_client(socket: Optional[str], timeout: Optional[float]) -> Any:
     return interruptibly(lambda: call_for_handle("muster_client", lib.muster_client_open, path, patience))
 
 
+def with_reuse(client: Any) -> Any:
+    """Returns a client handle whose requests reuse connections."""
+    return call_for_handle("muster_client", lib.muster_client_with_reuse, client)
+
+
 def bytes_of(response: Any) -> bytes:
     """The body of a response."""
     length = lib.muster_response_length(response)

@@ -387,15 +387,16 @@ class Call:
 
     @property
     def path(self) -> str:
-        query = [("deadline", f"{math.ceil(self.deadline * 1000)}ms")]
+        query = f"deadline={math.ceil(self.deadline * 1000)}ms"
         # Measure the deadline from now, even if the agent is suspended and reads the request late.
-        query += [("asked", str(time.clock_gettime(time.CLOCK_BOOTTIME)))]
-        query += [] if self.instance is None else [("instance", str(self.instance))]
-        query += [] if self.key is None else [("key", self.key)]
-        query += [("redeliver", "true")] if self.redeliver else []
-        query += [] if self.shard_key is None else [("shard_key", self.shard_key)]
-        target, topic = part(self.target), part(self.topic)
-        return f"/v1/calls/{target}/{topic}?{urlencode(query, quote_via=quote)}"
+        query += f"&asked={time.clock_gettime(time.CLOCK_BOOTTIME)}"
+        more = [] if self.instance is None else [("instance", str(self.instance))]
+        more += [] if self.key is None else [("key", self.key)]
+        more += [("redeliver", "true")] if self.redeliver else []
+        more += [] if self.shard_key is None else [("shard_key", self.shard_key)]
+        if more:
+            query += "&" + urlencode(more, quote_via=quote)
+        return f"/v1/calls/{part(self.target)}/{part(self.topic)}?{query}"
 
 
 def call(

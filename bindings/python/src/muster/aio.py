@@ -21,7 +21,7 @@ from typing import (
 )
 
 from . import _lib, _questions, _services, model
-from ._calls import MAX_CONCURRENT, Calling, Lines, Offers, answer_of, unreported
+from ._calls import MAX_CONCURRENT, Calling, Connections, Lines, Offers, answer_of, unreported
 from ._client import App as BlockingApp
 from ._client import Events as BlockingEvents
 from ._client import Path
@@ -55,7 +55,8 @@ class Client:
     """
 
     def __init__(self, socket: Optional[Path] = None) -> None:
-        self._handle = _lib.open_client(_lib.path_of(socket), 0.0)
+        self._connections = Connections(_lib.open_client(_lib.path_of(socket), 0.0))
+        self._handle = self._connections.reusing
         self._waits = Waits()
 
     def close(self) -> None:
@@ -417,7 +418,7 @@ class Client:
         Cancelling the task cancels the call, unless it has already started.
         """
         call = _questions.one(target, topic, body, deadline, instance, key, redeliver, shard_key)
-        async with Outcomes(Calling(self._handle, call), self._waits) as outcomes:
+        async with Outcomes(self._connections.start_awaited(call), self._waits) as outcomes:
             try:
                 called = await outcomes.next()
             except (Broken, Closed, Silent) as error:
@@ -438,7 +439,7 @@ class Client:
     ) -> "Outcomes":
         """Like ``call``, for any number of members. Yields each outcome as soon as it is known."""
         call = _questions.call(target, topic, body, deadline, instance, key, redeliver, shard_key)
-        return Outcomes(Calling(self._handle, call), self._waits)
+        return Outcomes(self._connections.start(call), self._waits)
 
     def inbox(self, topic: str, *, max_concurrent: int = MAX_CONCURRENT) -> "Inbox":
         """Returns an inbox for the calls of a topic. It starts receiving when you enter its

@@ -86,7 +86,7 @@ impl Offered {
     }
 }
 
-// An `Offered` with the field for calls to shards, as the agent sends it.
+// An `Offered` with the fields for shards and for `begin_on_delivery`, as the agent sends it.
 #[doc(hidden)]
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -97,6 +97,11 @@ pub struct InboxLine {
     /// The shard to which the call is addressed. Only in an inbox with a `session`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shard: Option<u32>,
+    /// Only with `begin_on_delivery`: the call has begun. Read `CLOCK_BOOTTIME` after the whole
+    /// chunk with this line. If it is before this time, in seconds, start the work without a
+    /// `begin` request. Otherwise send `begin` as usual.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub begin_by: Option<f64>,
 }
 
 /// Decodes a value that the agent sent either as text or in base64.

@@ -7,4 +7,5 @@ mod events;
 mod lines;
 mod peer;
 mod resume;
+mod reuse;
 mod shards;

@@ -85,8 +85,12 @@ static void forking(muster_client *client, muster_lines *lines) {
 
 int main(int argc, char **argv) {
     CHECK(argc == 2);
-    muster_client *client = NULL;
-    OK(muster_client_open(argv[1], 0, &client, &error));
+    muster_client *plain = NULL, *client = NULL;
+    OK(muster_client_open(argv[1], 0, &plain, &error));
+    rejections(plain);
+    EXPECT(MUSTER_STATUS_NULL_ARGUMENT, muster_client_with_reuse(NULL, &client, &error));
+    OK(muster_client_with_reuse(plain, &client, &error));
+    muster_client_free(plain);
     rejections(client);
     muster_lines *inbox = open_lines(client, "/v1/inbox/kill", NULL, 0);
     while (!muster_lines_is_agreed(inbox)) {

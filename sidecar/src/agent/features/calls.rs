@@ -1,6 +1,9 @@
 //! Makes and serves calls for local clients.
 
+mod delivery;
+
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use muster_swim::{
     CallId, CallNews, ConsumerId, Name, NewCall, Node, Offer, OfferError, OfferId, Time, WorkerId,
@@ -12,12 +15,25 @@ use crate::agent::command::{
 };
 use crate::agent::handle::{Feature, Handle};
 
+pub(crate) use delivery::Delivery;
+
 /// The clients that make or serve calls.
 #[derive(Default)]
 pub(super) struct Calls {
     callers: BTreeMap<CallId, Sender<CallNews>>,
-    consumers: BTreeMap<ConsumerId, Sender<(Offer, Option<u32>)>>,
+    consumers: BTreeMap<ConsumerId, Consumer>,
     begins: BTreeMap<OfferId, Answer>,
+    /// The latest offer to each consumer that has a [`Delivery`].
+    offered: BTreeMap<OfferId, ConsumerId>,
+}
+
+struct Consumer {
+    offers: Sender<(Offer, Option<u32>)>,
+    delivery: Option<Rc<Delivery>>,
+    /// Its key in [`Calls::offered`].
+    latest: Option<OfferId>,
+    /// The offer that is held back until the node has begun it.
+    beginning: Option<Offer>,
 }
 
 impl Calls {
@@ -34,18 +50,27 @@ impl Calls {
             CallCommand::Call(call) => self.call(call, handle, now),
             CallCommand::Attend { topic, room } => {
                 let id = handle.change(|node| node.attend(&topic, room, now));
-                Ok(Outcome::Attending(self.register_consumer(id, handle)))
+                Ok(Outcome::Attending(self.register_consumer(id, None, handle)))
             }
-            CallCommand::Begin(offer) => match handle.change(|node| node.begin_call(offer, now)) {
-                Ok(()) => return drop(self.begins.insert(offer, answer)),
-                Err(error) => Err(error.into()),
-            },
+            CallCommand::Begin(offer) => {
+                // The consumer has read it too late, so the deadline must be checked again.
+                if let Some(delivery) = self.delivery_of(offer) {
+                    delivery.undo(offer, handle, now);
+                }
+                match handle.change(|node| node.begin_call(offer, now)) {
+                    Ok(()) => return drop(self.begins.insert(offer, answer)),
+                    Err(error) => Err(error.into()),
+                }
+            }
             CallCommand::Answer {
                 offer,
                 status,
                 body,
             } => {
                 let answered = handle.change(|node| node.answer_call(offer, status, body, now));
+                if let Some(delivery) = self.delivery_of(offer).filter(|_| answered.is_ok()) {
+                    delivery.on_answer(offer);
+                }
                 answered
                     .map(|()| Outcome::Done)
                     .map_err(CommandError::Offer)
@@ -65,14 +90,73 @@ impl Calls {
         Ok(Outcome::Calling(Calling { trigger, news }))
     }
 
-    fn register_consumer(&mut self, id: ConsumerId, handle: &Handle) -> Attending {
+    fn register_consumer(
+        &mut self,
+        id: ConsumerId,
+        delivery: Option<Rc<Delivery>>,
+        handle: &Handle,
+    ) -> Attending {
         let (sender, offers) = unbounded();
-        self.consumers.insert(id, sender);
+        let consumer = Consumer {
+            offers: sender,
+            delivery,
+            latest: None,
+            beginning: None,
+        };
+        self.consumers.insert(id, consumer);
         let trigger = handle.on_drop(move |handle, now| {
-            handle.feature::<Calls>().consumers.remove(&id);
-            handle.change(|node| node.dismiss(id, now));
+            handle.feature::<Calls>().remove_consumer(id, handle, now);
         });
         Attending { trigger, offers }
+    }
+
+    fn remove_consumer(&mut self, id: ConsumerId, handle: &Handle, now: Time) {
+        if let Some(consumer) = self.consumers.remove(&id) {
+            if let Some(latest) = consumer.latest {
+                self.offered.remove(&latest);
+            }
+            if let Some(delivery) = consumer.delivery {
+                delivery.undo_if_unread(handle, now);
+            }
+        }
+        handle.change(|node| node.dismiss(id, now));
+    }
+
+    fn delivery_of(&self, offer: OfferId) -> Option<&Delivery> {
+        let consumer = self.consumers.get(self.offered.get(&offer)?)?;
+        consumer.delivery.as_deref()
+    }
+
+    fn on_offered(&mut self, id: ConsumerId, offer: Offer, handle: &Handle) {
+        let Some(consumer) = self.consumers.get_mut(&id) else {
+            return;
+        };
+        if let Some(delivery) = &consumer.delivery {
+            if let Some(earlier) = consumer.latest.replace(offer.id) {
+                self.offered.remove(&earlier);
+            }
+            self.offered.insert(offer.id, id);
+            if delivery.accepts(&offer) {
+                // The node may change only in a job, after which the loop drains it.
+                return drop(handle.on_drop(move |handle, _| delivery::begin(id, offer, handle)));
+            }
+        }
+        let shard = handle.read(|node| node.called_shard(offer.id));
+        let _ = consumer.offers.try_send((offer, shard));
+    }
+
+    fn on_begun(&mut self, offer: OfferId, may: bool) {
+        if let Some(answer) = self.begins.remove(&offer) {
+            let result = may.then_some(Outcome::Done);
+            reply(&answer, result.ok_or(OfferError::Gone.into()));
+        }
+        if let Some(id) = self.offered.get(&offer)
+            && let Some(consumer) = self.consumers.get_mut(id)
+            && let Some(held) = consumer.beginning.take_if(|held| held.id == offer)
+            && may
+        {
+            let _ = consumer.offers.try_send((held, None));
+        }
     }
 }
 
@@ -88,7 +172,9 @@ impl Handle {
         self.run_in_loop(move |handle, now| {
             handle.check_running()?;
             let id = handle.change(|node| node.attend_shards(&topic, binding, room, now));
-            Ok(handle.feature::<Calls>().register_consumer(id, handle))
+            Ok(handle
+                .feature::<Calls>()
+                .register_consumer(id, None, handle))
         })
         .await
     }
@@ -108,20 +194,8 @@ impl Feature for Calls {
                         let _ = caller.try_send(news);
                     }
                 }
-                CallNews::Offered { consumer, offer } => {
-                    if let Some(consumer) = self.consumers.get(&consumer) {
-                        let shard = handle.read(|node| node.called_shard(offer.id));
-                        let _ = consumer.try_send((offer, shard));
-                    }
-                }
-                CallNews::Begun { offer, may } => {
-                    if let Some(answer) = self.begins.remove(&offer) {
-                        reply(
-                            &answer,
-                            may.then_some(Outcome::Done).ok_or(OfferError::Gone.into()),
-                        );
-                    }
-                }
+                CallNews::Offered { consumer, offer } => self.on_offered(consumer, offer, handle),
+                CallNews::Begun { offer, may } => self.on_begun(offer, may),
             }
         }
     }

@@ -18,6 +18,7 @@ use super::command::{Command, Request, reply};
 use super::handle::Handle;
 
 pub(crate) use apps::AppSnapshot;
+pub(crate) use calls::Delivery;
 pub(crate) use latency::Selection;
 pub(crate) use services::{ServiceFailure, Serving};
 pub(crate) use shards::{ShardFailure, Worker};

@@ -27,7 +27,7 @@ use self::query::{Query, Refusal};
 use self::routes::Route;
 use super::http::{self, HttpListener};
 use super::routes::add_browser_protections;
-use super::timer::SmolTimer;
+use super::timer::HeadTimer;
 use crate::connection::Connection;
 use crate::directory::Directory;
 use crate::worker::{Worker, serve_connections};
@@ -64,7 +64,7 @@ impl Consul {
             Ok::<_, Infallible>(self.respond(&request.into_parts().0).await)
         });
         let connection = http1::Builder::new()
-            .timer(SmolTimer)
+            .timer(HeadTimer::default())
             .header_read_timeout(HEAD_TIMEOUT)
             .max_buf_size(HEAD_BYTES)
             .serve_connection(FuturesIo::new(stream), service);

@@ -75,6 +75,8 @@ impl Context {
         }
         let whole = async { Some(Limited::new(body, limit).collect().await) };
         let late = async {
+            // The body has usually arrived with the headers, and then needs no timer.
+            smol::future::yield_now().await;
             Timer::after(self.body_timeout).await;
             None
         };

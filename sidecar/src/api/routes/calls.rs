@@ -4,14 +4,17 @@ use std::time::Duration;
 
 use hyper::body::{Body, Bytes};
 use hyper::header::{CACHE_CONTROL, HeaderValue};
+use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
 use muster_swim::{CallError, Instance, Name, NewCall, OfferId, ShardQuery, Target, limits};
 
 use super::context::{Context, Result, empty, unknown_parameter, with_type};
 use super::shards::{group_name, key_query, session, shard_number};
-use crate::agent::{CallCommand, Command, Outcome};
+use crate::agent::{Attending, CallCommand, Command, Outcome};
 use crate::api::call_body::{CallBody, InboxBody};
 use crate::api::client_clock::ClientClock;
+use crate::api::delivery_check::DeliveryCheck;
+use crate::api::listener::ReadCheck;
 use crate::api::problem::{Kind, Problem};
 use crate::api::shard_call::ShardCall;
 use crate::api::stream::ResponseBody;
@@ -113,23 +116,45 @@ impl Context {
         &self,
         topic: &str,
         query: &[(String, String)],
+        head: &Parts,
     ) -> Result<Response<ResponseBody>> {
         if topic.starts_with(limits::OWN_TOPICS) {
             return Err(Problem::invalid(CallError::Reserved.to_string()));
         }
         let (topic, mut room) = (name("topic", topic)?, 1);
-        let (mut worker, mut shard) = (None, None);
+        let (mut worker, mut shard, mut sent) = (None, None, None);
         for (key, value) in query {
             match key.as_str() {
                 "at_once" => room = number("at_once", value)? as usize,
                 "session" => worker = Some(session(value)?),
                 "shard" => shard = Some(shard_number(value)?),
-                _ => return Err(unknown_parameter(key, "at_once, session, shard")),
+                "begin_on_delivery" => sent = Some(boot_time(key, value)?),
+                _ => {
+                    let known = "at_once, session, shard, begin_on_delivery";
+                    return Err(unknown_parameter(key, known));
+                }
             }
         }
         if !(1..=AT_ONCE).contains(&room) {
             let detail = format!("`at_once` must be 1 to {AT_ONCE}, not {room}");
             return Err(Problem::invalid(detail));
+        }
+        if let Some(sent) = sent {
+            if (room, worker, shard) != (1, None, None) {
+                return Err(Problem::invalid(
+                    "`begin_on_delivery` cannot be combined with `at_once`, `session` or `shard`",
+                ));
+            }
+            let clock = ClientClock::of(&head.headers)?;
+            // If the client's clock is ahead, it is not the agent's, and no call begins on delivery.
+            if let Ok(lag) = Duration::try_from_secs_f64(clock.now() - sent.as_secs_f64())
+                && let Some(connection) = head.extensions.get::<ReadCheck>().cloned()
+            {
+                let lag = lag.min(DEADLINE_MAX);
+                let (attending, delivery) = self.handle.attend_beginning(topic, lag).await?;
+                let check = DeliveryCheck::new(delivery, connection, clock, self.handle.clone());
+                return Ok(self.offers(attending, Some(check)));
+            }
         }
         let attending = match (worker, shard) {
             (Some(worker), _) => {
@@ -149,9 +174,12 @@ impl Context {
                 attending
             }
         };
-        let (keep_alive, stopping) = (self.keep_alive, self.stopping.clone());
-        let body = InboxBody::new(attending, keep_alive, stopping);
-        Ok(lines(ResponseBody::Inbox(Box::new(body))))
+        Ok(self.offers(attending, None))
+    }
+
+    fn offers(&self, attending: Attending, check: Option<DeliveryCheck>) -> Response<ResponseBody> {
+        let body = InboxBody::new(attending, check, self.keep_alive, self.stopping.clone());
+        lines(ResponseBody::Inbox(Box::new(body)))
     }
 
     /// Marks a call as started. From now on, a failure makes its outcome `unknown`.
@@ -274,12 +302,17 @@ fn one_of(what: &str, text: &str, [first, second]: [&str; 2]) -> Result<bool> {
 
 /// Returns the time elapsed since `text`, which is in seconds of the client's `CLOCK_BOOTTIME`.
 fn since(text: &str, clock: ClientClock) -> Result<Duration> {
-    let then = text.parse().ok().map(Duration::try_from_secs_f64);
-    let Some(Ok(then)) = then else {
-        let detail = format!("`asked` must be a time in seconds of CLOCK_BOOTTIME, not {text:?}");
+    let then = boot_time("asked", text)?;
+    Ok(Duration::try_from_secs_f64(clock.now() - then.as_secs_f64()).unwrap_or_default())
+}
+
+fn boot_time(what: &str, text: &str) -> Result<Duration> {
+    let time = text.parse().ok().map(Duration::try_from_secs_f64);
+    let Some(Ok(time)) = time else {
+        let detail = format!("`{what}` must be a time in seconds of CLOCK_BOOTTIME, not {text:?}");
         return Err(Problem::invalid(detail));
     };
-    Ok(Duration::try_from_secs_f64(clock.now() - then.as_secs_f64()).unwrap_or_default())
+    Ok(time)
 }
 
 fn deadline(text: &str) -> Result<Duration> {

@@ -52,6 +52,32 @@ fn long_lived_requests_have_limits_of_their_own() {
 }
 
 #[test]
+fn reused_connections_have_a_limit_of_their_own() {
+    let mut world = World::new(100);
+    (world.bounds.connections, world.bounds.reused) = (2, 2);
+    let may_reuse = async |connection: &mut Connection, body: &[u8]| {
+        let header = "Muster-Reuse: true\r\n";
+        connection.ask("GET", "/v1/ring", header, body).await;
+        let reply = connection.read_reply("GET").await;
+        assert_eq!(reply.status, 200);
+        reply
+            .headers
+            .get("muster-reuse")
+            .is_some_and(|it| it == "30")
+    };
+    world.run(async |_| {
+        let mut open = Vec::new();
+        for expected in [true, true, false, false] {
+            let mut connection = Connection::open(&world.path).await;
+            assert_eq!(may_reuse(&mut connection, b"").await, expected);
+            open.push(connection);
+        }
+        assert!(may_reuse(&mut open[0], b"").await, "the others are full");
+        assert!(!may_reuse(&mut open[1], b"a body that is not read").await);
+    });
+}
+
+#[test]
 fn malformed_http_is_rejected_without_affecting_other_clients() {
     let world = World::new(100);
     let many = format!("GET /v1/status HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(1000));

@@ -93,7 +93,7 @@ impl Calls {
     /// Returns a call to its caller if no consumer has taken it.
     pub(super) fn return_queued(&mut self, id: OfferId, cx: &mut Context<'_>) {
         let offer = self.callee.offers.get(&id);
-        let Some(offer) = offer.filter(|offer| offer.stage == Stage::Queued && !offer.has_begun)
+        let Some(offer) = offer.filter(|offer| offer.stage == Stage::Queued && offer.begins == 0)
         else {
             return;
         };
@@ -183,7 +183,7 @@ impl Calls {
             return self.assign_queued(&topic, cx);
         }
         offer.stage = Stage::Begun(consumer);
-        offer.has_begun = true;
+        offer.begins += 1;
         self.callee.timers.cancel(&Timer::Expire(id));
         let stamp = cx.now.as_nanos();
         for (caller_id, number) in offer.callers.clone() {
@@ -193,6 +193,26 @@ impl Calls {
             offer: id,
             may: true,
         });
+    }
+
+    /// Returns a begun call to the state in which it was offered.
+    pub(crate) fn undo_begin(&mut self, id: OfferId, cx: &mut Context<'_>) {
+        let Some(offer) = self.callee.offers.get_mut(&id) else {
+            return;
+        };
+        let Stage::Begun(consumer) = offer.stage else {
+            return;
+        };
+        offer.stage = Stage::Offered(consumer);
+        offer.begins -= 1;
+        if self.callee.is_leaving {
+            self.close(id, CallOutcome::NotDone(NotDone::Leaving), cx);
+        } else if offer.answers && offer.callers.is_empty() {
+            self.expire(id, cx);
+        } else {
+            let ends = expiry(offer.until);
+            self.callee.timers.set(Timer::Expire(id), ends);
+        }
     }
 
     /// The shard to which a call is addressed.

@@ -1,0 +1,120 @@
+"""Reused connections, and calls that begin on delivery."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import signal
+import sys
+from typing import List, Set
+
+import pytest
+
+import muster
+from muster import aio
+from support import Programs, Sidecar, eventually
+
+CONSUMER = """
+import muster, sys
+inbox = muster.Client(sys.argv[1]).inbox("echo")
+for call in inbox:
+    print("started", call.body.decode(), flush=True)
+    call.answer(call.body)
+"""
+
+
+def sockets() -> Set[str]:
+    """The inodes of this process's sockets."""
+    found = set()
+    for name in os.listdir("/proc/self/fd"):
+        with contextlib.suppress(FileNotFoundError):
+            found.add(os.readlink(f"/proc/self/fd/{name}"))
+    return {target for target in found if target.startswith("socket:")}
+
+
+def is_served(client: muster.Client) -> bool:
+    try:
+        return client.call("n1", "echo", "ready", deadline=20).answer == b"ready"
+    except muster.NotDone:
+        return False
+
+
+def test_requests_and_calls_share_one_connection(sidecar: Sidecar, programs: Programs) -> None:
+    programs.start(sys.executable, "-c", CONSUMER, sidecar.socket)
+    eventually(lambda: is_served(sidecar.client()))
+
+    async def main() -> None:
+        before = sockets()
+        blocking, client = sidecar.client(), aio.Client(sidecar.socket)
+        blocking.members()
+        await client.members()
+        kept = sockets() - before
+        assert len(kept) == 2
+        for body in b"1", b"2":
+            assert blocking.call("n1", "echo", body).answer == body
+            assert (await client.call("n1", "echo", body)).answer == body
+        assert sockets() - before == kept
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("ending", ["kill", "stop"])
+def test_a_restart_between_calls_is_not_noticed(sidecar: Sidecar, ending: str) -> None:
+    client = sidecar.client()
+    for _ in range(2):
+        with pytest.raises(muster.NotDone) as caught:
+            client.call("n1", "echo")
+        assert caught.value.reason == "no-consumer"
+        getattr(sidecar, ending)()
+        sidecar.start()
+        sidecar.client().coordinator(wait=20)
+
+
+@pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
+def test_forked_children_use_connections_of_their_own(sidecar: Sidecar, programs: Programs) -> None:
+    programs.start(sys.executable, "-c", CONSUMER, sidecar.socket)
+    client = sidecar.client()
+    eventually(lambda: is_served(client))
+
+    def gets_its_own_answers() -> bool:
+        bodies = [f"{os.getpid()} {number}".encode() for number in range(20)]
+        return [client.call("n1", "echo", body, deadline=30).answer for body in bodies] == bodies
+
+    children: List[int] = []
+    for _ in range(2):
+        if (child := os.fork()) == 0:
+            status = 1
+            try:
+                status = int(not gets_its_own_answers())
+            finally:
+                os._exit(status)
+        children.append(child)
+    assert gets_its_own_answers()
+    assert [os.waitpid(child, 0)[1] for child in children] == [0, 0]
+
+
+def test_a_suspended_consumer_starts_no_call_late(sidecar: Sidecar, programs: Programs) -> None:
+    process, output = programs.start(sys.executable, "-c", CONSUMER, sidecar.socket)
+    client = sidecar.client()
+    eventually(lambda: is_served(client))
+    process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, process.pid, os.WSTOPPED)
+    with pytest.raises(muster.NotDone) as caught:
+        client.call("n1", "echo", "late", deadline=2)
+    assert caught.value.reason == "expired"
+    process.send_signal(signal.SIGCONT)
+    assert client.call("n1", "echo", "next", deadline=20).answer == b"next"
+    eventually(lambda: "started next\n" in output.lines)
+    assert "started late\n" not in output.lines
+
+
+def test_a_call_does_not_overtake_an_earlier_call_all(sidecar: Sidecar, programs: Programs) -> None:
+    _, output = programs.start(sys.executable, "-c", CONSUMER, sidecar.socket)
+    client = sidecar.client()
+    eventually(lambda: is_served(client))
+    for number in range(0, 100, 2):
+        with client.call_all("n1", "echo", str(number), deadline=30):
+            client.call("n1", "echo", str(number + 1), deadline=30)
+    eventually(lambda: "started 99\n" in output.lines)
+    assert output.lines[1:] == [f"started {number}\n" for number in range(100)]

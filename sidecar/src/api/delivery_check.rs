@@ -1,0 +1,79 @@
+//! Finds out whether a consumer has read a call that began on delivery.
+
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use muster_swim::OfferId;
+use smol::Timer;
+
+use super::client_clock::ClientClock;
+use super::listener::ReadCheck;
+use crate::agent::{Delivery, Handle};
+use crate::clock::since_boot;
+
+/// Watches the connection of one inbox.
+pub(super) struct DeliveryCheck {
+    delivery: Rc<Delivery>,
+    connection: ReadCheck,
+    clock: ClientClock,
+    handle: Handle,
+    /// The call in the last line, and the time on the boot clock at which to check it.
+    unchecked: Option<(OfferId, Duration)>,
+    /// It keeps running from one call to the next, because setting it wakes another thread.
+    timer: Option<Timer>,
+}
+
+impl DeliveryCheck {
+    pub(super) fn new(
+        delivery: Rc<Delivery>,
+        connection: ReadCheck,
+        clock: ClientClock,
+        handle: Handle,
+    ) -> DeliveryCheck {
+        DeliveryCheck {
+            delivery,
+            connection,
+            clock,
+            handle,
+            unchecked: None,
+            timer: None,
+        }
+    }
+
+    /// Call this for each offer that is sent. Returns its `begin_by` if it has begun.
+    pub(super) fn send(&mut self, offer: OfferId) -> Option<f64> {
+        let ends = self.delivery.send(offer);
+        self.unchecked = ends.map(|ends| (offer, self.delivery.certainly_over(ends)));
+        ends.map(|ends| self.clock.convert(ends.as_secs_f64()))
+    }
+
+    /// Ready once the last call is checked. Until then no keep-alive may be sent, because it would
+    /// make the call look unread.
+    pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        while let Some((offer, at)) = self.unchecked {
+            // The clock comes first: whatever is unread afterwards can only be read too late.
+            let left = at.saturating_sub(since_boot());
+            if left.is_zero() && self.timer.is_none() {
+                self.unchecked = None;
+                if self.connection.has_unread() || self.connection.is_reset() {
+                    self.delivery.undo_later(offer, &self.handle);
+                }
+            } else {
+                let timer = self.timer.get_or_insert_with(|| Timer::after(left));
+                ready!(Pin::new(timer).poll(context));
+                self.timer = None;
+            }
+        }
+        Poll::Ready(())
+    }
+}
+
+impl Drop for DeliveryCheck {
+    fn drop(&mut self) {
+        if self.unchecked.is_some() && self.connection.is_reset() {
+            self.delivery.mark_unread();
+        }
+    }
+}
