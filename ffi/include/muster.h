@@ -315,8 +315,9 @@ extern "C" {
  default path where an agent is listening. Waits up to `timeout_ms` for an agent to start (0:
  do not wait; negative: no limit).
 
- The client holds no connection. It is thread-safe, and a child may use it after `fork`. Free
- it with `muster_client_free`, which does not affect the handles that were opened with it.
+ The client keeps up to 64 idle connections for its blocking requests. It is thread-safe, and
+ a child may use it after `fork`. Free it with `muster_client_free`, which does not affect
+ the handles that were opened with it.
  */
 muster_status muster_client_open(const char *socket,
                                  int64_t timeout_ms,
@@ -324,10 +325,21 @@ muster_status muster_client_open(const char *socket,
                                  muster_error **error);
 
 /*
+ Creates a client of the same agent that also reuses connections for `muster_client_call`,
+ and for calls with `muster_client_lines`. Free both clients, in any order.
+
+ Taking the response of such a request, or freeing it, may leave its descriptor open: remove
+ it from an epoll set yourself, before this client sends another request. Calls that the
+ agent has not accepted yet may overtake each other.
+ */
+muster_status muster_client_with_reuse(const muster_client *client,
+                                       muster_client **reusing,
+                                       muster_error **error);
+
+/*
  Returns the path of the agent's socket, borrowed from the client.
  */
 const char *muster_client_socket(const muster_client *client);
-muster_status muster_client_with_reuse(const muster_client *client, muster_client **reusing, muster_error **error);
 
 /*
  Frees a client. Accepts NULL.

@@ -1,5 +1,7 @@
 //! An accepted connection that the forked children of an embedding program do not inherit.
 
+mod readiness;
+
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::pin::Pin;
@@ -11,6 +13,8 @@ use muster_peer::fork::ProcessLocal;
 use smol::Async;
 use smol::io::{AsyncRead, AsyncWrite};
 
+pub(crate) use self::readiness::{Readable, Sources};
+
 /// A non-blocking connection. Clones share the socket.
 #[derive(Debug)]
 pub(crate) struct Connection<S: AsFd>(Arc<Shared<S>>);
@@ -18,6 +22,7 @@ pub(crate) struct Connection<S: AsFd>(Arc<Shared<S>>);
 #[derive(Debug)]
 struct Shared<S: AsFd> {
     socket: Async<ProcessLocal<S>>,
+    readable: Readable,
     is_reset: AtomicBool,
 }
 
@@ -28,8 +33,10 @@ impl<S: AsFd> Connection<S> {
         accept: impl Fn(&L) -> io::Result<S>,
     ) -> io::Result<Connection<S>> {
         let accepting = listener.read_with(|listener| ProcessLocal::open(|| accept(listener)));
+        let socket = Async::new(accepting.await?)?;
         Ok(Connection(Arc::new(Shared {
-            socket: Async::new(accepting.await?)?,
+            readable: Readable::new(&socket),
+            socket,
             is_reset: AtomicBool::new(false),
         })))
     }
@@ -91,13 +98,11 @@ where
         context: &mut Context<'_>,
         buffer: &mut [u8],
     ) -> Poll<io::Result<usize>> {
-        loop {
-            match self.socket().read(buffer) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                result => return Poll::Ready(self.note_reset(result)),
-            }
-            ready!(self.0.socket.poll_readable(context))?;
-        }
+        let (shared, capacity) = (&self.0, buffer.len());
+        let read = || self.note_reset(self.socket().read(buffer));
+        shared
+            .readable
+            .poll_read(&shared.socket, context, capacity, read)
     }
 }
 

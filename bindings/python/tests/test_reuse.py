@@ -12,7 +12,7 @@ from typing import List, Set
 import pytest
 
 import muster
-from muster import aio
+from muster import _questions, aio
 from support import Programs, Sidecar, eventually
 
 CONSUMER = """
@@ -98,15 +98,42 @@ def test_a_suspended_consumer_starts_no_call_late(sidecar: Sidecar, programs: Pr
     process, output = programs.start(sys.executable, "-c", CONSUMER, sidecar.socket)
     client = sidecar.client()
     eventually(lambda: is_served(client))
-    process.send_signal(signal.SIGSTOP)
-    os.waitid(os.P_PID, process.pid, os.WSTOPPED)
-    with pytest.raises(muster.NotDone) as caught:
-        client.call("n1", "echo", "late", deadline=2)
-    assert caught.value.reason == "expired"
-    process.send_signal(signal.SIGCONT)
-    assert client.call("n1", "echo", "next", deadline=20).answer == b"next"
+
+    def is_expired() -> bool:
+        process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED)
+        [called] = client.call_all("n1", "echo", "late", deadline=1)
+        process.send_signal(signal.SIGCONT)
+        assert client.call("n1", "echo", "next", deadline=20).answer == b"next"
+        return called.reason == "expired"
+
+    # An agent that is not scheduled in the last 10 ms before the deadline reports `unknown`.
+    eventually(is_expired)
     eventually(lambda: "started next\n" in output.lines)
     assert "started late\n" not in output.lines
+
+
+@pytest.mark.parametrize("answers", [True, False])
+def test_a_call_begins_without_a_request(sidecar: Sidecar, monkeypatch: pytest.MonkeyPatch, answers: bool) -> None:
+    begun: List[int] = []
+    begin = _questions.begin
+    monkeypatch.setattr(_questions, "begin", lambda number: begun.append(number) or begin(number))
+    client = sidecar.client()
+    inbox = client.inbox("echo")
+
+    def begins_on_delivery() -> bool:
+        outcomes = client.call_all("n1", "echo", deadline=30)
+        call = next(inbox)
+        if call.number in begun or answers:
+            assert call.answer("done") and next(outcomes).answer == b"done"
+        else:
+            inbox.close()
+            called = next(outcomes)
+            assert (called.outcome, called.reason) == ("unknown", "consumer-gone")
+        return call.number not in begun
+
+    eventually(begins_on_delivery)
+    inbox.close()
 
 
 def test_a_call_does_not_overtake_an_earlier_call_all(sidecar: Sidecar, programs: Programs) -> None:

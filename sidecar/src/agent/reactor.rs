@@ -1,7 +1,8 @@
-//! The agent thread's reactor: one `epoll_wait` covers datagrams, the node's deadline and wakers.
+//! The agent thread's reactor: one `epoll_wait` covers datagrams, incoming data on streams and
+//! local connections, the node's deadline and wakers.
 //!
 //! smol's reactor could do this too, but it has its own thread, and each datagram woke both threads
-//! several times. Infrequent work still uses it: streams, the local socket, signals and timeouts.
+//! several times. Infrequent work still uses it: listeners, signals and timeouts.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -12,14 +13,19 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use muster_peer::fork::ProcessLocal;
 use rustix::event::epoll::{self, CreateFlags, Event, EventData, EventFlags};
 use rustix::event::{EventfdFlags, Timespec, eventfd};
 
+use crate::connection::Sources;
+
 /// The most events that one `epoll_wait` returns.
-const MAX_EVENTS: usize = 8;
+const MAX_EVENTS: usize = 128;
+
+/// How long tasks may run one after another before the sockets and deadlines are checked again.
+const BUSY_INTERVAL: Duration = Duration::from_micros(200);
 
 /// The epoll token of the eventfd. The sockets' tokens follow it.
 const WAKEUP_TOKEN: u64 = 0;
@@ -27,7 +33,7 @@ const WAKEUP_TOKEN: u64 = 0;
 /// The reactor of one thread.
 #[derive(Debug)]
 pub(crate) struct Reactor {
-    epoll: OwnedFd,
+    sources: Arc<Sources>,
     wakeup: Arc<Wakeup>,
     registrations: RefCell<Vec<Weak<Registration>>>,
 }
@@ -65,7 +71,7 @@ impl Reactor {
             blocked: AtomicBool::new(false),
         });
         Ok(Reactor {
-            epoll,
+            sources: Sources::new(epoll),
             wakeup,
             registrations: RefCell::default(),
         })
@@ -76,7 +82,7 @@ impl Reactor {
         let mut registrations = self.registrations.borrow_mut();
         let number = WAKEUP_TOKEN + 1 + registrations.len() as u64;
         epoll::add(
-            &self.epoll,
+            &self.sources.epoll,
             &socket,
             EventData::new_u64(number),
             EventFlags::IN,
@@ -98,12 +104,17 @@ impl Reactor {
         let waker = Waker::from(Arc::clone(&self.wakeup));
         let mut context = Context::from_waker(&waker);
         let mut future = pin!(future);
+        let _entered = self.sources.enter();
+        let mut checked = Instant::now();
         loop {
             self.wakeup.pending.store(false, Ordering::SeqCst);
             if let Poll::Ready(result) = future.as_mut().poll(&mut context) {
                 return result;
             }
-            self.wait();
+            if !self.wakeup.pending.load(Ordering::SeqCst) || checked.elapsed() >= BUSY_INTERVAL {
+                self.wait();
+                checked = Instant::now();
+            }
         }
     }
 
@@ -116,10 +127,12 @@ impl Reactor {
         self.wakeup.blocked.store(true, Ordering::SeqCst);
         let timeout = self.timeout();
         // A failed wait is simply retried. Socket errors surface when the sockets are read.
-        let count = epoll::wait(&self.epoll, &mut events[..], timeout.as_ref()).unwrap_or(0);
+        let count =
+            epoll::wait(&self.sources.epoll, &mut events[..], timeout.as_ref()).unwrap_or(0);
         self.wakeup.blocked.store(false, Ordering::SeqCst);
         let registrations = self.registrations.borrow();
         for Event { flags, data } in events.into_iter().take(count) {
+            self.sources.notify(data.u64(), flags);
             let registration = data.u64().checked_sub(WAKEUP_TOKEN + 1);
             let registration =
                 registration.and_then(|at| registrations.get(usize::try_from(at).ok()?)?.upgrade());

@@ -14,13 +14,14 @@ use std::time::Duration;
 
 use muster_swim::{StreamEnd, StreamId};
 use smol::channel::{Receiver, Sender, unbounded};
-use smol::future::FutureExt;
+use smol::future::{FutureExt, yield_now};
 use smol::lock::Semaphore;
 use smol::{LocalExecutor, Task, Timer};
 use socket2::{SockRef, TcpKeepalive};
 
 use super::input::{Chunk, Input, StreamInput};
 use super::sockets::{self, Connection};
+use crate::connection::Readable;
 
 #[cfg(test)]
 mod tests;
@@ -311,9 +312,12 @@ fn set_timeouts(socket: &SockRef<'_>) -> io::Result<()> {
 
 /// Passes received data to the loop until the stream ends.
 async fn read_all(id: StreamId, stream: &Connection, shared: &Shared) -> StreamEnd {
-    while stream.readable().await.is_ok() {
+    let readable = Readable::new(stream);
+    while readable.wait(stream).await.is_ok() {
         let permit = shared.permits.acquire_arc().await;
-        let bytes = match read_some(stream, shared) {
+        let read = read_some(stream, shared);
+        readable.note(read.as_ref().map(Vec::len), CHUNK_BYTES);
+        let bytes = match read {
             Ok(bytes) if bytes.is_empty() => return StreamEnd::Closed,
             Ok(bytes) => bytes,
             Err(error) if is_transient(&error) => continue,
@@ -328,6 +332,8 @@ async fn read_all(id: StreamId, stream: &Connection, shared: &Shared) -> StreamE
                 }),
             )
             .await;
+        // A fast sender must not keep the other tasks waiting.
+        yield_now().await;
     }
     StreamEnd::Reset
 }
@@ -344,7 +350,14 @@ async fn write_all(
     outgoing: Receiver<Vec<u8>>,
     waiting: &Waiting,
 ) -> io::Result<()> {
-    while let Ok(bytes) = outgoing.recv().await {
+    while let Ok(mut bytes) = outgoing.recv().await {
+        // Tasks that are ready may queue more frames, which then share a write.
+        yield_now().await;
+        while bytes.len() < CHUNK_BYTES
+            && let Ok(more) = outgoing.try_recv()
+        {
+            bytes.extend_from_slice(&more);
+        }
         let mut rest = &bytes[..];
         while !rest.is_empty() {
             match socket(stream).write(rest) {

@@ -197,7 +197,9 @@ impl Context {
         let path = request.uri().path().to_owned();
         let method = request.method().clone();
         let path = keys::printable_path(&path);
-        let changes = is_change(&method);
+        // The call itself is logged on the caller's member.
+        let serves_call = path.is_some_and(is_begin_or_answer);
+        let changes = is_change(&method) && !serves_call;
         let mut response = match self.dispatch(caller, request).await {
             Ok(response) => response,
             Err(problem) => problem.respond(path).map(ResponseBody::Whole),
@@ -211,6 +213,8 @@ impl Context {
         let from = caller.from().map(tracing::field::display);
         if changes {
             tracing::info!(%method, path, status, uid, pid, from, "api-change");
+        } else if serves_call {
+            tracing::debug!(%method, path, status, uid, pid, from, "api-change");
         } else {
             tracing::debug!(%method, path, status, uid, pid, from, "api-read");
         }
@@ -405,6 +409,11 @@ pub(super) fn add_browser_protections(headers: &mut HeaderMap) {
         HeaderValue::from_static("same-origin"),
     );
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+}
+
+fn is_begin_or_answer(path: &str) -> bool {
+    let rest = path.strip_prefix("/v1/inbox/");
+    rest.is_some_and(|rest| rest.contains('/'))
 }
 
 fn is_change(method: &Method) -> bool {

@@ -1,4 +1,5 @@
-//! Calls that begin on delivery keep their exact outcomes.
+//! Calls that begin on delivery keep their exact outcomes. The cases that depend on time are in
+//! `bindings/python/tests/test_reuse.py`.
 
 use serde_json::{Value, json};
 
@@ -32,43 +33,18 @@ async fn delivered(world: &World, query: &str) -> Lines {
 }
 
 #[test]
-fn a_call_is_answered_with_or_without_a_begin_request() {
+fn a_call_that_began_on_delivery_can_be_begun_by_request_once() {
     let world = World::new(100);
     world.run(async |_| {
         let mut inbox = consumer(&world).await;
-        // On a loaded machine, the agent may undo the beginning before the line is read.
-        loop {
-            let mut call = delivered(&world, "deadline=50s").await;
-            let offer = inbox.next().await.expect("the call");
-            let is_in_time =
-                since_boot().as_secs_f64() < offer["begin_by"].as_f64().expect("a time");
-            if !is_in_time {
-                assert_eq!(send(&world, &offer, "begin").await, 204);
-            }
-            assert_eq!(send(&world, &offer, "answer").await, 204);
-            assert_eq!(call.outcome().await["outcome"], "answered");
-            if is_in_time {
-                break;
-            }
-        }
-        let _call = delivered(&world, "deadline=50s").await;
+        let mut call = delivered(&world, "deadline=50s").await;
         let offer = inbox.next().await.expect("the call");
+        assert!(offer["begin_by"].is_f64(), "{offer}");
         assert_eq!(send(&world, &offer, "begin").await, 204);
-        assert_eq!(send(&world, &offer, "begin").await, 404, "it begins once");
-    });
-}
-
-#[test]
-fn a_call_that_a_suspended_consumer_does_not_read_is_not_done() {
-    let world = World::new(100);
-    world.run(async |_| {
-        let mut inbox = consumer(&world).await;
-        let mut call = delivered(&world, "deadline=3s").await;
-        let expired = json!({"outcome": "not-done", "reason": "expired"});
-        assert_eq!(call.outcome().await, expired);
-        let offer = inbox.next().await.expect("the call");
-        assert!(offer["begin_by"].as_f64().expect("a time") < since_boot().as_secs_f64());
         assert_eq!(send(&world, &offer, "begin").await, 404);
+        drop(inbox);
+        let unknown = json!({"outcome": "unknown", "reason": "consumer-gone"});
+        assert_eq!(call.outcome().await, unknown);
     });
 }
 
@@ -81,26 +57,6 @@ fn a_consumer_that_dies_before_it_reads_a_call_has_not_done_it() {
         drop(inbox);
         let not_done = json!({"outcome": "not-done", "reason": "no-consumer"});
         assert_eq!(call.outcome().await, not_done);
-    });
-}
-
-#[test]
-fn a_consumer_that_dies_after_it_has_read_a_call_in_time_makes_it_unknown() {
-    let world = World::new(100);
-    world.run(async |_| {
-        loop {
-            let mut inbox = consumer(&world).await;
-            let mut call = delivered(&world, "deadline=50s").await;
-            let offer = inbox.next().await.expect("the call");
-            let is_in_time =
-                since_boot().as_secs_f64() < offer["begin_by"].as_f64().expect("a time");
-            drop(inbox);
-            let outcome = call.outcome().await;
-            if is_in_time {
-                let unknown = json!({"outcome": "unknown", "reason": "consumer-gone"});
-                return assert_eq!(outcome, unknown);
-            }
-        }
     });
 }
 

@@ -37,7 +37,10 @@ pub(crate) fn compare(options: &Options) -> io::Result<()> {
         false => (3, 1500, Duration::from_secs(1)),
     };
     let amount = Amount { turns, calls, time };
-    println!("\n| a call between two hosts | Muster | NATS | Muster / NATS |\n|---|---|---|---|");
+    let count = turns * calls;
+    println!(
+        "\n| a call between two hosts, {count} times | Muster | NATS | Muster / NATS |\n|---|---|---|---|"
+    );
     let mut rust = [Vec::new(), Vec::new()];
     let mut rates = [0.0; 2];
     for _ in 0..amount.turns {
