@@ -32,8 +32,14 @@ impl<S: AsFd> Connection<S> {
         listener: &Async<ProcessLocal<L>>,
         accept: impl Fn(&L) -> io::Result<S>,
     ) -> io::Result<Connection<S>> {
-        let accepting = listener.read_with(|listener| ProcessLocal::open(|| accept(listener)));
-        let socket = Async::new(accepting.await?)?;
+        // `Async::read_with` would call `accept` whenever it is polled, which is after every task.
+        let socket = loop {
+            match ProcessLocal::open(|| accept(listener.get_ref())) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                accepted => break Async::new(accepted?)?,
+            }
+            listener.readable().await?;
+        };
         Ok(Connection(Arc::new(Shared {
             readable: Readable::new(&socket),
             socket,

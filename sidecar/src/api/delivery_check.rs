@@ -21,6 +21,8 @@ pub(super) struct DeliveryCheck {
     handle: Handle,
     /// The call in the last line, and the time on the boot clock at which to check it.
     unchecked: Option<(OfferId, Duration)>,
+    /// Whether hyper has had a turn to write that line to the socket.
+    is_written: bool,
     /// It keeps running from one call to the next, because setting it wakes another thread.
     timer: Option<Timer>,
 }
@@ -38,6 +40,7 @@ impl DeliveryCheck {
             clock,
             handle,
             unchecked: None,
+            is_written: false,
             timer: None,
         }
     }
@@ -45,6 +48,7 @@ impl DeliveryCheck {
     /// Call this for each offer that is sent. Returns its `begin_by` if it has begun.
     pub(super) fn send(&mut self, offer: OfferId) -> Option<f64> {
         let ends = self.delivery.send(offer);
+        self.is_written = false;
         self.unchecked = ends.map(|ends| (offer, self.delivery.certainly_over(ends)));
         ends.map(|ends| self.clock.convert(ends.as_secs_f64()))
     }
@@ -56,6 +60,10 @@ impl DeliveryCheck {
             // The clock comes first: whatever is unread afterwards can only be read too late.
             let left = at.saturating_sub(since_boot());
             if left.is_zero() && self.timer.is_none() {
+                if !std::mem::replace(&mut self.is_written, true) {
+                    context.waker().wake_by_ref();
+                    return Poll::Pending;
+                }
                 self.unchecked = None;
                 if self.connection.has_unread() || self.connection.is_reset() {
                     self.delivery.undo_later(offer, &self.handle);
