@@ -45,7 +45,7 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    /// Sends `begin` and reads its response. Returns whether the call may start, once that is known.
+    /// Sends `begin`. Returns whether the call may start, once the agent has responded.
     fn begin(&mut self) -> Result<Option<bool>, Error> {
         let Some((call, request)) = &mut self.beginning else {
             return Ok(Some(false));

@@ -146,7 +146,7 @@ impl Context {
                 ));
             }
             let clock = ClientClock::of(&head.headers)?;
-            // If the client's clock is ahead, it is not the agent's, and no call begins on delivery.
+            // No call begins on delivery if the client's clock is ahead of the agent's.
             if let Ok(lag) = Duration::try_from_secs_f64(clock.now() - sent.as_secs_f64())
                 && let Some(connection) = head.extensions.get::<ReadCheck>().cloned()
             {
