@@ -10,6 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 
 use muster_peer::fork::ProcessLocal;
+use rustix::io::Errno;
+use rustix::net::sockopt::socket_error;
 use smol::Async;
 use smol::io::{AsyncRead, AsyncWrite};
 
@@ -54,6 +56,10 @@ impl<S: AsFd> Connection<S> {
     /// For a UNIX socket: whether the peer is known to have closed it without reading the last
     /// data that was written.
     pub(crate) fn is_reset(&self) -> bool {
+        // No read may have reported it yet. Fetching the error clears it.
+        if socket_error(self) == Ok(Err(Errno::CONNRESET)) {
+            self.0.is_reset.store(true, Ordering::Relaxed);
+        }
         self.0.is_reset.load(Ordering::Relaxed)
     }
 

@@ -65,6 +65,7 @@ impl DeliveryCheck {
                     return Poll::Pending;
                 }
                 self.unchecked = None;
+                // In this order: a closing consumer resets the socket before it discards the data.
                 if self.connection.has_unread() || self.connection.is_reset() {
                     self.delivery.undo_later(offer, &self.handle);
                 }
