@@ -253,7 +253,7 @@ impl Config {
     }
 
     /// The preset for a quiet local network. It detects a failed host in about a quarter of a
-    /// second, for nine times the idle traffic of [`Config::lan`]. A network outage of more than 75 ms
+    /// second, for nine times the idle traffic of [`Config::lan`]. A network outage of more than 55 ms
     /// can remove a member.
     ///
     /// ```
@@ -265,7 +265,7 @@ impl Config {
     pub fn fast() -> Config {
         Config {
             period: Duration::from_millis(500),
-            probe_timeout_min: Duration::from_millis(20),
+            probe_timeout_min: Duration::from_millis(15),
             probe_timeout_max: Duration::from_millis(200),
             gossip_interval: Duration::from_millis(10),
             reconnect_interval: Duration::from_secs(10),

@@ -112,7 +112,7 @@ fn is_removed_by(outage: Duration, seed: u64, config: &Config) -> bool {
 #[test]
 fn each_preset_rides_out_its_documented_outage() {
     let presets = [
-        ("fast", Config::fast(), 75),
+        ("fast", Config::fast(), 55),
         ("local", Config::local(), 75),
         ("lan", Config::lan(), 190),
         ("wan", Config::wan(), 950),
