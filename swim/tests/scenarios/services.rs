@@ -446,7 +446,7 @@ fn definitions_up_to_the_limits_spread_and_larger_ones_are_refused() {
     );
 }
 
-/// `MUSTER_SIM_MEMBERS=1000` runs this at the size that docs/benchmarks.md reports.
+/// `MUSTER_SIM_MEMBERS=1000` runs this at the size that docs/benchmarks.md names.
 #[test]
 fn ten_services_per_member_cost_no_quiet_packets() {
     let size = setting("MUSTER_SIM_MEMBERS").unwrap_or(40);

@@ -99,3 +99,11 @@ fn agent_rejects_the_presets_of_the_papers() {
         assert!(load(&["--preset", word], &[]).is_err(), "{word}");
     }
 }
+
+#[test]
+fn the_agent_and_the_simulator_accept_the_fast_preset() {
+    let settings = load(&[], &[("MUSTER_PRESET", "fast")]).expect("valid settings");
+    assert_eq!(settings.preset_name(), "fast");
+    assert_eq!(settings.swim, Config::fast());
+    assert_eq!(protocol(&[], None, "preset = 'fast'"), Ok(Config::fast()));
+}

@@ -62,7 +62,7 @@ fn more_than_the_limits_is_refused_until_there_is_room() {
 }
 
 /// Every member has a worker in the largest group, and in three of the others.
-/// `MUSTER_SIM_MEMBERS=50` runs this at the tenth that docs/benchmarks.md reports too.
+/// `MUSTER_SIM_MEMBERS=50` runs this at a tenth of the size.
 #[test]
 fn a_change_of_coordinator_at_the_limits_loses_and_moves_no_shard() {
     let members = setting("MUSTER_SIM_MEMBERS").unwrap_or(limits::WORKER_MEMBERS);
