@@ -342,7 +342,7 @@ async fn answer(
     request: Request<Incoming>,
 ) -> Response<ResponseBody> {
     let usage = context.usage(caller, &request);
-    let may_reuse = request.headers().contains_key(REUSE)
+    let may_reuse = request.headers().get(REUSE).is_some_and(|it| it == "true")
         && (usage == Usage::Short || request.uri().path().starts_with("/v1/calls/"));
     let admitted = match may_reuse && slot.is_reused() {
         true => Ok(()),

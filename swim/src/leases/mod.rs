@@ -71,6 +71,17 @@ impl Lease {
         self.asked + (self.length - self.length / DRIFT_DIVISOR)
     }
 
+    /// The lease to report to a holder that was last sent this expiry and length, if any.
+    ///
+    /// A holder stops when a third of the reported length is left. After leases have become much
+    /// shorter, it would stop before a renewal passes the earlier expiry, so it gets the new length
+    /// with that expiry.
+    pub(crate) fn following(self, until: Time, length: Duration) -> Option<Lease> {
+        let is_news = self.until() > until || self.length < length / 4 * 3;
+        let asked = self.asked + until.since(self.until());
+        is_news.then_some(Lease { asked, ..self })
+    }
+
     /// When the holder is notified of the loss, unless the lease has been renewed.
     pub(crate) fn warn_at(self) -> Time {
         self.asked + (self.length - self.length / WARNING_DIVISOR)

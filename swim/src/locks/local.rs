@@ -446,17 +446,21 @@ impl Locks {
         let Some(wanted) = self.local.wanted.get_mut(&id) else {
             return;
         };
-        let until = lease.until();
-        let since = match &wanted.stage {
+        let (since, lease) = match &wanted.stage {
             Stage::Lost => return,
-            Stage::Held(hold) if hold.until >= until && hold.resumes_in.is_none() => return,
-            Stage::Held(hold) => hold.since,
-            Stage::Waits { .. } | Stage::Offered(_) => cx.now,
+            Stage::Held(hold) if hold.resumes_in.is_some() => (hold.since, lease),
+            Stage::Held(hold) => match lease.following(hold.until, hold.length) {
+                Some(lease) => (hold.since, lease),
+                None => return,
+            },
+            Stage::Waits { .. } | Stage::Offered(_) => (cx.now, lease),
         };
+        let until = lease.until();
         wanted.stage = Stage::Held(Hold {
             token,
             since,
             until,
+            length: lease.length,
             is_read: false,
             resumes_in: None,
         });

@@ -58,6 +58,8 @@ pub(super) struct Hold {
     pub(super) token: Token,
     pub(super) since: Time,
     pub(super) until: Time,
+    /// The length of the lease that the program was last sent.
+    pub(super) length: Duration,
     /// Whether the program has read the latest renewal.
     pub(super) is_read: bool,
     /// The history in which the lock was granted. Set until a coordinator accepts the resumption.

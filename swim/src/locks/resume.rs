@@ -6,6 +6,7 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -104,6 +105,7 @@ impl Locks {
             token: secret.token,
             since: cx.now,
             until,
+            length: Duration::ZERO,
             is_read: true,
             resumes_in: Some(secret.family),
         };

@@ -178,14 +178,14 @@ impl Shards {
             return;
         };
         let is_resumed = worker.resumes_in.take().is_some();
-        let is_longer = worker.until < Some(lease.until());
-        let until = lease.until().max(worker.until.unwrap_or(Time::ZERO));
-        if is_longer {
+        let before = worker.until.unwrap_or(Time::ZERO);
+        let until = lease.until().max(before);
+        if let Some(lease) = lease.following(before, worker.length) {
             self.timers.set(Timer::Lost(id), lease.warn_at());
         } else if acquired.is_empty() && !is_resumed {
             return;
         }
-        (worker.until, worker.is_read) = (Some(until), false);
+        (worker.until, worker.length, worker.is_read) = (Some(until), lease.length, false);
         let is_new = worker.secret_version.replace(worker.version) != Some(worker.version);
         let secret = (worker.is_resumable && is_new).then(|| WorkerSecret::of(id, worker, cx));
         self.acquired += acquired.len() as u64;

@@ -22,6 +22,8 @@ pub(super) struct Worker {
     released: BTreeMap<u32, Token>,
     /// When its lease expires, if it has one.
     pub(super) until: Option<Time>,
+    /// The length of the lease that the program was last sent.
+    pub(super) length: Duration,
     pub(super) link: Link,
     pub(super) stage: Stage,
     /// Whether the program has read the latest renewal.
@@ -93,6 +95,7 @@ impl Worker {
             shards: BTreeMap::new(),
             released: BTreeMap::new(),
             until: None,
+            length: Duration::ZERO,
             link: Link {
                 is_sent: false,
                 is_known: false,

@@ -37,7 +37,7 @@ storage should reject older tokens: that is the only protection against a host t
 If the lock cannot be renewed, the command and all its descendants get TERM when a third of the
 lease is left, and KILL before the lease expires, even if `muster lock` itself is killed or
 suspended. Processes that the command leaves running are terminated before the lock is released. The
-lock survives a restart of the agent that takes less than 1.5 s.
+lock survives a restart of the agent that takes less than 1.5 s, or 0.5 s with the preset `fast`.
 
 Examples:
   muster lock broker -- ./broker --port 5672

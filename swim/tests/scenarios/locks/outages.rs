@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use muster_swim::sim::{Cluster, Launch, Pid};
+use muster_swim::sim::Launch;
 use muster_swim::{Config, LockNews};
 
 use super::{coordinator, new, next_news, read_for, until_held};
@@ -40,15 +40,11 @@ fn the_lease_setting_determines_the_lease_of_locks() {
     }
 }
 
-/// Five members with the `fast` preset, whose leases have settled.
-fn fast(seed: u64) -> (Cluster, Vec<Pid>) {
-    agreed_with(seed, 5, |at| Launch::numbered(at).config(Config::fast()))
-}
-
 #[test]
 fn with_short_leases_a_lock_passes_on_a_second_after_its_host_fails() {
     for seed in seeds(0..10) {
-        let (mut cluster, pids) = fast(seed);
+        let (mut cluster, pids) =
+            agreed_with(seed, 5, |at| Launch::numbered(at).config(Config::fast()));
         // One of the five is the coordinator.
         let (holder, waiter) = (pids[seed as usize % 5], pids[(seed as usize + 1) % 5]);
         let held = cluster.lock(holder, new(None)).expect("a valid request");
@@ -68,17 +64,22 @@ fn with_short_leases_a_lock_passes_on_a_second_after_its_host_fails() {
 }
 
 /// A holder stops when a third of its lease is left, so the next renewal must arrive before then.
+/// With odd seeds, the failed coordinator is the last member that grants the default leases.
 #[test]
 fn with_short_leases_a_holder_outlasts_the_failure_of_the_coordinators_host() {
     for seed in seeds(0..20) {
-        let (mut cluster, pids) = fast(seed);
+        let (mut cluster, pids) = agreed_with(seed, 5, |at| match (at, seed % 2) {
+            (0, 1) => Launch::numbered(at),
+            _ => Launch::numbered(at).config(Config::fast()),
+        });
         let leader = coordinator(&cluster, &pids);
+        assert_eq!(leader, pids[0]);
         let holder = *pids.iter().find(|pid| **pid != leader).expect("a member");
         let lock = cluster.lock(holder, new(None)).expect("a valid request");
         until_held(&mut cluster, holder, lock, 5_000).expect("the lock is free");
         let (mut stops_at, mut margin) = (None, Duration::MAX);
         for renewal in 0..30 {
-            let news = next_news(&mut cluster, holder, lock, 2_000);
+            let news = next_news(&mut cluster, holder, lock, 3_000);
             let Some(LockNews::Held { until, lease, .. }) = news else {
                 panic!("seed {seed}: {news:?}");
             };

@@ -1,11 +1,11 @@
 //! Shards while hosts, agents, the network and the coordinator fail.
 
-use muster_swim::sim::Condition;
-use muster_swim::{ShardCause, ShardError, WaitReason, WorkerUpdate};
+use muster_swim::sim::{Condition, Launch};
+use muster_swim::{Config, ShardCause, ShardError, WaitReason, WorkerUpdate};
 
 use super::{GROUP, NONE, World, name, worker};
 use crate::support::*;
-use crate::verdicts::coordinator;
+use crate::verdicts::{agreed_with, coordinator};
 use crate::verdicts_under_faults::voting;
 
 #[test]
@@ -225,4 +225,33 @@ fn a_resumed_worker_gets_the_grants_that_it_missed_and_not_those_that_it_release
     world.settle(1_500);
     assert!(world.workers.all[0].owned[&released].token > token);
     world.finish();
+}
+
+/// A worker stops when a third of its lease is left, so the next renewal must arrive before then.
+#[test]
+fn a_worker_keeps_running_when_the_next_coordinator_grants_shorter_leases() {
+    let (mut cluster, pids) = agreed_with(1, 5, |at| match at {
+        0 => Launch::numbered(at),
+        _ => Launch::numbered(at).config(Config::fast()),
+    });
+    assert_eq!(coordinator(&cluster), Some(pids[0]));
+    let joined = cluster.join_group(pids[1], worker(GROUP, 4), 1);
+    let id = joined.expect("a valid request");
+    let (mut stops_at, mut length) = (None, ms(0));
+    for step in 0..1_000 {
+        if step == 500 {
+            assert!(length > secs(2), "{length:?}");
+            cluster.crash(pids[0]);
+        }
+        cluster.run_for(ms(10));
+        let now = cluster.clock(pids[1]);
+        assert!(stops_at.is_none_or(|at| now + ms(100) < at), "step {step}");
+        for (.., update) in cluster.take_worker_updates(pids[1]) {
+            if let WorkerUpdate::Held { until, lease, .. } = update {
+                (stops_at, length) = (Some(now + (until.since(now) - lease / 3)), lease);
+                cluster.note_worker_read(pids[1], id);
+            }
+        }
+    }
+    assert!(length <= ms(1_500), "{length:?}");
 }
