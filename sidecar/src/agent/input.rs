@@ -69,6 +69,9 @@ pub(super) async fn accept(listener: Listener, inputs: Sender<Input>, clock: Clo
                 if inputs.send(Input::Accepted(stream, from)).await.is_err() {
                     return;
                 }
+                // Let the loop close the stream that this one displaces. A flood would otherwise
+                // fill the input queue with open descriptors, ahead of other inputs.
+                smol::future::yield_now().await;
             }
             Err(error) => {
                 errors.failed("members", &error, clock.now());
