@@ -203,12 +203,14 @@ impl Probes {
         }
     }
 
-    /// Records that a ping timed out. Returns the round, unless it has sent `most` pings.
+    /// Records that a ping timed out. Returns the round, unless it has sent `most` pings or
+    /// has asked relays.
     pub(crate) fn repeat(&mut self, seq: u32, most: u32) -> Option<&Round> {
         let round = self.rounds.get_mut(&seq)?;
         let sent = match round.stage {
             Stage::Repeated(sent) => sent,
-            Stage::Direct | Stage::Indirect => 1,
+            Stage::Direct => 1,
+            Stage::Indirect => return None,
         };
         round.stage = Stage::Repeated(sent + 1);
         (sent < most).then_some(round)

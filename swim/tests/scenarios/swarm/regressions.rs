@@ -219,6 +219,10 @@ pub(super) const REGRESSIONS: &[(u64, &str)] = &[
         1440,
         "with `voters` above the cluster size, a dead voter's reserved slot kept out a spare",
     ),
+    (
+        1373,
+        "a witness repeated its ping after a held prober had asked relays for that round",
+    ),
 ];
 
 /// The first this many seeds only reproduce their bugs without encryption.
