@@ -90,7 +90,7 @@ fn fast_sends_at_most_25_packets_a_second() {
     }
 }
 
-/// Whether outages of this length remove a member. They drift through all phases of its heartbeats.
+/// Whether one outage of this length removes a member. A second one would meet longer timeouts.
 fn is_removed_by(outage: Duration, seed: u64, config: &Config) -> bool {
     let config = Config {
         voters: 1,
@@ -99,13 +99,10 @@ fn is_removed_by(outage: Duration, seed: u64, config: &Config) -> bool {
     let (mut cluster, pids) = calm(seed, 6, &config);
     let member = non_voters(&mut cluster, 1);
     let before = view(&cluster, pids[0]);
-    for _ in 0..40 {
-        cluster.partition(&member);
-        cluster.run_for(outage);
-        cluster.network().heal();
-        // After a false alarm, members wait for ten periods before they report a missed ack.
-        cluster.run_for(config.period * 11 + config.period / 67);
-    }
+    cluster.partition(&member);
+    cluster.run_for(outage);
+    cluster.network().heal();
+    cluster.run_for(config.probe_timeout_max * 10);
     view(&cluster, pids[0]) != before
 }
 
@@ -119,7 +116,7 @@ fn each_preset_rides_out_its_documented_outage() {
     ];
     for (name, config, outage) in presets {
         let removes = |outage| {
-            let mut seeds = seeds(0..3).into_iter();
+            let mut seeds = seeds(0..80).into_iter();
             seeds.any(|seed| is_removed_by(ms(outage), seed, &config))
         };
         assert!(!removes(outage), "{name} rides out {outage} ms");

@@ -541,7 +541,7 @@ fn a_witness_repeats_an_unanswered_ping_before_it_reports() {
             }
         }
         assert_eq!(reported, [(asker.addr, answered)]);
-        assert_eq!(again, usize::from(!answered), "answered: {answered}");
+        assert_eq!(again, 3 * usize::from(!answered), "answered: {answered}");
     }
 }
 

@@ -135,6 +135,8 @@ fn a_verdict_is_not_gossiped() {
     };
     assert!(sent.iter().any(|sent| is_cut(&sent.message)));
     node.wait_among(&[&b], secs(10));
+    // A ping to the removed member itself notifies it of its status.
+    node.sent.retain(|sent| sent.to != a.addr);
     assert_eq!(updates_about(&mut node, "a"), []);
 }
 
