@@ -253,8 +253,8 @@ impl Config {
     }
 
     /// The preset for a quiet local network. It detects a failed host in about a quarter of a
-    /// second, for nine times the idle traffic of [`Config::lan`]. A network outage of more than 55 ms
-    /// can remove a member.
+    /// second, for nine times the idle traffic of [`Config::lan`]. A network outage of more than
+    /// 55 ms can remove a member.
     ///
     /// ```
     /// use muster_swim::Config;

@@ -359,11 +359,14 @@ def test_invalid_numbers_strings_and_paths(sidecar: Any) -> None:
 
 
 def test_the_connection_limit_is_reported(sidecar: Any) -> None:
-    client = sidecar.client()
+    def blocking(timeout: float) -> Any:
+        # A client that was served once would keep its connection, which has a limit of its own.
+        return muster.Client(sidecar.socket).members(timeout=timeout)
+
     with contextlib.ExitStack() as idle:
         for _ in range(256):
             idle.enter_context(socket.socket(socket.AF_UNIX)).connect(sidecar.socket)
-        for ask in [client.members, lambda timeout: asyncio.run(members(sidecar, timeout))]:
+        for ask in [blocking, lambda timeout: asyncio.run(members(sidecar, timeout))]:
             with pytest.raises(muster.Refused, match="connections"):
                 # A connection that was still closing, such as the fixture's, leaves a slot free.
                 for _ in range(8):

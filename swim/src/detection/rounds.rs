@@ -184,8 +184,8 @@ impl Detection {
         }
     }
 
-    /// Lets the coordinator start its witnesses early, unless this node has reason to expect a false
-    /// alarm or the member is suspected already.
+    /// Lets the coordinator start its witnesses early, unless this node has reason to expect a
+    /// false alarm or the member is suspected already.
     fn notify_missed_ack(&self, round: &Round, cx: &mut Context<'_>) {
         let member = cx.members.get(round.target.as_str());
         let is_news = member.is_some_and(|member| member.statement.status == Status::Alive);

@@ -8,8 +8,8 @@ use crate::effect::WitnessRequest;
 use crate::event::Silence;
 use crate::history::Finding;
 
-/// The number of pings that are spread over a witness's round. Any ack counts, so the round survives
-/// lost packets, and an outage that is over before the last ping.
+/// The number of pings that are spread over a witness's round. Any ack counts, so the round
+/// survives lost packets, and an outage that is over before the last ping.
 const PINGS: u32 = 4;
 
 impl Detection {

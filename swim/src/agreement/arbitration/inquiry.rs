@@ -260,8 +260,8 @@ impl Arbitration {
         }
     }
 
-    /// Asks the silent witnesses again. If they are the majority, a conviction will need the voters,
-    /// so those are asked too. A case that stays unclear backs off instead.
+    /// Asks the silent witnesses again. If they are the majority, a conviction will need the
+    /// voters, so those are asked too. A case that stays unclear backs off instead.
     fn remind(&mut self, subject: &Name, now: Time) {
         let Some(case) = self.cases.get(subject) else {
             return;
