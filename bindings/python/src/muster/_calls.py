@@ -401,7 +401,8 @@ class Outcomes(Waking):
     Closing it or dropping the last reference cancels the call wherever it has not started.
     """
 
-    def __init__(self, calling: Calling, waits: Optional[Waits] = None) -> None:
+    def __init__(self, client: Any, call: _questions.Call, waits: Optional[Waits] = None) -> None:
+        calling = client.start(call) if isinstance(client, Connections) else Calling(client, call)
         super().__init__("call", calling)
         self._waits = waits or Waits()
 

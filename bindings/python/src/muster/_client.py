@@ -201,7 +201,7 @@ class Client(Closing):
         n1 not-done no-consumer
         """
         call = _questions.call(target, topic, body, deadline, instance, key, redeliver, shard_key)
-        return Outcomes(self._connections.start(call), self._waits)
+        return Outcomes(self._connections, call, self._waits)
 
     def inbox(
         self,
