@@ -1,4 +1,4 @@
-"""What is measured, in order of importance. Everything together takes under 30 minutes on two idle cores."""
+"""What is measured, in order of importance. Everything together takes about 35 minutes on two idle cores."""
 
 from dataclasses import dataclass
 
@@ -51,10 +51,18 @@ def measurements(smoke: bool) -> list[Measurement]:
 
     presets = ["--presets lan", "--presets fast"]
     etcd, zookeeper, consul = (f"--presets none --peers {name}" for name in ("etcd", "zookeeper", "consul"))
-    others = "consul,zookeeper,etcd,kinship,foca,serf,serf-local"
+    others = "consul,etcd,kinship,foca,serf"
     crash = "<(sed s/crash-host/crash/ sidecar/examples/scenarios/rack.toml)"
     return [
         Measurement("cut", 115, [[peers("cut", "muster", 9, 9, 15)], [peers("cut", "muster-fast", 9, 3)]]),
+        Measurement(
+            "settled",
+            220,
+            [
+                [peers("cut", "muster", 9, 9, 60), peers("cut-kill", "zookeeper,serf-local", 1, 2)],
+                [peers("cut", "muster-fast", 7)],
+            ],
+        ),
         Measurement(
             "idle",
             235,
@@ -63,7 +71,7 @@ def measurements(smoke: bool) -> list[Measurement]:
                 [peers("idle", "serf,kinship,foca,consul", 1)],
             ],
         ),
-        Measurement("peers", 170, [[peers("cut-kill", others, 2, 7), peers("cut", "serf-wan", 2, 2, 40)]]),
+        Measurement("peers", 170, [[peers("cut-kill", others, 2, 5), peers("cut", "serf-wan", 2, 2, 40)]]),
         Measurement(
             "failover",
             130,

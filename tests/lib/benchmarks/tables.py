@@ -51,7 +51,9 @@ def number(value: float) -> str:
 
 
 def samples(results: Iterable[Results], figure: str, system: str) -> list[float]:
-    return [float(record[3]) for each in results for record in each.records() if record[:2] == [figure, system]]
+    """The samples in the first of the results that has any."""
+    found = ([float(record[3]) for record in each.records() if record[:2] == [figure, system]] for each in results)
+    return next(filter(None, found), [])
 
 
 def idle_packets(results: Sequence[Results], system: str) -> list[float]:
@@ -100,6 +102,13 @@ def detection(*results: Results) -> str:
     killed, cut = ([samples(results, figure, system) for system in SYSTEMS] for figure in ("KillDead", "CutDead"))
     columns = [SYSTEMS.values(), with_ranges(killed), counts(killed), with_ranges(cut), counts(cut)]
     return table(["System", "3 processes killed", "Runs", "3 hosts cut off", "Runs"], zip(*columns))
+
+
+def crowded(cut: Results) -> str:
+    names = ["muster", "muster-fast"]
+    times = [samples([cut], "CutDead", name) for name in names]
+    columns = [[SYSTEMS[name] for name in names], with_ranges(times), counts(times)]
+    return table(["System", "3 hosts cut off", "Runs"], zip(*columns))
 
 
 def cost_columns(results: Results, figures: dict[str, str]) -> str:
@@ -175,11 +184,12 @@ def failover_table(role: str, results: Iterable[Results]) -> str:
 
 
 def summary(*results: Results) -> str:
-    cut, idle, peers, *failover = results
+    *detection, own_failover, peer_failover = results
+    failover = [own_failover, peer_failover]
     leaders = failovers("coordinator", failover)
 
     def column(figure: str, unit: str = "") -> list[str]:
-        return medians([samples([cut, idle, peers], figure, system) for system in SYSTEMS], unit)
+        return medians([samples(detection, figure, system) for system in SYSTEMS], unit)
 
     columns = {
         "3 processes killed": column("KillDead", " s"),
@@ -187,7 +197,7 @@ def summary(*results: Results) -> str:
         "Leader's host off": medians(
             [leaders.get(("host off", name.split(",")[0]), []) for name in SYSTEMS.values()], " s"
         ),
-        "Idle packets/s per member": medians([idle_packets([idle, peers], system) for system in SYSTEMS]),
+        "Idle packets/s per member": medians([idle_packets(detection, system) for system in SYSTEMS]),
         "Resident memory": column("Resident", " MB"),
     }
     return table(["", *columns], zip(SYSTEMS.values(), *columns.values()))
@@ -242,12 +252,13 @@ def simulator(results: Results) -> str:
 
 # Each block's function, and the measurements whose results are its arguments.
 TABLES: dict[str, tuple[Callable[..., str], list[str]]] = {
-    "environment": (environment, ["cut", "idle", "peers"]),
-    "summary": (summary, ["cut", "idle", "peers", "failover", "peer-failover"]),
-    "detection": (detection, ["cut", "idle", "peers"]),
+    "environment": (environment, ["settled", "cut", "idle", "peers"]),
+    "summary": (summary, ["settled", "cut", "idle", "peers", "failover", "peer-failover"]),
+    "detection": (detection, ["settled", "cut", "idle", "peers"]),
+    "crowded": (crowded, ["cut"]),
     "cost": (cost, ["idle"]),
     "large": (large, ["large"]),
-    "tradeoff": (tradeoff, ["cut", "idle", "peers", "periods"]),
+    "tradeoff": (tradeoff, ["settled", "cut", "idle", "peers", "periods"]),
     "faults": (faults, ["faults"]),
     "coordinator": (lambda *results: failover_table("coordinator", results), ["failover", "peer-failover"]),
     "locks": (lambda *results: failover_table("lock holder", results), ["failover", "peer-failover"]),
