@@ -200,9 +200,7 @@ impl EventLoop {
 
     /// Waits for the next input. This is the only place where the loop waits.
     ///
-    /// An expired timer goes before queued inputs: after a pause, the node must learn how late it
-    /// is before it acts on other members' messages. It never goes twice in a row while other
-    /// inputs wait.
+    /// An expired timer goes before queued inputs, but never twice in a row while they wait.
     async fn select(&mut self) -> Input {
         let input = poll_fn(|context| {
             let is_due = self.is_due();
@@ -251,6 +249,8 @@ impl EventLoop {
         let now = self.handle.clock().now();
         match input {
             Input::Timeout => {
+                self.take_probe_answers();
+                let now = self.handle.clock().now();
                 // Make `arm` set the timer again, even if the next deadline is the same.
                 self.deadline = None;
                 let memory_failed = self.handle.change(|node| {
@@ -301,6 +301,18 @@ impl EventLoop {
             Input::Loaded(settings, taken) => self.on_loaded(*settings, taken, now),
             Input::Reload(client) => self.reload(vec![client]),
             Input::KeysChanged(loaded) => self.on_keys_changed(loaded, now),
+        }
+    }
+
+    /// Passes on the acks and completed connections that the kernel already has, before a timer
+    /// declares them missing. On a busy host they often arrive while this thread waits for a core.
+    fn take_probe_answers(&mut self) {
+        if self.datagrams.may_be_readable() {
+            self.receive();
+        }
+        while let Some((id, connected)) = self.streams.find_connected() {
+            self.on_stream(id, connected, self.handle.clock().now());
+            self.drain();
         }
     }
 
@@ -361,10 +373,14 @@ impl EventLoop {
 
     fn on_stream(&mut self, id: StreamId, input: StreamInput, now: Time) {
         match input {
-            StreamInput::Connected(own, to) => self.handle.change(|node| {
-                node.set_stream_ends(id, own, to);
-                node.handle_stream_connected(id, now);
-            }),
+            StreamInput::Connected(own, to) => {
+                if self.streams.note_connected(id) {
+                    self.handle.change(|node| {
+                        node.set_stream_ends(id, own, to);
+                        node.handle_stream_connected(id, now);
+                    });
+                }
+            }
             StreamInput::Data(chunk) => {
                 self.handle
                     .change(|node| node.handle_stream_data(id, &chunk.bytes, now));

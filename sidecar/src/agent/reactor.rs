@@ -189,6 +189,11 @@ impl Registration {
         Poll::Pending
     }
 
+    /// Whether [`Registration::poll`] is ready.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.readable.get()
+    }
+
     /// Sets the time at which the polling task is woken.
     pub(crate) fn set_deadline(&self, deadline: Option<Instant>) {
         self.deadline.set(deadline);

@@ -258,6 +258,11 @@ impl Datagrams {
         self.registration.poll(context)
     }
 
+    /// Whether [`Datagrams::poll_readable`] is ready.
+    pub(crate) fn may_be_readable(&self) -> bool {
+        self.registration.is_ready()
+    }
+
     /// Sets the time at which the polling task is woken.
     pub(crate) fn set_deadline(&self, deadline: Option<Instant>) {
         self.registration.set_deadline(deadline);
@@ -352,8 +357,8 @@ pub(crate) async fn accept(listener: &Listener) -> io::Result<(Connection, Socke
     Ok((stream, canonical(from)))
 }
 
-/// Connects to another member.
-pub(crate) async fn connect(to: SocketAddr) -> io::Result<Connection> {
+/// Starts to connect to another member. The socket becomes writable when that has ended.
+pub(crate) fn start_connecting(to: SocketAddr) -> io::Result<Connection> {
     let kind = Type::STREAM.nonblocking();
     let create = || Socket::new(Domain::for_address(to), kind, Some(Protocol::TCP));
     let stream = ProcessLocal::open(|| create().map(TcpStream::from))?;
@@ -361,9 +366,7 @@ pub(crate) async fn connect(to: SocketAddr) -> io::Result<Connection> {
         Err(error) if error.raw_os_error() != Some(libc::EINPROGRESS) => return Err(error),
         Ok(()) | Err(_) => {}
     }
-    let stream = Async::new_nonblocking(stream)?;
-    stream.writable().await?;
-    stream.get_ref().take_error()?.map_or(Ok(stream), Err)
+    Async::new_nonblocking(stream)
 }
 
 /// Moves the socket to a descriptor from [`FIRST_CLOSED`] up, if the limit allows.

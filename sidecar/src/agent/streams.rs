@@ -8,7 +8,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -60,6 +60,8 @@ const LINGERING: usize = 256;
 pub(super) struct Streams {
     executor: Rc<LocalExecutor<'static>>,
     open: HashMap<StreamId, Open>,
+    /// The outgoing streams that the core does not know to be connected, with their destinations.
+    connecting: HashMap<StreamId, (Weak<Connection>, SocketAddr)>,
     shared: Shared,
     /// The queued bytes of all streams.
     waiting: Rc<Cell<usize>>,
@@ -120,6 +122,7 @@ impl Streams {
         Streams {
             executor,
             open: HashMap::new(),
+            connecting: HashMap::new(),
             shared,
             waiting,
             lingering,
@@ -129,12 +132,16 @@ impl Streams {
     /// Opens a stream to `to`.
     pub(super) fn connect(&mut self, id: StreamId, to: SocketAddr) {
         let shared = self.shared.clone();
+        let stream = sockets::start_connecting(to).map(Rc::new);
+        if let Ok(stream) = &stream {
+            self.connecting.insert(id, (Rc::downgrade(stream), to));
+        }
         self.start(id, None, async move |outgoing, waiting, is_connected| {
-            let end = match connect(to).await {
+            let end = match finish_connecting(stream).await {
                 Ok((stream, own)) => {
                     is_connected.set(true);
                     shared.report(id, StreamInput::Connected(own, to)).await;
-                    return transfer(id, stream, outgoing, waiting, shared).await;
+                    return transfer(id, &stream, outgoing, waiting, shared).await;
                 }
                 Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
                     StreamEnd::Refused
@@ -148,11 +155,28 @@ impl Streams {
         });
     }
 
+    /// Asks the kernel for a stream that has connected, although the core does not know that yet.
+    /// On a busy host its task runs late, and a paused peer would be taken for a dead host.
+    pub(super) fn find_connected(&self) -> Option<(StreamId, StreamInput)> {
+        self.connecting.iter().find_map(|(id, (stream, to))| {
+            let own = local_addr_if_connected(&*stream.upgrade()?).ok()?;
+            Some((*id, StreamInput::Connected(own, *to)))
+        })
+    }
+
+    /// Records that a stream has connected. Returns false if that is known, or it was closed.
+    pub(super) fn note_connected(&mut self, id: StreamId) -> bool {
+        if let Some(open) = self.open.get(&id) {
+            open.is_connected.set(true);
+        }
+        self.connecting.remove(&id).is_some()
+    }
+
     /// Starts serving an accepted stream.
     pub(super) fn adopt(&mut self, id: StreamId, stream: Connection, from: SocketAddr) {
         let shared = self.shared.clone();
         self.start(id, Some(from), async move |outgoing, waiting, _| {
-            transfer(id, stream, outgoing, waiting, shared).await;
+            transfer(id, &stream, outgoing, waiting, shared).await;
         });
     }
 
@@ -182,6 +206,7 @@ impl Streams {
 
     /// Closes a stream: after flushing if it is connected, and otherwise immediately.
     pub(super) fn close(&mut self, id: StreamId) {
+        self.connecting.remove(&id);
         let Some(open) = self.open.remove(&id) else {
             return;
         };
@@ -253,21 +278,31 @@ impl Shared {
 }
 
 /// Returns the connection and its local address.
-async fn connect(to: SocketAddr) -> io::Result<(Connection, SocketAddr)> {
-    let stream = sockets::connect(to).await?;
+async fn finish_connecting(
+    started: io::Result<Rc<Connection>>,
+) -> io::Result<(Rc<Connection>, SocketAddr)> {
+    let stream = started?;
+    stream.writable().await?;
+    socket(&stream).take_error()?.map_or(Ok(()), Err)?;
+    let own = local_addr_if_connected(&stream)?;
+    Ok((stream, own))
+}
+
+fn local_addr_if_connected(stream: &Connection) -> io::Result<SocketAddr> {
+    let peer = socket(stream).peer_addr()?;
     // A connection to a closed local port can be assigned that same port as its source, and so
     // connect to itself (RFC 9293, simultaneous open).
-    let own = stream.get_ref().local_addr()?;
-    if own == stream.get_ref().peer_addr()? {
+    let own = socket(stream).local_addr()?;
+    if own == peer {
         return Err(io::ErrorKind::ConnectionRefused.into());
     }
-    Ok((stream, own))
+    Ok(own)
 }
 
 /// Transfers data in both directions until either side closes the stream.
 async fn transfer(
     id: StreamId,
-    stream: Connection,
+    stream: &Connection,
     outgoing: Receiver<Vec<u8>>,
     waiting: Rc<Waiting>,
     shared: Shared,
@@ -276,18 +311,18 @@ async fn transfer(
     let _ = stream.get_ref().set_nodelay(true);
     let _ = set_timeouts(&SockRef::from(stream.get_ref()));
     let reading = async {
-        let end = read_all(id, &stream, &shared).await;
+        let end = read_all(id, stream, &shared).await;
         shared.report(id, StreamInput::Closed(end)).await;
         // Keep sending the queued data until the loop closes the channel.
         std::future::pending().await
     };
-    let writing = write_all(&stream, outgoing, &waiting);
+    let writing = write_all(stream, outgoing, &waiting);
     match writing.or(reading).await {
         Ok(()) => {
             // Half-close and keep reading. Closing a socket with unread data sends a reset, which
             // could discard data that the peer has not read yet.
             let _ = stream.get_ref().shutdown(Shutdown::Write);
-            discard(&stream, &shared).await;
+            discard(stream, &shared).await;
         }
         Err(_) => {
             shared

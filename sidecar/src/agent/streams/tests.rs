@@ -59,10 +59,29 @@ fn a_closed_port_is_reported_as_refused() {
     let addr = listener.local_addr().expect("bound");
     drop(listener);
     harness.streams.connect(STREAM, addr);
+    assert!(harness.streams.find_connected().is_none());
     assert!(matches!(
         harness.next(),
         StreamInput::Closed(StreamEnd::Refused)
     ));
+}
+
+#[test]
+fn a_connection_is_found_before_its_task_has_run_and_counts_once() {
+    let mut harness = Harness::new();
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let addr = listener.local_addr().expect("bound");
+    harness.streams.connect(STREAM, addr);
+    let (_peer, from) = listener.accept().expect("it connected");
+    let found = harness.streams.find_connected();
+    let Some((STREAM, StreamInput::Connected(own, to))) = found else {
+        panic!("not connected: {found:?}")
+    };
+    assert_eq!((own, to), (from, addr));
+    assert!(harness.streams.note_connected(STREAM));
+    assert!(harness.streams.find_connected().is_none());
+    assert!(matches!(harness.next(), StreamInput::Connected(..)));
+    assert!(!harness.streams.note_connected(STREAM));
 }
 
 #[test]
