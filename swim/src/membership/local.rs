@@ -2,14 +2,19 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::{Context, Membership, Timer, apps, notify_catalog, notify_coordinator, spread};
 use crate::agreement::Input as ToReplica;
 use crate::effect::{Change, Priority, ToDetection, ToParticipation};
 use crate::event::{AppDownCause, EventKind, RemovedCause};
+use crate::lifecycle::Lifecycle;
 use crate::members::{Apps, Incarnation, Instance, Name, Rank, Record, Statement, Status, Tags};
 use crate::updates::Notice;
 use crate::wire::Message;
+
+/// A pause is long if this many of them add up to the stall timeout.
+const LONG_PAUSES: u32 = 6;
 
 /// A new instance number exceeds the one that it supersedes by up to this many microseconds.
 const STEP_US: usize = 1_000_000;
@@ -72,6 +77,16 @@ impl Membership {
         self.publish(rank.incarnation.next(), cx);
     }
 
+    /// A member that was paused is probably suspected, but that news is behind all other datagrams
+    /// of the pause. A starved process may not get to it before its stall timeout expires.
+    pub(super) fn refute_after_pause(&mut self, late: Duration, cx: &mut Context<'_>) {
+        let is_long = late >= cx.config.stall_timeout / LONG_PAUSES;
+        let is_member = cx.local.lifecycle == Lifecycle::Member && self.stays(cx);
+        if is_long && is_member && cx.config.parts.verdicts {
+            self.publish_urgently(cx);
+        }
+    }
+
     fn on_newer_instance(&mut self, rank: Rank, addr: Option<SocketAddr>, cx: &mut Context<'_>) {
         // At our address it is an earlier process of this member, whose clock was ahead.
         if addr == Some(self.me.addr) {
@@ -105,7 +120,7 @@ impl Membership {
         self.report_own(EventKind::Updated, cx);
     }
 
-    /// Publishes a change that all must know before a leave message replaces it.
+    /// Publishes the own record immediately. A leave message waits until it has spread.
     pub(super) fn publish_urgently(&mut self, cx: &mut Context<'_>) {
         self.published = Some(cx.now);
         self.publish(self.me.incarnation.next(), cx);

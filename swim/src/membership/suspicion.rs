@@ -15,7 +15,8 @@ use crate::wire::Message;
 
 impl Membership {
     /// Time that this node lost does not count against its suspects.
-    pub(crate) fn handle_lateness(&mut self, late: Duration) {
+    pub(crate) fn handle_lateness(&mut self, late: Duration, cx: &mut Context<'_>) {
+        self.refute_after_pause(late, cx);
         for name in self.table.suspects().cloned().collect::<Vec<_>>() {
             self.change_suspicion(&name, |suspicion| suspicion.postpone(late));
         }

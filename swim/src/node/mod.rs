@@ -324,8 +324,8 @@ impl Node {
         if let Some(late) = late.filter(|late| *late > limit) {
             self.shared.stats.late += 1;
             self.caught_up = now;
-            self.membership.handle_lateness(late);
             self.replica.handle_lateness(late, now);
+            deliver!(self.membership.handle_lateness(late));
             step!(self.detection.handle_lateness(late));
         }
     }

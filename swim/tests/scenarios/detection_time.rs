@@ -135,3 +135,30 @@ fn with_fast_a_paused_process_still_has_its_stall_timeout() {
     });
     assert!(took >= config.stall_timeout, "{took:?}");
 }
+
+/// A starved process does not get through its backlog of datagrams, so it never reads that it is
+/// suspected. The test models that by losing them.
+#[test]
+fn a_process_that_runs_briefly_between_pauses_is_not_removed_as_stalled() {
+    let presets = [Config::lan(), Config::fast()];
+    for (seed, config) in seeds(0..8).into_iter().zip(presets.iter().cycle()) {
+        let (mut cluster, pids) = calm(seed, 10, config);
+        let before = view(&cluster, pids[0]);
+        let paused = non_voters(&mut cluster, 1)[0];
+        let host = |cluster: &Cluster, pid| cluster.launched(pid).addr.ip();
+        for other in pids.iter().copied() {
+            let (from, to) = (host(&cluster, other), host(&cluster, paused));
+            cluster.network().link(from, to).datagram_loss = 1.0;
+        }
+        for _ in 0..2 {
+            cluster.pause(paused);
+            cluster.run_for(secs(5));
+            let coordinator = coordinator(&cluster).expect("there is a coordinator");
+            assert_ne!(cluster.state(coordinator, paused), Some(State::Alive));
+            cluster.resume(paused);
+            cluster.run_for(Duration::from_micros(10));
+        }
+        let coordinator = coordinator(&cluster).expect("there is a coordinator");
+        assert_eq!(view(&cluster, coordinator), before);
+    }
+}

@@ -210,8 +210,8 @@ impl Arbitration {
             return;
         };
         if case.degraded.is_some() {
-            // A refutation shows only that it is alive, which is not in doubt for a degraded
-            // member.
+            // A refutation shows that the process runs, but not that it is reachable.
+            case.stall_deadline = None;
             return;
         }
         match &case.stage {

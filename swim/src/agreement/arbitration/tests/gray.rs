@@ -97,6 +97,16 @@ fn a_degraded_member_that_pauses_is_not_convicted_for_that() {
 }
 
 #[test]
+fn a_refutation_restarts_the_stall_timeout_of_a_degraded_member() {
+    let mut bench = Bench::new(50, 5);
+    gray(&mut bench, 4_000);
+    bench.set_at(at(9_000), 20, Condition::Stalled(at(19_000)));
+    bench.refute(at(14_000), 20);
+    bench.run(at(60_000));
+    assert!(bench.gone().is_empty(), "{:?}", bench.convicted());
+}
+
+#[test]
 fn refutations_do_not_protect_a_half_reachable_member() {
     let mut bench = Bench::new(50, 5);
     gray(&mut bench, 60_000);
