@@ -1,4 +1,4 @@
-"""What is measured, in order of importance. Everything together takes about 35 minutes on two idle cores."""
+"""What is measured, in order of importance. Everything together takes about 40 minutes on two idle cores."""
 
 from dataclasses import dataclass
 
@@ -57,10 +57,10 @@ def measurements(smoke: bool) -> list[Measurement]:
         Measurement("cut", 115, [[peers("cut", "muster", 9, 9, 15)], [peers("cut", "muster-fast", 9, 3)]]),
         Measurement(
             "settled",
-            220,
+            380,
             [
-                [peers("cut", "muster", 9, 9, 60), peers("cut-kill", "zookeeper,serf-local", 1, 2)],
-                [peers("cut", "muster-fast", 7)],
+                [peers("cut", "muster", 18, 9, 60), peers("cut-kill", "zookeeper,serf-local", 2, 2)],
+                [peers("cut", "muster-fast", 11)],
             ],
         ),
         Measurement(
