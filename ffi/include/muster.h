@@ -587,6 +587,20 @@ muster_status muster_lines_next(const muster_lines *lines,
                                 muster_error **error);
 
 /*
+ Answers the call `id` on the connection of its inbox, which must have been opened with
+ `answers=true`. `body` is NULL or points to `length` bytes, at most 64 KiB.
+
+ Never blocks. `muster_lines_next` returns the agent's receipt: `{"answered":ID}`, with a
+ `problem` if it has rejected the answer.
+ */
+muster_status muster_lines_answer(const muster_lines *lines,
+                                  uint64_t id,
+                                  uint8_t status,
+                                  const void *body,
+                                  size_t length,
+                                  muster_error **error);
+
+/*
  Returns whether the agent has accepted the request, as of the last `muster_lines_next`. From
  then on, an inbox receives calls.
  */

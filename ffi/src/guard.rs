@@ -290,7 +290,9 @@ macro_rules! plain {
         })*
     };
 }
-plain! { i32 = -1, i64 = -1, u16 = 0, u32 = u32::MAX, u64 = 0, usize = 0, bool = false, () = () }
+plain! {
+    i32 = -1, i64 = -1, u8 = 0, u16 = 0, u32 = u32::MAX, u64 = 0, usize = 0, bool = false, () = ()
+}
 
 impl<T> Fallback for *const T {
     const FALLBACK: *const T = ptr::null();

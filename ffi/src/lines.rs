@@ -52,6 +52,11 @@ impl Lines {
         }
     }
 
+    /// Sends an answer on the connection of an inbox.
+    pub(crate) fn answer(&self, id: u64, status: u8, body: &[u8]) -> Result<(), Failure> {
+        Ok(self.lock()?.send_answer(id, status, body)?)
+    }
+
     /// Whether the agent has accepted the request, as of the last `next`.
     pub(crate) fn is_agreed(&self) -> Result<bool, Failure> {
         Ok(self.lock()?.is_agreed())

@@ -173,6 +173,7 @@ const LATER: [(&str, &[&str]); 3] = [
             "muster_attached_attachment",
             "muster_client_shards",
             "muster_client_with_reuse",
+            "muster_lines_answer",
             "muster_lines_cancel",
             "muster_lines_is_resuming",
             "muster_lines_leave_shards",

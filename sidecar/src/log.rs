@@ -28,6 +28,10 @@ const QUEUE_LINES: usize = 2048;
 /// How long an exiting process waits for the queue to drain.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How long the writer thread sleeps after it has emptied the queue. Lines that are queued
+/// meanwhile need no system call to wake it.
+const BATCH_INTERVAL: Duration = Duration::from_millis(2);
+
 /// A handle on the process's logger.
 #[derive(Clone)]
 pub struct Log {
@@ -96,7 +100,11 @@ impl Log {
 /// Writes lines until the process exits. If standard output is closed, they are silently lost.
 fn write_lines(commands: &Receiver<Command>, dropped: &AtomicU64, format: LogFormat) {
     let mut stdout = io::stdout();
-    for command in commands {
+    let pause = || {
+        thread::sleep(BATCH_INTERVAL);
+        commands.recv()
+    };
+    while let Ok(command) = commands.try_recv().or_else(|_| pause()) {
         match command {
             Command::Line(line) => {
                 let count = dropped.swap(0, Ordering::Relaxed);

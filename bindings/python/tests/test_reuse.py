@@ -136,6 +136,38 @@ def test_a_call_begins_without_a_request(sidecar: Sidecar, monkeypatch: pytest.M
     inbox.close()
 
 
+@pytest.mark.parametrize("in_task", [False, True])
+def test_an_answer_uses_the_inbox_connection_and_takes_no_further_call(
+    sidecar: Sidecar, monkeypatch: pytest.MonkeyPatch, in_task: bool
+) -> None:
+    answer = _questions.answer
+    # A request to this path would raise.
+    monkeypatch.setattr(_questions, "answer", lambda _, body, status: answer(-1, body, status))
+    client = sidecar.client()
+    bodies = [b"", b"\xff" * 65536, b"done"]
+
+    def send_calls() -> List[muster.Outcomes]:
+        return [client.call_all("n1", "echo", deadline=30) for _ in range(len(bodies) + 1)]
+
+    async def serve() -> List[muster.Outcomes]:
+        async with aio.Client(sidecar.socket).inbox("echo") as inbox:
+            calls = send_calls()
+            for body in bodies:
+                assert await (await inbox.next()).answer(body, status=3)
+        return calls
+
+    if in_task:
+        calls = asyncio.run(serve())
+    else:
+        with client.inbox("echo") as inbox:
+            calls = send_calls()
+            for body in bodies:
+                assert next(inbox).answer(body, status=3)
+    *answered, last = [next(outcomes) for outcomes in calls]
+    assert [(called.status, called.answer) for called in answered] == [(3, body) for body in bodies]
+    assert (last.outcome, last.reason) == ("not-done", "no-consumer")
+
+
 def test_a_call_does_not_overtake_an_earlier_call_all(sidecar: Sidecar, programs: Programs) -> None:
     _, output = programs.start(sys.executable, "-c", CONSUMER, sidecar.socket)
     client = sidecar.client()

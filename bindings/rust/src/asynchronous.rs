@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::attached::{Attached, Attaching, AttachmentState, Changing};
-use crate::calls::{Call, CallRequest, Inbox, Outcomes};
+use crate::calls::{Call, CallRequest, Inbox, Outcomes, SingleCall};
 use crate::client::{Client, VERSION_TIMEOUT};
-use crate::consumer::{self, Consumer, ConsumerRequest};
+use crate::consumer::{self, Beginning, Consumer, ConsumerRequest, Receipt};
 use crate::error::Error;
 use crate::feed::News;
 use crate::http::Request;
@@ -130,6 +130,16 @@ impl AsyncClient {
         let mut calling = CallRequest::new(&self.0, &request, patience);
         match finish_async(&mut calling, patience).await {
             Ok(outcomes) => Ok(AsyncOutcomes(outcomes)),
+            Err(error) => Err(self.with_agent_version(error).await),
+        }
+    }
+
+    /// Calls one member, and waits for the outcome. See [`Client::call_one`].
+    pub async fn call_one(&self, call: &Call<'_>) -> Result<Called, Error> {
+        call.check_single()?;
+        let (request, patience) = (call.request(), call.patience());
+        match finish_async(&mut SingleCall::new(&self.0, &request, patience), patience).await {
+            Ok(called) => Ok(called),
             Err(error) => Err(self.with_agent_version(error).await),
         }
     }
@@ -370,7 +380,7 @@ impl AsyncInbox {
 /// let mut calls = client.consume("kill").await?;
 /// loop {
 ///     let call = calls.next().await?;
-///     client.answer_call(call.id, 0, b"done").await?;
+///     calls.answer(call.id, 0, b"done").await?;
 /// }
 /// # }
 /// ```
@@ -382,6 +392,23 @@ impl AsyncConsumer {
     /// agent restarts, open a new consumer.
     pub async fn next(&mut self) -> Result<Offered, Error> {
         finish_async(&mut self.0, Duration::MAX).await
+    }
+
+    /// Answers a call on the connection on which it arrived. See [`Consumer::answer`].
+    pub async fn answer(&mut self, id: u64, status: u8, body: &[u8]) -> Result<(), Error> {
+        let client = AsyncClient(self.0.client().clone());
+        match self.0.send_answer(id, status, body)? {
+            true => finish_async(&mut Receipt(&mut self.0), client.patience()).await,
+            false => client.answer_call(id, status, body).await,
+        }
+    }
+
+    /// Returns the call that a dropped [`next`](AsyncConsumer::next) future was beginning, if there
+    /// is one. To stop gracefully, serve it before you drop the consumer. Otherwise its outcome is
+    /// `unknown`. See the example of [`AsyncConsumer`] for how to answer it.
+    pub async fn finish_begin(&mut self) -> Result<Option<Offered>, Error> {
+        let patience = self.0.client().patience();
+        finish_async(&mut Beginning(&mut self.0), patience).await
     }
 }
 

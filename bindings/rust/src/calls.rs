@@ -25,6 +25,9 @@ const DEADLINE: Duration = Duration::from_secs(10);
 /// How long after a call's deadline the agent may still report the outcome.
 const GRACE: Duration = Duration::from_secs(1);
 
+/// The header line that asks the agent to send the response headers with the first outcome.
+const BUFFER: &str = "muster-buffer: true\r\n";
+
 /// A request to programs on other members. Send it with [`Client::call`](crate::Client::call).
 ///
 /// ```
@@ -124,6 +127,17 @@ impl<'a> Call<'a> {
     /// How long to wait for the agent to report an outcome.
     pub(crate) fn patience(&self) -> Duration {
         self.deadline.saturating_add(GRACE)
+    }
+
+    /// Fails if the call may have no outcome or several.
+    pub(crate) fn check_single(&self) -> Result<(), Error> {
+        let target = &self.target;
+        match target == "@all" || target.starts_with("@all.") {
+            true => Err(Error::Invalid(format!(
+                "the target {target:?} may have several outcomes: use `call` instead of `call_one`"
+            ))),
+            false => Ok(()),
+        }
     }
 
     pub(crate) fn request(&self) -> Request<'_> {
@@ -249,6 +263,49 @@ impl<'a> CallRequest<'a> {
         let opening = LinesRequest::new(client.socket(), request, UNSUPPORTED);
         let opening = opening.in_pool(client.pool());
         CallRequest { opening, patience }
+    }
+}
+
+/// A call with one outcome. The agent responds only when that is known, which saves a wakeup.
+pub(crate) struct SingleCall<'a> {
+    request: CallRequest<'a>,
+    outcomes: Option<Outcomes>,
+}
+
+impl<'a> SingleCall<'a> {
+    pub(crate) fn new(client: &'a Client, request: &'a Request<'a>, patience: Duration) -> Self {
+        let mut request = CallRequest::new(client, request, patience);
+        request.opening = request.opening.with_headers(BUFFER);
+        SingleCall {
+            request,
+            outcomes: None,
+        }
+    }
+}
+
+impl Operation for SingleCall<'_> {
+    type Output = Called;
+
+    fn advance(&mut self) -> Result<Option<Called>, Error> {
+        if self.outcomes.is_none() {
+            self.outcomes = self.request.advance()?;
+        }
+        let Some(outcomes) = &mut self.outcomes else {
+            return Ok(None);
+        };
+        // The rest of the response arrives with the outcome, so the connection can be reused.
+        let called = outcomes.advance()?;
+        let missing = || Error::disconnected(outcomes.lines.socket(), "it reported no outcome");
+        called.map(|called| called.ok_or_else(missing)).transpose()
+    }
+
+    fn awaits(&self) -> Readiness<'_> {
+        let outcomes = self.outcomes.as_ref();
+        outcomes.map_or_else(|| self.request.awaits(), Outcomes::awaits)
+    }
+
+    fn timeout_error(&mut self, waited: Duration) -> Error {
+        self.request.timeout_error(waited)
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::attached::{Attached, Attaching};
-use crate::calls::{Call, CallRequest, Inbox, Outcomes};
+use crate::calls::{Call, CallRequest, Inbox, Outcomes, SingleCall};
 use crate::connection::Connection;
 use crate::consumer::{self, Consumer, ConsumerRequest};
 use crate::error::{Attempt, Error};
@@ -17,7 +17,7 @@ use crate::locks::{LockLines, LockRequest, WantedLock};
 use crate::pending::{Exchange, Pending, Response};
 use crate::pool::Pool;
 use crate::question::{self, Question};
-use crate::shapes::Registration;
+use crate::shapes::{Called, Registration};
 use crate::shards::{
     self, JoinRequest, OwnedShard, ShardInbox, ShardLines, ShardRunner, WantedShards,
 };
@@ -180,7 +180,7 @@ impl Client {
     /// # }
     /// ```
     pub fn begin_lines(&self, request: &Request<'_>) -> Result<Option<PendingLines>, Error> {
-        PendingLines::begin(self.exposed_pool(), &self.socket, request)
+        PendingLines::begin(self.exposed_pool(), &self.socket, request, "")
     }
 
     /// Opens an event stream without blocking. It starts after the cursor `since`, or with the next
@@ -229,6 +229,24 @@ impl Client {
         let (request, patience) = (call.request(), call.patience());
         let calling = finish(&mut CallRequest::new(self, &request, patience), patience);
         calling.map_err(|error| self.with_agent_version(error))
+    }
+
+    /// Calls one member, and waits for the outcome. This is faster than [`call`](Client::call). The
+    /// target must not be `@all`. After [`Error::Broken`] or [`Error::Silent`], the call may have
+    /// been executed.
+    ///
+    /// ```no_run
+    /// use muster_client::{Call, Client};
+    ///
+    /// let called = Client::find(None)?.call_one(&Call::new("m3", "kill").with_body(b"4711"))?;
+    /// println!("{}: {:?}", called.outcome, called.answer);
+    /// # Ok::<(), muster_client::Error>(())
+    /// ```
+    pub fn call_one(&self, call: &Call<'_>) -> Result<Called, Error> {
+        call.check_single()?;
+        let (request, patience) = (call.request(), call.patience());
+        let called = finish(&mut SingleCall::new(self, &request, patience), patience);
+        called.map_err(|error| self.with_agent_version(error))
     }
 
     /// Receives the calls of a topic until the returned inbox is dropped.

@@ -61,6 +61,12 @@ impl Connection {
         Ok(())
     }
 
+    /// Sends more of the request's body, after whatever is still unsent.
+    pub(crate) fn send_more(&mut self, bytes: &[u8]) -> io::Result<()> {
+        let unsent = std::mem::take(&mut self.unsent);
+        self.send(&unsent, bytes)
+    }
+
     /// Like `send`, but returns false if the peer has closed the connection. Nothing was sent then.
     pub(crate) fn try_send(&mut self, head: &[u8], body: &[u8]) -> bool {
         let parts = [IoSlice::new(head), IoSlice::new(body)];

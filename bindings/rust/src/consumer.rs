@@ -1,18 +1,20 @@
 //! An inbox whose calls have already begun.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::calls::{UNSUPPORTED, next_offer};
+use crate::answers::{ANSWER_BYTES, is_receipt};
+use crate::calls::UNSUPPORTED;
 use crate::client::Client;
 use crate::clock::now;
 use crate::error::Error;
 use crate::http::Request;
-use crate::lines::{Lines, LinesRequest};
+use crate::lines::{Line, Lines, LinesRequest};
 use crate::pending::Pending;
 use crate::question;
-use crate::shapes::Offered;
+use crate::shapes::{AnswerReceipt, Offered};
 use crate::waiting::{Operation, Readiness, finish};
 
 /// A line of the inbox.
@@ -30,8 +32,9 @@ struct Delivered {
 /// ```no_run
 /// # fn main() -> Result<(), muster_client::Error> {
 /// let client = muster_client::Client::find(None)?;
-/// for call in client.consume("kill")? {
-///     client.answer_call(call?.id, 0, b"done")?;
+/// let mut calls = client.consume("kill")?;
+/// while let Some(call) = calls.next() {
+///     calls.answer(call?.id, 0, b"done")?;
 /// }
 /// # Ok(())
 /// # }
@@ -40,11 +43,63 @@ struct Delivered {
 pub struct Consumer {
     client: Client,
     lines: Lines<Delivered>,
+    /// Calls that were read while a receipt was due.
+    early: VecDeque<Delivered>,
     /// A call that needs a `begin` request, and that request once it is sent.
     beginning: Option<(Offered, Option<Pending>)>,
 }
 
 impl Consumer {
+    /// Like [`Client::answer_call`], but uses the connection on which the call arrived, which is
+    /// faster. It does not take the next call. See the example of [`Consumer`].
+    pub fn answer(&mut self, id: u64, status: u8, body: &[u8]) -> Result<(), Error> {
+        let patience = self.client.patience();
+        match self.send_answer(id, status, body)? {
+            true => finish(&mut Receipt(self), patience),
+            false => self.client.answer_call(id, status, body),
+        }
+    }
+
+    /// Returns false if the answer needs a request: the agent is older than 0.3, or will reject
+    /// the answer for its size.
+    pub(crate) fn send_answer(&mut self, id: u64, status: u8, body: &[u8]) -> Result<bool, Error> {
+        let lines = &mut self.lines.lines;
+        if lines.due_receipts().is_none() || body.len() > ANSWER_BYTES {
+            return Ok(false);
+        }
+        lines.send_answer(id, status, body).map(|()| true)
+    }
+
+    #[cfg(feature = "async")]
+    pub(crate) fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// Reads a line if one is ready. A call is added to `early`, and a receipt is returned.
+    fn read(&mut self) -> Result<Option<Option<AnswerReceipt>>, Error> {
+        match self.lines.lines.try_next()? {
+            Some(Line::Is(line)) if is_receipt(&line) => Ok(Some(Some(self.lines.parse(&line)?))),
+            Some(Line::Is(line)) => {
+                self.early.push_back(self.lines.parse(&line)?);
+                Ok(Some(None))
+            }
+            Some(Line::End) => Err(Error::disconnected(
+                self.lines.socket(),
+                "the inbox was closed",
+            )),
+            None => Ok(None),
+        }
+    }
+
+    /// Completes the `begin` request, if there is one. Returns the call if it may start.
+    fn finish_begin(&mut self) -> Result<Option<Option<Offered>>, Error> {
+        let Some(may_start) = self.begin().transpose() else {
+            return Ok(None);
+        };
+        let call = self.beginning.take().map(|(call, _)| call);
+        may_start.map(|may_start| Some(call.filter(|_| may_start)))
+    }
+
     /// Sends `begin`. Returns whether the call may start, once the agent has responded.
     fn begin(&mut self) -> Result<Option<bool>, Error> {
         let Some((call, request)) = &mut self.beginning else {
@@ -66,15 +121,16 @@ impl Operation for Consumer {
 
     fn advance(&mut self) -> Result<Option<Offered>, Error> {
         loop {
-            let Some(may_start) = self.begin().transpose() else {
-                return Ok(None);
-            };
-            let call = self.beginning.take();
-            if may_start? {
-                return Ok(call.map(|(call, _)| call));
+            match self.finish_begin()? {
+                Some(None) => {}
+                begun => return Ok(begun.flatten()),
             }
-            let Some(Delivered { call, begin_by }) = next_offer(&mut self.lines)? else {
-                return Ok(None);
+            let Some(Delivered { call, begin_by }) = self.early.pop_front() else {
+                // A receipt here belongs to an answer that timed out or was cancelled.
+                match self.read()? {
+                    Some(_) => continue,
+                    None => return Ok(None),
+                }
             };
             if begin_by.is_some_and(|by| now() < by) {
                 return Ok(Some(call));
@@ -104,10 +160,62 @@ impl Iterator for Consumer {
     }
 }
 
+/// Waits for the receipt for a consumer's last answer.
+pub(crate) struct Receipt<'a>(pub(crate) &'a mut Consumer);
+
+impl Operation for Receipt<'_> {
+    type Output = ();
+
+    fn advance(&mut self) -> Result<Option<()>, Error> {
+        while let Some(receipt) = self.0.read()? {
+            if let Some(receipt) = receipt
+                && self.0.lines.lines.due_receipts() == Some(0)
+            {
+                let refused = |problem| Err(Error::Refused(Box::new(problem)));
+                return receipt.problem.map_or(Ok(Some(())), refused);
+            }
+        }
+        Ok(None)
+    }
+
+    fn awaits(&self) -> Readiness<'_> {
+        self.0.lines.awaits()
+    }
+
+    fn timeout_error(&mut self, waited: Duration) -> Error {
+        self.0.timeout_error(waited)
+    }
+}
+
+/// Waits for a consumer's `begin` request, without reading another call.
+#[cfg(feature = "async")]
+pub(crate) struct Beginning<'a>(pub(crate) &'a mut Consumer);
+
+#[cfg(feature = "async")]
+impl Operation for Beginning<'_> {
+    type Output = Option<Offered>;
+
+    fn advance(&mut self) -> Result<Option<Option<Offered>>, Error> {
+        self.0.finish_begin()
+    }
+
+    fn awaits(&self) -> Readiness<'_> {
+        self.0.awaits()
+    }
+
+    fn timeout_error(&mut self, waited: Duration) -> Error {
+        self.0.timeout_error(waited)
+    }
+}
+
 /// The requests that open a consumer: the preferred one, and that for agents before 0.3.
 pub(crate) fn requests(topic: &str) -> [Request<'static>; 2] {
     let plain = question::inbox(topic).request().to_static();
-    let target = format!("{}?begin_on_delivery={}", plain.target(), now());
+    let target = format!(
+        "{}?begin_on_delivery={}&answers=true",
+        plain.target(),
+        now()
+    );
     [Request::new("POST", target), plain]
 }
 
@@ -141,6 +249,7 @@ impl Operation for ConsumerRequest<'_> {
         Ok(opened?.map(|lines| Consumer {
             client: self.client.clone(),
             lines,
+            early: VecDeque::new(),
             beginning: None,
         }))
     }

@@ -44,6 +44,7 @@
     doc = "| use tokio, smol or another runtime | `AsyncClient`, with the feature `async` |"
 )]
 
+mod answers;
 #[cfg(feature = "async")]
 mod asynchronous;
 mod attached;

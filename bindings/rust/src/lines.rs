@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
+use crate::answers::{self, ANSWER_BYTES};
 use crate::cancel::Canceller;
 use crate::clock::{ClockCheck, offset_header};
 use crate::connection::Connection;
@@ -67,13 +68,15 @@ impl PendingLines {
         pool: Option<&Arc<Pool>>,
         socket: &Path,
         request: &Request<'_>,
+        headers: &str,
     ) -> Result<Option<PendingLines>, Error> {
         let canceller = Canceller::new();
         let Some(pool) = pool.filter(|_| request.target().starts_with("/v1/calls/")) else {
-            return PendingLines::begin_with(socket, request, "", canceller);
+            return PendingLines::begin_with(socket, request, headers, canceller);
         };
         let clock = ClockCheck::start();
-        let Some(pending) = Pending::begin_pooled(pool, socket, request, &offset_header())? else {
+        let headers = offset_header() + headers;
+        let Some(pending) = Pending::begin_pooled(pool, socket, request, &headers)? else {
             return Ok(None);
         };
         let followed = canceller.follow(pending.connection());
@@ -142,6 +145,42 @@ impl PendingLines {
         }
     }
 
+    /// Answers a call on the connection of its inbox, which must have been opened with
+    /// `answers=true`. Never blocks. The agent's receipt is one of the next lines:
+    /// `{"answered":ID}`, with a `problem` if it has rejected the answer.
+    ///
+    /// ```no_run
+    /// use muster_client::{Client, Request};
+    ///
+    /// let request = Request::new("POST", "/v1/inbox/kill?answers=true");
+    /// if let Some(mut inbox) = Client::find(None)?.begin_lines(&request)? {
+    ///     // … once call 7 has arrived and begun:
+    ///     inbox.send_answer(7, 0, b"done")?;
+    /// }
+    /// # Ok::<(), muster_client::Error>(())
+    /// ```
+    pub fn send_answer(&mut self, id: u64, status: u8, body: &[u8]) -> Result<(), Error> {
+        let Some(due) = &mut self.reader.due_receipts else {
+            return Err(Error::Invalid(
+                "this request takes no answers: open the inbox with `answers=true`".to_owned(),
+            ));
+        };
+        if body.len() > ANSWER_BYTES {
+            let length = body.len();
+            let why = format!("the answer has {length} bytes, but the limit is {ANSWER_BYTES}");
+            return Err(Error::Invalid(why));
+        }
+        let chunk = answers::chunk(id, status, body);
+        self.reader.pending.send_more(chunk.as_bytes())?;
+        *due += 1;
+        Ok(())
+    }
+
+    /// The number of answers without a receipt, or `None` if the request takes no answers.
+    pub(crate) fn due_receipts(&self) -> Option<usize> {
+        self.reader.due_receipts
+    }
+
     /// The current connection to the agent.
     pub(crate) fn connection(&self) -> BorrowedFd<'_> {
         self.reader.as_fd()
@@ -174,6 +213,7 @@ pub(crate) struct LineReader {
     /// The reason to report if the response is not a stream of lines.
     unsupported: &'static str,
     clock: ClockCheck,
+    due_receipts: Option<usize>,
 }
 
 impl LineReader {
@@ -187,7 +227,10 @@ impl LineReader {
         let clock = ClockCheck::start();
         let headers = offset_header() + headers;
         let pending = Pending::begin_with(socket, request, &headers, connected)?;
-        Ok(pending.map(|pending| LineReader::new(pending, clock)))
+        Ok(pending.map(|pending| LineReader {
+            due_receipts: answers::takes_answers(request).then_some(0),
+            ..LineReader::new(pending, clock)
+        }))
     }
 
     fn new(pending: Pending, clock: ClockCheck) -> LineReader {
@@ -195,6 +238,7 @@ impl LineReader {
             pending,
             unsupported: "its response is not a stream of JSON lines",
             clock,
+            due_receipts: None,
         }
     }
 
@@ -214,7 +258,11 @@ impl LineReader {
 
     pub(crate) fn try_next(&mut self) -> Result<Option<Line<Vec<u8>>>, Error> {
         loop {
-            let progress = self.pending.receive()?;
+            let limit = match self.due_receipts {
+                Some(1..) => answers::read_limit(&self.pending.body),
+                Some(0) | None => usize::MAX,
+            };
+            let progress = self.pending.receive_up_to(limit)?;
             if !self.check(progress)? {
                 match progress {
                     Progress::Idle => return Ok(None),
@@ -224,6 +272,9 @@ impl LineReader {
             while let Some(end) = self.pending.body.iter().position(|byte| *byte == b'\n') {
                 let mut line: Vec<u8> = self.pending.body.drain(..=end).collect();
                 line.truncate(line.trim_ascii_end().len());
+                if let Some(due) = &mut self.due_receipts {
+                    *due = due.saturating_sub(answers::is_receipt(&line).into());
+                }
                 // Empty lines are keepalives.
                 if !line.is_empty() {
                     return Ok(Some(Line::Is(line)));
@@ -284,8 +335,11 @@ impl<T: DeserializeOwned> Lines<T> {
             Some(Line::End) => return Ok(Some(Line::End)),
             None => return Ok(None),
         };
-        let line = serde_json::from_slice(&line);
-        line.map(|line| Some(Line::Is(line))).map_err(|error| {
+        self.parse(&line).map(|line| Some(Line::Is(line)))
+    }
+
+    pub(crate) fn parse<L: DeserializeOwned>(&self, line: &[u8]) -> Result<L, Error> {
+        serde_json::from_slice(line).map_err(|error| {
             Error::unreadable(self.socket(), format!("cannot parse a line ({error})"))
         })
     }
@@ -353,7 +407,13 @@ impl<'a, T> LinesRequest<'a, T> {
         }
     }
 
-    /// Reuses a connection of this pool, for a call without additional headers.
+    /// Adds header lines.
+    pub(crate) fn with_headers(self, headers: &str) -> LinesRequest<'a, T> {
+        let headers = headers.to_owned();
+        LinesRequest { headers, ..self }
+    }
+
+    /// Reuses a connection of this pool, for a call.
     pub(crate) fn in_pool(self, pool: &'a Arc<Pool>) -> LinesRequest<'a, T> {
         let pool = Some(pool);
         LinesRequest { pool, ..self }
@@ -372,7 +432,9 @@ impl<T: DeserializeOwned> Operation for LinesRequest<'_, T> {
         if self.lines.is_none() {
             let canceller = self.canceller.clone();
             self.lines = match self.pool {
-                Some(_) => PendingLines::begin(self.pool, self.socket, self.request)?,
+                Some(_) => {
+                    PendingLines::begin(self.pool, self.socket, self.request, &self.headers)?
+                }
                 None => {
                     PendingLines::begin_with(self.socket, self.request, &self.headers, canceller)?
                 }

@@ -15,6 +15,9 @@ use crate::http::{Decoder, Head, Request};
 use crate::pool::{self, Loan, Pool};
 use crate::waiting::{Operation, Readiness};
 
+/// The initial read buffer of a request on a pooled connection. Most responses fit into it.
+const FIRST_READ_BYTES: usize = 1024;
+
 /// A complete, successful response.
 ///
 /// ```no_run
@@ -183,7 +186,7 @@ impl Pending {
             connection,
             decoder: Decoder::new(request.method()),
             body: Vec::new(),
-            buffer: vec![0; READ_BYTES],
+            buffer: vec![0; loan.as_ref().map_or(READ_BYTES, |_| FIRST_READ_BYTES)],
             loan,
         }
     }
@@ -222,15 +225,30 @@ impl Pending {
         self.decoder.head()
     }
 
+    /// Sends more of a chunked request body, without blocking.
+    pub(crate) fn send_more(&mut self, bytes: &[u8]) -> Result<(), Error> {
+        if self.connection.is_inherited() {
+            return Err(Error::inherited());
+        }
+        let sent = self.connection.send_more(bytes);
+        sent.map_err(|error| Error::disconnected(&self.socket, error))
+    }
+
     /// Reads once, without blocking.
     pub(crate) fn receive(&mut self) -> Result<Progress, Error> {
+        self.receive_up_to(usize::MAX)
+    }
+
+    /// Like [`Pending::receive`], but reads at most `limit` bytes.
+    pub(crate) fn receive_up_to(&mut self, limit: usize) -> Result<Progress, Error> {
         if self.connection.is_inherited() {
             return Err(Error::inherited());
         }
         if self.decoder.is_done() {
             return Ok(Progress::Done);
         }
-        let read = self.connection.read(&mut self.buffer);
+        let limit = limit.min(self.buffer.len());
+        let read = self.connection.read(&mut self.buffer[..limit]);
         let count = match read.map_err(|error| Error::disconnected(&self.socket, error))? {
             Read::Nothing => return Ok(Progress::Idle),
             Read::Bytes(count) => count,
@@ -246,6 +264,9 @@ impl Pending {
         if let Err(error) = pushed {
             self.loan = None;
             return Err(Error::not_muster(&self.socket, error));
+        }
+        if count == self.buffer.len() {
+            self.buffer.resize(READ_BYTES, 0);
         }
         if self.body.len() > RESPONSE_BYTES {
             return Err(Error::not_muster(&self.socket, "its response is too long"));

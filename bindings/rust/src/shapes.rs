@@ -45,7 +45,7 @@ pub use apps::{App, Apps, Attach, AttachedLine, ENDINGS, Ended, HEALTHS, Health,
 #[doc(hidden)]
 pub use apps::{LAST_SIGNAL, ResumableAppLine, SIGNALS};
 #[doc(hidden)]
-pub use calls::InboxLine;
+pub use calls::{AnswerLine, AnswerReceipt, InboxLine};
 pub use calls::{CallSummary, Called, Offered};
 pub use counters::Counters;
 pub use events::{Cursor, CursorError, Details, EVENT_TYPES, Event, Grounds, RESET, Reset};

@@ -54,6 +54,21 @@ export! {
         Ok(())
     }
 
+    /// Answers the call `id` on the connection of its inbox, which must have been opened with
+    /// `answers=true`. `body` is NULL or points to `length` bytes, at most 64 KiB.
+    ///
+    /// Never blocks. `muster_lines_next` returns the agent's receipt: `{"answered":ID}`, with a
+    /// `problem` if it has rejected the answer.
+    fn muster_lines_answer(
+        lines: Option<&Lines>,
+        id: u64,
+        status: u8,
+        body: *const c_void,
+        length: usize,
+    ) -> Status {
+        lines.answer(id, status, body.bytes(length)?.unwrap_or_default())
+    }
+
     /// Returns whether the agent has accepted the request, as of the last `muster_lines_next`. From
     /// then on, an inbox receives calls.
     fn muster_lines_is_agreed(lines: Option<&Lines>) -> bool {

@@ -6,6 +6,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use base64ct::{Base64, Encoding};
+use hyper::body::Incoming;
 use muster_client::shapes::InboxLine;
 use muster_swim::{CallNews, CallOutcome, Instance, Name, Offer};
 use serde::Serialize;
@@ -14,6 +15,7 @@ use smol::channel::Receiver;
 use smol::stream::{self, Stream, StreamExt};
 
 use super::delivery_check::DeliveryCheck;
+use super::inbox_answers::{Answered, InboxAnswers};
 use super::shared::Stopping;
 use crate::agent::{Attending, Calling};
 use crate::shapes::{CallSummary, Called, Offered};
@@ -22,6 +24,8 @@ use crate::shapes::{CallSummary, Called, Offered};
 pub(super) struct CallBody {
     /// Dropping it abandons the call.
     progress: Pin<Box<dyn Stream<Item = Progress>>>,
+    /// The result of [`CallBody::await_first`].
+    first: Poll<Option<Progress>>,
     summary: CallSummary,
     is_finished: bool,
 }
@@ -35,10 +39,13 @@ enum Progress {
     Complete,
 }
 
-/// Sends one line for each call that is offered to the consumer.
+/// Sends one line for each call that is offered to the consumer, and a receipt for each answer in
+/// the request body.
 pub(super) struct InboxBody {
     check: Option<DeliveryCheck>,
-    _attending: Attending,
+    /// `None` once the response has ended.
+    attending: Option<Attending>,
+    answers: Option<InboxAnswers>,
     offers: Pin<Box<Receiver<ShardOffer>>>,
     keep_alive: Timer,
     keep_alive_interval: Duration,
@@ -73,16 +80,25 @@ impl CallBody {
     fn with(progress: impl Stream<Item = Progress> + 'static) -> CallBody {
         CallBody {
             progress: Box::pin(progress),
+            first: Poll::Pending,
             summary: CallSummary::default(),
             is_finished: false,
         }
+    }
+
+    /// Waits until the first line is ready.
+    pub(super) async fn await_first(&mut self) {
+        self.first = Poll::Ready(self.progress.next().await);
     }
 
     pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
         if self.is_finished {
             return Poll::Ready(None);
         }
-        let progress = ready!(self.progress.as_mut().poll_next(context));
+        let progress = match std::mem::replace(&mut self.first, Poll::Pending) {
+            Poll::Ready(first) => first,
+            Poll::Pending => ready!(self.progress.as_mut().poll_next(context)),
+        };
         if let Some(Progress::Outcome(called)) = progress {
             self.count(&called);
             return Poll::Ready(Some(line(&called)));
@@ -129,21 +145,54 @@ impl InboxBody {
     pub(super) fn new(
         attending: Attending,
         check: Option<DeliveryCheck>,
+        answers: Option<InboxAnswers>,
         keep_alive_interval: Duration,
         stopping: Stopping,
     ) -> InboxBody {
         InboxBody {
             offers: Box::pin(attending.offers()),
             check,
-            _attending: attending,
+            attending: Some(attending),
+            answers,
             keep_alive: Timer::after(keep_alive_interval),
             keep_alive_interval,
             stopping,
         }
     }
 
+    /// Takes the body of the request, if the inbox was opened with `answers=true`.
+    pub(super) fn read_answers(&mut self, body: Incoming) {
+        if let Some(answers) = &mut self.answers {
+            answers.read_from(body);
+        }
+    }
+
+    fn on_answered(&mut self, answered: Answered) -> Option<Vec<u8>> {
+        let (receipt, ends) = match answered {
+            Answered::Receipt(receipt) => (Some(receipt), false),
+            Answered::Invalid(receipt) => (Some(receipt), true),
+            Answered::Disconnected => (None, true),
+        };
+        if let Some(check) = self.check.as_mut().filter(|_| receipt.is_some()) {
+            check.cancel();
+        }
+        if ends {
+            // The check ends before the last chunk is written. That write may fail, which would
+            // make a call that was read look unread.
+            (self.check, self.answers) = (None, None);
+            self.attending = None;
+        }
+        receipt.as_ref().map(line)
+    }
+
     pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
-        if self.stopping.get() {
+        // A receipt precedes the call for which its answer has made room.
+        if let Some(answers) = &mut self.answers
+            && let Poll::Ready(answered) = answers.poll_next(context)
+        {
+            return Poll::Ready(self.on_answered(answered));
+        }
+        if self.stopping.get() || self.attending.is_none() {
             return Poll::Ready(None);
         }
         if let Poll::Ready(offer) = self.offers.as_mut().poll_next(context) {

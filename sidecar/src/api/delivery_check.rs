@@ -53,6 +53,12 @@ impl DeliveryCheck {
         ends.map(|ends| self.clock.convert(ends.as_secs_f64()))
     }
 
+    /// Call this before a receipt is sent, because it would make the last call look unread. If that
+    /// call has begun and is not the answered one, it stays begun.
+    pub(super) fn cancel(&mut self) {
+        self.unchecked = None;
+    }
+
     /// Ready once the last call is checked. Until then no keep-alive may be sent, because it would
     /// make the call look unread.
     pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {

@@ -13,6 +13,7 @@ mod delivery_check;
 #[cfg(feature = "fuzz")]
 pub(crate) mod fuzz;
 mod http;
+mod inbox_answers;
 mod lease_stream;
 mod listener;
 mod lock_body;

@@ -555,6 +555,11 @@ paths:
           schema: { type: string }
       header:
         Muster-Clock-Offset: *clock_offset
+        Muster-Buffer:
+          description: >-
+            `true` delays the response headers until the first outcome is known, so that the client wakes only once.
+            Agents before 0.3 ignore it.
+          schema: { type: boolean, default: false }
       requestBody:
         description: 'The body for the consumers: up to 64 KiB of text or binary data.'
         required: false
@@ -602,13 +607,26 @@ paths:
           description: >-
             The current time, in seconds of `CLOCK_BOOTTIME`. The agent may then begin a call when it delivers it, and
             adds `begin_by` to its line. Read from the connection only when you are ready to start a call. Cannot be
-            combined with the other parameters.
+            combined with `at_once`, `session` or `shard`.
           schema: { type: string }
+        answers:
+          description: >-
+            Whether the request body carries answers, instead of separate `answer` requests. The client must be able
+            to send the body while it reads the response.
+          schema: { type: boolean, default: false }
       header:
         Muster-Clock-Offset: *clock_offset
+      requestBody:
+        description: 'Only with `answers=true`: one line for each answer.'
+        required: false
+        lines:
+          each: AnswerLine
+          description: JSON lines of up to 512 KiB, in a chunked body that stays open.
       responses:
         200:
-          description: One line for each call. Blank lines are keep-alives.
+          description: >-
+            One line for each call. Blank lines are keep-alives. With `answers=true`, there is also an `AnswerReceipt`
+            for each answer.
           headers:
             Cache-Control: *no_store
           lines:

@@ -205,17 +205,22 @@ impl Problem {
         )
     }
 
-    /// Builds the response to a request for `path`.
-    pub(super) fn respond(&self, path: Option<&str>) -> Response<Full<Bytes>> {
+    /// The problem document for a request for `path`.
+    pub(super) fn document(&self, path: Option<&str>) -> shapes::Problem {
         let (status, (id, title)) = (self.kind.status(), self.kind.id_and_title());
-        let document = shapes::Problem {
+        shapes::Problem {
             kind: format!("urn:muster:problem:{id}").into(),
             title: title.into(),
             status: status.as_u16(),
             detail: self.detail.clone(),
             instance: path.map(str::to_owned),
             paused: self.paused,
-        };
+        }
+    }
+
+    /// Builds the response to a request for `path`.
+    pub(super) fn respond(&self, path: Option<&str>) -> Response<Full<Bytes>> {
+        let (status, document) = (self.kind.status(), self.document(path));
         let text = serde_json::to_vec(&document).expect("all map keys are strings");
         let mut response = Response::new(Full::from(text));
         *response.status_mut() = status;

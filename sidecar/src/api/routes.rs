@@ -448,6 +448,11 @@ fn find(path: &str, method: &Method) -> Result<(Endpoint, Vec<String>)> {
 /// Returns the segments that match the parameters of `pattern`, or `None` if the path does not
 /// match.
 fn matches<'a>(pattern: &str, path: &'a str) -> Option<Vec<&'a str>> {
+    // Most patterns differ within a few bytes, which is much cheaper to find than the segments.
+    let fixed = pattern.bytes().take_while(|byte| *byte != b'{');
+    if fixed.zip(path.bytes()).any(|(wanted, byte)| wanted != byte) {
+        return None;
+    }
     let mut given = path.split('/');
     let mut arguments = Vec::new();
     for part in pattern.split('/') {

@@ -71,6 +71,9 @@ const ALWAYS_SERVED: [&str; 4] = ["/healthz", "/readyz", "/v1/status", "/metrics
 /// closes it after this many idle seconds.
 const REUSE: &str = "muster-reuse";
 
+/// In the request of a call: send the response headers only with the first outcome.
+const BUFFER: &str = "muster-buffer";
+
 /// How long a connection over the limit is kept open.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -349,13 +352,21 @@ async fn answer(
         false => slot.claim(usage),
     };
     let Err(detail) = admitted else {
+        let buffers = request.headers().get(BUFFER).is_some_and(|it| it == "true");
         let (head, mut body) = request.into_parts();
         let request = Request::from_parts(head, &mut body);
         let mut response = context.answer(caller, request).await;
+        if let ResponseBody::Inbox(inbox) = response.body_mut() {
+            inbox.read_answers(body);
+            return response;
+        }
         // hyper may close a connection whose request body was not read.
         if may_reuse && body.is_end_stream() && slot.claim(Usage::Reused).is_ok() {
             let seconds = HeaderValue::from(idle_timeout.as_secs());
             response.headers_mut().insert(REUSE, seconds);
+        }
+        if buffers && let ResponseBody::Call(call) = response.body_mut() {
+            call.await_first().await;
         }
         return response;
     };

@@ -11,7 +11,7 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use humantime::parse_duration;
-use muster_client::{AsyncClient, AsyncInbox, AsyncShardInbox, Error};
+use muster_client::{AsyncClient, AsyncConsumer, AsyncShardInbox, Error};
 use muster_swim::limits::CALL_BYTES;
 use rustix::io::ioctl_fionread;
 use rustix::process::Signal;
@@ -141,16 +141,19 @@ impl Binding {
 }
 
 enum Inbox {
-    Member(AsyncInbox),
-    Shard(AsyncShardInbox),
+    Member(Box<AsyncConsumer>),
+    Shard(Box<AsyncShardInbox>),
 }
 
 impl Inbox {
-    /// The next call, and the shard to which it is addressed.
-    async fn next(&mut self) -> Result<(Offered, Option<u32>), Error> {
+    async fn answer(
+        &mut self,
+        client: &AsyncClient,
+        (id, status, body): (u64, u8, &[u8]),
+    ) -> Result<(), Error> {
         match self {
-            Inbox::Member(inbox) => Ok((inbox.next().await?, None)),
-            Inbox::Shard(inbox) => inbox.next().await.map(|to| (to.call, Some(to.shard))),
+            Inbox::Member(calls) => calls.answer(id, status, body).await,
+            Inbox::Shard(_) => client.answer_call(id, status, body).await,
         }
     }
 }
@@ -212,8 +215,10 @@ impl Worker<'_> {
     async fn open_inbox(&self, client: &AsyncClient) -> Result<Inbox, Error> {
         let topic = &self.args.topic;
         Ok(match self.binding {
-            Some(to) => Inbox::Shard(client.shard_inbox(topic, &to.session, to.shard).await?),
-            None => Inbox::Member(client.inbox(topic).await?),
+            Some(to) => Inbox::Shard(Box::new(
+                client.shard_inbox(topic, &to.session, to.shard).await?,
+            )),
+            None => Inbox::Member(Box::new(client.consume(topic).await?)),
         })
     }
 
@@ -223,19 +228,45 @@ impl Worker<'_> {
         None
     }
 
+    /// Waits for the next call, and begins it. Returns it with the shard to which it is addressed,
+    /// or `None` if the worker is stopped first.
+    async fn begin_next(
+        &self,
+        client: &AsyncClient,
+        inbox: &mut Inbox,
+    ) -> Result<Option<(Offered, Option<u32>)>, Error> {
+        loop {
+            let begun = match inbox {
+                Inbox::Member(calls) => {
+                    let next = or(self.until_stopped(), async { Some(calls.next().await) }).await;
+                    let call = match next {
+                        Some(call) => call.map(Some),
+                        None => calls.finish_begin().await,
+                    };
+                    call.map(|call| Some((call?, None)))
+                }
+                Inbox::Shard(calls) => {
+                    let next = or(self.until_stopped(), async { Some(calls.next().await) }).await;
+                    let Some(to) = next.transpose()? else {
+                        return Ok(None);
+                    };
+                    let begun = client.begin_call(to.call.id).await;
+                    begun.map(|()| Some((to.call, Some(to.shard))))
+                }
+            };
+            // After a refusal, the caller is no longer waiting.
+            if !matches!(begun, Err(Error::Refused(_))) {
+                return begun;
+            }
+        }
+    }
+
     /// Answers calls until the worker is stopped.
     async fn answer_all(&self, client: &AsyncClient, mut inbox: Inbox) -> Result<(), Error> {
         loop {
-            let next = async { Some(inbox.next().await) };
-            let Some((offered, shard)) = or(self.until_stopped(), next).await.transpose()? else {
+            let Some((offered, shard)) = self.begin_next(client, &mut inbox).await? else {
                 return Ok(());
             };
-            match client.begin_call(offered.id).await {
-                Ok(()) => {}
-                // The caller is no longer waiting.
-                Err(Error::Refused(_)) => continue,
-                Err(error) => return Err(error),
-            }
             let (status, output) = match self.run(client, &offered, shard).await {
                 Ok(Some(answer)) => answer,
                 Ok(None) if self.stopped.is_closed() => return Ok(()),
@@ -246,7 +277,7 @@ impl Worker<'_> {
                 }
                 Err(problem) => (problem.report().code(), Vec::new()),
             };
-            match client.answer_call(offered.id, status, &output).await {
+            match inbox.answer(client, (offered.id, status, &output)).await {
                 Ok(()) | Err(Error::Refused(_)) => {}
                 Err(error) => return Err(error),
             }

@@ -2,6 +2,7 @@
 
 use std::process::{Command, Output, Stdio};
 
+use muster_client::{Client, Request};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -151,6 +152,27 @@ fn answer_lets_the_running_command_finish_on_term() {
     std::fs::remove_file(&marker).expect("it exists");
     called.stdout.line("the answer", |line| line == "done");
     assert!(answers.wait().success());
+}
+
+#[test]
+fn answer_needs_no_further_requests_for_most_calls() {
+    let pair = Pair::start();
+    let _answers = pair.answer("job", "echo done");
+    let requests = || {
+        let client = Client::at(&pair.callee.socket);
+        let metrics = client.request(&Request::new("GET", "/metrics"));
+        let metrics = text(metrics.expect("the metrics").body());
+        let count = metrics
+            .lines()
+            .find(|line| line.starts_with("muster_http_responses") && line.contains("2xx"));
+        let count = count.and_then(|line| line.rsplit(' ').next()?.parse::<f64>().ok());
+        count.expect("the counter") as u64
+    };
+    wait_for("a call without a request", String::new, || {
+        let [first, second] = [requests(), requests()];
+        assert!(pair.call(&["n1", "job"]).status.success());
+        (requests() - second == second - first).then_some(())
+    });
 }
 
 #[test]

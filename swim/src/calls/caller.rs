@@ -388,7 +388,14 @@ impl Calls {
             Stage::Own => (cx.me.instance, cx.now.as_nanos(), None),
             Stage::Down | Stage::Opening(_) => return,
         };
-        for number in connection.numbers.clone() {
+        // Calls are sent in order, so the pending ones have the highest numbers.
+        let is_pending = |number: &u64| {
+            let open = self.caller.open.get(number);
+            open.is_none_or(|open| open.sent_to != Some((instance, stream)))
+        };
+        let latest = connection.numbers.iter().rev().copied();
+        let pending: Vec<u64> = latest.take_while(is_pending).collect();
+        for number in pending.into_iter().rev() {
             let Some(open) = self.caller.open.get_mut(&number) else {
                 continue;
             };

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use muster_benches::rows::Options;
 use muster_benches::servers::{Members, Server, at, free_ports, show, timed};
+use muster_client::shapes::Called;
 use muster_client::{Call, Client, Error};
 use tempfile::TempDir;
 
@@ -60,12 +61,21 @@ fn measure() -> io::Result<()> {
 fn call(client: &Client, member: &str, body: &[u8]) -> io::Result<()> {
     let call = Call::new(member, TOPIC).with_body(body);
     for called in client.call(&call).map_err(io::Error::other)? {
-        let called = called.map_err(io::Error::other)?;
-        if called.outcome != "answered" {
-            return Err(io::Error::other(format!("{called:?}")));
-        }
+        check(&called.map_err(io::Error::other)?)?;
     }
     Ok(())
+}
+
+fn call_one(client: &Client, member: &str, body: &[u8]) -> io::Result<()> {
+    let called = client.call_one(&Call::new(member, TOPIC).with_body(body));
+    check(&called.map_err(io::Error::other)?)
+}
+
+fn check(called: &Called) -> io::Result<()> {
+    match called.outcome == "answered" {
+        true => Ok(()),
+        false => Err(io::Error::other(format!("{called:?}"))),
+    }
 }
 
 /// Compares a call to all members with a Serf query.
@@ -203,8 +213,9 @@ fn death(folder: &Path, busy: bool) -> io::Result<(Duration, u64)> {
 
 /// Answers calls until the agent exits.
 fn answer(client: &Client) -> Result<(), Error> {
-    for call in client.consume(TOPIC)? {
-        client.answer_call(call?.id, 0, b"done")?;
+    let mut calls = client.consume(TOPIC)?;
+    while let Some(call) = calls.next() {
+        calls.answer(call?.id, 0, b"done")?;
     }
     Ok(())
 }

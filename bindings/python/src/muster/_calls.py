@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import json
 import os
 import threading
@@ -18,6 +19,9 @@ OfferT = TypeVar("OfferT", bound="Offer")
 
 #: The default limit of calls that one inbox has in progress. Each needs a connection to the agent.
 MAX_CONCURRENT = 64
+
+#: The maximum size of an answer.
+_ANSWER_BYTES = 64 * 1024
 
 
 class Lines:
@@ -74,6 +78,11 @@ class Lines:
             raise Broken(f"the agent at {self.socket} ended the response early: check that it is running")
         document: model.Json = _questions.read(self.socket, _parse, line)
         return document
+
+    def send_answer(self, number: int, status: int, body: bytes) -> None:
+        """Answers a call of this inbox. ``next_now`` returns the receipt."""
+        answer = _lib.lib.muster_lines_answer
+        _lib.call_for_status(answer, self._handle, number, status, _lib.ffi.from_buffer(body), len(body))
 
     def release_shard(self, number: int, token: int) -> None:
         """Queues the release of one of a worker's shards. ``next_now`` sends it."""
@@ -229,6 +238,10 @@ class Offer:
         self.is_answered = False
         #: Whether the call has been answered, or its caller is no longer waiting.
         self.is_over = False
+        #: The inbox request that delivered the call, if it takes answers.
+        self.source: "Optional[weakref.ref[Lines]]" = None
+        #: Whether a receipt is still to be read from that connection, so the inbox must not use it.
+        self.awaits_receipt = False
 
     def __repr__(self) -> str:
         return f"<call {self.topic!r} from {self.sender!r} with {len(self.body)} bytes>"
@@ -248,6 +261,37 @@ class Offer:
     def _finish(self) -> None:
         self.is_over = True
         self.claim.release()
+
+    def _send_answer(self, body: _questions.Bytes, status: int) -> Optional[Lines]:
+        """Answers on the connection on which the call arrived, and returns that connection. Returns
+        None if the answer needs a request: the inbox has moved on or belongs to another process, or
+        the answer is invalid."""
+        source, self.source = self.source, None
+        inbox = None if source is None or self.claim.is_held else source()
+        data = _questions.bytes_of(body)
+        if inbox is None or len(data) > _ANSWER_BYTES or type(status) is not int or not 0 <= status <= 255:
+            return None
+        # The inbox gives up its own reference if another thread makes it move on.
+        lines = copy.copy(inbox)
+        if lines.descriptor in (None, -1):
+            return None
+        self.awaits_receipt = True
+        try:
+            lines.send_answer(self.number, status, data)
+        except BaseException:
+            lines.move_to([])
+            raise
+        return lines
+
+    def _take_receipt(self, lines: Lines) -> Optional[bool]:
+        """Returns whether the agent has accepted the answer, or None if its receipt is not ready."""
+        line = lines.next_now()
+        if line is None:
+            return None
+        # Another call comes first only if this one has ended. The inbox then replaces the
+        # connection, and the agent offers that call again.
+        self.awaits_receipt = "answered" not in line
+        return not self.awaits_receipt and "problem" not in line
 
     @contextlib.contextmanager
     def told(self) -> Generator[None, None, None]:
@@ -327,7 +371,8 @@ class Offers(Generic[OfferT]):
         first, self._first = self._first, None
         if first is not None:
             return first
-        if not self._is_consistent or (self.last is not None and not self.last.is_over):
+        last = self.last
+        if not self._is_consistent or (last is not None and (not last.is_over or last.awaits_receipt)):
             # Closing the old connection makes the agent report `unknown` to the caller. Open the
             # new one first, or the queued calls would fail with `no-consumer`.
             if self.last is not None:
@@ -346,7 +391,7 @@ class Offers(Generic[OfferT]):
         return self.last
 
     def _request(self) -> Lines:
-        query = f"?begin_on_delivery={_boot_time()}" if self._begins_on_delivery else ""
+        query = f"?begin_on_delivery={_boot_time()}&answers=true" if self._begins_on_delivery else ""
         return Lines(self._client, self._path + query)
 
     def _take(self) -> Optional[OfferT]:
@@ -355,7 +400,7 @@ class Offers(Generic[OfferT]):
         except Refused as refused:
             if refused.problem != "invalid-request" or not self._begins_on_delivery:
                 raise
-            # Agents before 0.3 reject the parameter.
+            # Agents before 0.3 reject the parameters.
             self._begins_on_delivery = False
             self.lines = self._request()
             return self._take()
@@ -373,6 +418,8 @@ class Offers(Generic[OfferT]):
             return None
         offer = self._kind(self._client, self.lines.socket, line)
         offer.claim.connection = self.lines.connection()
+        if self._begins_on_delivery:
+            offer.source = weakref.ref(self.lines)
         return offer
 
 
@@ -482,10 +529,24 @@ class Call(Offer):
         if not self.begin():
             return False
         with self.told():
-            ask(self.client, answering, PATIENCE)
+            # After a rejection, the request reports the reason.
+            if not self._answer_on_inbox(body, status):
+                ask(self.client, answering, PATIENCE)
             self.is_answered = True
             self._finish()
         return self.is_answered
+
+    def _answer_on_inbox(self, body: _questions.Bytes, status: int) -> bool:
+        lines, deadline = self._send_answer(body, status), Deadline(PATIENCE)
+        if lines is None:
+            return False
+        try:
+            while (is_accepted := self._take_receipt(lines)) is None:
+                deadline.check(lines.socket)
+                wait(lines, deadline)
+            return is_accepted
+        finally:
+            lines.move_to([])
 
 
 class Inbox(Waking):

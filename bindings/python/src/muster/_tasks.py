@@ -173,7 +173,22 @@ class Call(Offer):
         if not await self.begin():
             return False
         with self.told():
-            await ask(self.client, answering, PATIENCE)
+            # After a rejection, the request reports the reason.
+            if not await self._answer_on_inbox(body, status):
+                await ask(self.client, answering, PATIENCE)
             self.is_answered = True
             self._finish()
         return self.is_answered
+
+    async def _answer_on_inbox(self, body: _questions.Bytes, status: int) -> bool:
+        lines, deadline = self._send_answer(body, status), Deadline(PATIENCE)
+        if lines is None:
+            return False
+        try:
+            while True:
+                await more(lines, deadline, asyncio.get_running_loop().create_future())
+                if (is_accepted := self._take_receipt(lines)) is not None:
+                    return is_accepted
+                deadline.check(lines.socket)
+        finally:
+            lines.move_to([])

@@ -1,6 +1,8 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use crate::answers::takes_answers;
+
 /// A raw HTTP request, for routes that have no method on the client.
 ///
 /// ```no_run
@@ -110,7 +112,9 @@ impl<'a> Request<'a> {
             }
             head.push_str(&format!("content-type: {media_type}\r\n"));
         }
-        if self.body.is_some() || self.method != "GET" {
+        if takes_answers(self) {
+            head.push_str("transfer-encoding: chunked\r\n");
+        } else if self.body.is_some() || self.method != "GET" {
             head.push_str(&format!("content-length: {}\r\n", self.body().len()));
         }
         head.push_str("\r\n");

@@ -3,9 +3,9 @@
 use base64ct::{Base64, Encoding};
 use serde::{Deserialize, Serialize};
 
-use super::Word;
 #[cfg(feature = "schema")]
 use super::schema;
+use super::{Problem, Word};
 
 /// The outcome of a call on one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,6 +102,36 @@ pub struct InboxLine {
     /// `begin` request. Otherwise send `begin` as usual.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub begin_by: Option<f64>,
+}
+
+/// An answer in the body of an inbox request with `answers=true`.
+#[doc(hidden)]
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct AnswerLine {
+    /// The call's `id`.
+    pub id: u64,
+    /// The call's status. As with the exit status of a command, 0 means success.
+    #[serde(default)]
+    pub status: u8,
+    /// The answer as text, of up to 64 KiB.
+    pub body: Option<String>,
+    /// The answer in base64, instead of `body`.
+    pub body_base64: Option<String>,
+}
+
+/// The agent's response to an `AnswerLine`.
+#[doc(hidden)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct AnswerReceipt {
+    /// The call's `id`; always the first field. `None` if the line was invalid, which ends the
+    /// inbox.
+    pub answered: Option<u64>,
+    /// Why the answer was rejected. Absent if it was accepted for delivery to the caller.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<Problem>,
 }
 
 /// Decodes a value that the agent sent either as text or in base64.

@@ -2,10 +2,12 @@
 
 use std::io::{Read, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
+use std::pin::pin;
+use std::task::{Context, Waker};
 use std::thread;
 use std::time::Duration;
 
-use muster_client::{AsyncClient, Call, Client, Error, Line, Request};
+use muster_client::{AsyncClient, AsyncConsumer, Call, Client, Error, Line, Request};
 use tempfile::TempDir;
 
 use crate::peer::{Peer, Step, block_on, json, problem, request};
@@ -173,12 +175,84 @@ fn a_consumer_sends_begin_unless_it_has_read_the_call_in_time() {
 fn a_consumer_falls_back_with_an_older_agent() {
     let refusal = problem("400 Bad Request", "invalid-request");
     let offers = format!("{LINES}\r\n{}", offer(1, ""));
-    let peer = Peer::new([refusal, offers, json("200 OK", "{}")].map(Step::Sends));
+    let peer =
+        Peer::new([refusal, offers, json("200 OK", "{}"), json("200 OK", "{}")].map(Step::Sends));
     let client = AsyncClient::at(peer.socket());
     let mut consumer = block_on(client.consume("stop")).expect("it opens");
     assert_eq!(block_on(consumer.next()).expect("a call").id, 1);
+    block_on(consumer.answer(1, 3, b"done")).expect("it is accepted");
     let requests = peer.requests();
     assert!(requests[0].starts_with("POST /v1/inbox/stop?begin_on_delivery="));
     assert!(requests[1].starts_with("POST /v1/inbox/stop "));
     assert!(requests[2].starts_with("POST /v1/inbox/1/begin "));
+    assert!(requests[3].starts_with("POST /v1/inbox/1/answer?status=3 "));
+}
+
+/// Opens a consumer on another thread, and returns it with the agent's end of its connection.
+fn consumer(agent: &Agent, lines: &str) -> (AsyncConsumer, UnixStream) {
+    let client = AsyncClient::at(agent.client.socket());
+    let opening = std::thread::spawn(move || block_on(client.consume("stop")));
+    agent.listener.set_nonblocking(false).expect("set the mode");
+    let (mut stream, _) = agent.listener.accept().expect("a connection");
+    respond(
+        &mut stream,
+        "/v1/inbox/stop?",
+        &format!("{LINES}\r\n{lines}"),
+    );
+    let consumer = opening.join().expect("join the thread");
+    (consumer.expect("it opens"), stream)
+}
+
+#[test]
+fn a_consumer_answers_on_its_connection_and_leaves_the_next_call_unread() {
+    let agent = Agent::new();
+    let begun = |id| offer(id, ",\"begin_by\":1e12");
+    let (mut consumer, mut stream) = consumer(&agent, &begun(1));
+    assert_eq!(block_on(consumer.next()).expect("a call").id, 1);
+    let gone = "{\"answered\":1,\"problem\":{\"status\":404}}\n";
+    stream.write_all(gone.as_bytes()).expect("respond");
+    let refused = block_on(consumer.answer(1, 3, b"\0\xff"));
+    assert!(matches!(refused, Err(Error::Refused(problem)) if problem.status == 404));
+    let expected = "29\r\n{\"id\":1,\"status\":3,\"body_base64\":\"AP8=\"}\n\r\n";
+    let mut sent = vec![0; expected.len()];
+    stream.read_exact(&mut sent).expect("the answer");
+    assert_eq!(String::from_utf8_lossy(&sent), expected);
+    for id in [1, 2] {
+        let lines = format!("\n{{\"answered\":{id}}}\n{}", begun(id + 1));
+        stream.write_all(lines.as_bytes()).expect("respond");
+        block_on(consumer.answer(id, 0, b"")).expect("it is accepted");
+        assert!(muster_peer::unread(&stream).expect("a socket") > 0);
+        assert_eq!(block_on(consumer.next()).expect("a call").id, id + 1);
+    }
+    assert!(agent.accept().is_none());
+}
+
+#[test]
+fn a_call_whose_begin_request_was_sent_is_not_lost_when_the_consumer_stops() {
+    let agent = Agent::new();
+    let (mut consumer, _inbox) = consumer(&agent, &[offer(1, ""), offer(2, "")].concat());
+    let mut context = Context::from_waker(Waker::noop());
+    assert!(pin!(consumer.next()).poll(&mut context).is_pending());
+    let mut begin = agent.accept().expect("the request");
+    respond(&mut begin, "/v1/inbox/1/begin", &json("200 OK", "{}"));
+    let mut finish = || block_on(consumer.finish_begin()).expect("no error");
+    assert_eq!(finish().map(|call| call.id), Some(1));
+    assert_eq!(finish(), None);
+}
+
+#[test]
+fn call_one_returns_the_only_outcome() {
+    let outcome = "{\"member\":\"m3\",\"instance\":1,\"outcome\":\"told\"}\n";
+    let responses = [outcome, outcome, ""].map(|lines| format!("{LINES}\r\n{lines}"));
+    let peer = Peer::new(responses.map(Step::Sends));
+    let (client, call) = (Client::at(peer.socket()), Call::new("m3", "stop"));
+    assert_eq!(client.call_one(&call).expect("an outcome").outcome, "told");
+    let called = block_on(AsyncClient::at(peer.socket()).call_one(&call));
+    assert_eq!(called.expect("an outcome").member, "m3");
+    assert!(matches!(client.call_one(&call), Err(Error::Broken { .. })));
+    for target in ["@all", "@all.role=worker"] {
+        let refused = client.call_one(&Call::new(target, "stop"));
+        assert!(matches!(refused, Err(Error::Invalid(_))), "{refused:?}");
+    }
+    assert!(peer.requests()[0].contains("muster-buffer: true\r\n"));
 }

@@ -32,7 +32,8 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
             shapes::Health,
             shapes::Join,
             shapes::Recover,
-            shapes::ShardTokens
+            shapes::ShardTokens,
+            shapes::AnswerLine
         ]
     );
     let responses = schemas!(
@@ -44,7 +45,7 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
             shapes::Reset, shapes::Rings, shapes::Services, shapes::StatusReport<Stats>,
             shapes::WrittenLedger, ResumableAppLine, ResumableLockLine, shapes::ShardEvent,
             shapes::ShardGroups, shapes::ShardLine, shapes::ShardTable, shapes::Rtt,
-            shapes::LockWaiters,
+            shapes::LockWaiters, shapes::AnswerReceipt,
         ]
     );
     requests.into_iter().chain(responses).collect()

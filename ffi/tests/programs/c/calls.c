@@ -83,6 +83,36 @@ static void forking(muster_client *client, muster_lines *lines) {
     CHECK(waitpid(child, &status, 0) == child && status == 0);
 }
 
+static void answer_on_the_inbox(muster_client *client) {
+    muster_lines *inbox = open_lines(client, "/v1/inbox/stop?answers=true", NULL, 0);
+    while (!muster_lines_is_agreed(inbox)) {
+        muster_response *line = NULL;
+        await(muster_lines_fd(inbox));
+        EXPECT(MUSTER_STATUS_AGAIN, muster_lines_next(inbox, &line, &error));
+    }
+    muster_lines *outcomes = open_lines(client, "/v1/calls/n1/stop?deadline=60s", NULL, 0);
+    muster_response *offer = next_line(inbox);
+    unsigned long id = strtoul(strstr(muster_response_body(offer), "\"id\":") + 5, NULL, 10);
+    char begin[64], accepted[64];
+    snprintf(begin, sizeof begin, "/v1/inbox/%lu/begin", id);
+    snprintf(accepted, sizeof accepted, "{\"answered\":%lu}", id);
+    CHECK(ask(client, begin, NULL, 0) == MUSTER_STATUS_OK);
+    static const char large[64 * 1024 + 1];
+    EXPECT(MUSTER_STATUS_NULL_ARGUMENT, muster_lines_answer(inbox, id, 0, NULL, 1, &error));
+    EXPECT(MUSTER_STATUS_INVALID_ARGUMENT, muster_lines_answer(outcomes, id, 0, "", 0, &error));
+    EXPECT(MUSTER_STATUS_INVALID_ARGUMENT,
+           muster_lines_answer(inbox, id, 0, large, sizeof large, &error));
+    OK(muster_lines_answer(inbox, id, 3, large, sizeof large - 1, &error));
+    muster_response *receipt = next_line(inbox), *outcome = next_line(outcomes);
+    CHECK(strcmp(muster_response_body(receipt), accepted) == 0);
+    CHECK(strstr(muster_response_body(outcome), "\"status\":3") != NULL);
+    muster_response_free(offer);
+    muster_response_free(receipt);
+    muster_response_free(outcome);
+    muster_lines_free(outcomes);
+    muster_lines_free(inbox);
+}
+
 int main(int argc, char **argv) {
     CHECK(argc == 2);
     muster_client *plain = NULL, *client = NULL;
@@ -92,6 +122,7 @@ int main(int argc, char **argv) {
     OK(muster_client_with_reuse(plain, &client, &error));
     muster_client_free(plain);
     rejections(client);
+    answer_on_the_inbox(client);
     muster_lines *inbox = open_lines(client, "/v1/inbox/kill", NULL, 0);
     while (!muster_lines_is_agreed(inbox)) {
         muster_response *line = NULL;

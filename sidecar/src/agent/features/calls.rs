@@ -84,8 +84,10 @@ impl Calls {
         let (sender, news) = unbounded();
         self.callers.insert(id, sender);
         let trigger = handle.on_drop(move |handle, now| {
-            handle.feature::<Calls>().callers.remove(&id);
-            handle.change(|node| node.give_up_call(id, now));
+            let is_open = handle.feature::<Calls>().callers.remove(&id).is_some();
+            if is_open {
+                handle.change(|node| node.give_up_call(id, now));
+            }
         });
         Ok(Outcome::Calling(Calling { trigger, news }))
     }

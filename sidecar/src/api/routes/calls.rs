@@ -14,6 +14,7 @@ use crate::agent::{Attending, CallCommand, Command, Outcome};
 use crate::api::call_body::{CallBody, InboxBody};
 use crate::api::client_clock::ClientClock;
 use crate::api::delivery_check::DeliveryCheck;
+use crate::api::inbox_answers::InboxAnswers;
 use crate::api::listener::ReadCheck;
 use crate::api::problem::{Kind, Problem};
 use crate::api::shard_call::ShardCall;
@@ -123,14 +124,16 @@ impl Context {
         }
         let (topic, mut room) = (name("topic", topic)?, 1);
         let (mut worker, mut shard, mut sent) = (None, None, None);
+        let mut answers = false;
         for (key, value) in query {
             match key.as_str() {
                 "at_once" => room = number("at_once", value)? as usize,
                 "session" => worker = Some(session(value)?),
                 "shard" => shard = Some(shard_number(value)?),
                 "begin_on_delivery" => sent = Some(boot_time(key, value)?),
+                "answers" => answers = one_of("answers", value, ["true", "false"])?,
                 _ => {
-                    let known = "at_once, session, shard, begin_on_delivery";
+                    let known = "at_once, session, shard, begin_on_delivery, answers";
                     return Err(unknown_parameter(key, known));
                 }
             }
@@ -153,7 +156,7 @@ impl Context {
                 let lag = lag.min(DEADLINE_MAX);
                 let (attending, delivery) = self.handle.attend_beginning(topic, lag).await?;
                 let check = DeliveryCheck::new(delivery, connection, clock, self.handle.clone());
-                return Ok(self.offers(attending, Some(check)));
+                return Ok(self.offers(attending, Some(check), answers));
             }
         }
         let attending = match (worker, shard) {
@@ -174,11 +177,23 @@ impl Context {
                 attending
             }
         };
-        Ok(self.offers(attending, None))
+        Ok(self.offers(attending, None, answers))
     }
 
-    fn offers(&self, attending: Attending, check: Option<DeliveryCheck>) -> Response<ResponseBody> {
-        let body = InboxBody::new(attending, check, self.keep_alive, self.stopping.clone());
+    fn offers(
+        &self,
+        attending: Attending,
+        check: Option<DeliveryCheck>,
+        takes_answers: bool,
+    ) -> Response<ResponseBody> {
+        let answers = takes_answers.then(|| InboxAnswers::new(self.handle.clone()));
+        let body = InboxBody::new(
+            attending,
+            check,
+            answers,
+            self.keep_alive,
+            self.stopping.clone(),
+        );
         lines(ResponseBody::Inbox(Box::new(body)))
     }
 

@@ -7,7 +7,7 @@ use crate::api::testing::client::{Connection, ask, within};
 use crate::api::testing::openapi::{check_response, check_schema};
 
 /// A request whose response is JSON lines.
-pub(super) struct Lines(Connection, &'static str);
+pub(super) struct Lines(pub(super) Connection, pub(super) &'static str);
 
 impl Lines {
     pub(super) async fn open(

@@ -2,6 +2,11 @@
 //!
 //! In both systems the callers use one server and the consumers the other, each with a thread and a
 //! connection of its own. The systems take turns, so that both see the same background load.
+//!
+//! These differences remain. Muster's clients use a UNIX socket and the real library, and those of
+//! NATS use TCP and a minimal client. An agent has one thread for calls, and a NATS server uses all
+//! cores. An agent logs each call, and delivers one at a time to a consumer, whereas NATS sends a
+//! consumer further requests while it works.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -13,7 +18,7 @@ use muster_benches::rows::Options;
 use muster_benches::servers::{Members, Server, at, timed, until};
 use tempfile::TempDir;
 
-use super::{answer, call, nats};
+use super::{answer, call_one, nats};
 
 const CALLERS: usize = 64;
 
@@ -47,12 +52,12 @@ pub(crate) fn compare(options: &Options) -> io::Result<()> {
         let pair = Pair::start()?;
         pair.add_consumers(1)?;
         let client = pair.members.client(0)?;
-        rust[0].extend(timed(amount.calls, || call(&client, "n1", b"4711"))?);
+        rust[0].extend(timed(amount.calls, || call_one(&client, "n1", b"4711"))?);
         rust[1].extend(timed(amount.calls, nats::caller(pair.ports[0], CALLERS)?)?);
         pair.add_consumers(CONSUMERS - 1)?;
         rates[0] += rate(amount.time, |_| {
             let client = pair.members.client(0)?;
-            Ok(move || call(&client, "n1", b"4711"))
+            Ok(move || call_one(&client, "n1", b"4711"))
         })?;
         rates[1] += rate(amount.time, |number| nats::caller(pair.ports[0], number))?;
     }
