@@ -83,6 +83,19 @@ async fn answering_consumer(world: &World) -> Lines {
     inbox
 }
 
+/// Reads a call and starts it, with a `begin` request only if `begin_by` has passed. It skips the
+/// schema check, which would take longer than that.
+async fn start(world: &World, inbox: &mut Lines) {
+    let mut chunk = Vec::new();
+    while chunk.trim_ascii().is_empty() {
+        chunk = inbox.0.read_chunk().await.expect("the call");
+    }
+    let offer: Value = serde_json::from_slice(&chunk).expect("JSON");
+    if since_boot().as_secs_f64() >= offer["begin_by"].as_f64().expect("it has begun") {
+        assert_eq!(send(world, &offer, "begin").await, 204);
+    }
+}
+
 async fn send_chunk(inbox: &mut Lines, text: &str) {
     let chunk = format!("{:x}\r\n{text}\r\n", text.len());
     inbox.0.send(chunk.as_bytes()).await;
@@ -130,12 +143,7 @@ fn the_outcome_after_an_answering_consumer_dies_depends_on_what_it_has_read() {
             let mut inbox = answering_consumer(&world).await;
             let mut call = delivered(&world, "deadline=50s").await;
             if reads {
-                let offer = inbox.next().await.expect("the call");
-                // A consumer that was too slow for `begin_by` must begin the call by request.
-                let by = offer["begin_by"].as_f64().expect("it has begun");
-                if since_boot().as_secs_f64() >= by {
-                    assert_eq!(send(&world, &offer, "begin").await, 204);
-                }
+                start(&world, &mut inbox).await;
             }
             drop(inbox);
             assert_eq!(call.outcome().await["reason"], reason);
@@ -148,14 +156,19 @@ fn a_receipt_that_is_not_read_does_not_undo_a_call() {
     let world = World::new(100);
     world.run(async |_| {
         let mut inbox = answering_consumer(&world).await;
-        let mut call = delivered(&world, "deadline=50s").await;
-        let offer = inbox.next().await.expect("the call");
-        let by = offer["begin_by"].as_f64().expect("it has begun");
-        if since_boot().as_secs_f64() >= by {
-            assert_eq!(send(&world, &offer, "begin").await, 204);
-        }
+        // Nothing slow may happen between the delivery and the receipt.
+        let mut caller = Connection::open(&world.path).await;
+        let path = "/v1/calls/n0/kill?deadline=50s";
+        caller.ask("POST", path, "", b"").await;
+        start(&world, &mut inbox).await;
         send_chunk(&mut inbox, "{\"id\":0}\n").await;
+        // The agent writes the receipt before it has served these requests.
+        for _ in 0..2 {
+            assert_eq!(post(&world, "/v1/inbox/0/begin", b"").await, 404);
+        }
         drop(inbox);
+        assert_eq!(caller.read_head().await.status, 200);
+        let mut call = Lines(caller, "CallLine");
         assert_eq!(call.outcome().await["reason"], "consumer-gone");
     });
 }
