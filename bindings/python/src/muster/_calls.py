@@ -523,7 +523,8 @@ class Call(Offer):
         """Sends the answer, of up to 64 KiB. ``status`` is 0 for success, or 1 to 255 for a
         failure.
 
-        Returns False if the caller is no longer waiting.
+        Returns False if the agent rejects the answer because the call is over. True does not prove
+        that the caller received it: its deadline may have passed.
         """
         answering = _questions.answer(self.number, body, status)
         if not self.begin():
