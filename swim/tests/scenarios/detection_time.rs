@@ -50,10 +50,11 @@ fn three_of_sixty(seed: u64, config: &Config) -> Duration {
     })
 }
 
+/// If the witnesses start only after the accuser's round, the median is 0.8 s.
 #[test]
-fn three_hosts_of_sixty_are_removed_within_0_8_seconds() {
+fn three_hosts_of_sixty_are_removed_within_0_7_seconds() {
     let took = median("lan", 21, |seed| three_of_sixty(seed, &Config::lan()));
-    assert!(took < ms(800), "{took:?}");
+    assert!(took < ms(700), "{took:?}");
 }
 
 #[test]
