@@ -211,16 +211,14 @@ fn endpoints_stay_listed_while_their_agent_restarts_and_a_drained_member_stays_d
         });
     };
     for stop in [Signal::TERM, Signal::KILL] {
-        // Without a link, a killed agent looks like a host that is cut off.
+        // Without a link, a killed agent looks like a host that is cut off. Each agent opens one.
         let metrics = || {
-            first
-                .service_client()
-                .request(&Request::new("GET", "/metrics"))
-                .expect("metrics")
+            let request = Request::new("GET", "/metrics");
+            let response = first.service_client().request(&request).expect("metrics");
+            String::from_utf8_lossy(response.body()).into_owned()
         };
-        let is_linked =
-            || String::from_utf8_lossy(metrics().body()).contains(r#"muster_links{state="up"} 1"#);
-        wait_for("a link", String::new, || is_linked().then_some(()));
+        let is_linked = || metrics().contains(r#"muster_links{state="up"} 2"#);
+        wait_for("both links", metrics, || is_linked().then_some(()));
         signal(second.running.pid(), stop);
         second.running.wait();
         wait_until_retained_is(true);
