@@ -312,9 +312,9 @@ for job in range({JOBS}):
         twice = count_repeated(journal, hosts.ended)
         print(f"{JOBS} tasks in {took:.0f} s, {KILLS} rounds of kills, {twice} ran twice")
 
-        # Measure how soon a killed worker's task is restarted.
+        # Measure how soon a killed worker's task is restarted. It must not finish before the kill.
         journal = tmp_path / "last.txt"
-        send = f"from tasks import work; work.delay(0, 1, {str(journal)!r})"
+        send = f"from tasks import work; work.delay(0, 3600, {str(journal)!r})"
         subprocess.run([sys.executable, "-c", send], check=True, **here)
         eventually(journal.exists)
         eventually(lambda: journal.read_text().endswith("\n"))
