@@ -10,6 +10,8 @@ pub(super) struct Isolation {
     last_heard: Time,
     is_isolated: bool,
     last_ended: Time,
+    /// A round got no answer even from its relays, and no round has been answered since.
+    is_unanswered: bool,
 }
 
 impl Isolation {
@@ -26,6 +28,12 @@ impl Isolation {
         std::mem::take(&mut self.is_isolated)
     }
 
+    /// A round was answered. Returns whether it is the first since this node may have been unable
+    /// to send. Hearing from others does not show that it can.
+    pub(super) fn note_answer(&mut self) -> bool {
+        std::mem::take(&mut self.is_unanswered)
+    }
+
     /// Whether a round began during an isolation that is over, so that it must be repeated.
     pub(super) fn ended_during(&self, round: &Round) -> bool {
         !self.is_isolated && round.sent < self.last_ended
@@ -37,5 +45,6 @@ impl Isolation {
         let had_relays = round.stage == Stage::Indirect && round.silent_relays() > 0;
         let is_quiet = now.since(self.last_heard) >= config.probe_timeout_max * 2;
         self.is_isolated |= had_relays && is_quiet && self.last_heard <= round.sent;
+        self.is_unanswered |= had_relays && !round.was_nacked();
     }
 }

@@ -269,7 +269,8 @@ impl Detection {
         }
     }
 
-    /// What this node found while it heard nobody is checked again.
+    /// Probes the members that this node suspected while it could not send or receive. They may not
+    /// know of the suspicion, and would not refute it.
     fn recheck_suspects(&mut self, cx: &mut Context<'_>) {
         let members = cx.members;
         for member in members.iter().filter(|member| member.is_suspect()) {

@@ -137,22 +137,9 @@ impl Detection {
     /// Pings the target of a round. A suspect is first told that it is one (Lifeguard, section
     /// IV-C).
     pub(super) fn ping(&self, seq: u32, ring: Option<u8>, cx: &mut Context<'_>) {
-        let Some(round) = self.probes.get(seq) else {
-            return;
-        };
-        let (name, target) = (round.target.as_str(), round.instance);
-        let held = cx.members.get(name).map(|member| &member.statement);
-        let held = held.filter(|held| {
-            held.record.instance == target && cx.config.parts.tell_suspects != Tell::Nothing
-        });
-        let notice = held.and_then(|held| {
-            Notice::correction(held, (target, held.record.incarnation), &cx.me.name)
-        });
-        let message = match ring {
-            Some(ring) => Message::Beat { seq, target, ring },
-            None => Message::Ping { seq, target },
-        };
-        cx.send_with((NameHash::of(name), round.addr), message, notice);
+        if let Some(round) = self.probes.get(seq) {
+            send_ping(round, seq, ring, cx);
+        }
     }
 
     /// How long the second stage of a round waits for this member.
@@ -378,6 +365,36 @@ impl Detection {
                 round.target.clone(),
                 cx.now.since(round.sent),
             ));
+        } else {
+            notify_suspect(round, cx);
+        }
+        if self.isolation.note_answer() {
+            self.recheck_suspects(cx);
         }
     }
+}
+
+/// Pings a suspect that has answered a relay or a stream. Neither carries the suspicion, which
+/// would otherwise expire without a refutation.
+fn notify_suspect(round: &Round, cx: &mut Context<'_>) {
+    let member = cx.members.get(round.target.as_str());
+    let is_suspect = member.is_some_and(|member| member.is_suspect());
+    if is_suspect && cx.config.parts.tell_suspects == Tell::Everything {
+        send_ping(round, cx.next_seq(), None, cx);
+    }
+}
+
+fn send_ping(round: &Round, seq: u32, ring: Option<u8>, cx: &mut Context<'_>) {
+    let (name, target) = (round.target.as_str(), round.instance);
+    let held = cx.members.get(name).map(|member| &member.statement);
+    let held = held.filter(|held| {
+        held.record.instance == target && cx.config.parts.tell_suspects != Tell::Nothing
+    });
+    let notice = held
+        .and_then(|held| Notice::correction(held, (target, held.record.incarnation), &cx.me.name));
+    let message = match ring {
+        Some(ring) => Message::Beat { seq, target, ring },
+        None => Message::Ping { seq, target },
+    };
+    cx.send_with((NameHash::of(name), round.addr), message, notice);
 }

@@ -132,6 +132,11 @@ impl Round {
         self.relays.iter().filter(|(_, nacked)| !nacked).count()
     }
 
+    /// Whether a relay answered with a nack, which shows that this node can send.
+    pub(crate) fn was_nacked(&self) -> bool {
+        self.relays.iter().any(|(_, nacked)| *nacked)
+    }
+
     /// Whether no answer can arrive any more. Either the links were closed and the host refused
     /// both the ping and the stream, or all relays and the stream probe have failed.
     fn exhausted(&self) -> bool {

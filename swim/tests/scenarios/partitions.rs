@@ -184,6 +184,52 @@ fn one_way(cut: impl Fn(&mut Cluster, Pid)) {
     }
 }
 
+/// The member still receives, so only an ack shows it that the outage is over. With seed 288, a
+/// probe spans the end of the outage, and only its stream is answered.
+#[test]
+fn a_member_that_could_not_send_withdraws_its_suspicions() {
+    let seeds = [seeds(0..25), seeds(288..289)].concat();
+    short_outage(seeds, |cluster, pid| {
+        let host = cluster.host(pid);
+        cluster.network().mute(host);
+    });
+}
+
+#[test]
+fn a_member_that_could_not_receive_withdraws_its_suspicions() {
+    short_outage(seeds(0..10), |cluster, pid| {
+        let host = cluster.host(pid);
+        cluster.network().deafen(host);
+    });
+}
+
+#[test]
+fn a_member_that_was_cut_off_withdraws_its_suspicions() {
+    short_outage(seeds(0..10), |cluster, pid| cluster.partition(&[pid]));
+}
+
+/// A member suspects others during its outage. None of them may become unreachable afterwards.
+fn short_outage(seeds: Vec<u64>, cut: impl Fn(&mut Cluster, Pid)) {
+    for seed in seeds {
+        let (mut cluster, pids) = agreed_with_three_voters(seed, 30);
+        let phase = cluster.dice().duration(&(ms(0)..secs(10)));
+        cluster.run_for(phase);
+        let (since, victim) = (cluster.now(), pids[6]);
+        cut(&mut cluster, victim);
+        let outage = cluster.dice().duration(&(ms(500)..secs(4)));
+        cluster.run_for(outage);
+        cluster.network().heal();
+        cluster.run_for(secs(90));
+        for at in &pids {
+            for of in pids.iter().filter(|of| **of != victim) {
+                let lost = event_times(&cluster, *at, *of, "member-unreachable", since);
+                assert_eq!(lost, [], "{at:?} lost {of:?} after an outage of {outage:?}");
+            }
+        }
+        cluster.check();
+    }
+}
+
 #[test]
 fn two_members_that_cannot_reach_each_other_ask_others_and_suspect_nobody() {
     for seed in seeds(0..10) {
