@@ -205,7 +205,7 @@ fn a_member_that_could_not_receive_withdraws_its_suspicions() {
 
 #[test]
 fn a_member_that_was_cut_off_withdraws_its_suspicions() {
-    short_outage(seeds(0..10), |cluster, pid| cluster.partition(&[pid]));
+    short_outage(seeds(0..20), |cluster, pid| cluster.partition(&[pid]));
 }
 
 /// A member suspects others during its outage. None of them may become unreachable afterwards.
