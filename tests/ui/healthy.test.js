@@ -16,6 +16,8 @@ browserTest("the overview has the health, and the members by zone", async (sessi
   const page = await session.open(first);
   await shows(heading(page), /^Cluster is healthy$/);
   await shows(banner(page), /^$/);
+  // Rejects if the logo did not load.
+  await page.getByRole("banner").locator("img").evaluate((logo) => logo.decode());
   const { coordinator } = await first.get("/v1/status");
   const health = section(page, "Cluster health");
   await shows(health, new RegExp(`Coordinator ${coordinator} `, "i"), /1 voter may fail/);

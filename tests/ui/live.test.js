@@ -70,6 +70,9 @@ browserTest("the page resumes from its cursor after a broken connection", async 
   proxy.cut();
   await assertDisconnected(page);
   await assertAccessible(page);
+  // The other views still show the last known state.
+  await visit(page, "timeline");
+  await visit(page, "", /Cluster state unknown/);
   const { cursor } = await cluster.first.get("/v1/members");
   // The member list will not reveal this failure. Only the events have it.
   await cluster.agent("n4").kill();

@@ -8,8 +8,16 @@ import { Cluster } from "./cluster.js";
 import { startProxy } from "./proxy.js";
 import { PATIENCE_MS } from "./wait.js";
 
+const NETWORK_ERROR = /^Failed to load resource: net::/;
+const API_ERROR = /^Failed to load resource: .* status of (404|503|504) /;
+
 /** Chromium logs each failed request. These failures are part of the API, or caused by a test. */
-const EXPECTED = /^Failed to load resource: (net::|.* status of (404|503|504) )/;
+function isExpected(url, text) {
+  if (url.includes("/v1/")) return NETWORK_ERROR.test(text) || API_ERROR.test(text);
+  // Chromium fetches the tab's icon in the background after the page loads and after each change
+  // of view. A test may have broken the connection or killed the agent by then.
+  return url.endsWith("/ui/logo.svg") && NETWORK_ERROR.test(text);
+}
 
 let browser;
 
@@ -51,7 +59,7 @@ class Session {
     page.on("console", (message) => {
       const { url } = message.location();
       if (!["error", "warning"].includes(message.type())) return;
-      if (url.includes("/v1/") && EXPECTED.test(message.text())) return;
+      if (isExpected(url, message.text())) return;
       this.faults.push(`${message.text()} (${url})`);
     });
     page.on("request", (request) => {
