@@ -379,10 +379,13 @@ impl Cluster {
             .sidecars
             .iter()
             .find(|sidecar| sidecar.last_snapshot.is_some());
+        let starting = [ProcessState::Waiting, ProcessState::Starting];
+        let mut states = self.sidecars.iter().map(|sidecar| sidecar.child.state);
         Frame {
             title: self.title(observer),
             table: self.table(observer),
             hints: self.hints(),
+            is_starting: states.any(|state| starting.contains(&state)),
             event_log: &self.event_log,
         }
     }

@@ -130,6 +130,8 @@ struct Frame<'a> {
     title: Vec<Cell>,
     table: Table,
     hints: Vec<Vec<Cell>>,
+    /// Whether an agent has yet to start. The hints are incomplete until then.
+    is_starting: bool,
     event_log: &'a EventLog,
 }
 

@@ -17,6 +17,7 @@ pub(super) struct Plain {
     present: Vec<String>,
     changed: Instant,
     after_table: bool,
+    has_shown_hints: bool,
 }
 
 impl Plain {
@@ -26,20 +27,32 @@ impl Plain {
             present: Vec::new(),
             changed: Instant::now(),
             after_table: false,
+            has_shown_hints: false,
         }
     }
 
     /// Prints the new lines, and the table if it has changed.
     pub(super) fn show(&mut self, frame: &Frame<'_>, news: &[String]) -> io::Result<()> {
+        let lines = self.lines(frame, news, Instant::now());
+        if lines.is_empty() {
+            return Ok(());
+        }
+        let mut out = io::stdout().lock();
+        out.write_all((lines.join("\n") + "\n").as_bytes())?;
+        out.flush()
+    }
+
+    fn lines(&mut self, frame: &Frame<'_>, news: &[String], now: Instant) -> Vec<String> {
         let mut lines: Vec<String> = news.to_vec();
         let mut table = vec![Style::PLAIN.line(&frame.title)];
         table.extend(frame.table.lines(Style::PLAIN));
         if table != self.present {
             self.present = table;
-            self.changed = Instant::now();
+            self.changed = now;
         }
-        if self.present != self.shown && self.changed.elapsed() >= SETTLED {
-            if self.shown.is_empty() {
+        if self.present != self.shown && now >= self.changed + SETTLED {
+            if !self.has_shown_hints && !frame.is_starting {
+                self.has_shown_hints = true;
                 lines.push(String::new());
                 lines.extend(frame.hints.iter().map(|hint| Style::PLAIN.line(hint)));
             }
@@ -50,12 +63,40 @@ impl Plain {
             lines.extend_from_slice(&self.shown);
             lines.push(String::new());
         }
-        let Some(last) = lines.last() else {
-            return Ok(());
-        };
-        self.after_table = last.is_empty();
-        let mut out = io::stdout().lock();
-        out.write_all((lines.join("\n") + "\n").as_bytes())?;
-        out.flush()
+        if let Some(last) = lines.last() {
+            self.after_table = last.is_empty();
+        }
+        lines
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::super::table::{Cell, Table};
+    use super::super::EventLog;
+    use super::*;
+
+    #[test]
+    fn the_hints_are_printed_once_when_all_agents_have_started() {
+        let (mut plain, mut now) = (Plain::new(), Instant::now());
+        let event_log = EventLog::new(SystemTime::UNIX_EPOCH);
+        let mut printed = Vec::new();
+        for state in ["starting", "running", "paused"] {
+            let frame = Frame {
+                title: vec![Cell::plain(state)],
+                table: Table::new(&["NAME"]),
+                hints: vec![vec![Cell::plain(format!("hint while {state}"))]],
+                is_starting: state == "starting",
+                event_log: &event_log,
+            };
+            assert!(plain.lines(&frame, &[], now).is_empty());
+            now += SETTLED;
+            printed.extend(plain.lines(&frame, &[], now));
+        }
+        printed.retain(|line| !["", "NAME"].contains(&line.as_str()));
+        assert_eq!(
+            printed,
+            ["starting", "hint while running", "running", "paused"]
+        );
     }
 }
