@@ -183,9 +183,10 @@ impl Client {
         PendingLines::begin(self.exposed_pool(), &self.socket, request, "")
     }
 
-    /// Opens an event stream without blocking. It starts after the cursor `since`, or with the next
-    /// event. Pass the cursor of [a member list](Client::members) to get exactly the changes since
-    /// that list. If `types` is empty, the stream has all types except lock and shard events.
+    /// Opens an event stream without blocking. It starts after the cursor `since`. Without one, it
+    /// starts when the agent reads the request, which may be after this method has returned. Pass
+    /// the cursor of [a member list](Client::members) to get exactly the changes since that list.
+    /// If `types` is empty, the stream has all types except lock and shard events.
     ///
     /// ```no_run
     /// # fn main() -> Result<(), muster_client::Error> {

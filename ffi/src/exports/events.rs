@@ -7,8 +7,9 @@ use crate::stream::Events;
 use crate::text::pointer;
 
 export! {
-    /// Opens an event stream. It starts after the cursor `since`, or with the next event if that is
-    /// NULL or empty. Pass the cursor of a member list to get exactly the changes since that list.
+    /// Opens an event stream. It starts after the cursor `since`. If that is NULL or empty, it
+    /// starts when the agent reads the request, which may be after this function has returned.
+    /// Pass the cursor of a member list to get exactly the changes since that list.
     /// `types` is a comma-separated list of event types, or NULL for the default types. Free the
     /// stream with `muster_events_free`.
     ///

@@ -461,8 +461,9 @@ class Client:
     def watch(
         self, *, since: Optional[str] = None, types: "Optional[str | Iterable[str]]" = None
     ) -> "Events":
-        """Opens an event stream. It starts after the cursor ``since``, or with the next event.
-        ``types`` selects the event types."""
+        """Opens an event stream. It starts after the cursor ``since``. Without one, it starts when
+        the agent reads the request, which may be after this method has returned. ``types`` selects
+        the event types."""
         return Events(BlockingEvents(self._handle, since, types), self._waits)
 
     async def __aenter__(self) -> "Client":
