@@ -224,3 +224,20 @@ def eventually(check: Callable[[], Any], patience: float = 20.0) -> Any:
             return found
         assert time.monotonic() < end, "the condition was not met in time"
         time.sleep(0.02)
+
+
+def watch_from_now(client: muster.Client, **options: Any) -> muster.Events:
+    """Opens a stream that has every later event, even if the agent reads its request late."""
+    return client.watch(since=client.members().cursor, **options)
+
+
+def not_done(call: Callable[[], Any]) -> muster.NotDone:
+    """Returns the error of a call that expires. An agent that is not scheduled in the last 10 ms
+    before the deadline reports `unknown`, and then the call is repeated."""
+
+    def attempt() -> Optional[muster.NotDone]:
+        with pytest.raises((muster.NotDone, muster.OutcomeUnknown)) as caught:
+            call()
+        return caught.value if isinstance(caught.value, muster.NotDone) else None
+
+    return eventually(attempt)

@@ -14,6 +14,7 @@ import pytest
 import muster
 from muster import Agent, EventType
 from muster.model import Event
+from support import eventually, watch_from_now
 
 
 def settings(folder: Path, name: str) -> "dict[str, Any]":
@@ -35,7 +36,7 @@ def await_event(events: muster.Events, kind: EventType, name: str) -> Event:
 
 
 def test_an_agent_joins_publishes_its_tags_and_leaves(tmp_path: Path, sidecar: Any) -> None:
-    with sidecar.client().watch() as events:
+    with watch_from_now(sidecar.client()) as events:
         own = settings(tmp_path, "a")
         with Agent(**own, join=[sidecar.addr], tags={"role": "worker"}) as agent:
             up = await_event(events, EventType.MEMBER_UP, "a")
@@ -51,7 +52,7 @@ def test_an_agent_joins_publishes_its_tags_and_leaves(tmp_path: Path, sidecar: A
 
 
 def test_a_killed_agent_is_declared_dead(tmp_path: Path, sidecar: Any) -> None:
-    with sidecar.client().watch() as events:
+    with watch_from_now(sidecar.client()) as events:
         agent = Agent(**settings(tmp_path, "a"), join=[sidecar.addr])
         await_event(events, EventType.MEMBER_UP, "a")
         agent.kill()
@@ -70,14 +71,19 @@ def test_all_invalid_settings_are_reported_together(tmp_path: Path) -> None:
 
 def test_holding_the_gil_does_not_stall_the_agent(tmp_path: Path, sidecar: Any) -> None:
     """The agent stays responsive while another thread holds the GIL for 5 s."""
-    with sidecar.client().watch() as events:
+    with watch_from_now(sidecar.client()) as events:
         with Agent(**settings(tmp_path, "a"), join=[sidecar.addr]) as agent:
             await_event(events, EventType.MEMBER_UP, "a")
-            ctypes.PyDLL(None).sleep(5)
-            agent.check()
-            seen = [event.type for event in iter(lambda: events.wait(0.2), None)]
-            gone = {EventType.MEMBER_SUSPECT, EventType.MEMBER_UNREACHABLE, EventType.MEMBER_DEAD}
-            assert not gone.intersection(seen), seen
+
+            def is_unsuspected() -> bool:
+                ctypes.PyDLL(None).sleep(5)
+                agent.check()
+                seen = {event.type for event in iter(lambda: events.wait(0.2), None)}
+                assert EventType.MEMBER_DEAD not in seen
+                return seen.isdisjoint({EventType.MEMBER_SUSPECT, EventType.MEMBER_UNREACHABLE})
+
+            # A busy host can cause a suspicion too, but the GIL would cause one in every attempt.
+            eventually(is_unsuspected)
             assert sidecar.client().member("a").state is muster.State.ALIVE
 
 

@@ -47,7 +47,7 @@ def test_requests_errors_and_cancellation(sidecar: Any) -> None:
             assert (await client.status())["name"] == "n1"
             with pytest.raises(muster.Refused):
                 await client.member("nobody")
-            events = client.watch()
+            events = client.watch(since=(await client.members()).cursor)
             with pytest.raises(asyncio.TimeoutError):
                 await asyncio.wait_for(events.next(), 0.2)
             await client.set_tag("k", "w")
@@ -63,8 +63,11 @@ def test_a_restart_is_a_reset(sidecar: Any) -> None:
     async def main() -> None:
         client = aio.Client(sidecar.socket)
         async with client.watch() as events:
-            with pytest.raises(asyncio.TimeoutError):
-                await asyncio.wait_for(events.next(), 0.2)
+            end = time.monotonic() + 20
+            while not (events.is_connected and events.cursor):
+                assert time.monotonic() < end, "the stream does not connect"
+                with pytest.raises(asyncio.TimeoutError):
+                    await asyncio.wait_for(events.next(), 0.05)
             sidecar.kill()
             with pytest.raises(muster.NoAgent):
                 await client.status()
@@ -102,7 +105,8 @@ def test_one_task_reads_a_stream_and_any_may_close_it(sidecar: Any) -> None:
 def test_apps_and_the_remaining_requests(sidecar: Any) -> None:
     async def main() -> None:
         client = aio.Client(sidecar.socket)
-        async with client.watch(types=["app-up", "app-down"]) as events:
+        cursor = (await client.members()).cursor
+        async with client.watch(since=cursor, types=["app-up", "app-down"]) as events:
             async with await client.attach("web"):
                 assert (await asyncio.wait_for(events.next(), 20)).app == "web"
                 assert events.is_connected and events.cursor

@@ -16,7 +16,7 @@ import pytest
 
 import muster
 from muster import Outcome, aio
-from support import eventually
+from support import eventually, not_done
 
 
 @contextlib.contextmanager
@@ -152,9 +152,7 @@ def test_an_expired_call_does_not_start(sidecar: Any) -> None:
     with client.inbox("kill") as inbox:
         first = client.call_all("n1", "kill", b"1", deadline=30)
         call = take(inbox)
-        with pytest.raises(muster.NotDone) as caught:
-            client.call("n1", "kill", b"2", deadline=0.1)
-        assert caught.value.reason == "expired"
+        eventually(lambda: not_done(lambda: client.call("n1", "kill", b"2", deadline=0.1)).reason == "expired")
         last = client.call_all("n1", "kill", b"3", deadline=30)
         assert call.answer() and next(first).outcome is Outcome.ANSWERED
         assert take(inbox).body == b"3"
@@ -218,9 +216,9 @@ def test_ctrl_c_ends_a_wait(sidecar: Any, what: str) -> None:
     main = threading.main_thread().ident
     assert main is not None
     with client.inbox("kill") as inbox:
-        threading.Timer(0.3, signal.pthread_kill, [main, signal.SIGINT]).start()
         start = time.monotonic()
         with pytest.raises(KeyboardInterrupt):
+            threading.Timer(0.3, signal.pthread_kill, [main, signal.SIGINT]).start()
             client.call("n1", "kill", deadline=30) if what == "call" else inbox.wait(60)
         assert time.monotonic() - start < 30
 

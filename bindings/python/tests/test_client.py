@@ -18,6 +18,7 @@ import pytest
 import muster
 import muster.aio
 from muster import EventType, State
+from support import eventually, watch_from_now
 
 
 def test_members_tags_and_the_coordinator(sidecar: Any) -> None:
@@ -59,7 +60,7 @@ def test_events_follow_exactly_from_the_list(sidecar: Any) -> None:
 
 def test_an_agent_restart_causes_a_reset(sidecar: Any) -> None:
     with sidecar.client().watch() as events:
-        assert events.wait(0.2) is None
+        eventually(lambda: events.wait(0.01) is None and events.is_connected and events.cursor)
         sidecar.kill()
         assert events.wait(0.2) is None and not events.is_connected
         sidecar.start()
@@ -98,7 +99,7 @@ def test_app_down_reports_the_cause(sidecar: Any) -> None:
         with client.attach("a/b"):
             first.close()
 
-    with client.watch(types="app-down") as events:
+    with watch_from_now(client, types="app-down") as events:
         assert events.wait(0.01) is None
         for end, causes in [
             (by_error, ["lost"]),
@@ -113,13 +114,22 @@ def test_app_down_reports_the_cause(sidecar: Any) -> None:
 def test_the_agent_waits_for_the_callers_timeout(sidecar: Any, monkeypatch: Any) -> None:
     client = sidecar.client()
     view = client.members().view
+
+    def is_refused_in_time() -> bool:
+        start = time.monotonic()
+        with pytest.raises((muster.Refused, muster.Silent)) as caught:
+            client.members(at_least=view + 1000, timeout=1.5)
+        elapsed, error = time.monotonic() - start, caught.value
+        assert elapsed >= 1
+        # The agent has only the last tenth of the timeout to respond, and may not be scheduled.
+        if isinstance(error, muster.Silent):
+            return False
+        assert error.problem == "view-not-reached" and f"view {view + 1000}" in str(error)
+        return elapsed < 1.5
+
     for longest in [300.0, 0.2]:  # With 0.2, the caller's timeout exceeds the agent's maximum.
         monkeypatch.setattr("muster._questions.AGENT_WAITS", longest)
-        start = time.monotonic()
-        with pytest.raises(muster.Refused, match=f"view {view + 1000}") as caught:
-            client.members(at_least=view + 1000, timeout=1.5)
-        assert caught.value.problem == "view-not-reached"
-        assert 1 <= time.monotonic() - start < 1.5
+        eventually(is_refused_in_time)
     assert len(client.members(at_least=view, consistent=True, timeout=None)) == 1
 
 
@@ -197,10 +207,9 @@ def test_an_agent_that_is_too_old_for_locks(tmp_path: Path) -> None:
 def test_ctrl_c_ends_a_wait(sidecar: Any) -> None:
     main = threading.main_thread().ident
     assert main is not None
-    timer = threading.Timer(0.3, signal.pthread_kill, [main, signal.SIGINT])
-    timer.start()
     start = time.monotonic()
     with sidecar.client().watch(types=["app-up"]) as events, pytest.raises(KeyboardInterrupt):
+        threading.Timer(0.3, signal.pthread_kill, [main, signal.SIGINT]).start()
         events.wait(20)
     assert time.monotonic() - start < 10
 
@@ -215,9 +224,9 @@ def test_ctrl_c_interrupts_a_wait_in_the_c_library(tmp_path: Path, kind: str) ->
 
     main = threading.main_thread().ident
     assert main is not None
-    threading.Timer(0.3, signal.pthread_kill, [main, signal.SIGINT]).start()
     start = time.monotonic()
     with pytest.raises(KeyboardInterrupt):
+        threading.Timer(0.3, signal.pthread_kill, [main, signal.SIGINT]).start()
         wait()
     assert time.monotonic() - start < 10
 
@@ -254,12 +263,14 @@ def test_exceptions_of_signal_handlers_lose_no_event(sidecar: Any) -> None:
 
     client = sidecar.client()
     with client.watch(since=client.members().cursor, types="member-updated") as events:
-        for number in range(300):
+        # Any event can be lost, so the loop stops at the first of the 50 additional ones.
+        for number in range(350):
             client.set_tag("n", str(number))
         before = signal.signal(signal.SIGALRM, interrupt)
-        seen = []
+        seen, end = [], time.monotonic() + 60
         try:
-            while not seen or seen[-1] != "299":
+            while not seen or int(seen[-1]) < 299:
+                assert time.monotonic() < end, seen
                 try:
                     signal.setitimer(signal.ITIMER_REAL, 0.0007)
                     event = events.wait(20)

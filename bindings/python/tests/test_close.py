@@ -107,13 +107,13 @@ def test_close_ends_a_wait(sidecar: Sidecar, monkeypatch: pytest.MonkeyPatch, na
 
 
 @pytest.mark.parametrize("name", ["status", "attach", "lock", "inbox"])
-def test_close_ends_a_wait_for_a_suspended_agent(sidecar: Sidecar, name: str) -> None:
+def test_close_ends_a_wait_for_a_suspended_agent(sidecar: Sidecar, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
     client = sidecar.client()
     assert sidecar.process is not None
     sidecar.process.send_signal(signal.SIGSTOP)
-    threading.Timer(0.3, client.close).start()
-    with pytest.raises(muster.Closed):
-        getattr(client, name)(*([] if name == "status" else ["a"]), timeout=20)
+    result = start_waiting(monkeypatch, lambda: getattr(client, name)(*([] if name == "status" else ["a"]), timeout=20))
+    client.close()
+    assert isinstance(result.exception(30), muster.Closed)
 
 
 def test_a_signal_handler_ends_a_consumer_after_its_current_call(sidecar: Sidecar) -> None:

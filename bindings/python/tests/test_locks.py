@@ -100,10 +100,10 @@ def test_a_waiter_acquires_the_lock_when_the_holder_is_killed(cluster: Any) -> N
     with program(first, HOLDS) as holder:
         token = int(holder.stdout.readline())
         threading.Timer(0.1, holder.kill).start()
-        begun = time.monotonic()
         with second.client().lock("a") as lock:
             assert lock.token > token
-            assert time.monotonic() - begun < 2, "the waiter had to wait for the lease to expire"
+            [before] = second.client().held_lock("a").past
+            assert before.reason == "freed", "the waiter had to wait for the lease to expire"
 
 
 ACTS = """
@@ -204,7 +204,7 @@ asyncio.run(main())
 def test_an_agent_that_does_not_come_back_is_waited_for_until_the_timeout(sidecar: Any) -> None:
     text = """
 try:
-    client.lock("a", timeout=2)
+    client.lock("a", timeout=5)
 except muster.NoAgent as error:
     print(error)
 """
@@ -216,8 +216,10 @@ except muster.NoAgent as error:
 
 @pytest.mark.parametrize("sent, reason", [("SIGKILL", "agent-gone"), ("SIGSTOP", "not-renewed")])
 def test_without_an_agent_the_lock_is_lost_before_the_lease_expires(
-    sidecar: Any, sent: str, reason: str
+    cluster: Any, sent: str, reason: str
 ) -> None:
+    # The margin is a fraction of the lease, and this thread must be scheduled within it.
+    sidecar = cluster("a", "--lease=6s")
     with sidecar.client().lock("a") as lock:
         sidecar.process.send_signal(getattr(signal, sent))
         assert lock.lost.wait(20)
@@ -226,7 +228,7 @@ def test_without_an_agent_the_lock_is_lost_before_the_lease_expires(
 
 @pytest.mark.parametrize("sent", ["SIGTERM", "SIGKILL"])
 def test_a_lock_survives_a_restart_of_its_agent(cluster: Any, tmp_path: Any, sent: str) -> None:
-    sidecar = cluster("a", f"--data-dir={tmp_path / 'data'}")
+    sidecar = cluster("a", f"--data-dir={tmp_path / 'data'}", "--lease=5s")
     with sidecar.client().lock("a", value="here") as lock:
         sidecar.process.send_signal(getattr(signal, sent))
         sidecar.process.wait()
@@ -287,8 +289,8 @@ def test_ctrl_c_leaves_the_queue(sidecar: Any) -> None:
     main = threading.main_thread().ident
     assert main is not None
     with client.lock("a"):
-        threading.Timer(0.3, signal.pthread_kill, [main, signal.SIGINT]).start()
         with pytest.raises(KeyboardInterrupt) as interrupted:
+            threading.Timer(0.3, signal.pthread_kill, [main, signal.SIGINT]).start()
             client.lock("a", timeout=30)
         eventually(lambda: client.held_lock("a").waiting == 0)
     assert interrupted

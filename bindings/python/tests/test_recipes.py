@@ -104,15 +104,18 @@ def test_a_server_is_listed_and_drains_before_it_exits(sidecar: Sidecar, program
     for name in "serve.py", "follow.py":
         write_recipe(tmp_path, name)
     script = tmp_path / "serve.py"
-    script.write_text(script.read_text().replace('("0.0.0.0", 8080)', '("127.0.0.1", 0)'))
+    # The server drains until its input is closed, so that the test cannot miss that state.
+    text = script.read_text().replace("time.sleep(2)", "open(0, 'rb', buffering=0).read()")
+    script.write_text(text.replace('("0.0.0.0", 8080)', '("127.0.0.1", 0)'))
     options = {"cwd": tmp_path, "env": {**os.environ, "MUSTER_SOCKET": sidecar.socket}}
-    server, _ = programs.start(sys.executable, "serve.py", **options)
+    server, _ = programs.start(sys.executable, "serve.py", stdin=subprocess.PIPE, **options)
     _, output = programs.start(sys.executable, "-u", "follow.py", **options)
     output.wait_for("['127.0.0.1:")
     server.terminate()
     client = sidecar.client()
     eventually(lambda: [one.reason for one in client.service("web", all=True, wait=20)] == ["draining"])
     eventually(lambda: output.lines[-1] == "[]\n")
+    server.stdin.close()
     assert server.wait(20) == 0
 
 

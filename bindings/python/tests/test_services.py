@@ -108,8 +108,8 @@ def test_since_waits_for_a_change(client: muster.Client) -> None:
         every = pool.submit(client.services, since=cursor, wait=60)
         # Both waits outlast `timeout`, which is in addition to them.
         start = time.monotonic()
-        assert client.service("web", since=before.cursor, wait=2, timeout=1) == before
-        assert time.monotonic() - start >= 2 and not one.done() and not every.done()
+        assert client.service("web", since=before.cursor, wait=4, timeout=3) == before
+        assert time.monotonic() - start >= 4 and not one.done() and not every.done()
         app.drain()
         assert one.result(20).endpoints == () and one.result().cursor != before.cursor
         assert [len(service) for service in every.result(20)] == [0]

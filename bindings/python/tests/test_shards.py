@@ -14,7 +14,7 @@ from typing import Any, Callable, Dict, List, Tuple
 import pytest
 
 import muster
-from support import Programs, Sidecar, eventually
+from support import Programs, Sidecar, eventually, not_done
 
 WORKER = """
 import muster, os, signal, sys
@@ -247,8 +247,8 @@ def test_a_running_handler_keeps_only_its_own_shard(sidecar: Sidecar) -> None:
         assert entered.wait(20) and client.call("@shard.g.1", "t").status == 0
         worker.leave()
         eventually(lambda: [str(one.state) for one in client.shards("g")] == ["moving", "free"])
-        with pytest.raises(muster.NotDone, match="no member executed 't': the shard had no owner"):
-            client.call("@shard.g.1", "t", deadline=0.5)
+        no_owner = "no member executed 't': the shard had no owner"
+        eventually(lambda: no_owner in str(not_done(lambda: client.call("@shard.g.1", "t", deadline=0.5))))
         may_end.set()
         assert next(slow).outcome is muster.Outcome.ANSWERED
 

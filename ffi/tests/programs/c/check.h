@@ -60,4 +60,14 @@ static inline muster_event *await_kind(muster_events *events, muster_kind kind) 
     exit(1);
 }
 
+/* Waits up to 30 s until the agent has started a stream that has no events yet. */
+static inline void await_connected(muster_events *events) {
+    time_t start = time(NULL);
+    do {
+        muster_event *event = NULL;
+        CHECK(time(NULL) < start + 30);
+        EXPECT(MUSTER_STATUS_TIMEOUT, muster_events_wait(events, 100, &event, &error));
+    } while (!muster_events_is_connected(events));
+}
+
 #endif

@@ -82,8 +82,7 @@ static void resume(muster_events *events) {
     muster_events_free(second);
     /* An empty cursor, as from a stream that has no cursor yet, starts with the next event. */
     OK(muster_client_watch(client, "", "member-updated", &second, &error));
-    EXPECT(MUSTER_STATUS_TIMEOUT, muster_events_wait(second, 100, &event, &error));
-    CHECK(muster_events_is_connected(second));
+    await_connected(second);
     muster_events_free(second);
     /* A cursor that this agent never issued causes a reset. */
     OK(muster_client_watch(client, "1.1", NULL, &second, &error));

@@ -11,7 +11,7 @@ int main(int argc, char **argv) {
     muster_event *event = NULL;
     OK(muster_client_open(argv[1], 0, &client, &error));
     OK(muster_client_watch(client, NULL, NULL, &events, &error));
-    EXPECT(MUSTER_STATUS_TIMEOUT, muster_events_wait(events, 100, &event, &error));
+    await_connected(events);
     char text[400];
     memset(text, 'x', sizeof text);
     for (int value = 1; value <= CHANGES; value++) {

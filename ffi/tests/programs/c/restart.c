@@ -11,8 +11,7 @@ int main(int argc, char **argv) {
     OK(muster_client_watch(client, NULL, NULL, &events, &error));
     int fd = muster_events_fd(events);
     muster_event *event = NULL;
-    EXPECT(MUSTER_STATUS_TIMEOUT, muster_events_wait(events, 300, &event, &error));
-    CHECK(muster_events_is_connected(events));
+    await_connected(events);
     for (int round = 0; round < 2; round++) {
         printf("watching\n");
         fflush(stdout);
