@@ -83,7 +83,7 @@ pub(crate) fn addr(number: usize) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, port))
 }
 
-fn node(number: usize, tags: &[(&str, &str)], memory: Memory, now: Time) -> Node {
+fn node(number: usize, tags: &[(&str, &str)], config: Config, memory: Memory, now: Time) -> Node {
     let identity = Identity {
         cluster: Name::new("test").expect("a valid name"),
         name: Name::new(&format!("n{number}")).expect("a valid name"),
@@ -91,19 +91,24 @@ fn node(number: usize, tags: &[(&str, &str)], memory: Memory, now: Time) -> Node
         instance: Instance(ORIGIN + number as u64),
         tags: Tags::new(tags.iter().copied()).expect("valid tags"),
     };
-    Node::new(Config::local(), identity, memory, number as u64, now).expect("a valid preset")
+    Node::new(config, identity, memory, number as u64, now).expect("a valid preset")
 }
 
 impl World {
     /// Creates a single member `n0`, whose log keeps `capacity` events.
     pub(crate) fn new(capacity: usize) -> World {
-        World::with(capacity, Memory::never_votes())
+        World::with(capacity, Config::local(), Memory::never_votes())
     }
 
     /// Like [`World::new`], but `n0` is a voter and has become the coordinator.
     pub(crate) fn deciding(capacity: usize) -> World {
+        World::deciding_with(capacity, Config::local())
+    }
+
+    /// Like [`World::deciding`], with other settings.
+    pub(crate) fn deciding_with(capacity: usize, config: Config) -> World {
         let key = VoterKey::from_seed(&[7; 32]);
-        let world = World::with(capacity, Memory::volatile(key));
+        let world = World::with(capacity, config, Memory::volatile(key));
         let decides = |node: &Node| {
             node.agreement(world.handle.clock().now())
                 .coordinator
@@ -116,11 +121,11 @@ impl World {
         world
     }
 
-    fn with(capacity: usize, memory: Memory) -> World {
+    fn with(capacity: usize, config: Config, memory: Memory) -> World {
         let clock = Clock::start();
         let folder = TempDir::new().expect("a temporary folder");
         let log = Rc::new(RefCell::new(EventLog::new(ORIGIN, capacity)));
-        let node = node(0, &[("zone", "west")], memory, clock.now());
+        let node = node(0, &[("zone", "west")], config, memory, clock.now());
         let (handle, requests) = Handle::new(node, log, clock);
         let world = World {
             handle,
@@ -152,10 +157,8 @@ impl World {
     pub(crate) fn add_peer(&self, tags: &[(&str, &str)]) {
         let now = self.handle.clock().now();
         let number = self.net.borrow().peers.len() + 1;
-        self.net
-            .borrow_mut()
-            .peers
-            .push(node(number, tags, Memory::never_votes(), now));
+        let peer = node(number, tags, Config::local(), Memory::never_votes(), now);
+        self.net.borrow_mut().peers.push(peer);
         self.call(number, |node, now| {
             node.join(&[addr(0).to_string()], now)
                 .expect("a valid seed");

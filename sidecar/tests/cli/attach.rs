@@ -240,7 +240,7 @@ fn the_member_leaves_with_its_app() {
     let ended = output(&mut agent.attach(&arguments));
     assert_eq!(ended.status.code(), Some(4), "{ended:?}");
     assert!(agent.running.wait().success(), "it left");
-    let log = agent.running.stdout.get();
+    let log = agent.running.stdout.complete();
     let (down, left) = (log.find("app-down"), log.find(" left"));
     assert!(down.is_some() && down < left, "{log}");
 }
@@ -267,7 +267,7 @@ fn member_is_in_the_cluster_only_while_its_required_app_runs() {
     signal(web.pid(), Signal::TERM);
     assert_eq!(web.wait().code(), Some(3));
     assert!(agent.running.wait().success(), "it left");
-    let log = log.get();
+    let log = log.complete();
     assert!(log.contains("leaving reason=app-down app=web"), "{log}");
     let down = log.find("cause=exited status=3");
     assert!(down.is_some() && down < log.find(" left"), "{log}");

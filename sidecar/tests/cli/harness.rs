@@ -6,6 +6,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -81,24 +82,39 @@ pub(crate) fn signal(pid: u32, signal: Signal) {
 
 /// The output of a process so far, collected by a thread.
 #[derive(Clone, Default)]
-pub(crate) struct Text(Arc<Mutex<String>>);
+pub(crate) struct Text {
+    text: Arc<Mutex<String>>,
+    is_open: Arc<AtomicBool>,
+}
 
 impl Text {
     fn collect(from: impl Read + Send + 'static) -> Text {
         let text = Text::default();
+        text.is_open.store(true, Ordering::SeqCst);
         let collected = text.clone();
         thread::spawn(move || {
             for line in BufReader::new(from).lines().map_while(Result::ok) {
-                let mut text = collected.0.lock().expect("no holder panics");
+                let mut text = collected.text.lock().expect("no holder panics");
                 text.push_str(&line);
                 text.push('\n');
             }
+            collected.is_open.store(false, Ordering::SeqCst);
         });
         text
     }
 
     pub(crate) fn get(&self) -> String {
-        self.0.lock().expect("no holder panics").clone()
+        self.text.lock().expect("no holder panics").clone()
+    }
+
+    /// Waits for the end of the output, and returns all of it. When a process exits, its last lines
+    /// may not have been collected yet.
+    pub(crate) fn complete(&self) -> String {
+        wait_for(
+            "the end of the output",
+            || self.get(),
+            || (!self.is_open.load(Ordering::SeqCst)).then(|| self.get()),
+        )
     }
 
     /// Waits until a line satisfies `condition`, and returns the last such line.

@@ -165,7 +165,7 @@ fn concurrent_rotations_converge_on_one_key() {
             .map(|agent| Running::start(&mut agent.ask(&["keys", "rotate", "--grace", "0s"])));
         for mut rotation in running {
             let status = rotation.wait();
-            let printed = rotation.stdout.get() + &rotation.stderr.get();
+            let printed = rotation.stdout.complete() + &rotation.stderr.complete();
             assert!(status.success() && printed.contains("key"), "{printed}");
         }
         let after = agents.each_ref().map(list);

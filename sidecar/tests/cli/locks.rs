@@ -43,7 +43,7 @@ fn exit_status_is_the_commands_and_a_released_lock_is_not_lost() {
         .line("the first output", |line| line == "runs");
     signal(running.pid(), Signal::TERM);
     assert_eq!(running.wait().code(), Some(7));
-    let stderr = running.stderr.get();
+    let stderr = running.stderr.complete();
     assert!(!stderr.contains("lost"), "{stderr}");
 }
 

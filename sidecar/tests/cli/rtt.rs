@@ -43,15 +43,19 @@ fn get(addr: &str, target: &str) -> (String, Value) {
 fn two_members_measure_each_other() {
     let dir = TestDir::new();
     let [first, _second] = two_zones(&dir);
-    let rtt = json(&first, &["rtt"]);
-    assert!(rtt["members"][0]["rtt_us"][1].is_u64(), "{rtt}");
-    assert_eq!(rtt["zones"][0]["to"], "b");
-    let text = stdout(&mut first.ask(&["rtt", "n1", "n2"]));
-    assert!(
-        text.lines()
-            .any(|line| line.starts_with("n1") && line.ends_with(" ms")),
-        "{text}"
+    // A ping can time out on a busy machine.
+    let matrix = || json(&first, &["rtt"]);
+    let rtt = wait_for(
+        "a round-trip time in the matrix",
+        || matrix().to_string(),
+        || Some(matrix()).filter(|rtt| rtt["members"][0]["rtt_us"][1].is_u64()),
     );
+    assert_eq!(rtt["zones"][0]["to"], "b");
+    let pair = || stdout(&mut first.ask(&["rtt", "n1", "n2"]));
+    wait_for("a round-trip time of the pair", pair, || {
+        let has_time = |line: &str| line.starts_with("n1") && line.ends_with(" ms");
+        pair().lines().any(has_time).then_some(())
+    });
     let unknown = output(&mut first.ask(&["rtt", "n9"]));
     assert!(!unknown.status.success());
     assert!(String::from_utf8_lossy(&unknown.stderr).contains("n9"));

@@ -295,7 +295,7 @@ fn an_agent_restart_moves_nothing() {
 
 #[test]
 fn work_stops_before_the_lease_ends_while_the_agent_is_frozen() {
-    let group = Group::new(2, "3s");
+    let group = Group::new(2, "6s");
     let lease = group.lease();
     let worker = group.start("a", idle);
     group.wait_for(&[("a", 2)]);

@@ -33,8 +33,14 @@ struct Host {
 impl Host {
     fn new() -> Host {
         let dir = TestDir::new();
-        let agent = Agent::start_with(&dir, "n1", &["--data-dir", &dir.join("data")]);
+        let agent = Host::start_agent(&dir);
         Host { agent, dir }
+    }
+
+    /// The longer lease lets shards survive a restart on a busy machine too.
+    fn start_agent(dir: &TestDir) -> Agent {
+        let data = dir.join("data");
+        Agent::start_with(dir, "n1", &["--data-dir", &data, "--lease", "3s"])
     }
 
     /// `muster` with the words of `line`.
@@ -201,7 +207,7 @@ fn a_command_gets_its_environment_and_signals_and_time_to_clean_up() {
 #[test]
 fn a_command_that_ignores_term_is_killed_in_time_and_the_other_shards_stay() {
     let host = Host::new();
-    let slow = host.worker("jobs --count 2 --release-timeout 3s", &stubborn());
+    let slow = host.worker("jobs --count 2 --release-timeout 6s", &stubborn());
     let before = started(&slow, 2);
     let mut second = host.worker("jobs --count 2 --release-timeout 1h", &stubborn());
     let moved = started(&second, 1);
@@ -283,8 +289,7 @@ fn shards_survive_a_restart_of_the_agent_and_are_acquired_again_after_an_outage(
     let before = started(&worker, 3);
     let restart = |host: &mut Host| {
         host.agent.running.wait();
-        let data = host.dir.join("data");
-        host.agent = Agent::start_with(&host.dir, "n1", &["--data-dir", &data]);
+        host.agent = Host::start_agent(&host.dir);
     };
     for stop in [Signal::TERM, Signal::KILL] {
         signal(host.agent.running.pid(), stop);

@@ -185,7 +185,7 @@ fn a_service_finishes_its_clean_up_when_its_unit_is_stopped() {
     assert!(is_alive(service));
     running.close_stdin();
     assert_eq!(running.wait().code(), Some(143));
-    assert_eq!(running.stdout.get(), "runs\nSIGTERM\n");
+    assert_eq!(running.stdout.complete(), "runs\nSIGTERM\n");
 }
 
 #[test]
@@ -285,7 +285,9 @@ os.setsid(); os.closerange(0, 256); os.execve(b"./a) \xff", ["daemon", "600"], {
 fn a_command_keeps_its_lock_and_its_guard_while_the_agent_restarts() {
     let dir = TestDir::new();
     let data = dir.join("data");
-    let start = |dir: &TestDir| Agent::start_with(dir, "n1", &["--data-dir", &data]);
+    // The longer lease lets the lock survive a restart on a busy machine too.
+    let flags = ["--data-dir", &data, "--lease", "3s"];
+    let start = |dir: &TestDir| Agent::start_with(dir, "n1", &flags);
     let agent = start(&dir);
     let mut host = Host { agent, dir };
     let script = format!("{STUBBORN_DAEMON} echo $MUSTER_TOKEN; echo runs; exec sleep 600");

@@ -83,7 +83,7 @@ fn waits_for_an_agent_and_exits_after_count_events() {
         (watch.stdout.get().lines().count() >= 2).then_some(())
     });
     assert!(watch.wait().success());
-    assert_eq!(watch.stdout.get().lines().count(), 2);
+    assert_eq!(watch.stdout.complete().lines().count(), 2);
 }
 
 #[test]
