@@ -354,16 +354,10 @@ impl Cluster {
         marks: &[Mark],
         numbers: &[usize],
     ) -> Result<(), String> {
-        let hints = ["member-suspect", "member-unreachable"];
         for host in self.others(numbers) {
-            let events = host.events(marks[self.number(host) - 1]);
             for &number in numbers {
-                let name = self.host(number).name();
-                let kinds = events.iter().filter(|line| line.member == name);
-                let mut kinds = kinds.map(|line| line.kind.as_str());
-                let hint = kinds.any(|kind| hints.contains(&kind));
-                if !hint || !kinds.any(|kind| kind == "member-dead") {
-                    let host = host.name();
+                if !self.logged_hint_then_death(host, marks, number) {
+                    let (host, name) = (host.name(), self.host(number).name());
                     return Err(format!(
                         "{host} has not logged a hint against {name} and a verdict"
                     ));
@@ -371,6 +365,32 @@ impl Cluster {
             }
         }
         Ok(())
+    }
+
+    /// Checks that all other running agents have logged the verdict `dead` for a host since
+    /// `marks`, and that at least one logged a hint first. A fast verdict can overtake the hint.
+    ///
+    /// # Errors
+    /// Names the event that is missing.
+    pub fn others_logged_death(&self, marks: &[Mark], number: usize) -> Result<(), String> {
+        let numbers = [number];
+        self.others_logged(marks, "member-dead", &numbers)?;
+        for host in self.others(&numbers) {
+            if self.logged_hint_then_death(host, marks, number) {
+                return Ok(());
+            }
+        }
+        let name = self.host(number).name();
+        Err(format!("no agent has logged a hint against {name}"))
+    }
+
+    fn logged_hint_then_death(&self, host: &Host, marks: &[Mark], number: usize) -> bool {
+        let name = self.host(number).name();
+        let events = host.events(marks[self.number(host) - 1]);
+        let events = events.iter().filter(|line| line.member == name);
+        let mut kinds = events.map(|line| line.kind.as_str());
+        kinds.any(|kind| ["member-suspect", "member-unreachable"].contains(&kind))
+            && kinds.any(|kind| kind == "member-dead")
     }
 
     /// Checks that every running agent has outgoing links, and that all of them are up.

@@ -35,7 +35,7 @@ fn a_killed_coordinator_is_removed_by_its_successor() {
         "all others have the verdict on the old one",
         |cluster| {
             cluster.others_agree(&[old], "dead")?;
-            cluster.others_logged_hint_then_death(&marks, &[old])
+            cluster.others_logged_death(&marks, old)
         },
     );
     println!(

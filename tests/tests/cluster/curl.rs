@@ -97,6 +97,9 @@ fn a_shell_reads_the_members_and_follows_a_crash() {
             Err(format!("only {seen:?}"))
         }
     });
+    cluster.wait(TIMEOUT, "all have the verdict", |cluster| {
+        cluster.others_agree(&[9], "dead")
+    });
     let reason = filtered(
         cluster.host(2),
         "/v1/members/n9/evidence",

@@ -28,11 +28,9 @@ fn cut_off_and_healed(cut: Cut) {
             cluster.others_agree(&[7], "dead")
         },
     );
-    cluster.wait(
-        TIMEOUT,
-        "the hint and the verdict are logged by all",
-        |cluster| cluster.others_logged_hint_then_death(&marks, &[7]),
-    );
+    cluster.wait(TIMEOUT, "the verdict is logged by all", |cluster| {
+        cluster.others_logged_death(&marks, 7)
+    });
     let reported = cluster.host(1).muster(&["explain", "n7"]);
     let reported = reported.expect("it explains");
     assert!(

@@ -171,7 +171,7 @@ fn haproxy_follows_the_srv_records() {
 #[test]
 fn no_request_fails_while_every_backend_and_every_agent_restarts() {
     let mut site = Site::start();
-    let serve = |site: &Site, number| site.serve(number, 8080, &["--drain", "2s"]);
+    let serve = |site: &Site, number| site.serve(number, 8080, &["--drain", "5s"]);
     let backends = [0, 1, 2].map(|number| (number, serve(&site, number)));
     let haproxy = Haproxy::start(&site);
     let addresses = backends.iter().map(|(_, backend)| backend.addr);

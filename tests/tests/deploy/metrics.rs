@@ -68,17 +68,20 @@ fn prometheus_scrapes_every_metric_of_the_page() {
         let text = prometheus.get("label/__name__/values", &[])?.to_string();
         let is_there = |name: &&String| text.contains(&format!("\"{name}\""));
         let missing: Vec<_> = expected.iter().filter(|name| !is_there(name)).collect();
-        if missing.is_empty() {
-            return Ok(());
+        if !missing.is_empty() {
+            return Err(format!("not scraped: {missing:?}; there are {text}"));
         }
-        Err(format!("not scraped: {missing:?}; there are {text}"))
+        // Prometheus requests OpenMetrics, and must parse the whole response.
+        let targets = prometheus.get("targets", &[])?;
+        if targets["activeTargets"][0]["health"] != "up" {
+            return Err(format!("the target is not up: {targets}"));
+        }
+        match prometheus.query("muster_ready")?.as_slice() {
+            [ready] if ready["value"][1] == "1" => Ok(()),
+            ready => Err(format!("the agent is not ready: {ready:?}")),
+        }
     });
     scraped.unwrap_or_else(|why| panic!("{why}\n{}", prometheus.log()));
-    // Prometheus requests OpenMetrics, and must parse the whole response.
-    let targets = prometheus.get("targets", &[]).expect("it answers");
-    assert_eq!(targets["activeTargets"][0]["health"], "up", "{targets}");
-    let ready = prometheus.query("muster_ready").expect("it answers");
-    assert_eq!(ready[0]["value"][1], "1", "{ready:?}");
     let kinds = prometheus.get("metadata", &["metric=muster_view"]);
     let kinds = kinds.expect("it answers");
     assert_eq!(kinds["muster_view"][0]["type"], "gauge", "{kinds}");

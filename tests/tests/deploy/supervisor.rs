@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixDatagram;
+use std::path::Path;
 use std::process::Command;
+use std::sync::mpsc;
+use std::thread;
 use std::time::Duration;
 
 use rustix::process::Signal;
@@ -12,51 +15,50 @@ use rustix::process::Signal;
 use crate::agent::Agent;
 use crate::{TIMEOUT, root, succeed};
 
-/// Receives the agent's next notification.
-fn next_notification(socket: &UnixDatagram) -> String {
-    let mut buffer = [0; 256];
-    let length = socket
-        .recv(&mut buffer)
-        .expect("the agent sends a notification in time");
-    String::from_utf8_lossy(&buffer[..length]).trim().to_owned()
+/// Reads the notification socket continuously, as systemd does. A full socket blocks the agent.
+fn listen(path: &Path) -> mpsc::Receiver<String> {
+    let socket = UnixDatagram::bind(path).expect("a socket can be bound");
+    let (sender, notifications) = mpsc::channel();
+    thread::spawn(move || {
+        let mut buffer = [0; 256];
+        while let Ok(length) = socket.recv(&mut buffer) {
+            let text = String::from_utf8_lossy(&buffer[..length]).trim().to_owned();
+            if sender.send(text).is_err() {
+                break;
+            }
+        }
+    });
+    notifications
 }
 
 #[test]
 fn the_agent_sends_ready_watchdog_and_stopping_notifications() {
     let folder = tempfile::tempdir().expect("the temporary folder can be written");
     let path = folder.path().join("notify");
-    let socket = UnixDatagram::bind(&path).expect("a socket can be bound");
-    socket
-        .set_read_timeout(Some(TIMEOUT))
-        .expect("a timeout can be set");
+    let notifications = listen(&path);
+    let next = || {
+        let next = notifications.recv_timeout(TIMEOUT);
+        next.expect("the agent sends a notification in time")
+    };
     let mut agent = Agent::start_with(|command| {
         let interval = Duration::from_millis(400);
         command.env("NOTIFY_SOCKET", &path);
         command.env("WATCHDOG_USEC", interval.as_micros().to_string());
     });
-    let mut words = vec![next_notification(&socket)];
+    let mut words = vec![next()];
     while words.iter().filter(|word| *word == "WATCHDOG=1").count() < 3 {
-        words.push(next_notification(&socket));
+        words.push(next());
     }
     assert_eq!(words[0], "READY=1", "{words:?}");
     // A paused agent stops sending watchdog notifications, so systemd would kill it.
     agent.signal(Signal::STOP);
-    socket
-        .set_read_timeout(Some(Duration::from_secs(2)))
-        .expect("a timeout can be set");
-    let mut buffer = [0; 256];
-    let until_silent = std::iter::from_fn(|| socket.recv(&mut buffer).ok()).count();
-    assert!(
-        until_silent < 10,
-        "{until_silent} notifications from a paused agent"
-    );
+    notifications.try_iter().for_each(drop);
+    let late = std::iter::from_fn(|| notifications.recv_timeout(Duration::from_secs(2)).ok());
+    assert!(late.take(10).count() < 10, "a paused agent still notifies");
     agent.signal(Signal::CONT);
-    socket
-        .set_read_timeout(Some(TIMEOUT))
-        .expect("a timeout can be set");
-    assert_eq!(next_notification(&socket), "WATCHDOG=1");
+    assert_eq!(next(), "WATCHDOG=1");
     agent.signal(Signal::TERM);
-    while next_notification(&socket) != "STOPPING=1" {}
+    while next() != "STOPPING=1" {}
     assert_eq!(agent.wait().code(), Some(0));
 }
 

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
-use muster_benches::servers::{Server, connected, free_ports};
+use muster_benches::servers::{Server, TIMEOUT, connected, free_ports, until};
 
 use super::TOPIC;
 
@@ -40,10 +40,12 @@ pub(crate) fn answer(port: u16) -> io::Result<()> {
 pub(crate) fn caller(port: u16, number: usize) -> io::Result<impl FnMut() -> io::Result<()>> {
     let mut asks = client(port)?;
     asks.send(&format!("SUB inbox{number} 1\r\nPING\r\n"))?;
-    let timeout = Some(Duration::from_millis(500));
-    asks.stream.get_ref().set_read_timeout(timeout)?;
     let request = format!("PUB {TOPIC} inbox{number} 4\r\n4711\r\n");
-    Ok(move || asks.send(&request).and_then(|()| asks.message().map(drop)))
+    // A request is lost until the server knows a consumer, so only the first ones time out early.
+    asks.set_timeout(Duration::from_millis(500))?;
+    until(|| asks.request(&request))?;
+    asks.set_timeout(TIMEOUT)?;
+    Ok(move || asks.request(&request))
 }
 
 /// A minimal NATS client.
@@ -54,6 +56,15 @@ struct Nats {
 impl Nats {
     fn send(&mut self, text: &str) -> io::Result<()> {
         self.stream.get_mut().write_all(text.as_bytes())
+    }
+
+    fn set_timeout(&self, timeout: Duration) -> io::Result<()> {
+        self.stream.get_ref().set_read_timeout(Some(timeout))
+    }
+
+    fn request(&mut self, text: &str) -> io::Result<()> {
+        self.send(text)?;
+        self.message().map(drop)
     }
 
     /// Waits for a message, and returns its reply subject.
