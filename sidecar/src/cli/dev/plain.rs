@@ -72,6 +72,8 @@ impl Plain {
 
 #[cfg(test)]
 mod tests {
+    use std::time::SystemTime;
+
     use super::super::super::table::{Cell, Table};
     use super::super::EventLog;
     use super::*;
