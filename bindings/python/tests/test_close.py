@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import signal
 import threading
-from concurrent.futures import Future
+from concurrent import futures
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, AsyncIterable, Awaitable, Callable
 
 import pytest
@@ -107,13 +108,16 @@ def test_close_ends_a_wait(sidecar: Sidecar, monkeypatch: pytest.MonkeyPatch, na
 
 
 @pytest.mark.parametrize("name", ["status", "attach", "lock", "inbox"])
-def test_close_ends_a_wait_for_a_suspended_agent(sidecar: Sidecar, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+def test_close_ends_a_wait_for_a_suspended_agent(sidecar: Sidecar, name: str) -> None:
     client = sidecar.client()
     assert sidecar.process is not None
     sidecar.process.send_signal(signal.SIGSTOP)
-    result = start_waiting(monkeypatch, lambda: getattr(client, name)(*([] if name == "status" else ["a"]), timeout=20))
-    client.close()
-    assert isinstance(result.exception(30), muster.Closed)
+    with ThreadPoolExecutor() as pool:
+        result = pool.submit(getattr(client, name), *([] if name == "status" else ["a"]), timeout=20)
+        # `close` interrupts only a request in progress, and the thread may start late.
+        while futures.wait([result], 0.3).not_done:
+            client.close()
+    assert isinstance(result.exception(), muster.Closed)
 
 
 def test_a_signal_handler_ends_a_consumer_after_its_current_call(sidecar: Sidecar) -> None:
