@@ -32,13 +32,17 @@ fn other_threads_sleep_from_one_poll_of_the_key_file_to_the_next() {
     let dir = TestDir::new();
     let keys = dir.join("keys");
     stdout(&mut muster(&["keys", "generate", &keys]));
-    let seed = Agent::start_with(&dir, "n1", &["--key-file", &keys]);
+    // On a busy machine, short timeouts cause suspicions, and so wake the threads of the log and
+    // of the connections.
+    let timeouts = ["--probe-timeout-min", "5s", "--probe-timeout-max", "5s"];
+    let flags = [&["--key-file", &keys], &timeouts[..]].concat();
+    let seed = Agent::start_with(&dir, "n1", &flags);
     let status = stdout(&mut seed.ask(&["status", "--output", "json"]));
     let status: Value = serde_json::from_str(&status).expect("a document");
     // Resolving a name is blocking work, as is reading the key file.
     let addr = status["addr"].as_str().expect("an address");
     let addr = addr.replace("127.0.0.1", "localhost");
-    let agent = Agent::start_with(&dir, "n2", &["--key-file", &keys, "--join", &addr]);
+    let agent = Agent::start_with(&dir, "n2", &[&flags[..], &["--join", &addr]].concat());
 
     let (mut first_poll, mut unchanged) = (0, BTreeMap::new());
     let state = || format!("{:?}", sleeps(&agent));
