@@ -290,3 +290,15 @@ def test_work_may_leave_but_not_wait_for_its_own_worker(sidecar: Sidecar, caplog
     workers: List[muster.Worker] = []
     workers.append(sidecar.client().join_shards("g", count=1, work=lambda _: eventually(lambda: workers)[0].close()))
     assert workers[0].wait(20) and "call `leave` instead" in caplog.text
+
+
+def test_ctrl_c_interrupts_a_wait_even_if_another_thread_gets_the_signal(sidecar: Sidecar) -> None:
+    def interrupt() -> None:
+        signal.pthread_kill(threading.get_ident(), signal.SIGINT)
+
+    with sidecar.client().join_shards("g", count=1, work=idle) as worker:
+        start = time.monotonic()
+        with pytest.raises(KeyboardInterrupt):
+            threading.Timer(0.3, interrupt).start()
+            worker.wait(15)
+        assert time.monotonic() - start < 15
