@@ -4,3 +4,4 @@ mod docs;
 mod files;
 mod layout;
 mod source;
+mod version;

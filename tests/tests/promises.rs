@@ -1,28 +1,25 @@
 //! A program written against an earlier release still compiles: each release has a file that uses
 //! all that it offered. `tests/promises --take` writes them.
 
-#[allow(
+#![allow(
     clippy::all,
     clippy::pedantic,
     clippy::restriction,
     deprecated,
     drop_bounds,
+    elided_lifetimes_in_paths,
     unused,
     reason = "it only names what there is"
 )]
+
 mod b37cedb {
-    include!("../../tests/golden/b37cedb/swim.txt");
+    include!("../golden/b37cedb/rust.txt");
 }
 
-#[allow(
-    clippy::all,
-    clippy::pedantic,
-    clippy::restriction,
-    deprecated,
-    drop_bounds,
-    unused,
-    reason = "it only names what there is"
-)]
 mod f5cd31d7 {
-    include!("../../tests/golden/f5cd31d7/swim.txt");
+    include!("../golden/f5cd31d7/rust.txt");
+}
+
+mod fcad40cd {
+    include!("../golden/fcad40cd/rust.txt");
 }
