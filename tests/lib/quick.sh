@@ -23,7 +23,7 @@ choose_tests() {
             sidecar/*) filter+=' + rdeps(=muster-cluster)' && programs+=(--test cli) ;;
             bindings/rust/*) filter+=' + rdeps(=muster-client)' && programs+=(--test cli) ;;
             ffi/* | bindings/*) filter+=' + package(=muster-ffi)' ;;
-            tests/benches/*) filter+=' + package(=muster-benches)' ;;
+            tests/bench/*) filter+=' + package(=muster-benches)' ;;
             tests/* | *.md) filter+=' + package(=muster-tests)' ;;
             *) filter='all()' && break ;;
         esac

@@ -81,16 +81,16 @@ step_deny() {
 }
 
 step_promises() {
-    need_python promises "${PROMISES_PYTHON[@]}" && PYTHONDONTWRITEBYTECODE=1 "$MUSTER_PYTHON/python" tests/promises "$MUSTER_BIN"
+    need_python promises "${PROMISES_PYTHON[@]}" && PYTHONDONTWRITEBYTECODE=1 "$MUSTER_PYTHON/python" tests/compat/promises "$MUSTER_BIN"
 }
 
 step_bench() {
-    MUSTER_BUILT="$TARGET/debug" tests/bench --smoke
+    MUSTER_BUILT="$TARGET/debug" tests/bench/run --smoke
 }
 
 step_experiments() {
     # One experiment is enough to test the script. The unit tests run all of them.
-    need_build shipped && MUSTER_BUILT="$TARGET/debug" tests/experiments/run --reduced --only e4 && same_in_any_build
+    need_build shipped && MUSTER_BUILT="$TARGET/debug" tests/simulation/experiments/run --reduced --only e4 && same_in_any_build
 }
 
 # A simulation is deterministic: builds with and without debug assertions must print identical output.
@@ -119,7 +119,7 @@ step_cluster() {
 step_peers() {
     need_root "a network namespace" peers && need_packages "${CLUSTER_PACKAGES[@]}" || return
     export MUSTER_BUILT="$TARGET/debug"
-    tests/peers --quick && tests/failover --smoke
+    tests/bench/peers --quick && tests/bench/failover --smoke
 }
 
 step_deploy() {

@@ -1,4 +1,4 @@
-"""The short form of `tests/shards example`, with the installed package."""
+"""The short form of `tests/system/shards/run example`, with the installed package."""
 
 import os
 import re
@@ -8,7 +8,7 @@ from pathlib import Path
 
 
 def test_each_message_is_applied_once_and_in_order_under_all_faults() -> None:
-    script = Path(os.environ["MUSTER_ROOT"]) / "tests/shards"
+    script = Path(os.environ["MUSTER_ROOT"]) / "tests/system/shards/run"
     env = {**os.environ, "MUSTER": os.environ["MUSTER_BIN"], "MUSTER_INTERPRETER": sys.executable}
     command = [str(script), "example", "--messages=5000", "--rounds=1"]
     result = subprocess.run(command, env=env, capture_output=True, text=True, timeout=600)

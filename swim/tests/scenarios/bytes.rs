@@ -6,9 +6,9 @@ use std::path::Path;
 use muster_swim::fuzz;
 use proptest::prelude::*;
 
-/// The file name and the bytes of each message in `tests/golden/wire`.
+/// The file name and the bytes of each message in `tests/compat/wire`.
 fn golden() -> Vec<(String, Vec<u8>)> {
-    let folder = Path::new("../tests/golden/wire");
+    let folder = Path::new("../tests/compat/wire");
     let files = folder.read_dir().expect("the golden directory exists");
     let read = files.map(|file| {
         let file = file.expect("a readable directory");

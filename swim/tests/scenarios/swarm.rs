@@ -584,7 +584,7 @@ fn regression_seeds_pass() {
     }
 }
 
-// Split into parts that run in parallel. `tests/swarm` runs more seeds. After a change to the
+// Split into parts that run in parallel. `tests/simulation/swarm` runs more seeds. After a change to the
 // protocol logic in `swim`, run at least the first 2,000.
 
 #[test]

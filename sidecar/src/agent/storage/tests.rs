@@ -369,7 +369,7 @@ fn view_in(dir: &Path) -> Result<u64, MemoryError> {
 
 #[test]
 fn a_directory_of_an_earlier_release_opens_intact() {
-    let golden = Path::new("../tests/golden/b37cedb");
+    let golden = Path::new("../tests/compat/releases/b37cedb");
     let (_folder, dir, file) = some_store();
     for (source, view) in RELEASED {
         fs::copy(golden.join(source), &file).expect("it is there");

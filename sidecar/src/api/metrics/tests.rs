@@ -19,7 +19,7 @@ fn the_manual_lists_every_metric_with_its_help_text() {
         let is_there = lines.any(|line| line.starts_with(&start) && line.ends_with(&end));
         assert!(
             is_there,
-            "regenerate the page with tests/pages: it lacks {start}"
+            "regenerate the page with tests/docs/pages: it lacks {start}"
         );
     }
 }

@@ -462,7 +462,7 @@ pub(super) fn all() -> Vec<(String, Vec<u8>)> {
 }
 
 fn folder() -> PathBuf {
-    PathBuf::from("../tests/golden/wire")
+    PathBuf::from("../tests/compat/wire")
 }
 
 #[expect(

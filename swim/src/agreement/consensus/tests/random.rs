@@ -1,7 +1,7 @@
 //! Runs one configuration of voters on random links and disks, with delays, reordering, loss and
 //! asymmetry. An optimised build does thousands of runs per second.
 //!
-//! `tests/swarm --consensus` runs any number of seeds. `MUSTER_SIM_SEED=7` selects one seed, and
+//! `tests/simulation/swarm --consensus` runs any number of seeds. `MUSTER_SIM_SEED=7` selects one seed, and
 //! `7..900` a range.
 
 use std::env;

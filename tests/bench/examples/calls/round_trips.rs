@@ -1,0 +1,195 @@
+//! The latency and the rate of calls through two agents, and of requests through two NATS servers.
+//!
+//! In both systems the callers use one server and the consumers the other, each with a thread and a
+//! connection of its own. The systems take turns, so that both see the same background load.
+//!
+//! These differences remain. Muster's clients use a UNIX socket and the real library, and those of
+//! NATS use TCP and a minimal client. An agent has one thread for calls, and a NATS server uses all
+//! cores. An agent logs each call, and delivers one at a time to a consumer, whereas NATS sends a
+//! consumer further requests while it works.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::Barrier;
+use std::time::{Duration, Instant};
+use std::{env, io, thread};
+
+use muster_benches::rows::Options;
+use muster_benches::servers::{Members, Server, at, timed, until};
+use tempfile::TempDir;
+
+use super::{answer, call_one, nats};
+
+const CALLERS: usize = 64;
+
+/// The consumers that serve [`CALLERS`]. Each handles one call at a time.
+const CONSUMERS: usize = 8;
+
+/// How much is measured.
+#[derive(Clone, Copy)]
+struct Amount {
+    turns: usize,
+    /// The calls of one caller in a turn.
+    calls: usize,
+    /// The length of a turn with many callers.
+    time: Duration,
+}
+
+/// Prints a Markdown table. The Python rows need `MUSTER_PYTHON`, which `tests/bench/run` sets.
+pub(crate) fn compare(options: &Options) -> io::Result<()> {
+    let (turns, calls, time) = match options.smoke {
+        true => (1, 20, Duration::from_millis(100)),
+        false => (3, 1500, Duration::from_secs(1)),
+    };
+    let amount = Amount { turns, calls, time };
+    let count = turns * calls;
+    println!(
+        "\n| a call between two hosts, {count} times | Muster | NATS | Muster / NATS |\n|---|---|---|---|"
+    );
+    let mut rust = [Vec::new(), Vec::new()];
+    let mut rates = [0.0; 2];
+    for _ in 0..amount.turns {
+        let pair = Pair::start()?;
+        pair.add_consumers(1)?;
+        let client = pair.members.client(0)?;
+        rust[0].extend(timed(amount.calls, || call_one(&client, "n1", b"4711"))?);
+        rust[1].extend(timed(amount.calls, nats::caller(pair.ports[0], CALLERS)?)?);
+        pair.add_consumers(CONSUMERS - 1)?;
+        rates[0] += rate(amount.time, |_| {
+            let client = pair.members.client(0)?;
+            Ok(move || call_one(&client, "n1", b"4711"))
+        })?;
+        rates[1] += rate(amount.time, |number| nats::caller(pair.ports[0], number))?;
+    }
+    let [ours, theirs] = &mut rust;
+    print_latency("from Rust", ours, theirs);
+    match env::var_os("MUSTER_PYTHON") {
+        Some(folder) => python(&Path::new(&folder).join("python"), amount)?,
+        None => println!("| from Python | not measured: run tests/bench/run | | |"),
+    }
+    let [ours, theirs] = rates.map(|sum| sum / amount.turns as f64);
+    let ratio = ours / theirs;
+    println!("| calls a second from {CALLERS} callers | {ours:.0} | {theirs:.0} | {ratio:.2} |");
+    Ok(())
+}
+
+/// Two agents and two NATS servers.
+struct Pair {
+    members: Members,
+    ports: [u16; 2],
+    _servers: [Server; 2],
+    _folder: TempDir,
+}
+
+impl Pair {
+    fn start() -> io::Result<Pair> {
+        let folder = TempDir::new()?;
+        let missing = |error| io::Error::other(format!("cannot start nats-server: {error}"));
+        let (servers, ports) = nats::servers().map_err(missing)?;
+        Ok(Pair {
+            members: Members::start(folder.path(), 2)?,
+            ports,
+            _servers: servers,
+            _folder: folder,
+        })
+    }
+
+    /// Starts consumers in both systems. They exit with their servers.
+    fn add_consumers(&self, count: usize) -> io::Result<()> {
+        for _ in 0..count {
+            let (client, port) = (self.members.client(1)?, self.ports[1]);
+            thread::spawn(move || answer(&client));
+            thread::spawn(move || nats::answer(port));
+        }
+        Ok(())
+    }
+}
+
+/// The calls a second that [`CALLERS`] threads complete, each with one call in progress.
+fn rate<C>(time: Duration, connect: impl Fn(usize) -> io::Result<C> + Sync) -> io::Result<f64>
+where
+    C: FnMut() -> io::Result<()>,
+{
+    let ready = Barrier::new(CALLERS);
+    let run = |number| {
+        let caller = connect(number).and_then(|mut call| until(&mut call).map(|()| call));
+        ready.wait();
+        let (mut call, begun, mut count) = (caller?, Instant::now(), 0_u32);
+        while begun.elapsed() < time {
+            call()?;
+            count += 1;
+        }
+        io::Result::Ok((count, begun, Instant::now()))
+    };
+    let runs = thread::scope(|scope| {
+        let threads: Vec<_> = (0..CALLERS)
+            .map(|at| scope.spawn(move || run(at)))
+            .collect();
+        let runs = threads
+            .into_iter()
+            .map(|one| one.join().expect("no caller panics"));
+        runs.collect::<io::Result<Vec<_>>>()
+    })?;
+    let first = runs.iter().map(|(_, begun, _)| *begun).min();
+    let last = runs.iter().map(|(_, _, ended)| *ended).max();
+    let taken = last.zip(first).map_or(time, |(last, first)| last - first);
+    let count: u32 = runs.iter().map(|(count, ..)| count).sum();
+    Ok(f64::from(count) / taken.as_secs_f64())
+}
+
+/// Compares both Python clients with nats-py. Callers and consumers are separate processes.
+fn python(interpreter: &Path, amount: Amount) -> io::Result<()> {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("python/calls.py");
+    let library = env::current_exe()?.with_file_name("../libmuster.so");
+    let measure = |client: &str, [caller, consumer]: [PathBuf; 2]| {
+        let command = |role: &str, address: &Path| {
+            let mut command = Command::new(interpreter);
+            command
+                .arg("-B")
+                .arg(&script)
+                .args([client, role])
+                .arg(address);
+            command.env("MUSTER_LIBRARY", &library);
+            command
+        };
+        let _consumer = Server::start(&mut command("answer", &consumer))?;
+        let mut calling = command("call", &caller);
+        calling
+            .arg(amount.calls.to_string())
+            .stderr(Stdio::inherit());
+        let output = calling.output()?;
+        if !output.status.success() {
+            return Err(io::Error::other(format!("the {client} caller failed")));
+        }
+        let text = String::from_utf8_lossy(&output.stdout);
+        let parse = |nanos: &str| nanos.parse().map(Duration::from_nanos);
+        let times = text.split_ascii_whitespace().map(parse);
+        times
+            .collect::<Result<Vec<_>, _>>()
+            .map_err(io::Error::other)
+    };
+    let (mut blocking, mut asyncio, mut theirs) = (Vec::new(), Vec::new(), Vec::new());
+    let pair = Pair::start()?;
+    let sockets = [0, 1].map(|number| pair.members.0[number].1.clone());
+    for _ in 0..amount.turns {
+        blocking.extend(measure("blocking", sockets.clone())?);
+        asyncio.extend(measure("asyncio", sockets.clone())?);
+        theirs.extend(measure(
+            "nats",
+            pair.ports.map(|port| port.to_string().into()),
+        )?);
+    }
+    print_latency("from Python", &mut blocking, &mut theirs);
+    print_latency("from Python with asyncio", &mut asyncio, &mut theirs);
+    Ok(())
+}
+
+fn print_latency(name: &str, ours: &mut [Duration], theirs: &mut [Duration]) {
+    ours.sort();
+    theirs.sort();
+    for (quantile, part) in [("median", 0.5), ("99th percentile", 0.99)] {
+        let [ours, theirs] = [&ours, &theirs].map(|times| at(times, part).as_secs_f64() * 1000.0);
+        let ratio = ours / theirs;
+        println!("| {name}, {quantile} | {ours:.2} ms | {theirs:.2} ms | {ratio:.2} |");
+    }
+}

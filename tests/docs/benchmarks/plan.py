@@ -1,0 +1,146 @@
+"""What is measured, in order of importance. Everything together takes about 30 minutes on two idle cores."""
+
+from dataclasses import dataclass
+
+# The examples that the measurements need. Each is linked with LTO, which is slow, so the list is minimal.
+EXAMPLES = ["peers", "failover", "foca-agent", "bench-calls", "bench-ledgers", "bench-locks", "bench-phases"]
+
+# What `tests/bench/run` installs. That script is not used, because it needs all benchmarks to be built.
+CALLS_SETUP = (
+    "source tests/lib/install.sh && need_packages nats-server:nats-server redis-server:redis-server >&2"
+    " && need_python bench nats-py==2.17.0 cffi==2.1.1 >&2"
+)
+
+
+@dataclass
+class Measurement:
+    name: str
+    # The expected duration.
+    seconds: int
+    # Stages run one after the other. The commands of a stage run at the same time, so they must be either mostly idle
+    # and not sensitive to milliseconds, or simulated.
+    stages: list[list[str]]
+
+
+def staggered(*commands: str) -> list[str]:
+    """Servers need much CPU time to start, and would delay each other's timers if all started together."""
+    return [f"sleep {4 * at} && {command}" for at, command in enumerate(commands)]
+
+
+def measurements(smoke: bool) -> list[Measurement]:
+    """With `smoke`, clusters are small and nothing is repeated."""
+
+    def full(value: int, reduced: int = 1) -> int:
+        return reduced if smoke else value
+
+    def peers(rows: str, names: str, runs: int, parallel: int = 1, settle: int = 10, members: int = 60) -> str:
+        seconds = 15 if rows.startswith("loss") else 10
+        return (
+            f"tests/bench/peers --format samples --members {full(members, 5)} --rows {rows} --peers {names} "
+            f"--repetitions {full(runs)} --parallel {parallel} --settle {full(settle, 2)} --seconds {full(seconds, 3)}"
+        )
+
+    def failover(systems: str, ends: str, kills: int = 0, locks: int = 0, stops: int = 0, calm: int = 3) -> str:
+        counts = {"kills": kills, "locks": locks, "stops": stops, "calm": calm}
+        options = " ".join(f"--{name} {min(count, full(count))}" for name, count in counts.items())
+        return f"tests/bench/failover --format samples --members 0 --voters 3 {systems} --ends {ends} {options}"
+
+    def simulate(label: str, scenario: str, members: int, seeds: int, more: str = "") -> str:
+        command = f"muster simulate {scenario} -n {members} --formed --seeds {seeds} {more}".strip()
+        return f"echo '== {label} {members}' && /usr/bin/time -f 'cost %U %M' {command} 2>&1"
+
+    presets = ["--presets lan", "--presets fast"]
+    etcd, zookeeper, consul = (f"--presets none --peers {name}" for name in ("etcd", "zookeeper", "consul"))
+    others = "consul,etcd,kinship,foca,serf"
+    crash = "<(sed s/crash-host/crash/ sidecar/examples/scenarios/rack.toml)"
+    return [
+        Measurement("cut", 115, [[peers("cut", "muster", 9, 9, 15)], [peers("cut", "muster-fast", 9, 3)]]),
+        Measurement(
+            "settled",
+            380,
+            [
+                [peers("cut", "muster", 18, 9, 60), peers("cut-kill", "zookeeper,serf-local", 2, 2)],
+                [peers("cut", "muster-fast", 11)],
+            ],
+        ),
+        Measurement(
+            "idle",
+            235,
+            [
+                [peers("quiet", "muster,muster-fast", 3)],
+                [peers("idle", "serf,kinship,foca,consul", 1)],
+            ],
+        ),
+        Measurement("peers", 170, [[peers("cut-kill", others, 2, 5), peers("cut", "serf-wan", 2, 2, 40)]]),
+        Measurement(
+            "failover",
+            130,
+            [
+                [failover("--presets lan", "killed", locks=7, stops=7, calm=1)],
+                [
+                    *(failover(preset, end, kills=7, calm=10) for preset in presets for end in ("killed", "off")),
+                    *(failover(preset, "off", locks=6, calm=7) for preset in 2 * presets),
+                ],
+            ],
+        ),
+        Measurement(
+            "calls",
+            70,
+            [
+                [f"{CALLS_SETUP} && $MUSTER_BUILT/examples/bench-calls {'--smoke ' * smoke}--only 'a call'"],
+                [f"$MUSTER_BUILT/examples/bench-ledgers {'--smoke' * smoke}"],
+                [f"$MUSTER_BUILT/examples/bench-locks {'--smoke' * smoke}"],
+            ],
+        ),
+        Measurement(
+            "faults", 135, [[peers("loss,stopped,incoming,outgoing", "serf,serf-local,muster,muster-fast", 1, 4, 6)]]
+        ),
+        Measurement(
+            "peer-failover",
+            135,
+            [
+                [failover(store, "killed", kills=5) for store in (etcd, zookeeper, consul)],
+                staggered(
+                    failover(consul, "killed", locks=4, calm=1),
+                    failover(zookeeper, "off", kills=5),
+                    *(failover(zookeeper, end, locks=4, calm=1) for end in ("killed", "off")),
+                    *(failover(etcd, end, locks=4, calm=1) for end in ("killed", "off")),
+                    *(failover(store, "off", kills=5) for store in (consul, etcd)),
+                    failover(consul, "off", locks=4, calm=1),
+                ),
+            ],
+        ),
+        Measurement(
+            "periods",
+            140,
+            [
+                # Gossip about the joins lasts longer with these settings.
+                [peers("cut", "muster-wan,muster-period-10s", 5, 10, 30)],
+                [peers("cut", "muster-period-2s,muster-period-1s,muster-local", 4, 6)],
+            ],
+        ),
+        Measurement(
+            "large", 150, [[peers("quiet", "muster", 3, members=150)], [peers("quiet", "serf", 1, members=150)]]
+        ),
+        Measurement("services", 110, [[f"tests/system/services/run speed --repetitions {full(2)}"]]),
+        Measurement("shards", 150, [[f"tests/system/shards/run speed --repetitions {full(3)}"]]),
+        Measurement(
+            "simulated",
+            120,
+            [
+                [
+                    f"$MUSTER_BUILT/examples/bench-phases {'--smoke' * smoke}",
+                    " && ".join(
+                        [
+                            *(
+                                simulate("quiet", "quiet", members, 1, "--duration 60s")
+                                for members in ([10, 20] if smoke else [10, 60, 150, 1000, 10000])
+                            ),
+                            simulate("crash", crash, full(1000, 30), full(6)),
+                            simulate("crash-host", "sidecar/examples/scenarios/rack.toml", full(1000, 30), full(6)),
+                        ]
+                    ),
+                ]
+            ],
+        ),
+    ]

@@ -1,0 +1,53 @@
+//! The Prometheus alerts are valid, fire on the right conditions, and fire on real failures.
+
+use std::process::Command;
+
+use muster_tests::wait;
+use rustix::process::Signal;
+
+use crate::agent::Agent;
+use crate::prometheus::{Prometheus, RULES};
+use crate::{TIMEOUT, root, succeed};
+
+#[test]
+fn the_alerts_pass_the_promtool_checks_and_tests() {
+    let promtool = |what: &str, file: &str| {
+        let mut command = Command::new("promtool");
+        succeed(command.args([what, "rules"]).arg(root().join(file)))
+    };
+    promtool("check", RULES);
+    promtool("test", "tests/system/deploy/rules.yaml");
+}
+
+/// Waits until this alert fires.
+fn wait_fired(prometheus: &Prometheus, alert: &str) {
+    let fired = wait::until(TIMEOUT, || {
+        let alerts = prometheus.query("ALERTS")?;
+        let fires = |sample: &serde_json::Value| {
+            let labels = &sample["metric"];
+            labels["alertname"] == alert && labels["alertstate"] == "firing"
+        };
+        let fires = alerts.iter().any(fires);
+        fires
+            .then_some(())
+            .ok_or(format!("no {alert} in {alerts:?}"))
+    });
+    fired.unwrap_or_else(|why| panic!("{why}\n{}", prometheus.log()));
+}
+
+#[test]
+fn a_death_and_a_lost_quorum_fire_alerts() {
+    let agents = Agent::start_three(["n1", "n2", "n3"]);
+    let prometheus = Prometheus::start(&agents);
+    let calm = wait::until(TIMEOUT, || {
+        let voters = prometheus.query("min(muster_voters) == 3 and count(muster_voters) == 3")?;
+        (!voters.is_empty())
+            .then_some(())
+            .ok_or("not all vote".to_owned())
+    });
+    calm.unwrap_or_else(|why| panic!("{why}\n{}", prometheus.log()));
+    agents[2].signal(Signal::KILL);
+    wait_fired(&prometheus, "MusterDead");
+    agents[1].signal(Signal::KILL);
+    wait_fired(&prometheus, "MusterQuorumLost");
+}

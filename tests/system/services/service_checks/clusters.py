@@ -1,0 +1,233 @@
+"""A Muster cluster and a Consul cluster with the same interface. Both encrypt their gossip."""
+
+import base64
+import json
+import os
+import secrets
+import signal
+import sys
+from abc import ABC, abstractmethod
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from testbed.network import Host, Process, terminate
+from testbed.report import Failure, wait_for
+
+from .queries import CONSUL_PORT, DNS_PORT, MUSTER_PORT, request, resolve
+from .schedule import pause
+
+MUSTER = os.environ.get("MUSTER_BIN", "muster")
+DATACENTER = "dc1"
+DRAIN_SECONDS = 2
+FILLER_PORT = 9000
+
+
+@dataclass
+class Endpoint:
+    host: Host
+    app: str = "web"
+    service: str = "web"
+    port: int = 8080
+    check: str = "/healthz"
+    address: str = ""
+    tags: list[str] = field(default_factory=list)
+    meta: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def name(self) -> str:
+        """The body of the backend's responses."""
+        return f"{self.host.name}/{self.app}"
+
+    def command(self) -> list[str]:
+        return [sys.executable, "-IS", str(Path(__file__).with_name("backend.py")), self.name, str(self.port)]
+
+
+class Cluster(ABC):
+    title: str
+    domain: str
+
+    def __init__(self, hosts: list[Host], fillers: int = 0) -> None:
+        """Starts an agent on each host, with `fillers` services named `filler-N` that have a TCP check."""
+        self.hosts = hosts
+        self.seeds = hosts[: 3 if len(hosts) >= 5 else 1]
+        self.key = base64.b64encode(secrets.token_bytes(32)).decode()
+        self.fillers = [f"filler-{number}" for number in range(fillers)]
+        self.agents: dict[Host, Process] = {}
+        self.backends: dict[str, Process] = {}
+        for host in hosts:
+            if fillers:
+                host.start("filler", *Endpoint(host, "filler", port=FILLER_PORT).command())
+            self.start_agent(host)
+        self.await_members()
+        wait_for(f"the endpoints of {self.title}", lambda: all(map(self.is_everywhere, self.fillers)))
+
+    @abstractmethod
+    def start_agent(self, host: Host) -> None: ...
+
+    @abstractmethod
+    def is_complete(self, host: Host) -> bool:
+        """Whether the host's agent has a leader and sees all members."""
+
+    @abstractmethod
+    def start_backend(self, endpoint: Endpoint) -> None: ...
+
+    @abstractmethod
+    def drain_and_restart(self, endpoint: Endpoint) -> None: ...
+
+    @abstractmethod
+    def backend_pid(self, endpoint: Endpoint) -> int: ...
+
+    def kill_backend(self, endpoint: Endpoint) -> None:
+        os.kill(self.backend_pid(endpoint), signal.SIGKILL)
+
+    def restart_agent(self, host: Host) -> None:
+        terminate(self.agents[host])
+        self.start_agent(host)
+        self.await_members()
+
+    def await_members(self) -> None:
+        wait_for(f"all members of {self.title}", lambda: all(map(self.is_complete, self.hosts)), 60, 0.1)
+
+    def get(self, host: Host, route: str) -> Any:
+        """Reads a route of Consul's API."""
+        return request(host.address, CONSUL_PORT, f"/v1/{route}").json()
+
+    def is_everywhere(self, service: str) -> bool:
+        return len(self.get(self.hosts[0], f"health/service/{service}?passing")) == len(self.hosts)
+
+    def is_listed(self, endpoint: Endpoint, observer: Host) -> bool:
+        return endpoint.host.address in resolve(observer.address, f"{endpoint.service}.service.{self.domain}")
+
+    def await_listed(self, endpoints: list[Endpoint], observer: Host) -> None:
+        wait_for(f"the backends in {self.title}'s DNS", lambda: all(self.is_listed(e, observer) for e in endpoints))
+
+
+class Muster(Cluster):
+    title, domain = "Muster", "muster"
+
+    def command(self, host: Host, subcommand: str, *arguments: str) -> list[str]:
+        return [MUSTER, subcommand, f"--socket={host.folder}/muster.sock", *arguments]
+
+    def start_agent(self, host: Host) -> None:
+        services = (f'[[service]]\nname = "{name}"\nport = {FILLER_PORT}\n' for name in self.fillers)
+        flags = [
+            f"--config={host.write('muster.toml', ''.join(services))}",
+            f"--cluster={DATACENTER}",
+            f"--name={host.name}",
+            f"--bind={host.address}",
+            f"--tag=rack={host.name}",
+            f"--key-file={host.write('keys', self.key)}",
+            f"--data-dir={host.folder}/data",
+            f"--http=0.0.0.0:{MUSTER_PORT}",
+            f"--dns=0.0.0.0:{DNS_PORT}",
+            f"--consul-http=0.0.0.0:{CONSUL_PORT}",
+            *(f"--join={seed.address}" for seed in self.seeds),
+        ]
+        self.agents[host] = host.start("agent", *self.command(host, "agent", *flags))
+
+    def is_complete(self, host: Host) -> bool:
+        members = request(host.address, MUSTER_PORT, "/v1/members?state=alive").json()["members"]
+        up = [member for member in members if member["verdict"] == "up"]
+        return len(up) == len(self.hosts) and bool(request(host.address, MUSTER_PORT, "/v1/coordinator").json())
+
+    def start_backend(self, endpoint: Endpoint) -> None:
+        if endpoint.name in self.backends:
+            wait_for("the exit of `muster attach`", lambda: self.backends[endpoint.name].poll() is not None)
+        flags = [
+            f"--name={endpoint.app}",
+            f"--service={endpoint.service}",
+            f"--port={endpoint.port}",
+            f"--check=http:{endpoint.check}",
+            f"--drain={DRAIN_SECONDS}s",
+            *([f"--address={endpoint.address}"] if endpoint.address else []),
+            *(f"--tag={tag}" for tag in endpoint.tags),
+            *(f"--meta={key}={value}" for key, value in endpoint.meta.items()),
+        ]
+        command = self.command(endpoint.host, "attach", *flags, "--", *endpoint.command())
+        self.backends[endpoint.name] = endpoint.host.start(endpoint.app, *command)
+
+    def drain_and_restart(self, endpoint: Endpoint) -> None:
+        terminate(self.backends[endpoint.name])
+        self.start_backend(endpoint)
+
+    def backend_pid(self, endpoint: Endpoint) -> int:
+        """The server, which is a descendant of `muster attach`."""
+        wanted = "\0".join([*endpoint.command(), ""]).encode()
+        for path in Path("/proc").glob("[0-9]*/cmdline"):
+            pid = int(path.parent.name)
+            try:
+                if os.getsid(pid) == self.backends[endpoint.name].pid and path.read_bytes() == wanted:
+                    return pid
+            except OSError:
+                continue
+        raise Failure(f"the backend {endpoint.name} is not running")
+
+
+class Consul(Cluster):
+    """The seeds are servers, with the Raft timing that Consul recommends for production."""
+
+    title, domain = "Consul", "consul"
+
+    def start_agent(self, host: Host) -> None:
+        check = {"tcp": f"{host.address}:{FILLER_PORT}", "interval": "1s"}
+        settings = {
+            "datacenter": DATACENTER,
+            "node_name": host.name,
+            "node_meta": {"rack": host.name},
+            "bind_addr": host.address,
+            "client_addr": "0.0.0.0",
+            "data_dir": f"{host.folder}/data",
+            "encrypt": self.key,
+            "retry_join": [seed.address for seed in self.seeds],
+            "retry_interval": "1s",
+            "disable_update_check": True,
+            "performance": {"raft_multiplier": 1},
+            "services": [{"name": name, "port": FILLER_PORT, "check": check} for name in self.fillers],
+        }
+        if host in self.seeds:
+            settings |= {"server": True, "bootstrap_expect": len(self.seeds)}
+        path = host.write("consul.json", json.dumps(settings))
+        self.agents[host] = host.start("agent", "consul", "agent", f"-config-file={path}")
+
+    def is_complete(self, host: Host) -> bool:
+        alive = [member for member in self.get(host, "agent/members") if member["Status"] == 1]
+        if len(alive) != len(self.hosts) or not self.get(host, "status/leader"):
+            return False
+        passing = [check for check in self.get(host, "health/state/passing") if check["CheckID"] == "serfHealth"]
+        return len(passing) == len(self.hosts) and len(self.get(host, "status/peers")) == len(self.seeds)
+
+    def put(self, host: Host, route: str, body: object = None) -> None:
+        response = request(host.address, CONSUL_PORT, f"/v1/agent/service/{route}", "PUT", body)
+        if response.status != 200:
+            raise Failure(f"Consul refused {route}: {response.text}")
+
+    def start_backend(self, endpoint: Endpoint) -> None:
+        is_registered = endpoint.name in self.backends
+        self.backends[endpoint.name] = endpoint.host.start(endpoint.app, *endpoint.command())
+        if is_registered:
+            return
+        service = {
+            "ID": endpoint.app,
+            "Name": endpoint.service,
+            "Port": endpoint.port,
+            "Address": endpoint.address,
+            "Tags": endpoint.tags,
+            "Meta": endpoint.meta,
+            "Check": {"HTTP": f"http://{endpoint.host.address}:{endpoint.port}{endpoint.check}", "Interval": "1s"},
+        }
+        self.put(endpoint.host, "register", service)
+
+    def drain_and_restart(self, endpoint: Endpoint) -> None:
+        self.put(endpoint.host, f"maintenance/{endpoint.app}?enable=true")
+        pause(DRAIN_SECONDS)
+        terminate(self.backends[endpoint.name])
+        self.start_backend(endpoint)
+        wait_for("the restarted backend", lambda: request(endpoint.host.address, endpoint.port, "/").status == 200)
+        self.put(endpoint.host, f"maintenance/{endpoint.app}?enable=false")
+
+    def backend_pid(self, endpoint: Endpoint) -> int:
+        return self.backends[endpoint.name].pid
+
+
+SYSTEMS: list[type[Cluster]] = [Muster, Consul]

@@ -1,0 +1,16 @@
+"""Reads configuration from the code blocks of the manual, so that the tests run what it shows."""
+
+import re
+from pathlib import Path
+
+from testbed.report import Failure
+
+PAGE = Path(__file__).resolve().parents[4] / "docs/services.md"
+
+
+def code_block(containing: str) -> str:
+    blocks: list[str] = re.findall(r"^```\w*\n(.*?)^```$", PAGE.read_text(), re.MULTILINE | re.DOTALL)
+    found = [block for block in blocks if containing in block]
+    if len(found) != 1:
+        raise Failure(f"{PAGE} has {len(found)} code blocks with {containing!r}, not one")
+    return found[0]
