@@ -210,6 +210,12 @@ def report(output: str) -> str:
     return re.sub(r"^## .*\n+", "", output, flags=re.MULTILINE)
 
 
+def shards(results: Results) -> str:
+    """The manual shows only measurements, so this omits the column `Target` if the results have it."""
+    text = report(results.output("tests/system/shards/run"))
+    return re.sub(r"^(\|[^|]*\|)[^|]*\|", r"\1", text, flags=re.MULTILINE) if "|  | Target |" in text else text
+
+
 def latency(results: Results) -> str:
     rows = []
     for command, operation in ("bench-ledgers", "Write a 1 KiB ledger"), ("bench-locks", "Acquire and release a lock"):
@@ -265,7 +271,7 @@ TABLES: dict[str, tuple[Callable[..., str], list[str]]] = {
     "calls": (lambda results: report(results.output("a call")), ["calls"]),
     "latency": (latency, ["calls"]),
     "services": (lambda results: report(results.output("tests/system/services/run")), ["services"]),
-    "shards": (lambda results: report(results.output("tests/system/shards/run")), ["shards"]),
+    "shards": (shards, ["shards"]),
     "phases": (phases, ["simulated"]),
     "idle-traffic": (idle_traffic, ["simulated"]),
     "mass-failure": (mass_failure, ["simulated"]),
