@@ -8,6 +8,7 @@ use std::path::Path;
 use toml::Spanned;
 use toml::de::DeTable;
 
+use super::lookalikes;
 use super::problem::{Place, Problem};
 
 /// The maximum file size.
@@ -53,8 +54,13 @@ impl<'a> Document<'a> {
         };
         for error in errors {
             let start = error.span().map_or(0, |at| at.start);
-            document.broken.insert(document.position(start).0);
-            let message = error.message().to_owned();
+            let is_first = document.broken.insert(document.position(start).0);
+            // The parser's messages describe the consequences of such a character, not the cause.
+            let (start, message) = match document.lookalike_near(start) {
+                Some(_) if !is_first => continue,
+                Some((at, description)) => (at, format!("this is {description}")),
+                None => (start, error.message().to_owned()),
+            };
             let place = document.place(start);
             problems.push(Problem::Syntax { place, message });
         }
@@ -92,6 +98,18 @@ impl<'a> Document<'a> {
         // The placeholder for a value that does not parse has an empty span.
         let is_placeholder = at.is_empty() && !self.broken.is_empty();
         !is_placeholder && self.has_key(at)
+    }
+
+    /// The offset and the description of a misleading character on the line of this offset.
+    fn lookalike_near(&self, offset: usize) -> Option<(usize, String)> {
+        let before = self.text.get(..offset)?;
+        let start = before.rfind('\n').map_or(0, |newline| newline + 1);
+        // The parser accepts a byte order mark at the start of the file.
+        let line = self.text[start..].lines().next()?;
+        let rest = line.strip_prefix('\u{feff}').filter(|_| start == 0);
+        let rest = rest.unwrap_or(line);
+        let (at, description) = lookalikes::in_syntax(rest)?;
+        Some((start + line.len() - rest.len() + at, description))
     }
 
     /// The line and column of a byte offset, both starting at 1.

@@ -8,6 +8,7 @@ mod effective;
 mod file;
 mod flags;
 mod layer;
+mod lookalikes;
 mod misplaced;
 mod preset;
 mod problem;

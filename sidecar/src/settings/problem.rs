@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use muster_swim::NameError;
 
 use super::layer::Given;
+use super::lookalikes;
 use super::table::Setting;
 
 /// All errors in the settings. There is at least one.
@@ -111,7 +112,10 @@ impl Problem {
         Problem::Value {
             place: given.place.clone(),
             name: given.name.clone(),
-            given: given.shown.clone(),
+            given: match lookalikes::first(&given.text) {
+                Some(description) => format!("{} with {description}", given.shown),
+                None => given.shown.clone(),
+            },
             allowed: setting.allowed_with_form(),
         }
     }

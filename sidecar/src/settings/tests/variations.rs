@@ -260,3 +260,24 @@ fn an_error_names_the_setting_that_became_a_tag() {
         assert_eq!(error.matches(expected).count(), 1, "{error}");
     }
 }
+
+#[test]
+fn a_character_from_a_web_page_is_named() {
+    let space = "a no-break space (U+00A0; replace it with a space)";
+    for (text, words) in [
+        ("name\u{a0}= \"a\"", format!(":1:5: this is {space}")),
+        ("name =\u{a0}\"a\"", format!(":1:7: this is {space}")),
+        ("\n\u{a0} rings = 3", format!(":2:1: this is {space}")),
+        ("rings = 3\u{a0}# a", format!(":1:10: this is {space}")),
+        ("bind = \"10.0.0.1\u{a0}:1\"", format!("with {space}")),
+        ("name = \u{201c}a\u{201d}", "quotation mark".to_owned()),
+        ("rings\u{200b} = 3", "invisible character".to_owned()),
+    ] {
+        let error = load_file(text).expect_err("an invalid file");
+        assert_eq!(error.lines().count(), 2, "{error}");
+        assert!(error.contains(&words), "{error}");
+    }
+    // In a string or a comment it is text, and not the cause of another error on its line.
+    let error = load_file("\u{feff}name = \"a\u{a0}b\" x # \u{a0}").expect_err("a stray word");
+    assert!(!error.contains("U+"), "{error}");
+}
