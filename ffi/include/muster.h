@@ -45,6 +45,7 @@
 #include <stdint.h>
 
 /*
+ The result of a function. The numbers are stable: more may be added, but none changes its
  meaning.
  */
 typedef enum {
@@ -257,6 +258,7 @@ typedef enum {
 } muster_state;
 
 /*
+ The cluster's agreed decision about an instance of a member. The numbers are stable, and more
  may be added.
  */
 typedef enum {

@@ -86,12 +86,12 @@ fn source() -> String {
         let path = root().join(format!("src/{name}.rs"));
         let text = fs::read_to_string(path).expect("read the source");
         // Copy only the enums. Structs are opaque, so their names are enough.
-        for part in text
-            .split("\n/// ")
-            .filter(|part| part.contains("#[repr(C)]\n"))
-        {
-            let end = part.find("\n}\n").expect("find the end of the enum") + 3;
-            let _ = writeln!(source, "/// {}", &part[..end]);
+        for (at, _) in text.match_indices("#[repr(C)]\n") {
+            let start = text[..at]
+                .rfind("\n\n")
+                .expect("find the start of the enum");
+            let end = at + text[at..].find("\n}\n").expect("find the end of the enum") + 3;
+            source.push_str(&text[start..end]);
         }
     }
     for name in OPAQUE {
@@ -150,6 +150,25 @@ fn the_header_is_up_to_date() {
         );
     }
     assert_up_to_date("include/muster.h", &header);
+}
+
+/// Compares with the sources directly, so it also finds a fault in the generator above.
+#[test]
+fn the_header_has_each_comment_in_full() {
+    let header = fs::read_to_string(root().join("include/muster.h")).expect("read the header");
+    let read = |name| fs::read_to_string(root().join(name)).expect("read the source");
+    let types = read("src/failure.rs") + &read("src/document.rs");
+    let enums = types.split("\n\n").filter(|it| it.contains("#[repr(C)]"));
+    let exports = exports();
+    let items = enums.chain(exports.iter().map(|text| exported(text)));
+    let lines = items.flat_map(str::lines);
+    let comments: Vec<&str> = lines
+        .filter_map(|it| it.trim().strip_prefix("///"))
+        .collect();
+    assert!(comments.len() > 200, "only {} lines", comments.len());
+    for comment in comments {
+        assert!(header.contains(comment), "the header lacks {comment:?}");
+    }
 }
 
 /// The symbols that were added after the first release, by symbol version. The dynamic linker
