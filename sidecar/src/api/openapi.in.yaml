@@ -1044,8 +1044,8 @@ paths:
       operationId: reload
       summary: Reload the settings file and the key file.
       description: >-
-        Does the same as `SIGHUP`, and returns the outcome. The agent applies `log_level`, `tags`, `key_file`,
-        `key_grace` and `plaintext`.
+        Does the same as `SIGHUP`, and returns the outcome. The agent applies the services, `log_level`, `tags`,
+        `key_file`, `key_grace`, `plaintext`, `restart_grace` and `service_dir`.
       responses:
         200:
           description: The agent has applied the settings and keys.
