@@ -13,12 +13,13 @@ readonly CLUSTER_PACKAGES=(ip:iproute2 nft:nftables tcpdump:tcpdump curl:curl jq
 export PATH="$TOOLS/bin:$PATH"
 export CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-never}"
 export CARGO_INCREMENTAL="${CARGO_INCREMENTAL:-0}"
+export PYTHONDONTWRITEBYTECODE=1
 export RUST_BACKTRACE="${MUSTER_BACKTRACE:-0}"
 # Property tests use the same inputs on every run. Plain `cargo test` generates new ones.
 export PROPTEST_RNG_SEED="${PROPTEST_RNG_SEED:-1}"
 
 die() {
-    printf 'tests/%s: %s\n' "${0##*/}" "$*" >&2
+    printf '%s: %s\n' "$0" "$*" >&2
     exit 2
 }
 

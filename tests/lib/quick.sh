@@ -31,22 +31,20 @@ choose_tests() {
 }
 
 step_quick_lint() {
-    step_clippy
+    run_each lint_format lint_rust
 }
 
 step_quick_tests() {
     local filter programs
     choose_tests
-    need_packages "${UNIT_PACKAGES[@]}" && need_nextest && cargo nextest run --profile quick --workspace --all-features --locked --lib "${programs[@]}" \
+    need_packages "${UNIT_PACKAGES[@]}" && need_nextest && cargo nextest run --profile quick "${WORKSPACE[@]}" --lib "${programs[@]}" \
         --config 'profile.dev.package.muster-swim.opt-level=0' -E "$filter"
 }
 
 run_quick() {
     export CARGO_INCREMENTAL=1
     [ -d "$TARGET/debug/incremental" ] || echo "the first run in a clone takes up to six minutes; later runs take one or two"
-    restore_build_cache
-    run_step fmt "check formatting" show
-    run_step quick_lint "run clippy" show
-    run_step quick_tests "run the fast tests that the change affects" show
+    run_step quick_lint "check formatting and run clippy"
+    run_step quick_tests "run the fast tests that the change affects"
     report
 }

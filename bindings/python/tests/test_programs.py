@@ -1,11 +1,9 @@
-"""Interpreter shutdown, and the `muster` command that the package installs."""
+"""Interpreter shutdown."""
 
 from __future__ import annotations
 
 import subprocess
 import sys
-import sysconfig
-from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
@@ -24,12 +22,6 @@ def assert_exits_cleanly(program: str, *arguments: str) -> None:
     command = [sys.executable, "-W", "error", "-c", START + program, *arguments]
     ended = subprocess.run(command, capture_output=True, timeout=60, text=True)
     assert (ended.returncode, ended.stderr) == (0, "")
-
-
-def test_the_package_installs_the_command() -> None:
-    program = Path(sysconfig.get_path("scripts")) / "muster"
-    printed = subprocess.run([program, "--version"], capture_output=True, check=True, text=True).stdout
-    assert printed == f"muster {version('muster-cluster')}\n"
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,7 @@
 //! and clang, with warnings as errors, and run under AddressSanitizer and valgrind.
 //!
 //! Run them with `tests/run ffi`, which installs the library and sets `MUSTER_PREFIX`.
+//! `tests/run valgrind` also sets `MUSTER_VALGRIND`.
 
 mod sidecar;
 
@@ -26,12 +27,16 @@ enum Variant {
     Static,
 }
 
-const VARIANTS: [Variant; 4] = [
-    Variant::GccSanitized,
-    Variant::ClangSanitized,
-    Variant::Valgrind,
-    Variant::Static,
-];
+fn variants() -> &'static [Variant] {
+    match env::var_os("MUSTER_VALGRIND") {
+        Some(_) => &[Variant::Valgrind],
+        None => &[
+            Variant::GccSanitized,
+            Variant::ClangSanitized,
+            Variant::Static,
+        ],
+    }
+}
 
 const WARNINGS: [&str; 4] = ["-Wall", "-Wextra", "-Wpedantic", "-Werror"];
 
@@ -121,7 +126,7 @@ fn command(program: &Path, variant: Variant) -> Command {
 
 /// Builds and runs a test program in each configuration, each time against a new agent.
 fn run_with_agent(source: &str, settings: &[&str]) {
-    for variant in VARIANTS {
+    for &variant in variants() {
         let folder = TempDir::new().expect("write temporary files");
         let sidecar = Sidecar::start(folder.path(), settings);
         let program = build(&sources().join(source), variant, folder.path());
@@ -130,7 +135,7 @@ fn run_with_agent(source: &str, settings: &[&str]) {
 }
 
 fn run_without_agent(source: &str) {
-    for variant in VARIANTS {
+    for &variant in variants() {
         let folder = TempDir::new().expect("write temporary files");
         let program = build(&sources().join(source), variant, folder.path());
         run(command(&program, variant).arg(folder.path()));
@@ -194,7 +199,7 @@ fn missing_or_faulty_agents_cause_clear_errors() {
 
 #[test]
 fn an_event_stream_survives_agent_restarts() {
-    for variant in VARIANTS {
+    for &variant in variants() {
         let folder = TempDir::new().expect("write temporary files");
         let mut sidecar = Sidecar::start(folder.path(), &[]);
         let program = build(&sources().join("restart.c"), variant, folder.path());

@@ -7,11 +7,12 @@ export const SHARDS = 12;
 
 /**
  * Starts the voters `db-1` to `db-3`, and `web-1` to `web-N`, in the zones `a`, `b` and `c`.
+ * With five `voters`, two of the web members vote too.
  * `web-2` holds the lock `scheduler`, and `web-1` waits for it. The first three web members are
  * the workers of the shard group `orders`.
  */
-export async function startShop(webs = 3, flags = []) {
-  const cluster = new Cluster(["--voters", "3", ...flags]);
+export async function startShop(webs = 3, flags = [], voters = 3) {
+  const cluster = new Cluster(["--voters", `${voters}`, ...flags]);
   const zone = (number) => "abc"[(number - 1) % 3];
   for (const number of [1, 2, 3]) {
     const agent = await cluster.add(`db-${number}`, zone(number), "--tag", "role=db");
@@ -30,7 +31,7 @@ export async function startShop(webs = 3, flags = []) {
   cluster.agent("web-1").lock("scheduler", "web-1:9000");
   await until("the lock's waiter", async () => (await lock()).waiting === 1);
   await balanced(cluster, 3);
-  await cluster.settled(3);
+  await cluster.settled(voters);
   return cluster;
 }
 

@@ -17,18 +17,17 @@ from .systems import DEPLOY_BOUNDARY, GRACE, SESSION_TIMEOUT, TIME_BOUNDARY, Mus
 
 WORKERS = 10
 
-# Each row's title, and Muster's target.
-ROWS = {
-    "A worker is killed: all its shards have new owners": "0.1 s",
-    "Its host is switched off": "3.5 s",
-    "An eleventh worker joins: the table is even": "0.5 s",
-    "Shards moved by that join": "93",
-    "Other shards paused by that join": "0",
-    "Every agent or server is restarted in turn: shards moved": "0",
-    "Shards paused by those restarts": "0",
-    "Every worker is restarted in turn, with `grace`: shards that changed their worker": "0",
-    "Shards of other workers paused by each of those restarts": "0",
-}
+ROWS = [
+    "A worker is killed: all its shards have new owners",
+    "Its host is switched off",
+    "An eleventh worker joins: the table is even",
+    "Shards moved by that join",
+    "Other shards paused by that join",
+    "Every agent or server is restarted in turn: shards moved",
+    "Shards paused by those restarts",
+    "Every worker is restarted in turn, with `grace`: shards that changed their worker",
+    "Shards of other workers paused by each of those restarts",
+]
 
 
 def fail(fleet: Fleet, host: Host, whole_host: bool) -> float:
@@ -121,4 +120,4 @@ def run(network: Network, repetitions: int) -> None:
         f"{TIME_BOUNDARY} s (the default is 30 s), or {DEPLOY_BOUNDARY} s in the last two rows to outlast a restart. "
         f"The failed host is not the coordinator or a ZooKeeper server. Times are medians of {repetitions} repetitions."
     )
-    table("Speed", note, ["", "Target", *columns], zip(ROWS, ROWS.values(), *columns.values()))
+    table("Speed", note, ["", *columns], zip(ROWS, *columns.values()))

@@ -1,0 +1,137 @@
+# The steps of `tests/run release`, which check what is shipped. Source this after steps.sh.
+
+readonly CONTAINER_PACKAGES=(dockerd:docker.io docker:docker.io docker-compose:docker-compose)
+
+readonly RELEASE_STEPS=(
+    "features:lint the core without its features, and the fuzz targets"
+    "determinism:check that a seed gives the same simulation with and without debug assertions"
+    "valgrind:the C and C++ programs under valgrind, with libmuster as it is shipped"
+    "wheel:build the wheels as the manual says, and run the Python tests with one of them"
+    "install:cargo install from a Git repository, and a dry run of cargo publish"
+    "container:the image, the compose file, and the packages in a clean Debian, on a private Docker daemon"
+    "bench:run each benchmark and one experiment once"
+    "peers:short runs of the comparison with other programs and of the failover benchmark"
+    "upgrade:mixed clusters with each earlier release"
+)
+
+# Runs a command with a release profile that builds quickly.
+quick_release() {
+    CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 CARGO_PROFILE_RELEASE_OPT_LEVEL=1 "$@"
+}
+
+# Builds libmuster as it is shipped, and the static binary for the container image. Both share their dependencies, have
+# no debug assertions, and are less optimized than a release.
+build_shipped() {
+    MUSTER_STATIC=$(realpath -m "$TARGET/ffi/muster")
+    export MUSTER_STATIC
+    quick_release cargo build --profile ffi --package muster-ffi --locked --quiet &&
+        quick_release cargo rustc --profile ffi --package muster-cluster --bin muster --locked --quiet -- \
+            -C target-feature=+crt-static
+}
+
+# The fuzz targets are only checked: an instrumented build takes seven minutes, and is left to tests/fuzz/run. `--config`
+# applies the workspace's profiles, so that most dependencies are already checked. Nothing is linked, so libFuzzer's C++
+# sources need not be compiled.
+step_features() {
+    cargo clippy --package muster-swim --locked -- -D warnings &&
+        CUSTOM_LIBFUZZER_PATH=/dev/null cargo clippy --manifest-path tests/fuzz/.crate/Cargo.toml --config Cargo.toml \
+            --target-dir "$TARGET" --locked -- -D warnings
+}
+
+step_determinism() {
+    local scenario run=(--members 20 --seeds 3 --output json) output="$TARGET/output"
+    build_shipped || return
+    for scenario in partition lossy slow-members rolling-restart; do
+        echo "muster simulate $scenario ${run[*]}: comparing builds with and without debug assertions"
+        "$MUSTER_BIN" simulate "$scenario" "${run[@]}" >"$output" || return
+        "$MUSTER_STATIC" simulate "$scenario" "${run[@]}" | cmp "$output" - || return
+    done
+}
+
+step_valgrind() {
+    need_packages valgrind:valgrind && build_shipped && MUSTER_VALGRIND=1 test_c_programs "$TARGET/ffi"
+}
+
+step_wheel() {
+    local wheels
+    wheels=$(realpath -m "$TARGET/wheels")
+    build_shipped && need_packages "${BINDINGS_PACKAGES[@]}" && need_python twine twine==7.0.0 || return
+    rm -rf "$wheels" && install_lines Python | sed "s|^pip install|pip wheel --quiet --no-deps --wheel-dir $wheels|" >"$wheels.sh" &&
+        # The portable wheel has another linker, so Cargo can reuse nothing for it.
+        echo "export CARGO_PROFILE_FFI_OPT_LEVEL=0" >>"$wheels.sh" &&
+        install_lines Python 2 | sed -n "s|pip wheel|& --quiet --wheel-dir $wheels/anywhere|p" >>"$wheels.sh" &&
+        MUSTER_ROOT=$PWD URL=file://$(make_repository) CARGO_TARGET_DIR=$(realpath "$TARGET") PATH="$MUSTER_PYTHON:$PATH" \
+            GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=core.hooksPath GIT_CONFIG_VALUE_0=$PWD/tests/lib/hooks \
+            quick_release bash -e "$wheels.sh" &&
+        "$MUSTER_PYTHON/twine" check --strict "$wheels"/*.whl "$wheels"/anywhere/*manylinux*.whl || return
+    need_python wheel "${TEST_PYTHON[@]}" &&
+        install_wheel "$wheels" && run_pytest tests/wheel.py &&
+        install_wheel "$wheels/anywhere" && run_pytest tests/wheel.py tests muster
+}
+
+# Replaces the installed wheel with the one in the given directory.
+install_wheel() {
+    "$MUSTER_PYTHON/pip" uninstall --quiet --yes muster-cluster &&
+        "$MUSTER_PYTHON/pip" install --quiet --disable-pip-version-check "$1"/muster_cluster-*.whl
+}
+
+# `install_lines HEADING [N]`: prints the Nth code block (default: the first) under a heading of docs/install.md.
+install_lines() {
+    sed -n "/^## $1\$/,/^## /p" docs/install.md | awk -v wanted="${2:-1}" '/^```/ { fences++; next } fences == 2 * wanted - 1'
+}
+
+# Commits the working tree to a new repository, and prints its path.
+make_repository() {
+    local folder tree git=(git -c user.name=muster -c user.email=muster@localhost)
+    folder=$(realpath -m "$TARGET/repository")
+    rm -rf "$folder" "$folder.index" && mkdir -p "$folder" &&
+        GIT_INDEX_FILE=$folder.index git add --all && tree=$(GIT_INDEX_FILE=$folder.index git write-tree) &&
+        git archive "$tree" | tar -x -C "$folder" &&
+        "${git[@]}" -C "$folder" init --quiet && "${git[@]}" -C "$folder" add --all --force &&
+        "${git[@]}" -C "$folder" commit --quiet --message "Snapshot" && echo "$folder"
+}
+
+step_install() {
+    local into="$TARGET/installed" crate
+    build_shipped && rm -rf "$into" && mkdir -p "$into/built" && cp -a "$TARGET/ffi" "$into/built/" &&
+        install_lines Rust >"$into.sh" || return
+    # Reuse the dependencies that are already built. Use a copy, because Cargo moves the binary out of the directory.
+    sed -i "s|^cargo install|& --quiet --profile ffi --target-dir $into/built --root $into|" "$into.sh"
+    # Cargo always rebuilds the crates that come from the repository, so do not optimise them.
+    for crate in muster-swim muster-client muster-cluster; do
+        sed -i "s|^cargo install|& --config profile.ffi.package.$crate.opt-level=0|" "$into.sh"
+    done
+    URL=file://$(make_repository) quick_release bash -e "$into.sh" && "$into/bin/muster" --version &&
+        cargo publish --workspace --dry-run --no-verify --allow-dirty --locked
+}
+
+step_container() {
+    need_root "a Docker daemon" container && need_packages "${CONTAINER_PACKAGES[@]}" && need_static_busybox &&
+        build_shipped && make_packages && run_tests 'binary(container)' --success-output final
+}
+
+# Builds the packages twice, so that a test can check that they are reproducible.
+make_packages() {
+    MUSTER_PACKAGES=$(realpath -m "$TARGET/dist") MUSTER_PACKAGES_AGAIN=$(realpath -m "$TARGET/dist-again")
+    export MUSTER_PACKAGES MUSTER_PACKAGES_AGAIN
+    need_deb && need_debian || return
+    local folder
+    for folder in "$MUSTER_PACKAGES" "$MUSTER_PACKAGES_AGAIN"; do
+        sidecar/deploy/package --binary "$MUSTER_STATIC" --output "$folder" || return
+    done
+}
+
+step_bench() {
+    export MUSTER_BUILT="$TARGET/debug"
+    tests/bench/run --smoke && tests/simulation/experiments/run --reduced --only e4
+}
+
+step_peers() {
+    need_root "a network namespace" peers && need_packages "${CLUSTER_PACKAGES[@]}" || return
+    export MUSTER_BUILT="$TARGET/debug"
+    tests/bench/peers --quick && tests/bench/failover --smoke
+}
+
+step_upgrade() {
+    need_root "a network namespace" upgrade && tests/compat/upgrade
+}
