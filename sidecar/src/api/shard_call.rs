@@ -110,6 +110,8 @@ impl ShardCall {
             Timer::after(pause).await;
             pause = (pause * 2).min(MAX_PAUSE);
             lookup = match self.look_up().await {
+                // If the agent ran late, the last attempt still has the cause.
+                Ok(_) if self.time_left().is_zero() => return Some(attempt.called),
                 Ok(lookup) => lookup,
                 Err(ShardFailure::Command(_) | ShardFailure::Shard(ShardError::Stopped)) => {
                     return Some(not_sent(NotDone::Leaving.as_str()));

@@ -493,6 +493,10 @@ impl Calls {
         while let Some(timer) = self.caller.timers.take_due(cx.now) {
             match timer {
                 Timer::Deadline(number) => {
+                    if let Some(outcome) = self.expire_own(number, cx) {
+                        self.finish(number, outcome, cx);
+                        continue;
+                    }
                     let open = self.caller.open.get(&number);
                     let outcome = match open.map(|open| (open.sent_to, open.begun)) {
                         Some((None, _)) => CallOutcome::NotDone(NotDone::Unreached),

@@ -322,6 +322,43 @@ fn a_callee_paused_past_the_deadline_does_not_begin_the_call() {
     }
 }
 
+/// A member knows whether its own consumer has begun, however late its timers fire.
+#[test]
+fn a_member_paused_past_the_deadline_reports_the_exact_outcome_of_a_call_to_itself() {
+    let expired = CallOutcome::NotDone(NotDone::Expired);
+    for (begins, outcome) in [
+        (false, expired.clone()),
+        (true, CallOutcome::Unknown(Unknown::AtWork)),
+    ] {
+        let (mut cluster, pids) = agreed(1, 3);
+        let pid = pids[1];
+        cluster.attend(pid, &topic(), 1);
+        let wanted = NewCall {
+            deadline: ms(100),
+            ..to(&cluster, pid, b"")
+        };
+        for _ in ["offered", "queued"] {
+            cluster.call(pid, wanted.clone()).expect("it is known");
+        }
+        cluster.run_for(ms(50));
+        let offers = offered(&mut cluster, pid);
+        if begins {
+            let begun = cluster.begin_call(pid, offers[0].1.id);
+            begun.expect("the call is pending");
+        }
+        cluster.pause(pid);
+        cluster.run_for(ms(100));
+        cluster.resume(pid);
+        cluster.run_for(ms(50));
+        let news = cluster.take_calls(pid).into_iter();
+        let reported = news.filter_map(|news| match news {
+            CallNews::Told { outcome, .. } => Some(outcome),
+            CallNews::Over { .. } | CallNews::Offered { .. } | CallNews::Begun { .. } => None,
+        });
+        assert_eq!(Vec::from_iter(reported), [outcome, expired.clone()]);
+    }
+}
+
 #[test]
 fn a_call_of_uncertain_age_begins_after_the_caller_confirms_it() {
     let (mut cluster, pids) = agreed(3, 5);

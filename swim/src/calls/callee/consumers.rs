@@ -215,6 +215,27 @@ impl Calls {
         }
     }
 
+    /// Expires a call from this member to itself at its deadline, and returns the outcome. `None`
+    /// for any other call, and for one that is running or that another caller still waits for.
+    ///
+    /// The offer normally expires [`SLACK`] earlier, but not if the process runs late.
+    pub(in crate::calls) fn expire_own(
+        &mut self,
+        number: u64,
+        cx: &mut Context<'_>,
+    ) -> Option<CallOutcome> {
+        let caller = (self.callee.own.clone()?, number);
+        let id = *self.callee.numbers.get(&caller)?;
+        let offer = self.callee.offers.get(&id)?;
+        if offer.callers.len() == 1 {
+            self.expire(id, cx);
+        }
+        let Stage::Done(outcome) = &self.callee.offers.get(&id)?.stage else {
+            return None;
+        };
+        Some(outcome.clone())
+    }
+
     /// The shard to which a call is addressed.
     pub(crate) fn called_shard(&self, id: OfferId) -> Option<u32> {
         self.callee.offers.get(&id)?.shard
