@@ -15,7 +15,7 @@ use rustix::net::sockopt::socket_error;
 use smol::Async;
 use smol::io::{AsyncRead, AsyncWrite};
 
-pub(crate) use self::readiness::{Readable, Sources};
+pub(crate) use self::readiness::{Readable, Sources, check_sockets};
 
 /// A non-blocking connection. Clones share the socket.
 #[derive(Debug)]

@@ -111,7 +111,8 @@ impl Reactor {
             if let Poll::Ready(result) = future.as_mut().poll(&mut context) {
                 return result;
             }
-            if !self.wakeup.pending.load(Ordering::SeqCst) || checked.elapsed() >= BUSY_INTERVAL {
+            let is_due = self.sources.take_check_request() || checked.elapsed() >= BUSY_INTERVAL;
+            if is_due || !self.wakeup.pending.load(Ordering::SeqCst) {
                 self.wait();
                 checked = Instant::now();
             }

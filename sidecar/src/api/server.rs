@@ -29,6 +29,7 @@ use super::socket::Listener;
 use super::stream::ResponseBody;
 use super::timer::HeadTimer;
 use crate::agent::AcceptErrorLog;
+use crate::connection::check_sockets;
 
 /// The server's limits. Each has a test.
 #[derive(Clone, Copy, Debug)]
@@ -230,6 +231,9 @@ impl Server {
                     continue;
                 }
             };
+            // A request that the client sent on an earlier connection must be read first, so that
+            // its calls are delivered in order.
+            check_sockets().await;
             let (stopped, alive) = (self.stopped.clone(), self.alive.clone());
             let (context, bounds) = (self.context.clone(), self.bounds);
             // If this pool is full, the request may still fit into another.

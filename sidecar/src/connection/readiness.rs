@@ -7,11 +7,13 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker, ready};
 
 use rustix::event::epoll::{self, EventData, EventFlags};
 use smol::Async;
+use smol::future::yield_now;
 
 /// The first token of a stream socket. Lower ones belong to the owner of the epoll set.
 const FIRST_TOKEN: u64 = 1 << 32;
@@ -25,6 +27,7 @@ thread_local! {
 pub(crate) struct Sources {
     pub(crate) epoll: OwnedFd,
     table: Mutex<Table>,
+    is_check_requested: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -49,10 +52,27 @@ pub(crate) struct Entered(Option<Arc<Sources>>);
 #[derive(Debug)]
 pub(crate) struct Readable(Option<(Arc<Sources>, u64)>);
 
+/// Yields until this thread has checked its sockets, and scheduled the tasks of the readable ones.
+/// A busy thread otherwise checks them only at intervals.
+pub(crate) async fn check_sockets() {
+    if let Some(sources) = CURRENT.with_borrow(Clone::clone) {
+        sources.is_check_requested.store(true, Ordering::Relaxed);
+        yield_now().await;
+    }
+}
+
 impl Sources {
     pub(crate) fn new(epoll: OwnedFd) -> Arc<Sources> {
-        let table = Mutex::default();
-        Arc::new(Sources { epoll, table })
+        Arc::new(Sources {
+            epoll,
+            table: Mutex::default(),
+            is_check_requested: AtomicBool::new(false),
+        })
+    }
+
+    /// Whether a task is in [`check_sockets`]. Returns true once for each request.
+    pub(crate) fn take_check_request(&self) -> bool {
+        self.is_check_requested.swap(false, Ordering::Relaxed)
     }
 
     /// Makes this thread's new sockets join the set. It must wait on the set meanwhile.
