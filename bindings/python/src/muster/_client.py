@@ -533,8 +533,12 @@ class Events(Closing):
             _lib.types_of(types),
         )
         self._owned = _lib.Owned("event stream", handle)
-        # Holds an event until it is converted, so that it is not lost if a signal handler raises.
+        # A signal handler may raise after any call. So an event stays in `_slot` until it is in
+        # `_ready`, and no call comes between taking it from there and returning it to the program.
         self._slot = _lib.ffi.new("muster_event **")
+        self._ready: Optional[model.Event] = None
+        #: The cursors of the last event that was converted, and of the one before the ready event.
+        self._converted = self._returned = since or None
         self._turns: "list[object]" = []
         self._bell: Optional[Bell] = None
 
@@ -544,6 +548,11 @@ class Events(Closing):
 
     def next_now(self) -> Optional[model.Event]:
         """Returns the next event if one is ready. Never blocks."""
+        self._fetch()
+        event, self._ready = self._ready, None
+        return event
+
+    def _fetch(self) -> None:
         turn = object()
         # Not a lock: a signal handler may raise just after `acquire` returns, which would leave it
         # held. A token that is created beforehand can always be removed.
@@ -551,36 +560,46 @@ class Events(Closing):
             self._turns.append(turn)
             if self._turns[0] is not turn:
                 raise WrongUse("this event stream is already being read: give each thread its own")
-            return self._take(self._owned.use())
+            self._convert(self._owned.use())
         finally:
             if turn in self._turns:
                 self._turns.remove(turn)
 
-    def _take(self, handle: Any) -> Optional[model.Event]:
+    @property
+    def _has_event(self) -> bool:
+        return self._ready is not None or self._slot[0] != _lib.ffi.NULL
+
+    def _convert(self, handle: Any) -> None:
         slot = self._slot
-        if slot[0] == _lib.ffi.NULL:
+        if not self._has_event:
+            self._returned = self._converted
             _lib.call_for_status(_lib.lib.muster_events_next, handle, slot)
         if slot[0] == _lib.ffi.NULL:
-            return None
+            return
         try:
-            event = event_from(slot[0])
+            self._ready = event = event_from(slot[0])
         except VersionMismatch:
             # Drop the event, or the stream would never get past it.
             _drop(slot)
             raise
+        self._converted = event.cursor
         _drop(slot)
-        return event
 
     def wait(self, timeout: Optional[float] = None) -> Optional[model.Event]:
         """Waits for the next event. Returns None after ``timeout`` seconds."""
-        with self._waits.reading(self.close, indefinite=True):
-            return self._next(Deadline(timeout))
+        self._await(timeout)
+        event, self._ready = self._ready, None
+        return event
 
-    def _next(self, deadline: Deadline) -> Optional[model.Event]:
+    def _await(self, timeout: Optional[float]) -> None:
+        with self._waits.reading(self.close, indefinite=True):
+            self._fetch_until(Deadline(timeout))
+
+    def _fetch_until(self, deadline: Deadline) -> None:
         while True:
-            event = self.next_now()
-            if event is not None or deadline.is_over:
-                return event
+            self._fetch()
+            if self._ready is not None or deadline.is_over:
+                return
             bell = self._bell = self._bell or Bell()
             # Keep the handle alive, so that its descriptor is not reused during the wait.
             handle = self._owned.use()
@@ -590,6 +609,8 @@ class Events(Closing):
     def cursor(self) -> Optional[str]:
         """The cursor from which another stream can resume."""
         handle = self._owned.use()
+        if self._has_event:
+            return self._returned
         response = _lib.call_for_handle("muster_response", _lib.lib.muster_events_cursor, handle)
         return _lib.body_of(response) or None
 
@@ -615,9 +636,10 @@ class Events(Closing):
 
     def __next__(self) -> model.Event:
         try:
-            event = self.wait()
+            self._await(None)
         except Closed:
-            event = None
+            raise StopIteration from None
+        event, self._ready = self._ready, None
         if event is None:
             raise StopIteration
         return event

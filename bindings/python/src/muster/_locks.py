@@ -224,7 +224,11 @@ class Lost(threading.Event):
         return super().is_set() or self._lease.reason is not None
 
     def wait(self, timeout: Optional[float] = None) -> bool:
-        return self.is_set() or super().wait(timeout) or self.is_set()
+        deadline = Deadline(timeout)
+        while not self.is_set() and not super().wait(deadline.step):
+            if deadline.is_over:
+                return self.is_set()
+        return True
 
 
 class Lock(Held, Closing):

@@ -78,9 +78,7 @@ class Worker(BaseWorker[Shard, Call], Closing):
         if getattr(self._local, "is_inside", False):
             raise WrongUse("work cannot wait for its own worker: call `leave` instead")
         deadline = Deadline(timeout)
-        # Wake up regularly. A signal that arrives just before the wait, or in another thread, does
-        # not interrupt it, and Python runs the handler only afterwards.
-        while not self._done.wait(min(deadline.left, _lib.CHECK_INTERVAL)):
+        while not self._done.wait(deadline.step):
             if deadline.is_over:
                 return False
         self._raise_error()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import select
+import threading
 import time
 from types import TracebackType
 from typing import Any, Callable, Dict, Generator, Optional, Type, TypeVar
@@ -181,15 +182,27 @@ class Deadline:
         if self.is_over:
             raise last or _questions.silent(socket, self._timeout)
 
+    @property
+    def step(self) -> float:
+        """How long this thread may sleep in one system call.
+
+        The main thread wakes up regularly. A signal that arrives just before it sleeps, or in
+        another thread, does not interrupt the sleep, and Python runs the handler only afterwards.
+        """
+        is_main = threading.current_thread() is threading.main_thread()
+        return min(self.left, _lib.CHECK_INTERVAL) if is_main else self.left
+
     def wait(self, *descriptors: int) -> None:
-        """Waits until a descriptor is readable or ``left`` seconds have passed."""
+        """Waits until a descriptor is readable or the deadline has passed."""
         if not hasattr(select, "poll"):  # eventlet removes `poll`, and patches `select` instead.
-            select.select(descriptors, [], [], self.left)
+            while not select.select(descriptors, [], [], self.step)[0] and not self.is_over:
+                pass
             return
         poller = select.poll()
         for descriptor in descriptors:
             poller.register(descriptor, select.POLLIN)
-        poller.poll(self.left * 1000 + 1)
+        while not poller.poll(self.step * 1000 + 1) and not self.is_over:
+            pass
 
 
 class Bell:
