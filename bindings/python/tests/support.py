@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
-import contextlib
+import faulthandler
+import inspect
 import os
 import signal
-import socket
 import subprocess
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
-from typing import Any, Callable, Dict, Iterator, List, Optional, Tuple
+from socketserver import TCPServer
+from typing import Any, Callable, Dict, Generator, Iterator, List, Optional, Tuple
 
 import pytest
 
 import muster
+
+#: A loopback address that only this process uses. Tests can run in several processes, and must not
+#: take or contact the port of an agent that another test has killed.
+HOST = ".".join(map(str, (0x7F800000 + os.getpid()).to_bytes(4, "big")))
 
 
 class Sidecar:
@@ -32,7 +37,7 @@ class Sidecar:
         binary = os.environ["MUSTER_BIN"]
         command = [binary, "agent", "--cluster=test", "--preset=local"]
         if not any(flag.startswith("--bind=") for flag in self._more):
-            command.append("--bind=127.0.0.1:0")
+            command.append(f"--bind={HOST}:0")
         command += [f"--name={self.name}", f"--socket={self.socket}", "--exit-with-parent"]
         self.process = subprocess.Popen([*command, *self._more], stdout=subprocess.DEVNULL)
         muster.Client(self.socket, wait=20)
@@ -43,6 +48,11 @@ class Sidecar:
     @property
     def addr(self) -> str:
         return self.client().member(self.name).addr
+
+    def await_subscribers(self, count: int) -> None:
+        """Waits until this many event streams have started. Each has every later event."""
+        line = f"muster_subscribers {count}.0"
+        eventually(lambda: line in self.client().request("GET", "/metrics").splitlines())
 
     def stop(self) -> None:
         """Stops it gracefully."""
@@ -84,9 +94,8 @@ def sidecar(cluster: Callable[..., Sidecar]) -> Sidecar:
 @pytest.fixture
 def trio(cluster: Callable[..., Sidecar], tmp_path: Path) -> List[Sidecar]:
     """Three voters that find each other again after a restart."""
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(3)]
-        addresses = [f"127.0.0.1:{one.getsockname()[1]}" for one in sockets]
+    # These ports are below the ephemeral range, so nothing takes them during a restart.
+    addresses = [f"{HOST}:{port}" for port in (7001, 7002, 7003)]
     # The long lease lets locks survive a restart on a slow machine too.
     common = ["--lease=5s", *(f"--join={address}" for address in addresses)]
     sidecars = [
@@ -170,8 +179,13 @@ class Web(HTTPServer):
     status = 200
 
     def __init__(self) -> None:
-        super().__init__(("127.0.0.1", 0), Handler)
+        super().__init__((HOST, 0), Handler)
         self.requests: List[Tuple[str, int]] = []
+
+    def server_bind(self) -> None:
+        # `HTTPServer` would look up the name of the address in DNS.
+        TCPServer.server_bind(self)
+        self.server_port = self.server_address[1]
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -197,6 +211,25 @@ def web() -> Iterator[Web]:
         thread.join()
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, Any, Any]:
+    """Fails a test that hangs, with the stack of every thread. Its fixtures then stop its processes,
+    before `faulthandler_timeout` would terminate pytest."""
+    limit = float(item.config.getini("faulthandler_timeout")) * 3 / 4
+
+    def fail(*_: Any) -> None:
+        faulthandler.dump_traceback(2)
+        pytest.fail(f"the test did not finish within {limit} s")
+
+    before = signal.signal(signal.SIGALRM, fail)
+    signal.setitimer(signal.ITIMER_REAL, limit)
+    try:
+        return (yield)
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)
+        signal.signal(signal.SIGALRM, before)
+
+
 @pytest.fixture(autouse=True)
 def interruptible() -> Iterator[None]:
     """Restores the Ctrl-C handler. A shell's background jobs ignore SIGINT, and Python inherits
@@ -210,7 +243,10 @@ def interruptible() -> Iterator[None]:
 def names_of_doctests(request: pytest.FixtureRequest, doctest_namespace: Dict[str, Any]) -> None:
     """Defines SOCKET and OTHER_SOCKET for the doctests."""
     if type(request.node).__name__ == "DoctestItem":
-        doctest_namespace["SOCKET"] = request.getfixturevalue("sidecar").socket
+        # The examples show this address.
+        one = request.getfixturevalue("cluster")("n1", "--bind=127.0.0.1:0")
+        one.client().coordinator(wait=20)
+        doctest_namespace["SOCKET"] = one.socket
         folder = request.getfixturevalue("tmp_path")
         doctest_namespace["OTHER_SOCKET"] = str(folder / "other.sock")
 
@@ -222,22 +258,17 @@ def eventually(check: Callable[[], Any], patience: float = 20.0) -> Any:
         found = check()
         if found:
             return found
-        assert time.monotonic() < end, "the condition was not met in time"
+        assert time.monotonic() < end, f"waited {patience} s, and the result is still {found!r}:\n{source_of(check)}"
         time.sleep(0.02)
+
+
+def source_of(function: Callable[[], Any]) -> str:
+    try:
+        return inspect.getsource(function)
+    except (OSError, TypeError):
+        return repr(function)
 
 
 def watch_from_now(client: muster.Client, **options: Any) -> muster.Events:
     """Opens a stream that has every later event, even if the agent reads its request late."""
     return client.watch(since=client.members().cursor, **options)
-
-
-def not_done(call: Callable[[], Any]) -> muster.NotDone:
-    """Returns the error of a call that expires. An agent that is not scheduled in the last 10 ms
-    before the deadline reports `unknown`, and then the call is repeated."""
-
-    def attempt() -> Optional[muster.NotDone]:
-        with pytest.raises((muster.NotDone, muster.OutcomeUnknown)) as caught:
-            call()
-        return caught.value if isinstance(caught.value, muster.NotDone) else None
-
-    return eventually(attempt)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import os
+import shlex
 import subprocess
 import threading
 from pathlib import Path
@@ -14,14 +15,14 @@ import pytest
 import muster
 from muster import Agent, EventType
 from muster.model import Event
-from support import eventually, watch_from_now
+from support import HOST, eventually, watch_from_now
 
 
 def settings(folder: Path, name: str) -> "dict[str, Any]":
     return {
         "name": name,
         "cluster": "test",
-        "bind": "127.0.0.1:0",
+        "bind": f"{HOST}:0",
         "socket": str(folder / f"{name}.sock"),
         "preset": "local",
     }
@@ -70,21 +71,19 @@ def test_all_invalid_settings_are_reported_together(tmp_path: Path) -> None:
 
 
 def test_holding_the_gil_does_not_stall_the_agent(tmp_path: Path, sidecar: Any) -> None:
-    """The agent stays responsive while another thread holds the GIL for 5 s."""
-    with watch_from_now(sidecar.client()) as events:
-        with Agent(**settings(tmp_path, "a"), join=[sidecar.addr]) as agent:
-            await_event(events, EventType.MEMBER_UP, "a")
-
-            def is_unsuspected() -> bool:
-                ctypes.PyDLL(None).sleep(5)
-                agent.check()
-                seen = {event.type for event in iter(lambda: events.wait(0.2), None)}
-                assert EventType.MEMBER_DEAD not in seen
-                return seen.isdisjoint({EventType.MEMBER_SUSPECT, EventType.MEMBER_UNREACHABLE})
-
-            # A busy host can cause a suspicion too, but the GIL would cause one in every attempt.
-            eventually(is_unsuspected)
-            assert sidecar.client().member("a").state is muster.State.ALIVE
+    """The GIL is held until the agent has served a local client and another member."""
+    with Agent(**settings(tmp_path, "a"), join=[sidecar.addr]) as agent:
+        eventually(lambda: (member := sidecar.client().members().get("a")) and member.verdict is muster.Verdict.UP)
+        binary, output = shlex.quote(os.environ["MUSTER_BIN"]), tmp_path / "output"
+        script = f"""
+            exec >{output} 2>&1
+            {binary} tag set gil=held --socket {agent.socket}
+            {binary} call a nothing --deadline 20s --socket {sidecar.socket}
+        """
+        # Unlike `os.system`, a call through `PyDLL` does not release the GIL.
+        ctypes.PyDLL(None).system(script.encode())
+        assert "has no consumer" in output.read_text()
+        assert agent.client().member("a").tags == {"gil": "held"}
 
 
 def test_check_raises_after_a_leave_request(tmp_path: Path) -> None:

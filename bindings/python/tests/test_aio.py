@@ -25,12 +25,12 @@ def test_a_hundred_clients_need_no_thread(sidecar: Any) -> None:
         return ""
 
     async def main() -> None:
-        threads = threading.active_count()
+        threads = set(threading.enumerate())
         ready = asyncio.Semaphore(0)
         tasks = [asyncio.create_task(watch(aio.Client(sidecar.socket), ready)) for _ in range(100)]
         for _ in tasks:
             await asyncio.wait_for(ready.acquire(), 30)
-        assert threading.active_count() == threads
+        assert set(threading.enumerate()) <= threads
         with sidecar.client().attach("web"):
             assert await asyncio.wait_for(asyncio.gather(*tasks), 30) == ["web"] * 100
 

@@ -7,16 +7,16 @@ import contextlib
 import gc
 import itertools
 import os
-import signal
 import threading
-import time
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Callable, Iterator, List
 
 import pytest
 
 import muster
 from muster import Outcome, aio
-from support import eventually, not_done
+from interrupts import LONG, ctrl_c, is_interrupted
+from support import eventually
 
 
 @contextlib.contextmanager
@@ -62,6 +62,16 @@ def test_calls_and_answers_carry_binary_data(sidecar: Any) -> None:
             assert called.outcome is Outcome.ANSWERED
 
 
+def test_consecutive_calls_on_new_connections_are_delivered_in_order(sidecar: Any) -> None:
+    client = sidecar.client()
+    with client.inbox("count") as inbox:
+        for _ in range(1000):
+            pending = [client.call_all("n1", "count", body, deadline=30) for body in "12"]
+            for body, outcomes in zip([b"1", b"2"], pending):
+                call = take(inbox)
+                assert call.body == body and call.answer() and next(outcomes).outcome is Outcome.ANSWERED
+
+
 def test_not_done_gives_the_cause_and_the_next_step(sidecar: Any) -> None:
     client = sidecar.client()
     with pytest.raises(muster.NotDone, match="n1 did not execute 'kill'.*start one") as caught:
@@ -104,7 +114,6 @@ def test_call_all_returns_failures_as_values(cluster: Any) -> None:
 
 def test_an_unanswered_call_is_unknown_immediately_and_queued_calls_survive(sidecar: Any) -> None:
     client = sidecar.client()
-    start = time.monotonic()
     with client.inbox("kill") as inbox:
         forgotten, waiting = (client.call_all("n1", "kill", body, deadline=30) for body in "12")
         assert take(inbox).body == b"1"
@@ -112,7 +121,6 @@ def test_an_unanswered_call_is_unknown_immediately_and_queued_calls_survive(side
         assert outcome(next(forgotten)) == (Outcome.UNKNOWN, "consumer-gone")
         assert call.body == b"2" and call.answer("done") and not call.answer("twice")
         assert next(waiting).answer == b"done"
-    assert time.monotonic() - start < 30
 
 
 def test_a_call_whose_handler_raises_is_unknown_immediately(sidecar: Any) -> None:
@@ -152,7 +160,9 @@ def test_an_expired_call_does_not_start(sidecar: Any) -> None:
     with client.inbox("kill") as inbox:
         first = client.call_all("n1", "kill", b"1", deadline=30)
         call = take(inbox)
-        eventually(lambda: not_done(lambda: client.call("n1", "kill", b"2", deadline=0.1)).reason == "expired")
+        with pytest.raises(muster.NotDone) as caught:
+            client.call("n1", "kill", b"2", deadline=0.1)
+        assert caught.value.reason == "expired"
         last = client.call_all("n1", "kill", b"3", deadline=30)
         assert call.answer() and next(first).outcome is Outcome.ANSWERED
         assert take(inbox).body == b"3"
@@ -210,49 +220,59 @@ def test_another_thread_may_close_an_inbox_but_not_read_it(sidecar: Any) -> None
     assert len(errors) == 1 and call.answer(b"done") and next(outcomes).answer == b"done"
 
 
-@pytest.mark.parametrize("what", ["call", "inbox"])
+@pytest.mark.parametrize("what", ["call", "call_all", "inbox"])
 def test_ctrl_c_ends_a_wait(sidecar: Any, what: str) -> None:
     client = sidecar.client()
-    main = threading.main_thread().ident
-    assert main is not None
-    with client.inbox("kill") as inbox:
-        start = time.monotonic()
-        with pytest.raises(KeyboardInterrupt):
-            threading.Timer(0.3, signal.pthread_kill, [main, signal.SIGINT]).start()
-            client.call("n1", "kill", deadline=30) if what == "call" else inbox.wait(60)
-        assert time.monotonic() - start < 30
+    with client.inbox("kill") as inbox, ctrl_c():
+        if what == "call":
+            client.call("n1", "kill", deadline=LONG)
+        elif what == "call_all":
+            next(client.call_all("n1", "kill", deadline=LONG))
+        else:
+            inbox.wait(LONG)
 
 
-def test_exceptions_of_signal_handlers_lose_no_call(sidecar: Any) -> None:
-    class Now(Exception):
-        pass
-
-    def interrupt(*_: Any) -> None:
-        raise Now
-
+def test_exceptions_of_signal_handlers_in_an_idle_inbox_lose_no_call(sidecar: Any) -> None:
     client = sidecar.client()
-    results: List[muster.Called] = []
-    before = signal.signal(signal.SIGALRM, interrupt)
-    try:
-        with client.inbox("count") as inbox:
-            asked = [client.call_all("n1", "count", str(n), deadline=30) for n in range(200)]
-            asking = threading.Thread(target=lambda: results.extend(next(one) for one in asked))
-            asking.start()
-            moments = itertools.cycle([0.0005, 0.001, 0.002, 0.004, 0.1])
-            for moment in itertools.takewhile(lambda _: asking.is_alive(), moments):
-                with contextlib.suppress(Now):
-                    signal.setitimer(signal.ITIMER_REAL, moment)
-                    call = inbox.wait(1)
-                    assert call is None or call.answer(call.body)
-                    signal.setitimer(signal.ITIMER_REAL, 0)
-    finally:
-        signal.setitimer(signal.ITIMER_REAL, 0)
-        signal.signal(signal.SIGALRM, before)
-    # A call that had started when the handler raised is unknown. All others were answered.
-    assert {called.outcome for called in results} <= {Outcome.ANSWERED, Outcome.UNKNOWN}
-    done = [n for n, called in enumerate(results) if called.answer]
-    assert len(results) == 200 and done
-    assert all(results[n].answer == str(n).encode() for n in done)
+    with client.inbox("count") as inbox:
+        for point in itertools.count():
+            was_interrupted = is_interrupted(point, lambda: inbox.wait(0))
+            outcomes = client.call_all("n1", "count", deadline=30)
+            assert take(inbox).answer(b"done") and next(outcomes).answer == b"done", point
+            if not was_interrupted:
+                break
+    assert point > 0
+
+
+@pytest.mark.parametrize("redeliver", [False, True])
+@pytest.mark.parametrize("size", [1, 5000], ids=["begins on delivery", "begins by request"])
+def test_exceptions_of_signal_handlers_affect_only_the_call_in_progress(
+    sidecar: Any, size: int, redeliver: bool
+) -> None:
+    client, bodies = sidecar.client(), [b"1" * size, b"2"]
+    allowed = [(Outcome.ANSWERED, None), *([] if redeliver else [(Outcome.UNKNOWN, "consumer-gone")])]
+    started: List[bytes] = []
+
+    def serve(timeout: float) -> None:
+        if (call := inbox.wait(timeout)) is not None:
+            started.append(call.body)
+            call.answer(call.body)
+
+    with client.inbox("count") as inbox, ThreadPoolExecutor(1) as pool:
+        for point in itertools.count():
+            started.clear()
+            calls = [client.call_all("n1", "count", one, deadline=30, redeliver=redeliver) for one in bodies]
+            outcomes = pool.submit(list, map(next, calls))
+            was_interrupted = is_interrupted(point, lambda: serve(20))
+            while not outcomes.done():
+                serve(0.001)
+            called, queued = outcomes.result()
+            assert queued.answer == bodies[1], (point, outcome(queued))
+            assert outcome(called) in allowed and (was_interrupted or called.answer == bodies[0]), point
+            assert redeliver or len(started) == len(set(started)), point
+            if not was_interrupted:
+                break
+    assert point > 0
 
 
 def test_a_forked_child_cannot_use_an_inherited_inbox(sidecar: Any) -> None:

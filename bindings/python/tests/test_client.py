@@ -5,19 +5,25 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import gc
+import itertools
 import os
+import select
 import signal
 import socket
+import subprocess
+import sys
 import threading
 import time
 from pathlib import Path
-from typing import Any, Callable
+from types import SimpleNamespace
+from typing import Any, Callable, List
 
 import pytest
 
 import muster
 import muster.aio
-from muster import EventType, State
+from interrupts import LONG, ctrl_c, is_interrupted
+from muster import EventType, State, _questions
 from support import eventually, watch_from_now
 
 
@@ -111,25 +117,28 @@ def test_app_down_reports_the_cause(sidecar: Any) -> None:
             assert [event and event.cause for event in reported] == causes
 
 
-def test_the_agent_waits_for_the_callers_timeout(sidecar: Any, monkeypatch: Any) -> None:
+@pytest.mark.parametrize("longest", [300.0, 0.2], ids=["one request", "beyond the agent's maximum"])
+def test_the_agent_waits_for_the_callers_timeout(sidecar: Any, monkeypatch: Any, longest: float) -> None:
     client = sidecar.client()
     view = client.members().view
+    timeouts: List[int] = []
+    parameter = _questions.Waiting.parameter
 
-    def is_refused_in_time() -> bool:
-        start = time.monotonic()
-        with pytest.raises((muster.Refused, muster.Silent)) as caught:
-            client.members(at_least=view + 1000, timeout=1.5)
-        elapsed, error = time.monotonic() - start, caught.value
-        assert elapsed >= 1
-        # The agent has only the last tenth of the timeout to respond, and may not be scheduled.
-        if isinstance(error, muster.Silent):
-            return False
-        assert error.problem == "view-not-reached" and f"view {view + 1000}" in str(error)
-        return elapsed < 1.5
+    def recorded(waiting: _questions.Waiting) -> str:
+        text: str = parameter.__get__(waiting)
+        timeouts.append(int(text.removeprefix("timeout=").removesuffix("ms")))
+        return text
 
-    for longest in [300.0, 0.2]:  # With 0.2, the caller's timeout exceeds the agent's maximum.
-        monkeypatch.setattr("muster._questions.AGENT_WAITS", longest)
-        eventually(is_refused_in_time)
+    monkeypatch.setattr(_questions.Waiting, "parameter", property(recorded))
+    monkeypatch.setattr(_questions, "AGENT_WAITS", longest)
+    # The client's own deadline never passes, so only the agent can end the wait.
+    monkeypatch.setattr("muster._waiting.time", SimpleNamespace(monotonic=lambda: 0.0, sleep=time.sleep))
+    start = time.monotonic()
+    with pytest.raises(muster.Refused, match=f"view {view + 1000}") as caught:
+        client.members(at_least=view + 1000, timeout=1.5)
+    assert caught.value.problem == "view-not-reached" and time.monotonic() - start >= 1.3
+    # The last tenth of the timeout is left for the agent's response.
+    assert max(timeouts) <= 1000 * longest and sum(timeouts) <= 1350 + len(timeouts)
     assert len(client.members(at_least=view, consistent=True, timeout=None)) == 1
 
 
@@ -204,31 +213,29 @@ def test_an_agent_that_is_too_old_for_locks(tmp_path: Path) -> None:
         muster.Client(tmp_path / "x.sock").lock("a")
 
 
-def test_ctrl_c_ends_a_wait(sidecar: Any) -> None:
-    main = threading.main_thread().ident
-    assert main is not None
-    start = time.monotonic()
-    with sidecar.client().watch(types=["app-up"]) as events, pytest.raises(KeyboardInterrupt):
-        threading.Timer(0.3, signal.pthread_kill, [main, signal.SIGINT]).start()
-        events.wait(20)
-    assert time.monotonic() - start < 10
+@pytest.mark.parametrize("has_poll", [True, False], ids=["poll", "select"])
+def test_ctrl_c_ends_a_wait(sidecar: Any, monkeypatch: Any, has_poll: bool) -> None:
+    if not has_poll:
+        monkeypatch.delattr("select.poll")
+    with sidecar.client().watch(types=["app-up"]) as events:
+        eventually(lambda: events.wait(0.01) is None and events.is_connected and events.cursor)
+        with ctrl_c():
+            events.wait(LONG)
 
 
-@pytest.mark.parametrize("kind", ["client", "agent"])
-def test_ctrl_c_interrupts_a_wait_in_the_c_library(tmp_path: Path, kind: str) -> None:
-    def wait() -> None:
-        if kind == "client":
-            muster.Client(tmp_path / "none", wait=20)
-        else:
-            muster.Agent(bind="0.0.0.0:0", join=["nowhere.invalid:1"], plaintext="send", start_timeout=20)
-
-    main = threading.main_thread().ident
-    assert main is not None
-    start = time.monotonic()
-    with pytest.raises(KeyboardInterrupt):
-        threading.Timer(0.3, signal.pthread_kill, [main, signal.SIGINT]).start()
-        wait()
-    assert time.monotonic() - start < 10
+@pytest.mark.parametrize(
+    "wait",
+    [
+        "muster.Client(sys.argv[1], wait=LONG)",
+        "muster.Agent(socket=sys.argv[1], bind='0.0.0.0:0', join=['nowhere.invalid:1'], plaintext='send')",
+    ],
+    ids=["client", "agent"],
+)
+def test_ctrl_c_interrupts_a_wait_in_the_c_library(tmp_path: Path, wait: str) -> None:
+    # The abandoned call continues in a thread, which would disturb the tests that count descriptors.
+    program = f"import muster, sys\nfrom interrupts import LONG, ctrl_c\nwith ctrl_c(): {wait}"
+    command = [sys.executable, "-B", "-c", program, str(tmp_path / "none")]
+    subprocess.run(command, cwd=Path(__file__).parent, check=True)
 
 
 def test_another_thread_ends_a_stream(sidecar: Any) -> None:
@@ -254,37 +261,26 @@ def test_streams_that_are_closed_in_the_middle_of_calls(sidecar: Any) -> None:
         assert not reader.is_alive()
 
 
-def test_exceptions_of_signal_handlers_lose_no_event(sidecar: Any) -> None:
-    class Now(Exception):
-        pass
-
-    def interrupt(*_: Any) -> None:
-        raise Now
-
+@pytest.mark.parametrize("method", ["wait", "next_now", "__next__"])
+def test_exceptions_of_signal_handlers_lose_no_event(sidecar: Any, method: str) -> None:
     client = sidecar.client()
-    with client.watch(since=client.members().cursor, types="member-updated") as events:
-        # Any event can be lost, so the loop stops at the first of the 50 additional ones.
-        for number in range(350):
-            client.set_tag("n", str(number))
-        before = signal.signal(signal.SIGALRM, interrupt)
-        seen, end = [], time.monotonic() + 60
-        try:
-            while not seen or int(seen[-1]) < 299:
-                assert time.monotonic() < end, seen
-                try:
-                    signal.setitimer(signal.ITIMER_REAL, 0.0007)
-                    event = events.wait(20)
-                    signal.setitimer(signal.ITIMER_REAL, 0)
-                except Now:
-                    continue
-                assert event is not None and event.member is not None
-                seen.append(event.member.tags["n"])
-        finally:
-            signal.setitimer(signal.ITIMER_REAL, 0)
-            signal.signal(signal.SIGALRM, before)
-    # A few are lost: those that had already been converted to Python objects when the handler
-    # raised.
-    assert len(seen) > 250
+    seen: List[Any] = []
+    with watch_from_now(client, types="member-updated") as events:
+        read = getattr(events, method)
+        eventually(lambda: events.wait(0.01) is None and events.is_connected)
+        for point in itertools.count():
+            seen.clear()
+            client.set_tag("n", str(point))
+            select.select([events], [], [], 20)
+            was_interrupted = is_interrupted(point, lambda: seen.append(read()))
+            cursor = events.cursor
+            event = seen[0] if any(seen) else events.wait(20)
+            assert event is not None and event.member.tags["n"] == str(point)
+            if not was_interrupted:
+                break
+            with client.watch(since=cursor, types="member-updated") as resumed:
+                assert resumed.wait(20) == event, "a stream that resumes from the cursor has the event too"
+        assert point > 0 and events.next_now() is None
 
 
 def interrupted(times: int, call: Callable[[], Any]) -> None:
@@ -296,7 +292,7 @@ def interrupted(times: int, call: Callable[[], Any]) -> None:
     def interrupt(*_: Any) -> None:
         raise Now
 
-    before = signal.signal(signal.SIGALRM, interrupt)
+    before, limit = signal.signal(signal.SIGALRM, interrupt), signal.getitimer(signal.ITIMER_REAL)
     try:
         for number in range(times):
             with contextlib.suppress(Now):
@@ -304,7 +300,7 @@ def interrupted(times: int, call: Callable[[], Any]) -> None:
                 while True:
                     call()
     finally:
-        signal.setitimer(signal.ITIMER_REAL, 0)
+        signal.setitimer(signal.ITIMER_REAL, *limit)
         signal.signal(signal.SIGALRM, before)
 
 
@@ -369,20 +365,16 @@ def test_invalid_numbers_strings_and_paths(sidecar: Any) -> None:
         assert caught.value.status == 12
 
 
-def test_the_connection_limit_is_reported(sidecar: Any) -> None:
-    def blocking(timeout: float) -> Any:
-        # A client that was served once would keep its connection, which has a limit of its own.
-        return muster.Client(sidecar.socket).members(timeout=timeout)
-
+@pytest.mark.parametrize("form", ["blocking", "asyncio"])
+def test_the_connection_limit_is_reported(sidecar: Any, form: str) -> None:
+    # A connection of the fixture that closes later would free a slot. Only the listener may be left.
+    gc.collect()
+    eventually(lambda: Path("/proc/net/unix").read_text().count(f" {sidecar.socket}\n") == 1)
     with contextlib.ExitStack() as idle:
         for _ in range(256):
             idle.enter_context(socket.socket(socket.AF_UNIX)).connect(sidecar.socket)
-        for ask in [blocking, lambda timeout: asyncio.run(members(sidecar, timeout))]:
-            with pytest.raises(muster.Refused, match="connections"):
-                # A connection that was still closing, such as the fixture's, leaves a slot free.
-                for _ in range(8):
-                    ask(timeout=3)
-                    idle.enter_context(socket.socket(socket.AF_UNIX)).connect(sidecar.socket)
+        with pytest.raises(muster.Refused, match="connections"):
+            sidecar.client().members(timeout=3) if form == "blocking" else asyncio.run(members(sidecar, 3))
 
 
 async def members(sidecar: Any, timeout: float) -> Any:

@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 import signal
 import threading
-from concurrent import futures
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, AsyncIterable, Awaitable, Callable
 
 import pytest
 
 import muster
+from interrupts import LONG, PROMPT, is_waiting
 from muster import aio
 from support import Sidecar, eventually
 
@@ -112,12 +112,12 @@ def test_close_ends_a_wait_for_a_suspended_agent(sidecar: Sidecar, name: str) ->
     client = sidecar.client()
     assert sidecar.process is not None
     sidecar.process.send_signal(signal.SIGSTOP)
-    with ThreadPoolExecutor() as pool:
-        result = pool.submit(getattr(client, name), *([] if name == "status" else ["a"]), timeout=20)
-        # `close` interrupts only a request in progress, and the thread may start late.
-        while futures.wait([result], 0.3).not_done:
-            client.close()
-    assert isinstance(result.exception(), muster.Closed)
+    with ThreadPoolExecutor(1) as pool:
+        thread = pool.submit(threading.current_thread).result()
+        result = pool.submit(getattr(client, name), *([] if name == "status" else ["a"]), timeout=LONG)
+        eventually(lambda: is_waiting(thread))
+        client.close()
+        assert isinstance(result.exception(PROMPT), muster.Closed)
 
 
 def test_a_signal_handler_ends_a_consumer_after_its_current_call(sidecar: Sidecar) -> None:

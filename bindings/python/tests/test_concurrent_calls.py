@@ -11,7 +11,7 @@ import pytest
 
 import muster
 from muster import aio
-from support import Sidecar, eventually, not_done
+from support import Sidecar
 
 #: Longer than any test: an outcome that arrives was not caused by the deadline.
 DEADLINE = 600
@@ -138,15 +138,14 @@ def test_an_unrelated_task_does_not_keep_a_call_open(sidecar: Sidecar) -> None:
 
 
 def test_a_burst_is_queued_at_the_limit(sidecar: Sidecar) -> None:
-    def expires() -> bool:
-        return not_done(lambda: sidecar.client().call("n1", "work", deadline=0.3)).reason == "expired"
-
     async def main() -> None:
         client, gate = aio.Client(sidecar.socket), Gate()
         async with client.inbox("work", max_concurrent=3) as inbox:
             spawn(task_per_call(inbox, gate.handle))
             pending = [await gate.call(client, b"first") for _ in range(3)]
-            await asyncio.get_running_loop().run_in_executor(None, eventually, expires)
+            with pytest.raises(muster.NotDone) as caught:
+                await client.call("n1", "work", deadline=0.3)
+            assert caught.value.reason == "expired"
             pending += [spawn(client.call("n1", "work", b"later", deadline=DEADLINE)) for _ in range(60)]
             gate.open.set()
             assert [called.answer for called in await asyncio.gather(*pending)] == [b"first"] * 3 + [b"later"] * 60

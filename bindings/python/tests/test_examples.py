@@ -54,7 +54,7 @@ def test_join_watch_and_leave(
         subprocess.run([*map(str, sample("leave")), second.socket], check=True)
         output.wait_for("member-left n2")
         refused = subprocess.run([*map(str, sample("leave")), "/nowhere"], capture_output=True)
-        assert refused.returncode != 0 and b"/nowhere" in refused.stderr or language == "shell"
+        assert refused.returncode != 0 and (b"/nowhere" in refused.stderr or language == "shell")
     finally:
         second.kill()
 
@@ -89,15 +89,7 @@ def test_the_first_example_of_the_readme(
     first.client().coordinator(wait=20)
     here = {**os.environ, "MUSTER_SOCKET": first.socket, "PYTHONUNBUFFERED": "1"}
     started, output = programs.start(sys.executable, "-c", example, env=here)
-    # The example misses members that join before it has connected, so keep adding new ones.
-    names = iter(f"n{number}" for number in range(2, 100))
-
-    def reported() -> bool:
-        assert started.poll() is None, output.lines
-        cluster(next(names), "--tag=role=worker")
-        return any("is a new worker" in line for line in output.lines)
-
-    eventually(reported)
+    first.await_subscribers(1)
     second = cluster("last", "--tag=role=worker")
     output.wait_for("last is a new worker")
     second.kill()

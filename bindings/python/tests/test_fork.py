@@ -10,7 +10,7 @@ from typing import Callable
 import pytest
 
 import muster
-from support import Programs, Sidecar, eventually
+from support import HOST, Programs, Sidecar, eventually
 
 POOL = """
 import asyncio, concurrent.futures, multiprocessing, muster, signal, sys
@@ -37,9 +37,9 @@ asyncio.run(main())
 """
 
 EMBEDDED = """
-socket, data, seed = sys.argv[1:]
+socket, data, bind, seed = sys.argv[1:]
 agent = muster.Agent(
-    name="a", cluster="test", preset="local", bind="127.0.0.1:0", socket=socket, data_dir=data, join=[seed]
+    name="a", cluster="test", preset="local", bind=bind, socket=socket, data_dir=data, join=[seed]
 )
 sys.stdin.readline()
 start_pool()
@@ -69,7 +69,8 @@ def test_a_killed_embedded_agent_can_be_replaced_although_its_pool_lives(
     client = sidecar.client()
     socket, data = tmp_path / "a.sock", tmp_path / "data"
     reading, writing = os.pipe()
-    process, output = programs.start(sys.executable, "-c", POOL + EMBEDDED, socket, data, sidecar.addr, stdin=reading)
+    arguments = [socket, data, f"{HOST}:0", sidecar.addr]
+    process, output = programs.start(sys.executable, "-c", POOL + EMBEDDED, *arguments, stdin=reading)
     os.close(reading)
     addr = eventually(lambda: client.members().get("a")).addr
     eventually(lambda: connections(process.pid))

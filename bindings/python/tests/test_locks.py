@@ -19,6 +19,7 @@ from typing import Any, Iterator, List
 import pytest
 
 import muster
+from interrupts import LONG, ctrl_c
 from muster import EventType, aio
 from support import eventually
 
@@ -286,14 +287,17 @@ def test_a_garbage_collected_lock_is_released(sidecar: Any) -> None:
 
 def test_ctrl_c_leaves_the_queue(sidecar: Any) -> None:
     client = sidecar.client()
-    main = threading.main_thread().ident
-    assert main is not None
     with client.lock("a"):
-        with pytest.raises(KeyboardInterrupt) as interrupted:
-            threading.Timer(0.3, signal.pthread_kill, [main, signal.SIGINT]).start()
-            client.lock("a", timeout=30)
+        with ctrl_c(once=lambda: client.held_lock("a").waiting) as interrupted:
+            client.lock("a", timeout=LONG)
+        # The traceback still refers to the request.
         eventually(lambda: client.held_lock("a").waiting == 0)
-    assert interrupted
+    assert interrupted.value.__traceback__
+
+
+def test_ctrl_c_ends_a_wait_for_the_loss_of_a_lock(sidecar: Any) -> None:
+    with sidecar.client().lock("a") as lock, ctrl_c():
+        lock.lost.wait(LONG)
 
 
 def test_a_forked_child_neither_holds_nor_blocks_the_lock(sidecar: Any) -> None:
@@ -345,7 +349,7 @@ def test_a_cancelled_task_releases_its_lock(sidecar: Any) -> None:
 
     async def main() -> None:
         client = aio.Client(sidecar.socket)
-        threads = threading.active_count()
+        threads = set(threading.enumerate())
         first = asyncio.create_task(hold(client))
         await wait_for_state(client, 1, 0)
         second, third = asyncio.create_task(hold(client)), asyncio.create_task(hold(client))
@@ -356,7 +360,7 @@ def test_a_cancelled_task_releases_its_lock(sidecar: Any) -> None:
         first.cancel()
         await wait_for_state(client, 2, 0)
         assert held[1].token > held[0].token and held[0].lost.is_set()
-        assert threading.active_count() == threads
+        assert set(threading.enumerate()) <= threads
         with pytest.raises(muster.Refused):
             async with client.lock("a", timeout=0):
                 pass

@@ -61,17 +61,6 @@ class Host:
         command = ["bash", "-c", text]
         return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=30, **self.options).stdout
 
-    def restart_until(self, *expected: Tuple[Output, str]) -> None:
-        """Kills and restarts the agent until each watcher has printed its text. A watcher that has
-        only just started may miss the first kill."""
-
-        def all_printed() -> bool:
-            self.sidecar.kill()
-            self.sidecar.start()
-            return all(output.has(words) for output, words in expected)
-
-        eventually(all_printed)
-
 
 @pytest.fixture
 def hosts(
@@ -155,7 +144,10 @@ def test_events(hosts: Tuple[Host, Host]) -> None:
         (here.python(sample.replace("...", "print(event.type.value)")), "member-dead"),
         (here.python(gone), "m3 is gone"),
     ]
-    there.restart_until(*expected)
+    here.sidecar.await_subscribers(len(expected))
+    there.sidecar.kill()
+    for output, words in expected:
+        output.wait_for(words)
 
 
 def test_ledgers(hosts: Tuple[Host, Host]) -> None:

@@ -10,6 +10,7 @@ import socket
 import subprocess
 import sys
 from pathlib import Path
+from typing import Callable
 
 import pytest
 
@@ -100,7 +101,11 @@ def test_one_worker_runs_the_periodic_task(sidecar: Sidecar, programs: Programs,
     eventually(lambda: client.locks() == [])
 
 
-def test_a_server_is_listed_and_drains_before_it_exits(sidecar: Sidecar, programs: Programs, tmp_path: Path) -> None:
+def test_a_server_is_listed_and_drains_before_it_exits(
+    cluster: Callable[..., Sidecar], programs: Programs, tmp_path: Path
+) -> None:
+    # `HTTPServer` looks up the name of its address, and only this one needs no DNS.
+    sidecar = cluster("n1", "--bind=127.0.0.1:0", "--restart-grace=1s")
     for name in "serve.py", "follow.py":
         write_recipe(tmp_path, name)
     script = tmp_path / "serve.py"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import os
 import signal
 import sys
@@ -98,42 +99,42 @@ def test_a_suspended_consumer_starts_no_call_late(sidecar: Sidecar, programs: Pr
     process, output = programs.start(sys.executable, "-c", CONSUMER, sidecar.socket)
     client = sidecar.client()
     eventually(lambda: is_served(client))
-
-    def is_expired() -> bool:
-        process.send_signal(signal.SIGSTOP)
-        os.waitid(os.P_PID, process.pid, os.WSTOPPED)
-        [called] = client.call_all("n1", "echo", "late", deadline=1)
-        process.send_signal(signal.SIGCONT)
-        assert client.call("n1", "echo", "next", deadline=20).answer == b"next"
-        return called.reason == "expired"
-
-    # An agent that is not scheduled in the last 10 ms before the deadline reports `unknown`.
-    eventually(is_expired)
+    process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, process.pid, os.WSTOPPED)
+    [called] = client.call_all("n1", "echo", "late", deadline=1)
+    assert (called.outcome, called.reason) == ("not-done", "expired")
+    process.send_signal(signal.SIGCONT)
+    assert client.call("n1", "echo", "next", deadline=20).answer == b"next"
     eventually(lambda: "started next\n" in output.lines)
     assert "started late\n" not in output.lines
 
 
-@pytest.mark.parametrize("answers", [True, False])
-def test_a_call_begins_without_a_request(sidecar: Sidecar, monkeypatch: pytest.MonkeyPatch, answers: bool) -> None:
-    begun: List[int] = []
-    begin = _questions.begin
-    monkeypatch.setattr(_questions, "begin", lambda number: begun.append(number) or begin(number))
+@pytest.mark.parametrize("is_in_time", [True, False])
+def test_a_call_begins_without_a_request_if_it_is_read_in_time(
+    sidecar: Sidecar, monkeypatch: pytest.MonkeyPatch, is_in_time: bool
+) -> None:
     client = sidecar.client()
-    inbox = client.inbox("echo")
-
-    def begins_on_delivery() -> bool:
+    with client.inbox("echo") as inbox:
+        # The first call on a connection always needs a request.
         outcomes = client.call_all("n1", "echo", deadline=30)
-        call = next(inbox)
-        if call.number in begun or answers:
-            assert call.answer("done") and next(outcomes).answer == b"done"
-        else:
-            inbox.close()
-            called = next(outcomes)
-            assert (called.outcome, called.reason) == ("unknown", "consumer-gone")
-        return call.number not in begun
+        assert next(inbox).answer("done") and next(outcomes).answer == b"done"
+        begun: List[int] = []
+        begin = _questions.begin
+        monkeypatch.setattr(_questions, "begin", lambda number: begun.append(number) or begin(number))
+        monkeypatch.setattr("muster._calls._boot_time", lambda: 0.0 if is_in_time else math.inf)
+        with client.call_all("n1", "echo", deadline=30):
+            call = next(inbox)
+        assert begun == ([] if is_in_time else [call.number])
 
-    eventually(begins_on_delivery)
-    inbox.close()
+
+def test_a_call_that_may_begin_on_delivery_is_unknown_without_an_answer(sidecar: Sidecar) -> None:
+    client = sidecar.client()
+    with client.inbox("echo") as inbox:
+        first, second = (client.call_all("n1", "echo", deadline=30) for _ in range(2))
+        assert next(inbox).answer("done") and next(first).answer == b"done"
+        next(inbox)
+    called = next(second)
+    assert (called.outcome, called.reason) == ("unknown", "consumer-gone")
 
 
 @pytest.mark.parametrize("in_task", [False, True])

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Callable
 
 import pytest
-from support import Sidecar, Web, eventually
+from support import HOST, Sidecar, Web, eventually
 
 import muster
 
@@ -55,7 +55,7 @@ def test_an_endpoint_is_listed_only_while_its_check_passes(client: muster.Client
 
 def test_the_default_check_connects_to_the_port(client: muster.Client) -> None:
     with socket.socket() as server:
-        server.bind(("127.0.0.1", 0))
+        server.bind((HOST, 0))
         with client.attach("web", port=server.getsockname()[1]):
             eventually(lambda: any("refused" in one.note for one in client.service("web", all=True)))
             assert apps(client) == []
@@ -243,7 +243,7 @@ def test_the_asyncio_client(client: muster.Client, web: Web) -> None:
             return service
 
         async with await aio.attach("x", port=web.server_port, service="web", tags=["v2"], check="http:/up") as app:
-            assert [one.addr for one in await listed(1)] == [f"127.0.0.1:{web.server_port}"]
+            assert [one.addr for one in await listed(1)] == [f"{HOST}:{web.server_port}"]
             # The wait must not block the loop, or the drain could never be sent.
             await asyncio.gather(listed(0), app.drain())
             assert [one.reason for service in await aio.services(all=True) for one in service] == ["draining"]
@@ -257,7 +257,7 @@ def test_the_asyncio_client(client: muster.Client, web: Web) -> None:
 
 def test_the_endpoints_of_an_embedded_agent_end_with_it(client: muster.Client, web: Web, tmp_path: Path) -> None:
     settings: dict[str, Any] = {"cluster": "test", "preset": "local", "join": [client.member("n1").addr]}
-    with muster.Agent(name="inner", bind="127.0.0.1:0", socket=tmp_path / "inner.sock", **settings) as agent:
+    with muster.Agent(name="inner", bind=f"{HOST}:0", socket=tmp_path / "inner.sock", **settings) as agent:
         app = agent.client().attach("web", port=web.server_port, check="http:/up")
         assert await_reason(client, "passing").member == "inner"
         assert eventually(lambda: apps(agent.client())) == ["web"]

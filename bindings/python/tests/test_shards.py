@@ -14,7 +14,8 @@ from typing import Any, Callable, Dict, List, Tuple
 import pytest
 
 import muster
-from support import Programs, Sidecar, eventually, not_done
+from interrupts import LONG, ctrl_c
+from support import Programs, Sidecar, eventually
 
 WORKER = """
 import muster, os, signal, sys
@@ -247,8 +248,8 @@ def test_a_running_handler_keeps_only_its_own_shard(sidecar: Sidecar) -> None:
         assert entered.wait(20) and client.call("@shard.g.1", "t").status == 0
         worker.leave()
         eventually(lambda: [str(one.state) for one in client.shards("g")] == ["moving", "free"])
-        no_owner = "no member executed 't': the shard had no owner"
-        eventually(lambda: no_owner in str(not_done(lambda: client.call("@shard.g.1", "t", deadline=0.5))))
+        with pytest.raises(muster.NotDone, match="no member executed 't': the shard had no owner"):
+            client.call("@shard.g.1", "t", deadline=0.5)
         may_end.set()
         assert next(slow).outcome is muster.Outcome.ANSWERED
 
@@ -293,12 +294,5 @@ def test_work_may_leave_but_not_wait_for_its_own_worker(sidecar: Sidecar, caplog
 
 
 def test_ctrl_c_interrupts_a_wait_even_if_another_thread_gets_the_signal(sidecar: Sidecar) -> None:
-    def interrupt() -> None:
-        signal.pthread_kill(threading.get_ident(), signal.SIGINT)
-
-    with sidecar.client().join_shards("g", count=1, work=idle) as worker:
-        start = time.monotonic()
-        with pytest.raises(KeyboardInterrupt):
-            threading.Timer(0.3, interrupt).start()
-            worker.wait(15)
-        assert time.monotonic() - start < 15
+    with sidecar.client().join_shards("g", count=1, work=idle) as worker, ctrl_c():
+        worker.wait(LONG)

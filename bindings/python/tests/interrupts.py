@@ -1,0 +1,117 @@
+"""Interrupts the library at a chosen point: while it sleeps, or wherever a signal handler can run."""
+
+from __future__ import annotations
+
+import contextlib
+import dis
+import gc
+import signal
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from types import FrameType
+from typing import Any, Callable, Iterator, Optional
+
+import pytest
+
+import muster
+from support import eventually
+
+PACKAGE = str(Path(muster.__file__).parent)
+
+#: The timeout of a wait that must be interrupted, in seconds.
+LONG = 60
+
+#: How long the interrupt may take. This is less than the interval of the agent's keep-alive lines,
+#: which would also wake the waiter.
+PROMPT = 5
+
+
+def is_waiting(thread: threading.Thread) -> bool:
+    """Whether the thread sleeps in a blocking call of the library."""
+    frame = sys._current_frames().get(thread.ident or 0)
+    if frame is None or frame.f_code.co_name != "wait":
+        return False
+    # The library's own sleeps call a function of `threading`, or the kernel.
+    while frame is not None and frame.f_code.co_filename == threading.__file__ and frame.f_code.co_name == "wait":
+        frame = frame.f_back
+    state = Path(f"/proc/self/task/{thread.native_id}/stat").read_text().rpartition(") ")[2][0]
+    return frame is not None and frame.f_code.co_filename.startswith(PACKAGE) and state == "S"
+
+
+@contextlib.contextmanager
+def ctrl_c(once: Callable[[], Any] = lambda: True) -> Iterator[pytest.ExceptionInfo[KeyboardInterrupt]]:
+    """Sends SIGINT when `once` holds and the block is waiting, and requires that to end the wait.
+
+    Another thread receives the signal, so the kernel does not wake the main thread. A signal that
+    arrives just before a wait has the same effect.
+    """
+
+    def press() -> float:
+        eventually(lambda: once() and is_waiting(threading.main_thread()))
+        pressed = time.monotonic()
+        signal.raise_signal(signal.SIGINT)
+        return pressed
+
+    with ThreadPoolExecutor(1) as pool:
+        pressing = pool.submit(press)
+        with pytest.raises(KeyboardInterrupt) as interrupted:
+            yield interrupted
+        took = time.monotonic() - pressing.result()
+    assert took < PROMPT, f"the wait ended {took:.1f} s after Ctrl-C"
+
+
+class Interrupt(Exception):
+    """What a signal handler raises."""
+
+
+def is_interrupted(point: int, action: Callable[[], Any]) -> bool:
+    """Runs `action`, and raises `Interrupt` in the functions that it calls, at the point with this
+    number. Returns False if they have fewer points.
+
+    The points are those at which CPython 3.10 and later can run a signal handler: the start of a
+    function, the end of a call, and a backward jump.
+    """
+    left, outer = point, sys._getframe()
+
+    def pass_point() -> None:
+        nonlocal left
+        left -= 1
+        if left == -1:
+            raise Interrupt
+
+    def on_call(frame: FrameType, *_: Any) -> Optional[Callable[..., Any]]:
+        if frame.f_back is outer or frame.f_code.co_name == "__del__":
+            return None
+        previous, follows_call = -1, True
+
+        def on_step(frame: FrameType, event: str, _: Any) -> Callable[..., Any]:
+            nonlocal previous, follows_call
+            if event == "exception":
+                previous, follows_call = -1, False
+            elif event == "opcode":
+                if follows_call or frame.f_lasti < previous:
+                    pass_point()
+                previous = frame.f_lasti
+                follows_call = dis.opname[frame.f_code.co_code[previous]].startswith("CALL")
+            return on_step
+
+        frame.f_trace_opcodes = True
+        return on_step
+
+    # A collection would run the finalizers of unrelated objects.
+    gc.disable()
+    # Python 3.12 reports opcodes only if a frame has asked for them before `settrace`.
+    outer.f_trace_opcodes = True
+    sys.settrace(on_call)
+    try:
+        action()
+    except Interrupt:
+        return True
+    finally:
+        sys.settrace(None)
+        gc.enable()
+    assert left >= 0, "the library has swallowed the exception"
+    return False
