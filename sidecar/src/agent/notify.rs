@@ -1,6 +1,8 @@
 //! Reports readiness, liveness and shutdown to the service manager (sd_notify). Does nothing unless
 //! `NOTIFY_SOCKET` is set.
 
+use std::time::Duration;
+
 use sd_notify::NotifyState;
 use smol::{LocalExecutor, Task, Timer};
 
@@ -21,19 +23,49 @@ pub(crate) fn watchdog(
     is_stuck: impl Fn() -> bool + 'static,
 ) -> Option<Task<()>> {
     let interval = sd_notify::watchdog_enabled()? / 2;
-    Some(executor.spawn(async move {
-        loop {
-            if !is_stuck() {
-                notify(NotifyState::Watchdog);
-            }
-            Timer::after(interval).await;
+    let ping = || notify(NotifyState::Watchdog);
+    Some(executor.spawn(ping_unless(is_stuck, interval, ping)))
+}
+
+async fn ping_unless(is_stuck: impl Fn() -> bool, interval: Duration, ping: impl Fn()) {
+    loop {
+        if !is_stuck() {
+            ping();
         }
-    }))
+        Timer::after(interval).await;
+    }
 }
 
 /// Errors are only logged, because the service manager may be gone.
 fn notify(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
         tracing::debug!(%error, "supervisor-not-told");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::{Cell, RefCell};
+
+    use smol::future::{or, yield_now};
+
+    use super::*;
+
+    #[test]
+    fn a_stuck_loop_sends_no_watchdog_notification() {
+        let (round, pinged) = (Cell::new(0), RefCell::new(Vec::new()));
+        let is_stuck = || {
+            round.set(round.get() + 1);
+            !matches!(round.get(), 1 | 4)
+        };
+        let ping = || pinged.borrow_mut().push(round.get());
+        let five_rounds = async {
+            while round.get() < 5 {
+                yield_now().await;
+            }
+        };
+        let interval = Duration::from_millis(1);
+        smol::block_on(or(five_rounds, ping_unless(is_stuck, interval, ping)));
+        assert_eq!(*pinged.borrow(), [1, 4]);
     }
 }

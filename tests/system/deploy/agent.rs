@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
 use muster_tests::{muster_binary, wait};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tempfile::TempDir;
 
 use crate::TIMEOUT;
@@ -136,6 +136,13 @@ impl Agent {
             .ok()
             .and_then(Pid::from_raw);
         kill_process(pid.expect("a process id"), signal).expect("it runs");
+    }
+
+    /// Sends SIGSTOP, and waits until all threads of the agent have stopped.
+    pub(crate) fn pause(&self) {
+        self.signal(Signal::STOP);
+        let child = WaitId::Pid(Pid::from_child(&self.process));
+        waitid(child, WaitIdOptions::STOPPED).expect("it is our child");
     }
 
     /// Waits for the agent to exit.

@@ -40,8 +40,8 @@ fn the_agent_sends_ready_watchdog_and_stopping_notifications() {
         let next = notifications.recv_timeout(TIMEOUT);
         next.expect("the agent sends a notification in time")
     };
+    let interval = Duration::from_millis(400);
     let mut agent = Agent::start_with(|command| {
-        let interval = Duration::from_millis(400);
         command.env("NOTIFY_SOCKET", &path);
         command.env("WATCHDOG_USEC", interval.as_micros().to_string());
     });
@@ -51,10 +51,13 @@ fn the_agent_sends_ready_watchdog_and_stopping_notifications() {
     }
     assert_eq!(words[0], "READY=1", "{words:?}");
     // A paused agent stops sending watchdog notifications, so systemd would kill it.
-    agent.signal(Signal::STOP);
-    notifications.try_iter().for_each(drop);
-    let late = std::iter::from_fn(|| notifications.recv_timeout(Duration::from_secs(2)).ok());
-    assert!(late.take(10).count() < 10, "a paused agent still notifies");
+    agent.pause();
+    // The socket is a queue, so the marker follows all that the agent sent before the pause.
+    let marked = UnixDatagram::unbound().and_then(|socket| socket.send_to(b"PAUSED", &path));
+    marked.expect("the socket accepts a datagram");
+    while next() != "PAUSED" {}
+    let late = notifications.recv_timeout(interval * 3).ok();
+    assert_eq!(late, None, "a paused agent still notifies");
     agent.signal(Signal::CONT);
     assert_eq!(next(), "WATCHDOG=1");
     agent.signal(Signal::TERM);
