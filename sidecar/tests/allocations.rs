@@ -3,6 +3,7 @@
 
 use std::alloc::System;
 use std::ffi::OsString;
+use std::fs::{self, DirEntry};
 use std::io::{Read, Write};
 use std::net::{TcpListener, UdpSocket};
 use std::os::unix::net::UnixStream;
@@ -23,8 +24,11 @@ static COUNTING: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Long enough for each member to ping every other member several times, and short enough to fit
-/// between two checks of the key file, which do allocate.
+/// between two polls of the key file, which do allocate.
 const QUIET: Duration = Duration::from_secs(3);
+
+/// On a busy machine, short timeouts cause suspicions, which do allocate.
+const PATIENT: [&str; 4] = ["--probe-timeout-min", "5s", "--probe-timeout-max", "5s"];
 
 /// Another member, in a separate process.
 struct Peer(Child);
@@ -43,6 +47,7 @@ fn program() -> OsString {
 fn start_peer(name: &str, addresses: &[&str], folder: &Path) -> Peer {
     let mut command = Command::new(program());
     command.args(["agent", "--preset", "local", "--name", name]);
+    command.args(PATIENT);
     command.arg("--key-file").arg(folder.join("keys"));
     command
         .args(addresses)
@@ -61,16 +66,51 @@ fn make_key(file: &Path) {
     );
 }
 
-/// The agent's member counts by state, as JSON.
-fn member_counts(socket: &Path) -> Option<String> {
+/// Waits until the agent is ready, and the cluster has no change left to make.
+fn wait_until_settled(socket: &Path) {
+    let wanted = [
+        "muster_ready 1",
+        "muster_voters 3",
+        r#"muster_members{state="alive"} 4"#,
+        r#"muster_links{state="opening"} 0"#,
+        r#"muster_links{state="down"} 0"#,
+    ];
+    let start = Instant::now();
+    loop {
+        let page = metrics(socket).unwrap_or_default();
+        let is_missing = |line: &&str| !page.lines().any(|there| there == format!("{line}.0"));
+        let Some(missing) = wanted.into_iter().find(is_missing) else {
+            return;
+        };
+        assert!(start.elapsed() < DEADLINE, "no {missing} in:\n{page}");
+        thread::sleep(Duration::from_millis(20));
+    }
+}
+
+fn metrics(socket: &Path) -> Option<String> {
     let mut stream = UnixStream::connect(socket).ok()?;
-    let request = b"GET /v1/status HTTP/1.1\r\nhost: m\r\nconnection: close\r\n\r\n";
-    stream.write_all(request).ok()?;
+    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").ok()?;
     let mut text = String::new();
     stream.read_to_string(&mut text).ok()?;
-    let body = text.lines().last()?;
-    let status: serde_json::Value = serde_json::from_str(body).ok()?;
-    Some(status["members"].to_string())
+    Some(text)
+}
+
+/// Waits until the thread that polls the key file has finished its next poll.
+fn wait_for_poll() {
+    let sleeps = || {
+        let threads = fs::read_dir("/proc/self/task").expect("a Linux system");
+        let status = |thread: DirEntry| fs::read_to_string(thread.path().join("status")).ok();
+        let mut statuses = threads.flatten().filter_map(status);
+        let status = statuses.find(|status| status.starts_with("Name:\tmuster-keys\n"));
+        let status = status.expect("a thread for the key file");
+        let count = status.lines().find(|line| line.starts_with("voluntary_"));
+        count.expect("a count of context switches").to_owned()
+    };
+    let (start, before) = (Instant::now(), sleeps());
+    while sleeps() == before {
+        assert!(start.elapsed() < DEADLINE, "the key file is not polled");
+        thread::sleep(Duration::from_millis(20));
+    }
 }
 
 fn run_agent(arguments: Vec<String>) {
@@ -81,13 +121,13 @@ fn run_agent(arguments: Vec<String>) {
     thread::spawn(|| daemon::run(settings.expect("valid settings")));
 }
 
-/// An address for an agent that starts later. The port is below the ephemeral range, which starts
-/// at 32768, so that no connection takes it in the meantime.
-fn free_addr() -> String {
+/// Addresses for agents that start later. The ports are below the ephemeral range, which starts at
+/// 32768, so that no connection takes them in the meantime.
+fn free_addrs() -> [String; 2] {
     let first = 20_000 + std::process::id() % 10_000;
     let mut addrs = (first..32_768).map(|port| format!("127.0.0.1:{port}"));
-    let free = addrs.find(|addr| UdpSocket::bind(addr).is_ok() && TcpListener::bind(addr).is_ok());
-    free.expect("a free port")
+    let is_free = |addr: &String| UdpSocket::bind(addr).is_ok() && TcpListener::bind(addr).is_ok();
+    [(); 2].map(|()| addrs.find(is_free).expect("a free port"))
 }
 
 /// Covers receiving a datagram, sending the reply, and all timers. An idle member must spend no
@@ -95,41 +135,39 @@ fn free_addr() -> String {
 #[test]
 fn a_quiet_member_allocates_nothing() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    let addr = free_addr();
+    let [addr, own_addr] = free_addrs();
     let socket = folder.path().join("own");
     let path = socket.display().to_string();
     let keys = folder.path().join("keys");
     make_key(&keys);
     // Non-voting, because a voter allocates for its periodic consensus messages.
     let own = ["--preset", "local", "--name", "own", "--non-voting"];
-    let own = own.map(str::to_owned).into_iter();
+    let own = own.into_iter().chain(PATIENT).map(str::to_owned);
     let own = own.chain(["--key-file".to_owned(), keys.display().to_string()]);
-    let addresses =
-        ["--bind", "127.0.0.1:0", "--join", &addr, "--socket", &path].map(str::to_owned);
+    // It has no seeds, because the periodic lookup of a seed allocates.
+    let addresses = ["--bind", &own_addr, "--socket", &path].map(str::to_owned);
     run_agent(own.chain(addresses).collect());
-    let others = ["--bind", "127.0.0.1:0", "--join", &addr];
+    let others = [
+        "--bind",
+        "127.0.0.1:0",
+        "--join",
+        &addr,
+        "--join",
+        &own_addr,
+    ];
     let _peers = [
         ("a", &["--bind", &addr][..]),
         ("b", &others),
         ("c", &others),
     ]
     .map(|(name, addresses)| start_peer(name, addresses, folder.path()));
-    let start = Instant::now();
-    let all_alive = |member_counts: &str| member_counts.starts_with(r#"{"alive":4,"#);
-    loop {
-        let before = member_counts(&socket);
-        // Let the agent finish handling the status request before the measurement starts.
-        thread::sleep(QUIET / 10);
-        let region = Region::new(COUNTING);
-        thread::sleep(QUIET);
-        let change = region.change();
-        let count = change.allocations + change.reallocations;
-        let is_whole = before.as_deref().is_some_and(all_alive) && member_counts(&socket) == before;
-        if count == 0 && is_whole {
-            return;
-        }
-        let state = format!("{count} allocations in {QUIET:?}, members {before:?}");
-        assert!(start.elapsed() < DEADLINE, "{state}");
-        eprintln!("{state}");
-    }
+    wait_until_settled(&socket);
+    // The streams of the join close after 10 idle seconds, and linger for 5. That is over after
+    // four polls, which are 5 s apart.
+    (0..4).for_each(|_| wait_for_poll());
+    let region = Region::new(COUNTING);
+    thread::sleep(QUIET);
+    let change = region.change();
+    assert_eq!(change.allocations + change.reallocations, 0, "{change:?}");
+    wait_until_settled(&socket);
 }

@@ -1,12 +1,13 @@
 //! Tests of `muster call` and `muster answer` between two members.
 
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::net::UnixListener;
 use std::process::{Command, Output, Stdio};
 
-use muster_client::{Client, Request};
 use rustix::process::Signal;
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::harness::{Agent, Running, TestDir, muster, output, signal, stdout, wait_for};
+use crate::harness::{Agent, DEADLINE, Running, TestDir, muster, output, signal, stdout, wait_for};
 
 /// Two members. The consumers run on `callee`.
 struct Pair {
@@ -154,25 +155,30 @@ fn answer_lets_the_running_command_finish_on_term() {
     assert!(answers.wait().success());
 }
 
+/// The agent is scripted, because a real one gives the consumer only 10 ms to read the call.
 #[test]
-fn answer_needs_no_further_requests_for_most_calls() {
-    let pair = Pair::start();
-    let _answers = pair.answer("job", "echo done");
-    let requests = || {
-        let client = Client::at(&pair.callee.socket);
-        let metrics = client.request(&Request::new("GET", "/metrics"));
-        let metrics = text(metrics.expect("the metrics").body());
-        let count = metrics
-            .lines()
-            .find(|line| line.starts_with("muster_http_responses") && line.contains("2xx"));
-        let count = count.and_then(|line| line.rsplit(' ').next()?.parse::<f64>().ok());
-        count.expect("the counter") as u64
+fn answer_needs_no_further_request_for_a_call_that_began_on_delivery() {
+    let dir = TestDir::new();
+    let socket = dir.join("a.sock");
+    let listener = UnixListener::bind(&socket).expect("a socket can be bound");
+    let mut command = muster(&["answer", "job", "--", "echo", "done"]);
+    let _answers = Running::start(command.env("MUSTER_SOCKET", &socket));
+    let (request, mut inbox) = loop {
+        let (stream, _) = listener.accept().expect("it connects");
+        stream.set_read_timeout(Some(DEADLINE)).expect("an option");
+        let (mut request, mut stream) = (String::new(), BufReader::new(stream));
+        // A connection without a request is only a check that the agent is listening.
+        if stream.read_line(&mut request).expect("a request") > 0 {
+            break (request, stream);
+        }
     };
-    wait_for("a call without a request", String::new, || {
-        let [first, second] = [requests(), requests()];
-        assert!(pair.call(&["n1", "job"]).status.success());
-        (requests() - second == second - first).then_some(())
-    });
+    assert!(request.contains("/job?begin_on_delivery="), "{request}");
+    let head = "HTTP/1.1 200 OK\r\ncontent-type: application/x-ndjson\r\n\r\n";
+    let call = json!({"id": 7, "from": "n2", "topic": "job", "left_ms": 60_000, "begin_by": 1e12});
+    writeln!(inbox.get_mut(), "{head}{call}").expect("it reads");
+    let mut lines = inbox.lines().map_while(Result::ok);
+    let answer = lines.find_map(|line| serde_json::from_str(&line).ok().filter(Value::is_object));
+    assert_eq!(answer.expect("an answer on the connection")["id"], 7);
 }
 
 #[test]

@@ -11,11 +11,12 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use muster_client::{Client, Request};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 /// A generous timeout, even for a busy machine.
-const DEADLINE: Duration = Duration::from_secs(60);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
 /// The path of the binary. It is read at run time, because a build may be reused in another clone.
 pub(crate) fn program() -> OsString {
@@ -292,6 +293,19 @@ impl Agent {
             },
         );
         agent
+    }
+
+    /// Waits until the agent's metrics have all of these samples, each with a whole number.
+    pub(crate) fn wait_for_metrics(&self, lines: &[&str]) {
+        let metrics = || {
+            let response = Client::at(&self.socket).request(&Request::new("GET", "/metrics"));
+            String::from_utf8_lossy(response.expect("the metrics").body()).into_owned()
+        };
+        wait_for(&lines.join(", "), metrics, || {
+            let page = metrics();
+            let is_there = |wanted: &&str| page.lines().any(|line| line == format!("{wanted}.0"));
+            lines.iter().all(is_there).then_some(())
+        });
     }
 
     /// A `muster` command that connects to this agent.

@@ -44,15 +44,23 @@ fn other_threads_sleep_from_one_poll_of_the_key_file_to_the_next() {
     let addr = addr.replace("127.0.0.1", "localhost");
     let agent = Agent::start_with(&dir, "n2", &[&flags[..], &["--join", &addr]].concat());
 
-    let (mut first_poll, mut unchanged) = (0, BTreeMap::new());
+    for member in [&seed, &agent] {
+        member.wait_for_metrics(&["muster_ready 1", r#"muster_links{state="up"} 2"#]);
+    }
     let state = || format!("{:?}", sleeps(&agent));
-    wait_for("two polls with no other wake-up", state, || {
-        let mut others = sleeps(&agent);
-        let polls = others.remove("muster-keys")?;
-        if others != unchanged {
-            (first_poll, unchanged) = (polls, others);
-        }
-        (polls >= first_poll + 2).then_some(())
-    });
-    assert!(!unchanged.contains_key("muster-blocking"), "{unchanged:?}");
+    let after_poll = |number: u64| {
+        wait_for("a poll, and no blocking thread", state, || {
+            let mut others = sleeps(&agent);
+            let polls = others.remove("muster-keys")?;
+            // The agent looks up its seed periodically, in a thread that must exit afterwards.
+            let is_resolving = others.contains_key("muster-blocking");
+            (polls >= number && !is_resolving).then_some((polls, others))
+        })
+    };
+    // A stream of the join closes after 10 idle seconds, and lingers for 5. Both wake a thread, and
+    // both are over after four polls, which are 5 s apart.
+    let (now, _) = after_poll(0);
+    let (first, before) = after_poll(now + 4);
+    let (_, after) = after_poll(first + 2);
+    assert_eq!(after, before);
 }

@@ -59,17 +59,27 @@ fn a_failed_join_names_the_cause_for_each_seed() {
         (&plain, unused_address("127.77.0.2"), "refuses connections"),
         (&plain, "nowhere.invalid:1".to_owned(), "does not resolve"),
         (&plain, address(&other_cluster), "another cluster"),
-        (&plain, address(&plain), "this member itself"),
         (&encrypted, address(&other_key), "key"),
     ] {
-        // On a busy machine, the agent's first attempt can take longer than the timeout.
-        let error = || failure(agent, &[&seed], "200ms");
-        wait_for(cause, error, || {
-            let error = error();
-            let (_, after_seed) = error.lines().next()?.split_once(&seed)?;
-            after_seed.contains(cause).then_some(())
-        });
+        // The agent keeps the seed and its last error, so the second command need not wait for one.
+        failure(agent, &[&seed], "1ms");
+        let seeds = || status(agent)["seeds"].clone();
+        let has_failed = |known: &Value| known["seed"] == seed && known["last_error"].is_string();
+        wait_for(
+            "a failed attempt",
+            || seeds().to_string(),
+            || seeds().as_array()?.iter().any(has_failed).then_some(()),
+        );
+        assert_cause(&failure(agent, &[&seed], "1ms"), &seed, cause);
     }
+    let own = address(&plain);
+    assert_cause(&failure(&plain, &[&own], "2s"), &own, "this member itself");
+}
+
+fn assert_cause(error: &str, seed: &str, cause: &str) {
+    let first_line = error.lines().next().unwrap_or_default();
+    let (_, after_seed) = first_line.split_once(seed).unwrap_or_default();
+    assert!(after_seed.contains(cause), "{error}");
 }
 
 #[test]

@@ -42,20 +42,16 @@ fn get(addr: &str, target: &str) -> (String, Value) {
 #[test]
 fn two_members_measure_each_other() {
     let dir = TestDir::new();
-    let [first, _second] = two_zones(&dir);
-    // A ping can time out on a busy machine.
-    let matrix = || json(&first, &["rtt"]);
-    let rtt = wait_for(
-        "a round-trip time in the matrix",
-        || matrix().to_string(),
-        || Some(matrix()).filter(|rtt| rtt["members"][0]["rtt_us"][1].is_u64()),
-    );
+    let [first, second] = two_zones(&dir);
+    for agent in [&first, &second] {
+        agent.wait_for_metrics(&["muster_ready 1", "muster_buddies 1"]);
+    }
+    let rtt = json(&first, &["rtt"]);
+    assert!(rtt["members"][0]["rtt_us"][1].is_u64(), "{rtt}");
     assert_eq!(rtt["zones"][0]["to"], "b");
-    let pair = || stdout(&mut first.ask(&["rtt", "n1", "n2"]));
-    wait_for("a round-trip time of the pair", pair, || {
-        let has_time = |line: &str| line.starts_with("n1") && line.ends_with(" ms");
-        pair().lines().any(has_time).then_some(())
-    });
+    let text = stdout(&mut first.ask(&["rtt", "n1", "n2"]));
+    let has_time = |line: &str| line.starts_with("n1") && line.ends_with(" ms");
+    assert!(text.lines().any(has_time), "{text}");
     let unknown = output(&mut first.ask(&["rtt", "n9"]));
     assert!(!unknown.status.success());
     assert!(String::from_utf8_lossy(&unknown.stderr).contains("n9"));

@@ -160,19 +160,16 @@ fn watch_prints_shard_events_as_text_and_json() {
     let text = watch("--types shard-owned");
     let json = watch("--types shard-free --output json");
     // The agent produces these events only once a stream has asked for them.
-    wait_for("both events", String::new, || {
-        let mut worker = host.worker("jobs --count 3 --worker a", &obedient());
-        started(&worker, 3);
-        signal(worker.pid(), Signal::TERM);
-        assert!(worker.wait().success());
-        (!text.stdout.get().is_empty() && !json.stdout.get().is_empty()).then_some(())
-    });
-    let line = text.stdout.get();
+    host.agent.wait_for_metrics(&["muster_subscribers 2"]);
+    let worker = host.worker("jobs --count 3 --worker a", &obedient());
+    started(&worker, 3);
+    let line = text.stdout.complete();
+    signal(worker.pid(), Signal::TERM);
     assert!(
         line.contains(" group=jobs shards=0-2 worker=a token="),
         "{line}"
     );
-    let event: Value = serde_json::from_str(&json.stdout.get()).expect("it prints JSON");
+    let event: Value = serde_json::from_str(&json.stdout.complete()).expect("it prints JSON");
     assert_eq!(
         [&event["type"], &event["group"], &event["worker"]],
         ["shard-free", "jobs", "a"]

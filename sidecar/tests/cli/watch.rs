@@ -5,7 +5,7 @@ use std::os::unix::net::UnixListener;
 
 use rustix::process::Signal;
 
-use crate::harness::{Agent, Running, TestDir, muster, signal, stdout, wait_for};
+use crate::harness::{Agent, Running, TestDir, muster, signal, stdout};
 
 #[test]
 fn events_are_printed_as_text_or_json() {
@@ -17,7 +17,7 @@ fn events_are_printed_as_text_or_json() {
         Running::start(&mut agent.ask(&[&since, arguments].concat()))
     };
     let (text, json) = (watch(&[]), watch(&["--output", "json"]));
-    let other = watch(&["--types", "member-left"]);
+    let other = watch(&["--types", "app-up", "--count", "1"]);
     stdout(&mut agent.ask(&["tag", "set", "zone=a"]));
     text.stdout.line("an event", |line| {
         line.contains("member-updated      n1 127.0.0.1:")
@@ -27,7 +27,10 @@ fn events_are_printed_as_text_or_json() {
         .line("an event", |line| line.contains("member-updated"));
     let event: serde_json::Value = serde_json::from_str(&line).expect("one document per line");
     assert_eq!(event["member"]["tags"]["zone"], "a");
-    assert_eq!(other.stdout.get(), "");
+    let mut attach = muster(&["attach", "--name", "web", "--", "true"]);
+    stdout(attach.env("MUSTER_SOCKET", &agent.socket));
+    let filtered = other.stdout.complete();
+    assert!(filtered.contains(" app-up "), "{filtered}");
 }
 
 #[test]
@@ -35,15 +38,13 @@ fn without_a_cursor_only_new_events_are_shown() {
     let dir = TestDir::new();
     let agent = Agent::start(&dir, "n1");
     stdout(&mut agent.ask(&["tag", "set", "before=1"]));
-    let watch = Running::start(&mut agent.ask(&["watch", "--output", "json"]));
-    // There is no way to know when it has connected, so repeat the change until it is seen.
-    let mut number = 0;
-    let state = || watch.stderr.get();
-    wait_for("an event", state, || {
-        number += 1;
-        stdout(&mut agent.ask(&["tag", "set", &format!("after={number}")]));
-        (!watch.stdout.get().is_empty()).then_some(())
-    });
+    let arguments = ["watch", "--types", "member-updated", "--output", "json"];
+    let watch = Running::start(&mut agent.ask(&arguments));
+    agent.wait_for_metrics(&["muster_subscribers 1"]);
+    stdout(&mut agent.ask(&["tag", "set", "after=1"]));
+    watch
+        .stdout
+        .line("the event", |line| line.contains("\"after\""));
     let first = watch.stdout.get().lines().next().map(str::to_owned);
     assert!(first.is_some_and(|first| first.contains("\"after\"")));
 }
@@ -74,14 +75,10 @@ fn waits_for_an_agent_and_exits_after_count_events() {
         .stderr
         .line("the message", |line| line == "muster: waiting for an agent");
     let agent = Agent::start(&dir, "n1");
-    // There is no way to know when it has connected, so change tags until it has seen two events.
-    let mut number = 0;
-    let state = || watch.stderr.get();
-    wait_for("two events", state, || {
-        number += 1;
-        stdout(&mut agent.ask(&["tag", "set", &format!("number={number}")]));
-        (watch.stdout.get().lines().count() >= 2).then_some(())
-    });
+    agent.wait_for_metrics(&["muster_subscribers 1"]);
+    for tag in ["number=1", "number=2", "number=3"] {
+        stdout(&mut agent.ask(&["tag", "set", tag]));
+    }
     assert!(watch.wait().success());
     assert_eq!(watch.stdout.complete().lines().count(), 2);
 }
