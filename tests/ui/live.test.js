@@ -28,34 +28,25 @@ async function assertDisconnected(page) {
   await shows(page.getByRole("status"), /^(?!.*healthy)/);
 }
 
-browserTest("a killed member shows within a second", async (session) => {
-  const cluster = await startCluster(session, 6);
+browserTest("a killed member shows without waiting for a poll", async (session) => {
+  const cluster = await startCluster(session, 4);
   const page = await session.open(cluster.first);
   await assertLive(page);
+  await cluster.monitored("n4");
+  // From here on, no request is sent and no timeout of more than 300 ms fires. So only the event
+  // stream can update the page, and only with a short delay.
   await page.evaluate(() => {
-    window.shownDead = {};
-    const record = () => {
-      for (const name of document.querySelectorAll("[data-state=dead] .name")) {
-        window.shownDead[name.textContent] ??= Date.now();
-      }
-    };
-    const changes = { subtree: true, childList: true, attributes: true };
-    new MutationObserver(record).observe(document, changes);
+    const { fetch } = window;
+    const resumed = new Promise((resolve) => (window.resumeRequests = resolve));
+    window.fetch = (...args) => resumed.then(() => fetch(...args));
+    window.testTimers.hold(300);
   });
-  // The time counts from the agent's event, and a loaded machine gets three attempts.
-  const delays = [];
-  for (const name of ["n4", "n5", "n6"]) {
-    await cluster.monitored(name);
-    const killed = Date.now();
-    await cluster.agent(name).kill();
-    await tile(page, name, "dead").waitFor();
-    const shown = await page.evaluate((name) => window.shownDead[name], name);
-    const { since } = await cluster.first.get(`/v1/members/${name}`);
-    delays.push(shown - Date.parse(since));
-    console.log(`shown ${shown - killed} ms after the kill, ${delays.at(-1)} ms after the event`);
-    if (delays.at(-1) < 1000) break;
-  }
-  assert.ok(delays.at(-1) < 1000, `the delays were ${delays} ms`);
+  await cluster.agent("n4").kill();
+  await tile(page, "n4", "dead").waitFor();
+  await page.evaluate(() => {
+    window.testTimers.release();
+    window.resumeRequests();
+  });
   await shows(page.getByRole("status"), /dead/);
 });
 

@@ -10,9 +10,11 @@ import { Cluster } from "./lib/cluster.js";
 import { browserTest, lazy } from "./lib/harness.js";
 import { section, shows, tile, visit } from "./lib/page.js";
 import { startSimulated } from "./lib/simulated.js";
+import { TEST_LIMIT_MS } from "./lib/wait.js";
 
 const MAX_ELEMENTS = 6000;
 const MAX_CPU_MS = 1500;
+const LIMIT = { timeout: TEST_LIMIT_MS };
 
 const real = lazy(async () => {
   const cluster = new Cluster();
@@ -39,7 +41,7 @@ async function meter(page) {
   };
 }
 
-test("the simulation follows the API's schemas", async (context) => {
+test("the simulation follows the API's schemas", LIMIT, async (context) => {
   const { first } = await real();
   const { simulation, stop } = await startSimulated(first, 50);
   context.after(stop);

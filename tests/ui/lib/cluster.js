@@ -11,7 +11,7 @@ import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 
-import { until } from "./wait.js";
+import { until, within } from "./wait.js";
 
 const PROGRAM =
   process.env.MUSTER_BIN ?? fileURLToPath(new URL("../../../target/debug/muster", import.meta.url));
@@ -33,7 +33,7 @@ function run(args, output = "ignore") {
 async function terminate(child, signal = "SIGKILL") {
   if (child.exitCode !== null || child.signalCode !== null) return;
   child.kill(signal);
-  await once(child, "exit");
+  await within(`${child.spawnargs.join(" ")} to exit`, once(child, "exit"));
 }
 
 /** One member: its agent, and the clients on its host. */
@@ -76,8 +76,9 @@ export class Agent {
   /** Sends a request over the agent's socket, and returns the parsed response. */
   async request(method, path, body) {
     const request = http.request({ socketPath: this.socket, method, path, agent: false });
-    const [response] = await once(request.end(body), "response");
-    const content = await text(response);
+    const what = `${this.name} to respond to ${method} ${path}`;
+    const [response] = await within(what, once(request.end(body), "response"));
+    const content = await within(what, text(response));
     if (response.statusCode >= 300) throw new Error(`${method} ${path}: ${content}`);
     return content && JSON.parse(content);
   }

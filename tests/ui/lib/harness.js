@@ -6,7 +6,8 @@ import { after, test } from "node:test";
 import { launch } from "./browser.js";
 import { Cluster } from "./cluster.js";
 import { startProxy } from "./proxy.js";
-import { PATIENCE_MS } from "./wait.js";
+import { installTimers } from "./timers.js";
+import { PATIENCE_MS, TEST_LIMIT_MS, within } from "./wait.js";
 
 const NETWORK_ERROR = /^Failed to load resource: net::/;
 const API_ERROR = /^Failed to load resource: .* status of (404|503|504) /;
@@ -22,7 +23,7 @@ function isExpected(url, text) {
 let browser;
 
 after(async () => {
-  await (await browser)?.close();
+  await within("the browser to close", (await browser)?.close());
   for (const cluster of Cluster.running) await cluster.stop();
 });
 
@@ -47,6 +48,7 @@ class Session {
     const context = await (await (browser ??= launch())).newContext(options);
     this.own({ stop: () => context.close() });
     context.setDefaultTimeout(PATIENCE_MS);
+    await context.addInitScript(installTimers);
     return context.newPage();
   }
 
@@ -77,16 +79,16 @@ class Session {
 }
 
 export function browserTest(name, body) {
-  test(name, async () => {
+  test(name, { timeout: TEST_LIMIT_MS }, async (context) => {
     const session = new Session();
+    // Unlike a `finally` block, this also runs after a timeout.
+    context.after(() => session.stop(), { timeout: PATIENCE_MS });
     try {
       await body(session);
       assert.deepEqual(session.faults, []);
     } catch (error) {
       for (const fault of session.faults) console.log(`${name}: ${fault}`);
       throw error;
-    } finally {
-      await session.stop();
     }
   });
 }

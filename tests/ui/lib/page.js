@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 
 import axe from "axe-core";
 
-import { until } from "./wait.js";
+import { until, within } from "./wait.js";
 
 export const PHONE = { viewport: { width: 360, height: 740 }, isMobile: true, hasTouch: true };
 
@@ -41,31 +41,34 @@ export function shows(locator, ...patterns) {
 
 /** Goes to a view without a reload, and waits until it has loaded. */
 export async function visit(page, route, pattern = VIEWS.get(route)) {
-  await page.evaluate(async (hash) => {
+  const changed = page.evaluate(async (hash) => {
     if (location.hash === hash) return;
     location.hash = hash;
     await new Promise((resolve) => addEventListener("hashchange", resolve, { once: true }));
   }, `#/${route}`);
+  await within(`the URL to change to #/${route}`, changed);
   await shows(page.getByRole("main"), pattern, /^(?!.*Loading)/);
 }
 
 /** Runs all rules that axe enables by default, in the light and in the dark theme. */
 export async function assertAccessible(page) {
-  if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axe.source);
+  // Axe needs timers of its own, while those of the page are held so that it cannot redraw.
+  const script = `(function (setTimeout) {${axe.source}\n}).call(window, testTimers.native)`;
+  if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(script);
+  await page.evaluate(() => window.testTimers.hold());
   for (const colorScheme of ["light", "dark"]) {
     await page.emulateMedia({ colorScheme, reducedMotion: "reduce" });
     // The theme changes only colours.
     const runOnly = colorScheme === "dark" ? ["color-contrast", "link-in-text-block"] : undefined;
-    // The page can change while axe reads it, so only a fault that persists counts.
-    let faults;
-    for (let attempt = 0; attempt < 3 && faults?.length !== 0; attempt++) {
-      faults = await page.evaluate(findViolations, runOnly);
-    }
+    const faults = await within("axe", page.evaluate(findViolations, runOnly));
     assert.deepEqual(faults, [], `${page.url()}, ${colorScheme}:\n${faults.join("\n")}`);
   }
+  await page.evaluate(() => window.testTimers.release());
 }
 
 async function findViolations(runOnly) {
+  // A transition has colours that are in neither state.
+  for (const animation of document.getAnimations()) animation.finish();
   const options = { runOnly, preload: false, resultTypes: ["violations"] };
   const { violations } = await window.axe.run(document, options);
   return violations.flatMap(({ id, nodes }) =>
