@@ -153,7 +153,7 @@ fn tests_wait_for_conditions_not_for_time() {
         .iter()
         .filter(|file| file.is(".rs") || file.is(".py"))
         // The timeline of a benchmark that is run by hand.
-        .filter(|file| file.path != "tests/system/services/service_checks/schedule.py")
+        .filter(|file| file.path != "tests/lib/testbed/schedule.py")
     {
         let text = match file.is_rust_test() || file.path.starts_with("tests/") {
             true => &file.text,

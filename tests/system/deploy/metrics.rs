@@ -24,7 +24,7 @@ fn promtool_finds_nothing_to_complain_about() {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("promtool is installed: `tests/run deploy`");
+        .expect("promtool is installed: `tests/run agent`");
     let mut stdin = judge.stdin.take().expect("standard input is a pipe");
     stdin.write_all(page.as_bytes()).expect("it reads");
     drop(stdin);

@@ -53,7 +53,7 @@ impl Prometheus {
             .stderr(log);
         let process = command.spawn();
         Prometheus {
-            process: process.expect("it is installed: `tests/run deploy`"),
+            process: process.expect("it is installed: `tests/run agent`"),
             folder,
             addr,
         }
@@ -69,7 +69,7 @@ impl Prometheus {
         let output = curl
             .arg(format!("http://{}/api/v1/{path}", self.addr))
             .output();
-        let output = output.expect("curl is installed: `tests/run deploy`");
+        let output = output.expect("curl is installed: `tests/run agent`");
         let answer: Value = serde_json::from_slice(&output.stdout)
             .map_err(|_| String::from_utf8_lossy(&output.stderr).into_owned())?;
         match answer["status"].as_str() {

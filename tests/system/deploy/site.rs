@@ -149,7 +149,7 @@ fn enter_new_network() {
     let mut holder = holder.expect("unshare is installed");
     let stdout = holder.stdout.take().expect("standard output is a pipe");
     let line = BufReader::new(stdout).lines().next();
-    assert!(line.is_some(), "no network namespace: `tests/run deploy`");
+    assert!(line.is_some(), "no network namespace: `tests/run agent`");
     let namespace = File::open(format!("/proc/{}/ns/net", holder.id())).expect("it is running");
     move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))
         .expect("the namespace can be entered");

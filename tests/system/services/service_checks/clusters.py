@@ -13,9 +13,9 @@ from typing import Any
 
 from testbed.network import Host, Process, terminate
 from testbed.report import Failure, wait_for
+from testbed.schedule import pause
 
 from .queries import CONSUL_PORT, DNS_PORT, MUSTER_PORT, request, resolve
-from .schedule import pause
 
 MUSTER = os.environ.get("MUSTER_BIN", "muster")
 DATACENTER = "dc1"

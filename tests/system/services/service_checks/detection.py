@@ -13,10 +13,10 @@ from typing import Any
 
 from testbed.network import Host, Network
 from testbed.report import check, duration, log, table, wait_for
+from testbed.schedule import pause
 
 from .clusters import Muster
 from .queries import DNS_PORT, MUSTER_PORT, request
-from .schedule import pause
 
 # An agent needs a few seconds after its start to establish its monitoring connections.
 SETTLE = 3

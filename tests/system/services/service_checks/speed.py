@@ -11,11 +11,11 @@ from statistics import median
 
 from testbed.network import Host, Network, Process, output_of
 from testbed.report import Failure, check, duration, log, table, wait_for
+from testbed.schedule import pause
 
 from . import detection
 from .clusters import SYSTEMS, Cluster, Endpoint, Muster
 from .queries import DNS_PORT
-from .schedule import pause
 
 # Services on each of the five hosts. With one backend on each, the cluster has 100 endpoints.
 FILLERS = 19

@@ -5,12 +5,12 @@ from collections.abc import Callable
 
 from testbed.network import Network
 from testbed.report import check, duration, log, table, wait_for
+from testbed.schedule import pause
 
 from .clusters import DRAIN_SECONDS, SYSTEMS, Cluster, Endpoint, Muster
 from .load import RATE, TIMEOUT, Load, Tally
 from .manual import code_block
 from .queries import request
-from .schedule import pause
 
 # How long the load runs before and after each disruption.
 MARGIN = 1
