@@ -166,8 +166,11 @@ fn a_quiet_member_allocates_nothing() {
     // four polls, which are 5 s apart.
     (0..4).for_each(|_| wait_for_poll());
     let region = Region::new(COUNTING);
-    thread::sleep(QUIET);
-    let change = region.change();
-    assert_eq!(change.allocations + change.reallocations, 0, "{change:?}");
+    let began = Instant::now();
+    while began.elapsed() < QUIET {
+        thread::sleep(QUIET / 30);
+        let change = region.change();
+        assert_eq!(change.allocations + change.reallocations, 0, "{change:?}");
+    }
     wait_until_settled(&socket);
 }

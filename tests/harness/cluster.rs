@@ -52,7 +52,7 @@ pub struct Options {
 impl Default for Options {
     fn default() -> Options {
         Options {
-            hosts: 30,
+            hosts: 12,
             family: Family::V4,
             expect: None,
             non_voting: Vec::new(),

@@ -5,23 +5,23 @@
 readonly WORKSPACE=(--workspace --all-features --locked)
 
 # How many tests with real processes run at the same time. They mostly wait.
-readonly WAITING_TESTS=$((2 * $(nproc)))
+readonly WAITING_TESTS=$((3 * $(nproc)))
 
-# `list_tests ARGUMENT...`: builds test binaries and prints their paths as JSON.
-list_tests() {
-    cargo nextest list --cargo-quiet --list-type binaries-only --message-format json "$@"
+readonly TARGETS=(--lib --bins --examples --tests --test '*')
+
+# Runs Cargo in that configuration.
+cargo_of_suite() {
+    RUSTC_WORKSPACE_WRAPPER=$PWD/tests/lib/compile cargo "$@"
 }
 
+# `--all-targets` would omit the tests that have `test = false`. Cargo repeats the warnings of crates that are up to
+# date, so the step `lint` finds all of them.
 step_build() {
     local lists="$TARGET/tests"
-    mkdir -p "$lists" && need_nextest && need_packages jq:jq &&
-        cargo build --quiet "${WORKSPACE[@]}" --lib --bins --examples --test '*' &&
-        list_tests "${WORKSPACE[@]}" --bins --test '*' >"$lists/programs.json" &&
-        list_tests "${WORKSPACE[@]}" --lib --exclude muster-swim >"$lists/libraries.json" &&
-        # Optimizing the core's unit tests would take longer than running them unoptimized.
-        list_tests --all-features --locked --lib --package muster-swim \
-            --config profile.dev.package.muster-swim.opt-level=0 >"$lists/core.json" &&
-        jq -s 'reduce .[] as $list ({}; . * $list)' "$lists"/{core,libraries,programs}.json >"$lists/all.json" &&
+    mkdir -p "$lists" && need_nextest &&
+        cargo_of_suite build --quiet "${WORKSPACE[@]}" "${TARGETS[@]}" 2>&1 | tee "$lists/warnings" &&
+        cargo_of_suite nextest list --cargo-quiet --cargo-quiet "${WORKSPACE[@]}" --tests --test '*' \
+            --list-type binaries-only --message-format json >"$lists/all.json" &&
         cargo metadata --all-features --locked --format-version 1 >"$lists/packages.json"
 }
 

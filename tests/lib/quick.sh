@@ -1,6 +1,6 @@
 # `tests/run quick`: the checks to run before each commit. Sourced by tests/run.
 #
-# Builds are incremental and unoptimized.
+# Builds are incremental.
 
 # Prints the uncommitted paths or, if there are none, the paths of the last commit.
 changed_paths() {
@@ -10,24 +10,22 @@ changed_paths() {
     printf '%s\n' "$paths"
 }
 
-# Sets `filter` to a nextest filter for the changed crates and their dependents, and `programs` to the integration tests
-# to build. The tidy tests always run. Simulated and real clusters take minutes, so only the full run has them.
-choose_tests() {
-    local path
-    filter='binary(tidy)'
-    # `corpus` is a sidecar test, so Cargo also builds the binary, which `tidy` compares with the manual.
-    programs=(--test tidy --test corpus)
+# Prints a nextest filter for the changed crates and their dependents. The tidy tests always run. Simulated and real
+# clusters take minutes, so only the full run has them.
+changed_tests() {
+    local path filter='binary(tidy)'
     while IFS= read -r path; do
         case $path in
             swim/*) filter+=' + rdeps(=muster-swim)' ;;
-            sidecar/*) filter+=' + rdeps(=muster-cluster)' && programs+=(--test cli) ;;
-            bindings/rust/*) filter+=' + rdeps(=muster-client)' && programs+=(--test cli) ;;
+            sidecar/*) filter+=' + rdeps(=muster-cluster)' ;;
+            bindings/rust/*) filter+=' + rdeps(=muster-client)' ;;
             ffi/* | bindings/*) filter+=' + package(=muster-ffi)' ;;
             tests/bench/*) filter+=' + package(=muster-benches)' ;;
             tests/* | *.md) filter+=' + package(=muster-tests)' ;;
             *) filter='all()' && break ;;
         esac
     done < <(changed_paths | sort -u)
+    echo "$filter"
 }
 
 step_quick_lint() {
@@ -35,16 +33,15 @@ step_quick_lint() {
 }
 
 step_quick_tests() {
-    local filter programs
-    choose_tests
-    need_packages "${UNIT_PACKAGES[@]}" && need_nextest && cargo nextest run --profile quick "${WORKSPACE[@]}" --lib "${programs[@]}" \
-        --config 'profile.dev.package.muster-swim.opt-level=0' -E "$filter"
+    need_packages "${UNIT_PACKAGES[@]}" &&
+        run_tests "($(changed_tests)) and (kind(lib) or binary(/^(cli|corpus|tidy)$/))" --profile quick --test-threads "$WAITING_TESTS"
 }
 
 run_quick() {
     export CARGO_INCREMENTAL=1
-    [ -d "$TARGET/debug/incremental" ] || echo "the first run in a clone takes up to six minutes; later runs take one or two"
-    run_step quick_lint "check formatting and run clippy"
-    run_step quick_tests "run the fast tests that the change affects"
+    run_step build "compile and lint the binaries, the libraries and the tests" && {
+        run_step quick_lint "check the formatting and clippy's warnings"
+        run_step quick_tests "run the fast tests that the change affects"
+    }
     report
 }

@@ -3,13 +3,13 @@
 readonly CONTAINER_PACKAGES=(dockerd:docker.io docker:docker.io docker-compose:docker-compose)
 
 readonly RELEASE_STEPS=(
-    "features:lint the core without its features, and the fuzz targets"
+    "features:build the API documentation; lint the core without its features, and the fuzz targets"
     "determinism:check that a seed gives the same simulation with and without debug assertions"
-    "valgrind:the C and C++ programs under valgrind, with libmuster as it is shipped"
+    "valgrind:the C and C++ programs with libmuster as it is shipped: under valgrind, with clang, and linked statically"
     "wheel:build the wheels as the manual says, and run the Python tests with one of them"
     "install:cargo install from a Git repository, and a dry run of cargo publish"
     "container:the image, the compose file, and the packages in a clean Debian, on a private Docker daemon"
-    "bench:run each benchmark and one experiment once"
+    "bench:run each benchmark once, and the experiments of the papers"
     "peers:short runs of the comparison with other programs and of the failover benchmark"
     "upgrade:mixed clusters with each earlier release"
 )
@@ -33,7 +33,8 @@ build_shipped() {
 # applies the workspace's profiles, so that most dependencies are already checked. Nothing is linked, so libFuzzer's C++
 # sources need not be compiled.
 step_features() {
-    cargo clippy --package muster-swim --locked -- -D warnings &&
+    RUSTDOCFLAGS="-D warnings" cargo doc --quiet "${WORKSPACE[@]}" --no-deps --document-private-items &&
+        cargo clippy --package muster-swim --locked -- -D warnings &&
         CUSTOM_LIBFUZZER_PATH=/dev/null cargo clippy --manifest-path tests/fuzz/.crate/Cargo.toml --config Cargo.toml \
             --target-dir "$TARGET" --locked -- -D warnings
 }
@@ -123,7 +124,7 @@ make_packages() {
 
 step_bench() {
     export MUSTER_BUILT="$TARGET/debug"
-    tests/bench/run --smoke && tests/simulation/experiments/run --reduced --only e4
+    tests/bench/run --smoke && tests/simulation/experiments/run --reduced --only e4 && run_tests "$EXPERIMENTS"
 }
 
 step_peers() {

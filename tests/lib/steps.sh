@@ -15,18 +15,21 @@ readonly TEST_PYTHON=(pytest==9.2.0 pytest-xdist==3.8.0 cffi==2.1.1 "celery[redi
 # `NAME:DESCRIPTION`. The steps run one after the other, so a test that is sensitive to timing never competes with a
 # compiler or a simulation.
 readonly STEPS=(
-    "lint:formatting, clippy, the API documentation, the dependencies, and the Python and JavaScript linters and type checkers"
+    "lint:formatting, clippy, the dependencies, and the Python and JavaScript linters and type checkers"
     "core:the core's unit tests and simulated clusters, the doc examples, and the generated API requests"
     "promises:backward compatibility with earlier releases"
     "agent:the agent, the commands, the Rust client, the deployment files and the repository checks"
     "cluster:clusters of up to thirty real agents in network namespaces"
-    "ffi:C and C++ programs with an installed libmuster, both compilers and AddressSanitizer"
+    "ffi:C and C++ programs with an installed libmuster, under AddressSanitizer"
     "python:the Python package, and the Python, Rust and shell examples with real agents, Redis and PostgreSQL"
     "ui:the web page in Chromium, with real agents and 5,000 simulated members"
 )
 
 # The tests that keep a core busy, and whose results do not depend on timing.
 readonly COMPUTING='(package(muster-swim) or (binary(deploy) and test(/^api::/)))'
+
+# The reproduction of the papers' results compares other protocols, so it is one of the benchmarks.
+readonly EXPERIMENTS='(binary(scenarios) and test(/^experiments::/))'
 
 need_root() {
     [ "$(id -u)" = 0 ] && return
@@ -42,21 +45,15 @@ run_each() {
 }
 
 step_lint() {
-    run_each lint_format lint_rust lint_rustdoc lint_dependencies lint_python tests/ui/lint
+    run_each lint_format lint_rust lint_dependencies lint_python tests/ui/lint
 }
 
 lint_format() {
     cargo fmt --all --check && cargo fmt --manifest-path tests/fuzz/.crate/Cargo.toml --check
 }
 
-# `--all-targets` would omit the tests that have `test = false`.
 lint_rust() {
-    cargo clippy --quiet "${WORKSPACE[@]}" --lib --bins --examples --tests --test '*' -- -D warnings
-}
-
-# Selecting an example enables the features of the dev-dependencies, so `cargo doc` reuses what clippy has checked.
-lint_rustdoc() {
-    RUSTDOCFLAGS="-D warnings" cargo doc --quiet "${WORKSPACE[@]}" --lib --example two_nodes --no-deps --document-private-items
+    ! grep '^warning' "$TARGET/tests/warnings"
 }
 
 lint_dependencies() {
@@ -81,11 +78,11 @@ step_core() {
 }
 
 test_core() {
-    on_loopback_only run_tests "$COMPUTING"
+    on_loopback_only run_tests "$COMPUTING - $EXPERIMENTS"
 }
 
 test_doc_examples() {
-    cargo test --doc --quiet "${WORKSPACE[@]}"
+    cargo_of_suite test --doc --quiet "${WORKSPACE[@]}"
 }
 
 # Runs a function of build.sh in an empty network namespace. Schemathesis generates seed addresses, which the agent
@@ -108,7 +105,7 @@ step_agent() {
 step_cluster() {
     # The quickstart creates a user for the systemd unit.
     need_root "a network namespace" cluster && need_packages "${CLUSTER_PACKAGES[@]}" systemd-sysusers:systemd &&
-        run_tests 'binary(cluster)' --test-threads $((2 * WAITING_TESTS))
+        run_tests 'binary(cluster)' --test-threads "$WAITING_TESTS"
 }
 
 step_ffi() {

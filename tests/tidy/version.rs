@@ -68,7 +68,7 @@ fn all_packages_have_this_version() {
         assert_eq!(entry.lines().nth(1), Some(wanted.as_str()), "{entry}");
     }
     let manifest = read("Cargo.toml");
-    for line in manifest.lines().filter(|line| line.starts_with("muster-")) {
+    for line in manifest.lines().filter(|line| line.contains("path = ")) {
         assert!(line.contains(&wanted), "Cargo.toml: {line}");
     }
     let wheel = read("bindings/python/pyproject.toml");

@@ -27,14 +27,11 @@ enum Variant {
     Static,
 }
 
+/// The other compiler and the static library are part of the release checks.
 fn variants() -> &'static [Variant] {
     match env::var_os("MUSTER_VALGRIND") {
-        Some(_) => &[Variant::Valgrind],
-        None => &[
-            Variant::GccSanitized,
-            Variant::ClangSanitized,
-            Variant::Static,
-        ],
+        Some(_) => &[Variant::Valgrind, Variant::ClangSanitized, Variant::Static],
+        None => &[Variant::GccSanitized],
     }
 }
 

@@ -584,8 +584,8 @@ fn regression_seeds_pass() {
     }
 }
 
-// Split into parts that run in parallel. `tests/simulation/swarm` runs more seeds. After a change to the
-// protocol logic in `swim`, run at least the first 2,000.
+// Split into parts that run in parallel. `tests/simulation/swarm` runs more seeds. After a
+// change to the protocol logic in `swim`, run at least the first 2,000.
 
 #[test]
 fn seeds_0_to_49() {

@@ -1,5 +1,5 @@
-//! A `foca` member over UDP, for `tests/bench/peers`: `foca-agent NAME BIND SEED MEMBERS`. It prints a
-//! line for each member that joins or fails.
+//! A `foca` member over UDP, for `tests/bench/peers`: `foca-agent NAME BIND SEED MEMBERS`. It
+//! prints a line for each member that joins or fails.
 //!
 //! It uses the crate's LAN settings for the given cluster size.
 

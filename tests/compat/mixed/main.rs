@@ -1,5 +1,5 @@
-//! Two releases in one cluster. `tests/compat/upgrade` builds the earlier one, and passes its path in
-//! `MUSTER_EARLIER`.
+//! Two releases in one cluster. `tests/compat/upgrade` builds the earlier one, and passes its
+//! path in `MUSTER_EARLIER`.
 
 mod mixed;
 mod services;

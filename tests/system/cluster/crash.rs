@@ -7,12 +7,12 @@ use crate::TIMEOUT;
 #[test]
 fn a_killed_member_is_declared_dead_everywhere() {
     let cluster = Cluster::formed(Options::default());
-    killed_and_noticed(cluster, &[17]);
+    killed_and_noticed(cluster, &[7]);
 }
 
 #[test]
 fn killing_a_third_of_the_members_causes_no_false_positives() {
-    let cluster = Cluster::formed(Options::default());
+    let cluster = Cluster::formed(Options::of(30));
     let voters = cluster.wait_voters(5);
     // Keep a majority of the voters alive.
     let (some, others): (Vec<usize>, Vec<usize>) =

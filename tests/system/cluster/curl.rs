@@ -71,7 +71,7 @@ pub(crate) fn follow(host: &Host, path: &str) -> (Child, Receiver<String>) {
 fn a_shell_reads_the_members_and_follows_a_crash() {
     let mut cluster = Cluster::formed(Options::default());
     let n1 = cluster.host(1);
-    assert_eq!(filtered(n1, "/v1/members", ".members | length"), "30");
+    assert_eq!(filtered(n1, "/v1/members", ".members | length"), "12");
     assert_eq!(filtered(n1, "/v1/members", ".members[0].name"), "n1");
     let n9 = filtered(
         n1,

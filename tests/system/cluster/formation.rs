@@ -8,7 +8,7 @@ use crate::TIMEOUT;
 
 #[test]
 fn thirty_members_form_a_cluster_over_ipv4() {
-    let cluster = Cluster::formed(Options::default());
+    let cluster = Cluster::formed(Options::of(30));
     every_address_is_its_own(&cluster);
 }
 
@@ -16,7 +16,7 @@ fn thirty_members_form_a_cluster_over_ipv4() {
 fn thirty_members_form_a_cluster_over_ipv6() {
     let cluster = Cluster::formed(Options {
         family: Family::V6,
-        ..Options::default()
+        ..Options::of(30)
     });
     every_address_is_its_own(&cluster);
 }
@@ -38,7 +38,7 @@ fn every_address_is_its_own(cluster: &Cluster) {
 
 #[test]
 fn a_seed_may_be_a_name_that_resolves_only_later() {
-    let mut cluster = Cluster::new(Options::default());
+    let mut cluster = Cluster::new(Options::of(30));
     let first = cluster.address(1, false);
     let nowhere = "127.0.0.1 localhost\n";
     let resolving = format!("{nowhere}{} seed.muster.test\n", first.ip());

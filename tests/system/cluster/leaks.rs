@@ -24,8 +24,8 @@ fn descriptors_and_memory_do_not_grow_while_members_come_and_go() {
             .map(str::to_owned)
             .to_vec(),
         // The members that crash and restart.
-        non_voting: (21..=30).collect(),
-        ..Options::default()
+        non_voting: (11..=20).collect(),
+        ..Options::of(20)
     });
     for round in 0..WARM_UP {
         churn(&mut cluster, round);
@@ -49,9 +49,9 @@ fn descriptors_and_memory_do_not_grow_while_members_come_and_go() {
 }
 
 /// Kills three members, waits for their removal, and restarts them. The victims rotate among hosts
-/// 21 to 30.
+/// 11 to 20.
 fn churn(cluster: &mut Cluster, round: usize) {
-    let victims: Vec<usize> = (0..3).map(|index| 21 + (round * 3 + index) % 10).collect();
+    let victims: Vec<usize> = (0..3).map(|index| 11 + (round * 3 + index) % 10).collect();
     for &victim in &victims {
         cluster.host_mut(victim).kill();
     }
@@ -66,7 +66,7 @@ fn churn(cluster: &mut Cluster, round: usize) {
 }
 
 fn footprints(cluster: &Cluster) -> BTreeMap<String, Footprint> {
-    let stayers = (1..=20).map(|number| cluster.host(number));
+    let stayers = (1..=10).map(|number| cluster.host(number));
     stayers
         .map(|host| (host.name().to_owned(), host.footprint()))
         .collect()

@@ -9,7 +9,7 @@ fn members_that_leave_are_not_declared_dead() {
     let mut cluster = Cluster::formed(Options::default());
     let marks = cluster.marks();
     // A seed, a single member, and two at once.
-    for leavers in [vec![2], vec![13], vec![22, 23]] {
+    for leavers in [vec![2], vec![7], vec![10, 11]] {
         for &leaver in &leavers {
             cluster.host(leaver).terminate();
         }
@@ -29,7 +29,7 @@ fn members_that_leave_are_not_declared_dead() {
     }
     // A member that receives the view before the leave message logs only the verdict. At least one
     // must have received the leave message first.
-    for leaver in [2, 13, 22, 23] {
+    for leaver in [2, 7, 10, 11] {
         let lacks = cluster.missing_events(&marks, "member-unreachable", &[leaver]);
         if lacks.len() >= cluster.running_numbers().len() {
             cluster.fail(&format!(

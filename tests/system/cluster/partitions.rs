@@ -60,7 +60,7 @@ fn two_halves_reunite_after_a_partition() {
     let cluster = Cluster::formed(Options::default());
     let marks = cluster.marks();
     let voters = cluster.wait_voters(5);
-    let (even, odd): (Vec<usize>, Vec<usize>) = (1..=30).partition(|number| number % 2 == 0);
+    let (even, odd): (Vec<usize>, Vec<usize>) = (1..=12).partition(|number| number % 2 == 0);
     let of_even = voters.iter().filter(|&voter| even.contains(voter)).count();
     let (most, rest) = if of_even > 2 {
         (even, odd)
@@ -88,8 +88,8 @@ fn two_halves_reunite_after_a_partition() {
             .filter(|line| line.kind == "member-unreachable")
             .count()
     };
-    let losses: usize = (1..=30).map(|number| lost(&number)).sum();
-    println!("{losses} losses were logged; each member lost 15");
+    let losses: usize = (1..=12).map(|number| lost(&number)).sum();
+    println!("{losses} losses were logged; each member lost 6");
 }
 
 /// Checks that `half` sees itself as alive and `other` in the given state.

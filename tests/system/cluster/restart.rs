@@ -21,7 +21,7 @@ fn a_restart_on_another_address_replaces_the_old_instance_immediately() {
 fn a_restart_without_a_data_directory_replaces_the_old_instance_immediately() {
     let options = Options {
         data_dirs: false,
-        ..Options::of(20)
+        ..Options::default()
     };
     restarted(&options, false);
 }
@@ -96,21 +96,21 @@ fn restarted(options: &Options, elsewhere: bool) {
 #[test]
 fn a_duplicate_name_stays_with_the_first_member() {
     let mut cluster = Cluster::new(Options {
-        hosts: 31,
+        hosts: 13,
         ..Options::default()
     });
-    for number in 1..=30 {
+    for number in 1..=12 {
         cluster.start(number);
     }
     cluster.wait_all_see_all();
     let first = instance(&cluster, 1, "n5").expect("n5 is known");
-    cluster.start_as(31, "n5", false);
-    let ended = cluster.host_mut(31).wait_exit(TIMEOUT);
+    cluster.start_as(13, "n5", false);
+    let ended = cluster.host_mut(13).wait_exit(TIMEOUT);
     if ended != Ok(Exit::Code(3)) {
         cluster.fail(&format!("the second n5 must exit with status 3: {ended:?}"));
     }
     let addr = cluster.address(5, false).to_string();
-    let error = cluster.host(31).log_tail(3);
+    let error = cluster.host(13).log_tail(3);
     assert!(
         error.contains("n5") && error.contains(&addr),
         "the error must contain the name and its holder, {addr}:\n{error}"

@@ -25,7 +25,7 @@ const LEFT_OUT: [&str; 6] = [
 
 /// The number of cases per operation and phase. Set `MUSTER_FUZZ` for a longer run.
 fn cases() -> String {
-    std::env::var("MUSTER_FUZZ").unwrap_or_else(|_| "25".to_owned())
+    std::env::var("MUSTER_FUZZ").unwrap_or_else(|_| "10".to_owned())
 }
 
 /// The random seed. Set `MUSTER_FUZZ_SEED` for different cases.

@@ -1,5 +1,5 @@
-//! The command lines of etcd and ZooKeeper servers with default settings. `tests/bench/peers` uses them
-//! too. Servers are numbered from 1, and `folder` is the data directory.
+//! The command lines of etcd and ZooKeeper servers with default settings. `tests/bench/peers`
+//! uses them too. Servers are numbered from 1, and `folder` is the data directory.
 
 use std::fs;
 use std::net::IpAddr;

@@ -1,8 +1,8 @@
 //! Runs one configuration of voters on random links and disks, with delays, reordering, loss and
 //! asymmetry. An optimised build does thousands of runs per second.
 //!
-//! `tests/simulation/swarm --consensus` runs any number of seeds. `MUSTER_SIM_SEED=7` selects one seed, and
-//! `7..900` a range.
+//! `tests/simulation/swarm --consensus` runs any number of seeds. `MUSTER_SIM_SEED=7` selects one
+//! seed, and `7..900` a range.
 
 use std::env;
 
