@@ -24,6 +24,13 @@ impl<T> Default for Timers<T> {
 }
 
 impl<T: Clone + Ord + Hash> Timers<T> {
+    pub(crate) fn with_capacity(timers: usize) -> Timers<T> {
+        Timers {
+            order: BTreeSet::new(),
+            deadlines: HashMap::with_capacity(timers),
+        }
+    }
+
     /// Sets a timer, or reschedules it if it is already set.
     pub(crate) fn set(&mut self, timer: T, at: Time) {
         self.cancel(&timer);

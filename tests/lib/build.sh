@@ -7,21 +7,28 @@ readonly WORKSPACE=(--workspace --all-features --locked)
 # How many tests with real processes run at the same time. They mostly wait.
 readonly WAITING_TESTS=$((3 * $(nproc)))
 
-readonly TARGETS=(--lib --bins --examples --tests --test '*')
-
 # Runs Cargo in that configuration.
 cargo_of_suite() {
     RUSTC_WORKSPACE_WRAPPER=$PWD/tests/lib/compile cargo "$@"
 }
 
-# `--all-targets` would omit the tests that have `test = false`. Cargo repeats the warnings of crates that are up to
-# date, so the step `lint` finds all of them.
+build_targets() {
+    cargo_of_suite build --quiet "${WORKSPACE[@]}" "$@" 2>&1 | tee -a "$TARGET/tests/warnings"
+}
+
+# Prints the paths of these test binaries as JSON.
+list_tests() {
+    cargo_of_suite nextest list --cargo-quiet --cargo-quiet "${WORKSPACE[@]}" "$@" --list-type binaries-only --message-format json
+}
+
+# `--all-targets` omits the tests that have `test = false`. Cargo repeats the warnings of crates that are up to date, so
+# the step `lint` finds all of them.
 step_build() {
     local lists="$TARGET/tests"
-    mkdir -p "$lists" && need_nextest &&
-        cargo_of_suite build --quiet "${WORKSPACE[@]}" "${TARGETS[@]}" 2>&1 | tee "$lists/warnings" &&
-        cargo_of_suite nextest list --cargo-quiet --cargo-quiet "${WORKSPACE[@]}" --tests --test '*' \
-            --list-type binaries-only --message-format json >"$lists/all.json" &&
+    rm -rf "$lists" && mkdir -p "$lists" && need_nextest && need_packages jq:jq &&
+        build_targets --all-targets && build_targets --test '*' &&
+        list_tests --tests >"$lists/default.json" && list_tests --test '*' >"$lists/named.json" &&
+        jq -s '.[0] * .[1]' "$lists"/{default,named}.json >"$lists/all.json" &&
         cargo metadata --all-features --locked --format-version 1 >"$lists/packages.json"
 }
 

@@ -85,7 +85,8 @@ pub(crate) struct Detection {
 impl Detection {
     /// All phases are random, so that members that start together do not ping in step.
     pub(crate) fn new(config: &Config, rng: &mut Rng, now: Time) -> Detection {
-        let mut timers = Timers::default();
+        // An idle member must not allocate when its rounds happen to overlap.
+        let mut timers = Timers::with_capacity(2 * config.rings + 4);
         timers.set(Timer::Tick, now + rng.up_to(config.period));
         for ring in 0..config.rings {
             timers.set(Timer::Beat(ring), now + rng.up_to(config.period));

@@ -24,6 +24,7 @@ fn descriptors_and_memory_do_not_grow_while_members_come_and_go() {
             .map(str::to_owned)
             .to_vec(),
         // The members that crash and restart.
+        expect: Some(6),
         non_voting: (11..=20).collect(),
         ..Options::of(20)
     });
