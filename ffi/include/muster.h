@@ -611,7 +611,7 @@ bool muster_lines_is_agreed(const muster_lines *lines);
 /*
  Returns whether the request holds a lock or shards and has lost its connection to the agent,
  as of the last `muster_lines_next`. That function resumes the request when the agent is
- back, or fails when a third of the lease is left.
+ back, or fails when only the grace period is left.
  */
 bool muster_lines_is_resuming(const muster_lines *lines);
 
@@ -635,7 +635,7 @@ uint64_t muster_lines_shard_token(const muster_lines *lines, uint32_t shard);
 
 /*
  Returns whether work on a shard may continue: the worker owns it with this token, it is not
- revoked, and more than a third of the lease is left. It checks the clock, so it is correct
+ revoked, and more than the grace period is left. It checks the clock, so it is correct
  even immediately after a pause of the process. Any thread may call this.
 
  Once it returns false, stop the work, then call `muster_lines_release_shard`.

@@ -108,7 +108,11 @@ pub fn settings(input: &[u8]) {
     let file = MemoryFile::new(input);
     match Settings::load_with(Flags::of_file((&file.path).into()), |_| None) {
         Ok(settings) => {
-            assert_eq!(settings.swim.check(), [], "accepted settings are valid");
+            assert_eq!(
+                settings.protocol().check(),
+                [],
+                "accepted settings are valid"
+            );
             settings.doubts();
             let again = settings.reload().expect("the file is the same");
             assert_eq!(format!("{again:?}"), format!("{settings:?}"));

@@ -101,7 +101,7 @@ function figure(name, value, detail) {
 
 /** @param {Status} status */
 function warnings({ conflict, memory_failed, awaits, waits_for, name }) {
-  const disk = "A write to the data directory failed. This member does not vote until it restarts.";
+  const disk = "A write to the data directory failed. This member does not vote until that works.";
   const twin = "This agent found a separate cluster with the same name. Dissolve one of the two.";
   const failing = [...cluster.members.values()].filter((member) => {
     return Object.values(member.apps).some((app) => app.health === "failing");

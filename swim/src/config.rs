@@ -5,6 +5,9 @@ use std::time::Duration;
 use crate::limits;
 
 mod papers;
+mod tolerance;
+
+pub use tolerance::ProtocolSettings;
 
 /// The protocol settings.
 ///
@@ -69,7 +72,7 @@ pub struct Config {
     /// The maximum duration of the coordinator's lease, during which a voter that granted it
     /// supports no other coordinator. Leases are shorter while messages are fast and punctual. 250
     /// ms to 60 s. A value below 500 ms selects *short leases*: the coordinator's lease shrinks to
-    /// 250 ms instead of 800 ms, and locks and shards have leases of 1 s instead of 3 s.
+    /// 250 ms instead of 800 ms, and the leases of locks and shards to 1 s.
     pub lease: Duration,
     /// How long a process may be unresponsive, while its host still answers, before it is declared
     /// dead. 100 ms to 10 min.
@@ -231,7 +234,7 @@ impl Config {
             period: Duration::from_secs(10),
             probe_timeout_min: Duration::from_millis(250),
             probe_timeout_max: Duration::from_secs(3),
-            suspicion: Duration::from_secs(6),
+            suspicion: Duration::from_secs(10),
             gossip_interval: Duration::from_millis(200),
             lease: Duration::from_secs(8),
             stall_timeout: Duration::from_secs(15),
@@ -254,7 +257,7 @@ impl Config {
 
     /// The preset for a quiet local network. It detects a failed host in about a quarter of a
     /// second, for nine times the idle traffic of [`Config::lan`]. A network outage of more than
-    /// 55 ms can remove a member.
+    /// 100 ms can remove a member.
     ///
     /// ```
     /// use muster_swim::Config;
@@ -277,15 +280,8 @@ impl Config {
     /// Returns an error for each setting that is out of range.
     pub fn check(&self) -> Vec<ConfigError> {
         let mut errors = Vec::new();
-        let mut range = |setting, value: Duration, low: Duration, high: Duration| {
-            if value < low || value > high {
-                errors.push(ConfigError {
-                    setting,
-                    given: format!("{value:?}"),
-                    allowed: format!("{low:?} to {high:?}"),
-                });
-            }
-        };
+        let mut range =
+            |setting, value, low, high| errors.extend(check_range(setting, value, low, high));
         let (ms, s) = (Duration::from_millis, Duration::from_secs);
         range("period", self.period, ms(100), s(60));
         range("probe_timeout_min", self.probe_timeout_min, ms(1), s(10));
@@ -342,4 +338,17 @@ impl Config {
         }
         errors
     }
+}
+
+fn check_range(
+    setting: &'static str,
+    value: Duration,
+    low: Duration,
+    high: Duration,
+) -> Option<ConfigError> {
+    (value < low || value > high).then(|| ConfigError {
+        setting,
+        given: format!("{value:?}"),
+        allowed: format!("{low:?} to {high:?}"),
+    })
 }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use crate::action::{Action, Answer};
 use crate::agreement::{self, Replica, SeedHosts, Surroundings, Ticket};
-use crate::config::Config;
+use crate::config::ProtocolSettings;
 use crate::detector::Health;
 use crate::effect::Effect;
 use crate::event::{Event, EventKind, MemberInfo};
@@ -25,7 +25,7 @@ use crate::wire::{Frame, Message, Refusal};
 /// What all parts use and none owns. It makes no protocol decisions.
 #[derive(Debug)]
 pub(crate) struct Shared {
-    pub(crate) config: Config,
+    pub(crate) config: ProtocolSettings,
     pub(crate) cluster: Name,
     /// The time of the current or last call.
     pub(crate) now: Time,
@@ -61,7 +61,7 @@ pub(crate) struct Local {
 /// other parts only through [effects](Context::emit).
 pub(crate) struct Context<'a, Me = &'a Record, Members = &'a Table> {
     pub(crate) now: Time,
-    pub(crate) config: &'a Config,
+    pub(crate) config: &'a ProtocolSettings,
     pub(crate) cluster: &'a Name,
     pub(crate) me: Me,
     pub(crate) members: Members,
@@ -80,7 +80,7 @@ pub(crate) struct Context<'a, Me = &'a Record, Members = &'a Table> {
 pub(crate) type MembershipContext<'a> = Context<'a, (), ()>;
 
 impl Shared {
-    pub(crate) fn new(config: Config, cluster: Name, seed: &Seed, now: Time) -> Shared {
+    pub(crate) fn new(config: ProtocolSettings, cluster: Name, seed: &Seed, now: Time) -> Shared {
         Shared {
             crypto: Crypto::new(cluster.clone(), seed.0),
             rng: Rng::new(seed.number()),
@@ -158,7 +158,7 @@ impl Local {
     pub(crate) fn surroundings<'a>(
         self,
         now: Time,
-        config: &'a Config,
+        config: &'a ProtocolSettings,
         cluster: &'a Name,
         (me, members): (&'a Record, &'a Table),
     ) -> Surroundings<'a> {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::action::{Answer, Stop};
-use crate::agreement::{Adopted, Applied, Input as ToReplica, Ticket};
+use crate::agreement::{Adopted, Applied, Input as ToReplica, Ticket, VisibleState};
 use crate::call_outcome::{CallOutcome, OfferId};
 use crate::event::{EventKind, Silence};
 use crate::history::VoterId;
@@ -58,6 +58,8 @@ pub(crate) enum ToMembership {
     Adopted(Box<Adopted>),
     /// Report an event about this member.
     Report(EventKind),
+    /// Report those of these members whose state is different now.
+    ReportChanges(Vec<VisibleState>),
     /// Tell a member that it has had a later instance than it knows: its clock was set back.
     NotifyLaterInstance(Name, Instance),
     /// Publish this voter id, unless this member is leaving already.
@@ -283,6 +285,16 @@ pub(crate) struct Request {
     pub(crate) instance: Option<Instance>,
     pub(crate) body: Vec<u8>,
     pub(crate) timeout: Duration,
+    pub(crate) urgency: Option<Urgency>,
+}
+
+/// Why a request must not wait for a stream that is slow or broken (design: Outages).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Urgency {
+    /// It changes a lease. It is executed at most once, and never after a later one.
+    Change,
+    /// It extends a lease. It may be executed repeatedly, and a later one makes it obsolete.
+    Renewal,
 }
 
 /// The reserved call topic under which the counterparts of one feature talk to each other.

@@ -265,7 +265,8 @@ pub enum UnreachableCause {
     },
     /// It sent a leave message.
     Goodbye,
-    /// A verdict removed it while this node still considered it alive or suspect.
+    /// The voters agreed that no member reaches it, or a verdict removed it while this node still
+    /// considered it alive or suspect.
     Verdict,
 }
 

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::action::Deadline;
 use crate::agreement::{Input as ToReplica, Ticket};
 use crate::call_outcome::{Binding, CallOutcome, OfferId};
-use crate::effect::{Change, Request, ToFeatures, Topic};
+use crate::effect::{Change, Request, ToFeatures, Topic, Urgency};
 use crate::history::Leader;
 use crate::members::{Instance, Name};
 use crate::time::Time;
@@ -108,6 +108,26 @@ impl<'a> Context<'a> {
         body: Vec<u8>,
         timeout: Duration,
     ) -> Ticket {
+        self.send_request((to, instance), (body, None), timeout)
+    }
+
+    /// Sends a request that is repeated in datagrams if the response is late. The counterpart must
+    /// respond immediately.
+    pub(crate) fn request_urgently(
+        &mut self,
+        to: &Name,
+        (body, urgency): (Vec<u8>, Urgency),
+        timeout: Duration,
+    ) -> Ticket {
+        self.send_request((to, None), (body, Some(urgency)), timeout)
+    }
+
+    fn send_request(
+        &mut self,
+        (to, instance): (&Name, Option<Instance>),
+        (body, urgency): (Vec<u8>, Option<Urgency>),
+        timeout: Duration,
+    ) -> Ticket {
         let (ticket, topic, to) = (self.expect_response(), self.topic, to.clone());
         self.emit(ToFeatures::Request(Box::new(Request {
             ticket,
@@ -116,6 +136,7 @@ impl<'a> Context<'a> {
             instance,
             body,
             timeout,
+            urgency,
         })));
         ticket
     }

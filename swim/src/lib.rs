@@ -113,7 +113,7 @@ pub use calls::{
     CallError, CallId, CallNews, CallOutcome, ConsumerId, NewCall, NotDone, Offer, OfferError,
     OfferId, Target, Unknown,
 };
-pub use config::{Config, ConfigError, Parts, Tell};
+pub use config::{Config, ConfigError, Parts, ProtocolSettings, Tell};
 pub use event::{
     AppDownCause, DeadCause, Event, EventKind, MemberInfo, RemovedCause, Silence, State,
     UnreachableCause,

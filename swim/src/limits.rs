@@ -17,7 +17,7 @@ use std::time::Duration;
 pub use deprecated::*;
 
 /// The latest protocol version. Each release that adds a message increments it.
-pub const PROTOCOL: u8 = 5;
+pub const PROTOCOL: u8 = 6;
 
 /// Maximum length of a member or cluster name, in bytes of UTF-8.
 pub const NAME_BYTES: usize = 128;

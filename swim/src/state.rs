@@ -19,7 +19,8 @@ pub enum State {
     Suspect,
     /// The coordinator found that some members reach it and others do not.
     Degraded,
-    /// It did not refute a suspicion in time. This is a hint: it may come back.
+    /// The voters agreed that no member reaches it, or it did not refute a suspicion in time. It
+    /// may come back.
     Unreachable,
     /// It left the cluster gracefully.
     Left,

@@ -38,6 +38,13 @@ impl<T: Clone + Ord + Hash> Timers<T> {
         self.order.insert((at, timer));
     }
 
+    /// Moves a timer that is set to an earlier time.
+    pub(crate) fn advance(&mut self, timer: T, at: Time) {
+        if self.due(&timer).is_some_and(|due| at < due) {
+            self.set(timer, at);
+        }
+    }
+
     pub(crate) fn cancel(&mut self, timer: &T) {
         if let Some(at) = self.deadlines.remove(timer) {
             self.order.remove(&(at, timer.clone()));

@@ -39,7 +39,7 @@ int main(int argc, char **argv) {
             status = muster_client_lines(client, "POST", path, NULL, 0, &lines, &error);
         } while (status == MUSTER_STATUS_AGAIN && poll(NULL, 0, 20) == 0);
     }
-    double end = 0; /* when to stop: a third of the lease before it expires */
+    double end = 0; /* when to stop: the termination grace before the lease expires */
     while (status == MUSTER_STATUS_OK && (end == 0 || left(end) > 0)) {
         muster_response *line = NULL;
         status = muster_lines_next(lines, &line, &error);
@@ -53,7 +53,7 @@ int main(int argc, char **argv) {
                 printf("held with token %.0f\n", number(held, "\"token\":"));
                 fflush(stdout);
             }
-            end = number(held, "\"until\":") - number(held, "\"lease_ms\":") / 3000;
+            end = number(held, "\"until\":") - number(held, "\"grace_ms\":") / 1000;
         } else if (line == NULL || strstr(muster_response_body(line), "\"state\":\"lost\"")) {
             end = -1; /* the lock was revoked, or the agent is gone */
         }

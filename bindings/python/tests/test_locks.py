@@ -58,7 +58,7 @@ def test_a_lock_is_exclusive_and_tokens_increase(sidecar: Any) -> None:
     client = sidecar.client()
     with client.lock("ü/b en", value="10.0.0.1:80", app="web") as first:
         assert first.name == "ü/b en" and first.is_held and first.reason is None
-        assert 0 < first.until - now() < 3 and not first.lost.is_set()
+        assert 0 < first.until - now() < 3.8 and not first.lost.is_set()
         for timeout in [0, 0.2]:
             assert refusal(lambda: client.lock("ü/b en", timeout=timeout)) == "lock-held"
         (known,) = client.locks()

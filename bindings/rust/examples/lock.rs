@@ -6,7 +6,6 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use muster_client::shapes::LockLine;
 use muster_client::{Client, Error, WantedLock};
 use rustix::time::{ClockId, clock_gettime};
 
@@ -23,16 +22,20 @@ fn main() {
 }
 
 fn hold(name: &str, socket: Option<&Path>) -> Result<(), Error> {
-    let lines = Client::find(socket)?.lock(&WantedLock::new(name))?;
+    let mut lines = Client::find(socket)?.lock(&WantedLock::new(name))?;
     // Read in another thread, so that this one can stop in time if no further line arrives.
     let (sender, receiver) = mpsc::channel();
-    thread::spawn(move || lines.for_each(|line| drop(sender.send(line))));
+    thread::spawn(move || {
+        while let Some(line) = lines.next() {
+            let _ = sender.send((line, lines.stop_at()));
+        }
+    });
     let mut token = None;
     let mut left = Duration::MAX;
-    while let Ok(line) = receiver.recv_timeout(left) {
+    while let Ok((line, stop_at)) = receiver.recv_timeout(left) {
         let line = line?;
         if line.state == "held" {
-            left = time_left(&line);
+            left = time_left(stop_at);
             if token.is_none() {
                 token = line.token;
                 println!("held with token {}", token.unwrap_or_default());
@@ -46,10 +49,8 @@ fn hold(name: &str, socket: Option<&Path>) -> Result<(), Error> {
     Ok(())
 }
 
-/// The time until a third of the lease is left, when the holder must begin to stop.
-fn time_left(held: &LockLine) -> Duration {
-    let lease = Duration::from_millis(held.lease_ms.unwrap_or_default());
-    let end = held.until.unwrap_or_default() - lease.as_secs_f64() / 3.0;
+/// The time until the holder must begin to stop.
+fn time_left(end: f64) -> Duration {
     let now = Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default();
     Duration::from_secs_f64(end.max(0.0)).saturating_sub(now)
 }

@@ -186,6 +186,12 @@ impl PendingLines {
         self.reader.as_fd()
     }
 
+    pub(crate) fn stop_at(&self) -> f64 {
+        self.resumer
+            .as_ref()
+            .map_or(0.0, |resumer| resumer.give_up_at)
+    }
+
     pub(crate) fn on_reconnect(&mut self, observer: Observer) {
         if let Some(resumer) = &mut self.resumer {
             resumer.observer = Some(observer);

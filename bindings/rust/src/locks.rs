@@ -79,8 +79,8 @@ impl<'a> WantedLock<'a> {
 /// The states of a lock request, line by line. The lock is renewed only while they are read, and
 /// released when this is dropped.
 ///
-/// If the agent restarts, the lock is resumed, and the lines continue. If it is not back when a
-/// third of the lease is left, the next item is an error.
+/// If the agent restarts, the lock is resumed, and the lines continue. If it is not back at
+/// [`stop_at`](LockLines::stop_at), the next item is an error.
 ///
 /// ```no_run
 /// # fn main() -> Result<(), muster_client::Error> {
@@ -100,6 +100,13 @@ pub struct LockLines {
 }
 
 impl LockLines {
+    /// When the holder must begin to stop unless another `held` line arrives, in seconds of
+    /// `CLOCK_BOOTTIME`. That is the agent's `termination_grace` before the last line's `until`,
+    /// and zero before the first such line.
+    pub fn stop_at(&self) -> f64 {
+        self.lines.lines.stop_at()
+    }
+
     /// Releases the lock, even if other processes share its connection.
     pub fn release(&self) {
         self.lines.lines.canceller().cancel();

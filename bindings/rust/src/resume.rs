@@ -50,8 +50,8 @@ pub(crate) struct Resumer {
     watched: Option<EventFlags>,
     secret: Option<String>,
     until: f64,
-    /// When a third of the lease is left. The holder must then begin to stop its work.
-    give_up_at: f64,
+    /// When the termination grace begins. The holder must then begin to stop its work.
+    pub(crate) give_up_at: f64,
     /// Ticks from the end of a connection until the first line of the next one.
     outage: Option<ProcessLocal<OwnedFd>>,
     failure: Option<String>,
@@ -67,6 +67,7 @@ struct Renewal {
     state: String,
     until: f64,
     lease_ms: f64,
+    grace_ms: Option<f64>,
     secret: Option<String>,
 }
 
@@ -223,7 +224,7 @@ impl Resumer {
         self.outage = None;
         if ["held", "acquired", "renewed"].contains(&&*line.state) {
             self.until = line.until;
-            self.give_up_at = line.until - line.lease_ms / 3000.0;
+            self.give_up_at = line.until - line.grace_ms.unwrap_or(line.lease_ms / 3.0) / 1000.0;
             self.secret = line.secret.or(self.secret.take());
             if let Some(shards) = &self.shards {
                 shards.stop_at(self.give_up_at);

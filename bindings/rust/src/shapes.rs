@@ -229,7 +229,7 @@ pub struct Status<S = Counters> {
     #[cfg_attr(feature = "schema", schemars(pattern(schema::LINEAGE)))]
     pub conflict: Option<String>,
     /// Whether a write to the data directory failed. This is a disk problem, not a RAM problem. The
-    /// member does not vote until it is restarted.
+    /// member does not vote until the disk works again.
     #[serde(default)]
     pub memory_failed: bool,
     /// The number of members in each state. Every state is present.
@@ -317,6 +317,15 @@ pub struct StatusReport<S = Counters> {
     /// The address of the listener for Consul's API, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consul_http: Option<SocketAddr>,
+    /// The longest silence of a host that has no lasting effect, in milliseconds.
+    ///
+    /// Absent before release 0.4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outage_tolerance_ms: Option<u64>,
+    /// Why a shorter outage may have a lasting effect: settings that undercut the tolerance, and
+    /// members that have another one. The texts are for humans.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tolerance_warnings: Vec<String>,
 }
 
 impl<S> From<Status<S>> for StatusReport<S> {
@@ -328,6 +337,8 @@ impl<S> From<Status<S>> for StatusReport<S> {
             http: None,
             dns: None,
             consul_http: None,
+            outage_tolerance_ms: None,
+            tolerance_warnings: Vec::new(),
         }
     }
 }

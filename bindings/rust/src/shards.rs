@@ -117,7 +117,7 @@ impl<'a> WantedShards<'a> {
 /// the work first.
 ///
 /// If the agent restarts, the worker is resumed, and the lines continue with another `joined`. If
-/// a third of the lease is left without a renewal, the next item is a `lost` line, or an error if
+/// only the grace period is left without a renewal, the next item is a `lost` line, or an error if
 /// the agent is gone. A shard appears in one `acquired` line, and in at most one `revoke` line.
 ///
 /// ```no_run

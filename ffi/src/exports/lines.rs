@@ -77,7 +77,7 @@ export! {
 
     /// Returns whether the request holds a lock or shards and has lost its connection to the agent,
     /// as of the last `muster_lines_next`. That function resumes the request when the agent is
-    /// back, or fails when a third of the lease is left.
+    /// back, or fails when only the grace period is left.
     fn muster_lines_is_resuming(lines: Option<&Lines>) -> bool {
         lines.is_resuming()?
     }

@@ -18,7 +18,7 @@ export! {
     }
 
     /// Returns whether work on a shard may continue: the worker owns it with this token, it is not
-    /// revoked, and more than a third of the lease is left. It checks the clock, so it is correct
+    /// revoked, and more than the grace period is left. It checks the clock, so it is correct
     /// even immediately after a pause of the process. Any thread may call this.
     ///
     /// Once it returns false, stop the work, then call `muster_lines_release_shard`.

@@ -81,7 +81,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The agent at {{ $labels.instance }} could not write to its data directory, and no longer votes"
-          description: "Free disk space or repair the disk, then restart the agent."
+          description: "Free disk space or repair the disk. The agent then resumes by itself."
           manual: docs/cluster.md#the-data-directory
 
       # An alias for routes that match this name. Its severity keeps routes that match by severity from paging twice.
@@ -91,7 +91,7 @@ groups:
         labels: { severity: none, alias_of: MusterStorageFailed }
         annotations:
           summary: "The agent at {{ $labels.instance }} could not write to its data directory, and no longer votes"
-          description: "This is a disk problem, not a RAM problem. Free disk space or repair the disk, then restart the agent."
+          description: "This is a disk problem, not a RAM problem. Free disk space or repair the disk. The agent then resumes by itself."
           manual: docs/operating.md#alerts
 
       - alert: MusterLate

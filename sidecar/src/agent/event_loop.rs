@@ -3,7 +3,7 @@
 mod reload;
 mod requests;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
@@ -67,8 +67,6 @@ pub(crate) struct EventLoop {
     /// Reads and writes the key file.
     key_manager: mpsc::Sender<KeyFileOp>,
     reload: Reload,
-    /// Writes that the storage thread rejected, to be reported to the node as failed.
-    unsaved: VecDeque<SaveTicket>,
     /// The clients that are waiting for an answer from the core.
     asked: BTreeMap<Ticket, Answer>,
     /// The clients that are waiting for the leave to complete.
@@ -137,7 +135,6 @@ impl EventLoop {
             memory,
             memory_failed: false,
             is_unverified: false,
-            unsaved: VecDeque::new(),
             asked: BTreeMap::new(),
             leaving: Vec::new(),
             stop: None,
@@ -323,8 +320,13 @@ impl EventLoop {
         {
             report::memory_failed(&error);
         }
-        self.handle
-            .change(|node| node.handle_saved(ticket, done, now));
+        let is_failed = self.handle.change(|node| {
+            node.handle_saved(ticket, done, now);
+            node.memory_failed()
+        });
+        if !is_failed && std::mem::take(&mut self.memory_failed) {
+            report::storage_recovered();
+        }
     }
 
     /// Handles up to [`DATAGRAMS`] pending datagrams, reading the clock for each.
@@ -436,12 +438,6 @@ impl EventLoop {
     /// Takes all of the node's output, as the draining rule of [`muster_swim::Node`] requires.
     fn drain(&mut self) {
         self.drain_once();
-        while let Some(ticket) = self.unsaved.pop_front() {
-            let now = self.handle.clock().now();
-            let why = "the disk is too slow: too many writes are pending".to_owned();
-            self.on_saved(ticket, Err(why), now);
-            self.drain_once();
-        }
         while let Some(to) = self.sending.take_unroutable() {
             let now = self.handle.clock().now();
             self.handle.change(|node| node.handle_no_way(to, now));
@@ -503,9 +499,9 @@ impl EventLoop {
 
     /// Queues a write. A rejection is reported later, because the node is still being drained.
     fn save(&mut self, ticket: SaveTicket, writes: Vec<Write>) {
-        let memory = self.memory.as_ref();
-        if !memory.is_some_and(|memory| memory.save(ticket, writes)) {
-            self.unsaved.push_back(ticket);
+        if let Some(memory) = &self.memory {
+            let is_whole = self.handle.read(|node| node.replaces_storage(ticket));
+            memory.save(ticket, writes, is_whole);
         }
     }
 

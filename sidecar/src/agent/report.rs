@@ -88,14 +88,22 @@ pub(super) fn shards_lost(group: &Name, worker: &Name, cause: ShardCause) {
     tracing::warn!(group, worker, reason, detail, "shards-lost");
 }
 
-/// Logs a storage failure. Call it only once: all later writes fail too.
+/// Logs a storage failure. Call it only once until the storage has recovered.
 pub(crate) fn memory_failed(error: &str) {
     tracing::error!(
         error,
-        consequence = "this member no longer votes; it still monitors other members and receives \
+        consequence = "this member does not vote now; it still monitors other members and receives \
                        verdicts",
-        advice = "free some disk space or repair the disk, then restart this agent",
+        advice = "free some disk space or repair the disk; the agent then resumes by itself",
         "memory-failed"
+    );
+}
+
+/// Logs that the whole state was written again after a failure.
+pub(super) fn storage_recovered() {
+    tracing::info!(
+        consequence = "this member can vote again",
+        "storage-recovered"
     );
 }
 
@@ -482,7 +490,7 @@ mod tests {
             "{line}"
         );
         assert!(
-            line.contains("no longer votes") && line.contains("free some disk space"),
+            line.contains("does not vote") && line.contains("free some disk space"),
             "{line}"
         );
     }

@@ -66,6 +66,7 @@ impl LockBody {
         let secret =
             secret.filter(|secret| update.until.is_some() && self.secret.as_ref() != Some(secret));
         let update = ResumableLockLine {
+            grace_ms: self.handle.grace_ms(update.lease_ms),
             line: update,
             secret: secret.as_ref().map(ToString::to_string),
         };

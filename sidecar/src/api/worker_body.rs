@@ -69,6 +69,8 @@ impl WorkerBody {
         }
         let (clock, client_clock) = (self.handle.clock(), self.stream.client_clock());
         let seconds = |time| client_clock.convert(clock.boot_time(time).as_secs_f64());
-        line(&shapes::shard_line(update, seconds))
+        let mut update = shapes::shard_line(update, seconds);
+        update.grace_ms = self.handle.grace_ms(update.lease_ms);
+        line(&update)
     }
 }

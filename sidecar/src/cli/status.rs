@@ -99,8 +99,8 @@ fn status_lines(report: &StatusReport, style: Style) -> Vec<String> {
         fact("conflict", style.paint(&text, Tone::Bad));
     }
     if status.memory_failed {
-        let text = "a write to the data directory failed; this member does not vote until it is \
-            restarted (see its log)";
+        let text = "a write to the data directory failed; this member does not vote until the disk \
+            works again (see its log)";
         fact("storage", style.paint(text, Tone::Bad));
     }
     fact("members", counts(status, style));

@@ -175,7 +175,7 @@ async fn run_instance(
     let discovery = discovery::Sockets::bind(&settings)?;
     let seed = agent::generate_seed().map_err(system("generate random numbers"))?;
     let origin = identity.instance.0;
-    let node = Node::new(settings.swim.clone(), identity, memory, seed, clock.now());
+    let node = Node::with_settings(settings.protocol(), identity, memory, seed, clock.now());
     let mut node = node.map_err(AgentError::from)?;
     node.set_keys(ring, settings.plaintext.unwrap_or_default(), clock.now());
     let (ipv4, ipv6) = sockets.address_families();

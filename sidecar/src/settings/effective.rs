@@ -59,6 +59,7 @@ impl Settings {
         match (values.find(applies), setting.name) {
             (Some(given), _) => given.place.to_string(),
             (None, "name") => "host name".to_owned(),
+            (None, name) if self.follows_tolerance(name) => "outage_tolerance".to_owned(),
             (None, name) if name != "preset" && setting.is_protocol() => {
                 Place::Preset(self.preset_name()).to_string()
             }

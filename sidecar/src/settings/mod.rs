@@ -19,6 +19,7 @@ mod state;
 mod table;
 #[cfg(test)]
 mod tests;
+mod tolerance;
 mod unread;
 mod values;
 
@@ -50,9 +51,11 @@ pub(crate) use flags::ProtocolFlags;
 pub(crate) use layer::Layer;
 pub(crate) use misplaced::{misplaced_in_file, setting_named_by_tag};
 pub(crate) use protocol::{merge_protocol, protocol_of_file, protocol_of_flags};
+pub(crate) use tolerance::undercut;
 pub(crate) use values::{human, is_secret, key_grace, nearest, seed, tidy_range};
 
 use layer::Given;
+use tolerance::Tolerance;
 
 /// The default UDP and TCP port.
 pub const DEFAULT_PORT: u16 = 7946;
@@ -117,7 +120,7 @@ pub struct Settings {
     /// The preset on which the protocol settings are based. For `fast`, it is [`Preset::Lan`]; see
     /// [`Settings::preset_name`].
     pub preset: Preset,
-    /// The protocol settings.
+    /// The protocol settings, apart from those that only [`Settings::protocol`] has.
     pub swim: Config,
     /// The parent process whose exit terminates the agent.
     pub parent: Option<Parent>,
@@ -129,6 +132,7 @@ pub struct Settings {
     simulated: bool,
     any_preset: AnyPreset,
     given: Layers,
+    tolerance: Tolerance,
 }
 
 /// The address that a member gives to other members.
@@ -362,6 +366,7 @@ impl Settings {
         doubts.extend(zoned.map(|seed| format!("join: {seed} is unreachable, because {ZONED}")));
         doubts.extend(self.unread.iter().map(Problem::to_string));
         doubts.extend(self.given.doubts());
+        doubts.extend(self.tolerance_doubts());
         doubts.extend(self.services.iter().filter_map(ServiceSpec::dns_warning));
         doubts
     }
@@ -404,6 +409,7 @@ impl Settings {
             preset: preset.listed(),
             any_preset: preset,
             swim: preset.config(),
+            tolerance: Tolerance::default(),
             parent: None,
             has_key_variable: false,
             unread: Vec::new(),
@@ -533,6 +539,7 @@ fn apply<'a>(
             origins.insert(setting.name, given.clone());
         }
     }
+    settings.follow_tolerance(|name| origins.contains_key(name));
     check_ranges(settings, &origins, problems);
     origins
 }
@@ -543,7 +550,9 @@ fn check_ranges(
     origins: &BTreeMap<&'static str, Given>,
     problems: &mut Vec<Problem>,
 ) {
-    for error in settings.swim.check() {
+    let is_derived = |name: &str| name == "termination_grace" && !origins.contains_key(name);
+    let errors = settings.protocol().check().into_iter();
+    for error in errors.filter(|error| !is_derived(error.setting)) {
         let (place, given) = match origins.get(error.setting) {
             Some(given) => (given.place.clone(), given.shown.clone()),
             None => (Place::Preset(settings.preset_name()), error.given),

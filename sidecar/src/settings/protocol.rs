@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use muster_swim::Config;
+use muster_swim::ProtocolSettings;
 
 use super::file::{self, Scope};
 use super::flags::ProtocolFlags;
@@ -21,11 +21,14 @@ pub(crate) fn protocol_of_flags(flags: &ProtocolFlags) -> Layer {
 }
 
 /// Applies the layers, lowest first, to the preset that they select.
-pub(crate) fn merge_protocol(lowest_first: &[&Layer], problems: &mut Vec<Problem>) -> Config {
+pub(crate) fn merge_protocol(
+    lowest_first: &[&Layer],
+    problems: &mut Vec<Problem>,
+) -> ProtocolSettings {
     let preset = AnyPreset::of_layers(lowest_first, true);
     let mut settings = Settings::of_preset(preset, Layers::default());
     settings.simulated = true;
     let protocol = TABLE.iter().filter(|setting| setting.is_protocol());
     apply(lowest_first, protocol, &mut settings, problems);
-    settings.swim
+    settings.protocol()
 }

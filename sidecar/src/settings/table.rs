@@ -1,6 +1,6 @@
 //! The table that defines all settings.
 
-use muster_swim::{App, Config, Name, limits};
+use muster_swim::{App, Name, ProtocolSettings, limits};
 
 use super::{AnyPreset, LogFormat, Settings, values};
 
@@ -435,6 +435,36 @@ pub static TABLE: &[Setting] = &[
         take: |s, text| AnyPreset::named(text, s.simulated).is_some(),
         show: |s| s.preset_name().to_owned(),
     },
+    Setting {
+        name: "outage_tolerance",
+        doc: "The longest silence of a host that has no lasting effect: no verdict, and no lost \
+              lock or shard. Use the same value on all members",
+        value_name: "DURATION",
+        form: Form::Duration,
+        allowed: Allowed::Core,
+        take: |s, text| {
+            put(
+                &mut s.tolerance.outage,
+                humantime::parse_duration(text).ok().map(Some),
+            )
+        },
+        show: |s| values::human(s.protocol().outage_tolerance),
+    },
+    Setting {
+        name: "termination_grace",
+        doc: "How long before its lease expires the holder of a lock or shard is asked to stop; a \
+              command gets TERM then, and KILL shortly before the end",
+        value_name: "DURATION",
+        form: Form::Duration,
+        allowed: Allowed::Core,
+        take: |s, text| {
+            put(
+                &mut s.tolerance.grace,
+                humantime::parse_duration(text).ok().map(Some),
+            )
+        },
+        show: |s| values::human(s.protocol().termination_grace),
+    },
     duration!(
         period,
         "Probe interval: how often a member pings the next member on each ring, and one random \
@@ -559,7 +589,7 @@ impl Setting {
         ))
     }
 
-    /// Whether this is a field of [`muster_swim::Config`], or the preset.
+    /// Whether this is a field of [`ProtocolSettings`], or the preset.
     pub(crate) fn is_protocol(&self) -> bool {
         match self.allowed {
             Allowed::Core | Allowed::CoreWords(_) => true,
@@ -621,7 +651,7 @@ impl Setting {
             | Form::Switch => "4294967295",
         };
         self.take(&mut settings, huge);
-        let errors = settings.swim.check();
+        let errors = settings.protocol().check();
         let range = errors.iter().find(|error| error.setting == self.name);
         range
             .map(|error| values::tidy_range(&error.allowed))
@@ -630,9 +660,11 @@ impl Setting {
 }
 
 /// The protocol settings in `config`, in the order of the table and formatted as in the file.
-pub(crate) fn of_protocol(config: &Config) -> Vec<(&'static str, String)> {
+pub(crate) fn of_protocol(config: &ProtocolSettings) -> Vec<(&'static str, String)> {
     let mut settings = Settings::of_preset(AnyPreset::DEFAULT, super::Layers::default());
-    settings.swim = config.clone();
+    settings.swim = config.config.clone();
+    settings.tolerance.outage = Some(config.outage_tolerance);
+    settings.tolerance.grace = Some(config.termination_grace);
     let protocol = TABLE
         .iter()
         .filter(|setting| matches!(setting.allowed, Allowed::Core | Allowed::CoreWords(_)));

@@ -43,8 +43,10 @@ fn loaded(text: &str) -> String {
     let settings = Settings::of_text("muster.toml".as_ref(), text);
     let settings = settings.unwrap_or_else(|error| panic!("{error}\n{text}"));
     let shown = format!("{settings:?}");
-    let (values, _) = shown.split_once("given: Layers").expect("the last field");
-    values.to_owned()
+    let (values, _) = shown
+        .split_once("given: Layers")
+        .expect("the sources follow the values");
+    format!("{values}{:?}", settings.protocol())
 }
 
 /// The texts of the findings of one check of `muster doctor`.

@@ -72,6 +72,18 @@ fn output_is_a_table_or_json_and_is_deterministic() {
 }
 
 #[test]
+fn an_outage_costs_nothing_below_the_tolerance_and_a_verdict_above_it() {
+    for (lasts, verdicts, locks) in [
+        ("1900ms", "dead in 0 of 3 outages", "keeps its locks"),
+        ("6s", "dead in 3 of 3 outages", "loses its locks"),
+    ] {
+        let run = simulate(&["--outage", lasts, "--members", "8", "--seeds", "3"]);
+        let text = stdout(&run);
+        assert!(text.contains(verdicts) && text.contains(locks), "{text}");
+    }
+}
+
+#[test]
 fn agent_variables_are_ignored() {
     let plain = stdout(&mut muster(&[
         "simulate", "quiet", "-n", "3", "--seeds", "1",

@@ -303,7 +303,8 @@ pub struct Agreement {
     pub voters: Vec<Name>,
     /// A conflicting history under the same cluster name, if one was seen. The two never merge.
     pub conflict: Option<Lineage>,
-    /// Whether a write to storage failed or timed out. If so, this node no longer votes.
+    /// Whether a write to storage failed or timed out. If so, this node does not vote until it has
+    /// saved its whole state again.
     pub memory_failed: bool,
 }
 

@@ -12,15 +12,15 @@ use super::surroundings::{Context, Surroundings};
 use super::{Output, Replica, Timer};
 use crate::history::{
     CatchUp, Cut, Lineage, Meeting, Removal, Roster, RosterHead, Signature, Signed, SignedHash,
-    Standing, View, Voter, VoterId, is_alone, meet,
+    Standing, View, Voter, VoterId, VoterKey, is_alone, meet,
 };
 use crate::limits;
-use crate::members::{Name, Status};
+use crate::members::{Name, NameHash, Status};
 use crate::rates::RateKey;
 use crate::stream::StreamId;
 use crate::time::Time;
 use crate::wire::wiped::Wiped;
-use crate::wire::{Frame, LineageTag, Outlook, encode_frame};
+use crate::wire::{CoordinatorMessage, Frame, LineageTag, Outlook, encode_frame};
 
 /// Decides when to pull, and from whom.
 #[derive(Debug, Default)]
@@ -167,6 +167,9 @@ const PULL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a member is ignored after it failed to deliver a view that it advertised. This is
 /// short, because the member may only have been unreachable.
 const IGNORE_FOR: Duration = Duration::from_secs(3);
+
+/// The most cuts that are sent in response to one datagram.
+const PUSHED_CUTS: usize = 4;
 
 /// The minimum interval between pulls from members of another history.
 const FOREIGN_PULL_INTERVAL: Duration = Duration::from_secs(2);
@@ -328,6 +331,41 @@ impl Replica {
         })
     }
 
+    /// Sends the next few cuts in datagrams to a member of this history that is behind.
+    pub(crate) fn push_missed_cuts(
+        &mut self,
+        theirs: Outlook,
+        to: (NameHash, SocketAddr),
+        cx: &mut Context<'_>,
+    ) {
+        let is_behind = theirs.lineage == self.tag() && theirs.view < self.view();
+        let history = self.history.as_ref();
+        let Some(history) = history.filter(|_| is_behind && cx.may_ask(RateKey::Views(to.1.ip())))
+        else {
+            return;
+        };
+        let CatchUp::Cuts(cuts) = history.catch_up(Some(history.lineage()), theirs.view) else {
+            return;
+        };
+        let mut view = theirs.view;
+        for (cut, signature) in cuts.into_iter().take(PUSHED_CUTS) {
+            view = view.next();
+            let bytes = self.rosters.encoding(&cut);
+            if bytes.len() > limits::DATAGRAM_CUT_BYTES {
+                return;
+            }
+            let cut = bytes.to_vec();
+            self.send(
+                to,
+                CoordinatorMessage::Cut {
+                    view,
+                    cut,
+                    signature,
+                },
+            );
+        }
+    }
+
     /// Queues the cuts that a pull returned.
     pub(super) fn on_cuts(&mut self, lineage: Lineage, first: View, cuts: Vec<Signed>) {
         let ours = self.history.as_ref().map(|held| held.lineage());
@@ -426,13 +464,15 @@ impl Replica {
     /// would vote in that roster must not sign anything that builds on it.
     fn stop_voting(&mut self, theirs: &Roster) {
         let voters = &theirs.head.voters.voters;
-        let named = voters.iter().any(|voter| voter.id == self.voter);
+        // A voter whose disk has failed may resume with its key.
+        let own = self.key.as_ref().map(VoterKey::id);
+        let named = voters.iter().any(|voter| Some(voter.id) == own);
         if self.voting.is_some() || named {
             (self.voter, self.is_unverified) = (VoterId::NEVER, true);
             self.term = None;
             self.voting = None;
             self.timers.cancel(&Timer::Voting);
-            self.emit(Output::StoppedVoting);
+            self.emit(Output::VoterId(VoterId::NEVER));
         }
     }
 
@@ -509,7 +549,8 @@ impl Replica {
             return true;
         };
         let voters = &theirs.head.voters.voters;
-        let votes = voters.iter().any(|voter| voter.id == self.voter);
+        let own = self.key.as_ref().map(VoterKey::id);
+        let votes = voters.iter().any(|voter| Some(voter.id) == own);
         !votes || voters.len() == 1 && theirs.head.view >= view
     }
 

@@ -1,12 +1,13 @@
 //! Connects the replica to the consensus while this node is a voter.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::api::Write;
 use super::consensus::Output as ConsensusOutput;
 use super::storage::CONSENSUS;
 use super::surroundings::{Context, Surroundings};
-use super::{Consensus, ConsensusSettings, Output, Replica, Timer, VoterNumber};
+use super::{Consensus, ConsensusSettings, LockTiming, Output, Replica, Timer, VoterNumber};
 use crate::history::{
     Cut, History, Lineage, MessageId, Signature, SignedHash, View, Voter, VoterId, Voters,
 };
@@ -30,6 +31,8 @@ pub(crate) struct Voting {
     bytes: usize,
     pub(crate) voters: Vec<Voter>,
     pub(crate) consensus: Consensus,
+    /// The longest lock lease that all voters of the planned next configuration allow.
+    pub(super) next_lock_bound: Duration,
 }
 
 impl Voting {
@@ -42,6 +45,7 @@ impl Voting {
             bytes: 0,
             voters: voters.voters,
             consensus,
+            next_lock_bound: Duration::MAX,
         }
     }
 
@@ -78,6 +82,7 @@ impl Replica {
     pub(super) fn consensus_settings(&self, cx: &Surroundings<'_>) -> ConsensusSettings {
         ConsensusSettings {
             lease: cx.config.lease,
+            locks: LockTiming::of(cx.config),
             durable: self.saves.durable,
         }
     }
@@ -129,7 +134,7 @@ impl Replica {
             return;
         };
         if let Some(former) = former {
-            consensus.inherit_lease_length(&former.consensus);
+            consensus.inherit(&former.consensus);
         }
         let is_next = led || appointed || !stays && voters.voters.last() == Some(&me);
         if is_next && cx.lifecycle != Lifecycle::Leaving {
@@ -145,10 +150,12 @@ impl Replica {
             since: Some(cx.now),
             ..Voting::new(voters, base, consensus)
         });
+        self.update_lock_ceiling(cx);
         self.set_timer(Timer::Voting, cx.now, cx);
     }
 
     pub(super) fn on_voting_timeout(&mut self, cx: &mut Context<'_>) {
+        self.update_lock_ceiling(cx);
         if let Some(voting) = &mut self.voting {
             voting.consensus.handle_timeout(cx.now);
         }

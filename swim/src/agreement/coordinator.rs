@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::flapping::Flapping;
 use super::prospects::Prospects;
 use super::surroundings::{Context, Surroundings};
 use super::voter_slots::VotersChecked;
@@ -42,6 +43,7 @@ pub(crate) struct Term {
     /// When each member was admitted during this term.
     pub(crate) admitted: BTreeMap<Name, Time>,
     pub(crate) prospects: Prospects,
+    pub(super) flapping: Flapping,
     /// When each member stopped gracefully during this term.
     pub(crate) stopped: BTreeMap<Name, Time>,
     /// Since when the remaining voters have been too few for a quorum without the leaving ones.
@@ -118,8 +120,10 @@ impl Replica {
             let name = name.clone();
             return self.queue_urgent(Change::Restored { name, instance });
         }
+        let impairment = self.impairment(name.as_str(), instance);
         if let Some(term) = &mut self.term {
-            term.arbitration.on_degraded(name, instance, cx.now);
+            term.arbitration
+                .on_degraded(name, instance, impairment, cx.now);
         }
     }
 
@@ -137,6 +141,12 @@ impl Replica {
         let Some(term) = &mut self.term else {
             return;
         };
+        let (Transition::Up(name, _)
+        | Transition::Gone(name, ..)
+        | Transition::Replaced(name, _)
+        | Transition::Degraded(name, _)
+        | Transition::Restored(name, _)) = transition;
+        term.flapping.forget(name);
         match transition {
             Transition::Up(name, _) => {
                 if members == Some(2) {
@@ -163,6 +173,9 @@ impl Replica {
             }
             Transition::Degraded(name, instance) => self.monitor_degraded(name, *instance, cx),
             Transition::Restored(name, instance) => {
+                if *name != cx.me.name {
+                    term.flapping.watch(name, cx.now);
+                }
                 term.arbitration.on_restored(name, *instance, cx.now)
             }
         }
@@ -187,10 +200,16 @@ impl Replica {
         let absent = (!term.absent.is_empty()).then_some(term.next_review);
         let voters = term.voters_checked.until.filter(|_| idle);
         let arbitration = term.arbitration.poll_timeout();
-        let next = [window, absent, voters, arbitration]
-            .into_iter()
-            .flatten()
-            .min();
+        let next = [
+            window,
+            absent,
+            voters,
+            arbitration,
+            term.flapping.poll_timeout(),
+        ]
+        .into_iter()
+        .flatten()
+        .min();
         match next {
             Some(at) => self.set_timer(Timer::Govern, at.max(cx.now), cx),
             None => self.timers.cancel(&Timer::Govern),
@@ -205,6 +224,9 @@ impl Replica {
         if term.next_review <= cx.now {
             term.next_review = cx.now + REVIEW_INTERVAL;
             names.extend(term.absent.iter().cloned());
+        }
+        for name in term.flapping.take_due(cx.now) {
+            self.emit(Output::Probe { name });
         }
         for name in names {
             self.review(&name, cx);

@@ -65,6 +65,8 @@ pub(crate) enum Input {
     Ask(Ticket, Question),
     /// As the coordinator, commit a new epoch.
     NewEpoch,
+    /// As the coordinator, this member has answered a request for the lease of a lock or shard.
+    LeaseRequested,
     /// Until this time, only members that support this protocol version may become voters.
     RequireProtocol(u8, Time),
     /// The answer to [`Output::AskProtocol`](super::Output::AskProtocol), if there was one.
@@ -108,6 +110,7 @@ impl Replica {
             Input::Sending(voter, stream) => self.on_stream_message_opened(voter, stream),
             Input::Sent(stream) => self.on_stream_message_closed(stream, cx),
             Input::Ask(ticket, question) => self.ask(ticket, question, cx),
+            Input::LeaseRequested => self.on_lease_requested(cx),
             Input::NewEpoch => self.begin_epoch(),
             Input::RequireProtocol(version, until) => self.require_protocol(version, until, cx),
             Input::Protocol(name, instance, version) => {

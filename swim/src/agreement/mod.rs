@@ -19,9 +19,11 @@ mod configuration;
 mod consensus;
 mod coordinator;
 mod failure_reports;
+mod flapping;
 mod formation;
 mod handover;
 mod input;
+mod lock_ceiling;
 mod newcomer;
 mod next_cut;
 mod outbox;
@@ -33,6 +35,7 @@ mod recovery;
 mod replica;
 mod requests;
 mod storage;
+mod storage_failure;
 mod surroundings;
 mod term;
 mod timers;
@@ -57,8 +60,7 @@ pub(crate) use catch_up::RosterParts;
 #[cfg(feature = "sim")]
 pub(crate) use consensus::shortest_lease;
 pub(crate) use consensus::{
-    Consensus, ConsensusSettings, Outgoing, VoterNumber, lock_renewal, longest_lock_lease,
-    nominal_lease,
+    Consensus, ConsensusSettings, LockTiming, Outgoing, VoterNumber, is_short_lease, nominal_lease,
 };
 pub(crate) use formation::FORMS_BY_LIST;
 pub(crate) use input::Input;

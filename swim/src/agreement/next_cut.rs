@@ -1,10 +1,11 @@
 //! Builds the coordinator's next cut.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::surroundings::{Context, Surroundings};
 use super::{Replica, Ruling, removals_after};
-use crate::history::{Change, Cut, Reason};
+use crate::history::{Change, Cut, Evidence, History, Impairment, Reason};
 use crate::limits;
 use crate::members::{Instance, Name, Status};
 
@@ -72,7 +73,33 @@ impl Replica {
         let mut changes = self.urgent_changes(&mut capacity, cx);
         self.ruled_changes(&mut changes, &mut capacity, cx);
         self.admissions(&mut changes, &mut capacity, cx);
+        if changes.iter().any(|of| matches!(of, Change::Up { .. })) {
+            self.repeat_unreachable(&mut changes, &mut capacity);
+        }
         changes
+    }
+
+    /// A new member has received the whole roster, which does not say why a member is degraded.
+    fn repeat_unreachable(&self, changes: &mut Vec<Change>, capacity: &mut Capacity) {
+        for name in self.history.iter().flat_map(History::unreachable) {
+            let is_changed = changes.iter().any(|change| change.subject().0 == name);
+            let Some(instance) = self.admitted_instance(name).filter(|_| !is_changed) else {
+                continue;
+            };
+            let evidence = Arc::new(Evidence {
+                reason: Reason::Unreached,
+                testimonies: Vec::new(),
+                took_ms: 0,
+            });
+            let change = Change::Degraded {
+                name: name.clone(),
+                instance,
+                evidence,
+            };
+            if capacity.reserve(&change) {
+                changes.push(change);
+            }
+        }
     }
 
     /// Leaves, restarts, readmissions and requested removals.
@@ -235,8 +262,9 @@ impl Replica {
                 present && !is_member && !roster.is_condemned(name.as_str(), instance)
             }
             Change::Dead { .. } | Change::Left { .. } => is_member,
-            Change::Degraded { .. } => {
-                standing.is_some_and(|standing| is_member && !standing.degraded)
+            Change::Degraded { evidence, .. } => {
+                let wanted = Impairment::of(&evidence.reason);
+                is_member && self.impairment(name.as_str(), instance) != Some(wanted)
             }
             Change::Restored { .. } => {
                 standing.is_some_and(|standing| is_member && standing.degraded)

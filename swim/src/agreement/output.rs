@@ -54,18 +54,19 @@ pub(crate) enum Output {
     Adopted(Box<Adopted>),
     /// Notify a voter that it once had a later instance number: its clock has been set back.
     LaterInstance { voter: Name, instance: Instance },
-    /// Announce that this member no longer votes.
-    StoppedVoting,
+    /// Announce this voter id, which is [`VoterId::NEVER`] while this member cannot vote.
+    VoterId(VoterId),
     /// One more of the voters that take over from this member has learned of its appointment.
     SuccessorInformed,
     /// Notify local clients that this member is the coordinator.
     Decides,
     /// This member stops deciding and proposes a successor, which is not committed yet.
     Resigns { successor: Name },
-    /// Notify local clients that no majority of the voters is known to be working.
-    QuorumLost,
+    /// Notify local clients that no majority of the voters is known to be working. It has what they
+    /// saw before of the members that the view marks as unreachable.
+    QuorumLost(Vec<VisibleState>),
     /// Notify local clients that the quorum is back.
-    QuorumRegained,
+    QuorumRegained(Vec<VisibleState>),
 }
 
 /// A cut, and what it changed.

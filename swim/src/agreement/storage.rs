@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use super::api::{Memory, NewError, SaveTicket, Write};
 use super::configuration::Voting;
+use super::consensus::{LEASE, StoredError};
+use super::storage_failure::Retries;
 use super::surroundings::{Context, Surroundings};
 use super::{Consensus, Output, Replica, Timer};
 use crate::history::{Removal, Roster, RosterHead, Standing, Voter, VoterId};
@@ -19,9 +21,12 @@ use crate::wire::is_reachable;
 pub(crate) struct Saves {
     pub(super) durable: bool,
     pub(crate) failed: bool,
+    pub(super) retries: Retries,
     last: u64,
     /// All stored keys.
     keys: BTreeSet<Vec<u8>>,
+    /// The keys whose deletion may not have reached the disk.
+    deleted: BTreeSet<Vec<u8>>,
     /// The stored addresses of the other voters.
     addresses: Vec<(Name, SocketAddr)>,
     /// For each save that consensus is waiting for, the configuration and its own ticket.
@@ -35,11 +40,21 @@ impl Saves {
         Saves {
             durable: memory.durable,
             failed: false,
+            retries: Retries::default(),
             last: 0,
+            deleted: BTreeSet::new(),
             keys: memory.stored.iter().map(|(key, _)| key.clone()).collect(),
             addresses: Vec::new(),
             waiting: BTreeMap::new(),
             in_flight: BTreeMap::new(),
+        }
+    }
+
+    fn addresses_write(&self) -> Write {
+        let value = postcard::to_allocvec(&self.addresses);
+        Write {
+            key: ADDRESSES.to_vec(),
+            value: Some(value.expect("addresses serialize into memory")),
         }
     }
 
@@ -81,37 +96,41 @@ impl Replica {
             known.retain(|addr| is_reachable(*addr));
             self.saves.addresses = addresses;
         }
-        let voters = roster.head.voters.clone();
-        let me = Voter {
-            name: cx.me.name.clone(),
-            id: memory.id(),
-        };
-        let (base, view) = (roster.head.base, roster.head.view);
         self.begin_history(roster);
         self.is_newcomer = stored.contains_key(NEWCOMER);
-        if !voters.voters.contains(&me) {
-            return Ok(known);
-        }
         let log: Vec<(Vec<u8>, Vec<u8>)> = stored
             .iter()
             .filter_map(|(key, value)| {
                 Some((key.strip_prefix(CONSENSUS)?.to_vec(), value.to_vec()))
             })
             .collect();
-        let consensus = Consensus::new(
-            &voters,
-            &me,
-            &log,
-            true,
-            self.consensus_settings(cx),
-            cx.now,
-        )
-        .map_err(|_| corrupt("the consensus log is corrupt"))?;
-        debug_assert!(base <= view);
+        self.restart_voting(&log, cx)
+            .map_err(|_| corrupt("the consensus log is corrupt"))?;
+        Ok(known)
+    }
+
+    /// Continues from a stored log, if this node is a voter of the roster's configuration.
+    pub(super) fn restart_voting(
+        &mut self,
+        log: &[(Vec<u8>, Vec<u8>)],
+        cx: &mut Context<'_>,
+    ) -> Result<(), StoredError> {
+        let me = Voter {
+            name: cx.me.name.clone(),
+            id: self.voter,
+        };
+        let head = self.roster().map(|roster| &roster.head);
+        let Some(head) = head.filter(|head| head.voters.voters.contains(&me)) else {
+            return Ok(());
+        };
+        let (voters, base) = (head.voters.clone(), head.base);
+        let settings = self.consensus_settings(cx);
+        let consensus = Consensus::new(&voters, &me, log, true, settings, cx.now)?;
         // The restored consensus sends its first messages on the next timeout.
         self.timers.set(Timer::Voting, cx.now);
         self.voting = Some(Voting::new(voters, base, consensus));
-        Ok(known)
+        self.update_lock_ceiling(cx);
+        Ok(())
     }
 
     /// Saves the roster of a member that could vote but does not. Otherwise such members would form
@@ -123,25 +142,43 @@ impl Replica {
     }
 
     /// Saves the roster on which a configuration starts, and deletes the previous configuration's
-    /// log.
+    /// log. The bounds of its leases stay until the next log replaces them.
     pub(super) fn save_roster(&mut self, cx: &mut Context<'_>) {
-        if !self.saves.durable {
+        if !self.saves.durable || self.roster().is_none() {
             return;
         }
-        let Some(roster) = self.roster() else {
-            return;
-        };
-        let value = Some(encode_roster(roster));
         let old = self.saves.keys.iter();
-        let old = old.filter(|key| *key != ADDRESSES).cloned();
-        let mut writes: Vec<Write> = old.map(|key| Write { key, value: None }).collect();
-        let key = ROSTER.to_vec();
-        writes.push(Write { key, value });
-        if self.is_newcomer {
-            let (key, value) = (NEWCOMER.to_vec(), Some(Vec::new()));
-            writes.push(Write { key, value });
-        }
+        let old = old.filter(|key| *key != ADDRESSES && key.strip_prefix(CONSENSUS) != Some(LEASE));
+        let deletions = old.cloned().map(|key| Write { key, value: None });
+        let writes = deletions.chain(self.roster_writes()).collect();
         self.save(writes, None, cx);
+    }
+
+    fn roster_writes(&self) -> impl Iterator<Item = Write> {
+        let roster = self.roster().map(|roster| (ROSTER, encode_roster(roster)));
+        let newcomer = self.is_newcomer.then(|| (NEWCOMER, Vec::new()));
+        roster
+            .into_iter()
+            .chain(newcomer)
+            .map(|(key, value)| Write {
+                key: key.to_vec(),
+                value: Some(value),
+            })
+    }
+
+    /// Saves the whole state, so that nothing depends on what is stored now.
+    pub(super) fn save_all(&mut self, cx: &mut Context<'_>) -> SaveTicket {
+        let old = self.saves.keys.union(&self.saves.deleted);
+        let deletions = old.cloned().map(|key| Write { key, value: None });
+        let log = self.voting.iter().flat_map(|of| of.consensus.state());
+        let log = log.map(|(key, value)| Write {
+            key: [CONSENSUS, &key].concat(),
+            value: Some(value),
+        });
+        let mut writes: Vec<Write> = deletions.chain(self.roster_writes()).chain(log).collect();
+        self.saves.addresses = self.voters_addresses(cx);
+        writes.push(self.saves.addresses_write());
+        self.start_save(writes, cx)
     }
 
     /// Records that this node is no longer a newcomer.
@@ -152,35 +189,39 @@ impl Replica {
         }
     }
 
+    /// Saves changes. After a failure they wait for [`Replica::save_all`].
     pub(super) fn save(
         &mut self,
         mut writes: Vec<Write>,
         consensus: Option<(u32, u64)>,
         cx: &mut Context<'_>,
     ) {
-        let addresses = self.voters_addresses(cx);
-        let saves = &mut self.saves;
+        if self.saves.failed {
+            return;
+        }
         // Addresses do not need a save of their own, because another one follows soon after a
         // change.
-        if saves.addresses != addresses {
-            let value = postcard::to_allocvec(&addresses);
-            writes.push(Write {
-                key: ADDRESSES.to_vec(),
-                value: Some(value.expect("addresses serialize into memory")),
-            });
-            saves.addresses = addresses;
+        let addresses = self.voters_addresses(cx);
+        if self.saves.addresses != addresses {
+            self.saves.addresses = addresses;
+            writes.push(self.saves.addresses_write());
         }
+        let ticket = self.start_save(writes, cx);
+        if let Some(waiting) = consensus {
+            self.saves.waiting.insert(ticket, waiting);
+        }
+    }
+
+    fn start_save(&mut self, writes: Vec<Write>, cx: &mut Context<'_>) -> SaveTicket {
+        let saves = &mut self.saves;
         saves.last += 1;
         let ticket = SaveTicket(saves.last);
         for write in &writes {
             if write.value.is_some() {
                 saves.keys.insert(write.key.clone());
             } else {
-                saves.keys.remove(&write.key);
+                saves.deleted.extend(saves.keys.take(&write.key));
             }
-        }
-        if let Some(waiting) = consensus {
-            saves.waiting.insert(ticket, waiting);
         }
         if saves.in_flight.is_empty() {
             let due = cx.now + limits::SAVE_PATIENCE;
@@ -188,6 +229,7 @@ impl Replica {
         }
         self.saves.in_flight.insert(ticket, cx.now);
         self.emit(Output::Save { ticket, writes });
+        ticket
     }
 
     /// Fails the storage if the oldest save is overdue. If a voter has saved nothing for a while,
@@ -195,16 +237,10 @@ impl Replica {
     pub(super) fn on_disk_timeout(&mut self, cx: &mut Context<'_>) {
         let oldest = self.saves.in_flight.values().min();
         match oldest.map(|since| *since + limits::SAVE_PATIENCE) {
-            Some(due) if due <= cx.now => self.on_storage_failed(),
+            Some(due) if due <= cx.now => self.on_storage_failed(cx),
             Some(due) => self.set_timer(Timer::Disk, due, cx),
-            None if self.votes() => {
-                let value = postcard::to_allocvec(&self.saves.addresses);
-                let same = Write {
-                    key: ADDRESSES.to_vec(),
-                    value: Some(value.expect("addresses serialize into memory")),
-                };
-                self.save(vec![same], None, cx);
-            }
+            None if self.saves.failed => self.retry_storage(cx),
+            None if self.votes() => self.save(vec![self.saves.addresses_write()], None, cx),
             None => {}
         }
     }
@@ -225,33 +261,29 @@ impl Replica {
             .collect()
     }
 
-    /// Stops voting until restart, because the other voters cannot rely on this node's storage.
-    fn on_storage_failed(&mut self) {
-        if std::mem::replace(&mut self.saves.failed, true) {
-            return;
-        }
-        self.timers.cancel(&Timer::Disk);
-        self.term = None;
-        // Announce it, so that the coordinator replaces this voter.
-        self.voter = VoterId::NEVER;
-        self.emit(Output::StoppedVoting);
-        if let Some(voting) = &mut self.voting {
-            voting.consensus.handle_save_failed();
-        }
-    }
-
-    /// Handles a finished save. If it failed, this node does not vote again until it restarts.
+    /// Handles a finished save.
     pub(super) fn handle_saved(&mut self, ticket: SaveTicket, done: bool, cx: &mut Context<'_>) {
         let waiting = self.saves.waiting.remove(&ticket);
         self.saves.in_flight.remove(&ticket);
         if !done {
-            return self.on_storage_failed();
+            self.on_storage_failed(cx);
+        }
+        if self.saves.retries.is_attempt(ticket) && self.saves.failed {
+            self.saves.waiting.clear();
+            self.on_storage_recovered(cx);
+        }
+        if self.saves.failed {
+            let at = cx.now + self.saves.retries.pause();
+            return self.set_timer(Timer::Disk, at, cx);
+        }
+        if self.saves.in_flight.is_empty() {
+            self.saves.deleted.clear();
         }
         let oldest = self.saves.in_flight.values().min();
         let next = oldest.map_or(cx.now + limits::SAVE_PAUSE, |since| {
             *since + limits::SAVE_PATIENCE
         });
-        if self.saves.durable && !self.saves.failed {
+        if self.saves.durable {
             self.set_timer(Timer::Disk, next, cx);
         }
         if let Some((configuration, saved)) = waiting

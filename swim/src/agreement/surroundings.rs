@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::ops::Deref;
 
-use crate::config::Config;
+use crate::config::ProtocolSettings;
 use crate::lifecycle::Lifecycle;
 use crate::members::{Name, Record, Status, Table};
 use crate::rates::{RateKey, RateLimiter};
@@ -17,7 +17,7 @@ use crate::wire::encryption::Crypto;
 #[derive(Clone, Copy)]
 pub(crate) struct Surroundings<'a> {
     pub(crate) now: Time,
-    pub(crate) config: &'a Config,
+    pub(crate) config: &'a ProtocolSettings,
     pub(crate) cluster: &'a Name,
     /// This member's own record.
     pub(crate) me: &'a Record,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::coordinator::{REVIEW_INTERVAL, Term};
+use super::flapping::Flapping;
 use super::prospects::Prospects;
 use super::surroundings::{Context, Surroundings};
 use super::voter_slots::VotersChecked;
@@ -137,14 +138,14 @@ impl Replica {
             self.term = None;
             return false;
         }
-        if paused.is_some() {
-            self.resume(cx);
+        if let Some(since) = paused {
+            self.resume(cx.now.since(since), cx);
         }
         true
     }
 
     /// Rechecks every pending decision that the pause may have made stale.
-    fn resume(&mut self, cx: &mut Context<'_>) {
+    fn resume(&mut self, pause: Duration, cx: &mut Context<'_>) {
         let (all_names, voters) = (self.all_names(cx), self.all_voters(cx));
         let Some(term) = &mut self.term else {
             return;
@@ -161,7 +162,7 @@ impl Replica {
             let present = matches!(held, Some(Status::Alive | Status::Suspect));
             !(present && matches!(change, Change::Dead { .. }))
         });
-        term.arbitration.recheck_cases(&voters, cx.now);
+        term.arbitration.recheck_cases(&voters, pause, cx.now);
         self.monitor_all_degraded(cx);
     }
 
@@ -194,6 +195,7 @@ impl Replica {
             rulings: VecDeque::new(),
             admitted: BTreeMap::new(),
             prospects: Prospects::default(),
+            flapping: Flapping::default(),
             stopped: BTreeMap::new(),
             few_since: None,
             surplus_since: None,

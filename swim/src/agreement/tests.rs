@@ -80,7 +80,10 @@ fn degraded(of: &str, instance: u64) -> Change {
     Change::Degraded {
         name: name(of),
         instance: Instance(instance),
-        evidence: evidence(0),
+        evidence: Arc::new(Evidence {
+            reason: Reason::Disputed,
+            ..Evidence::clone(&evidence(0))
+        }),
     }
 }
 

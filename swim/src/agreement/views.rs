@@ -52,8 +52,10 @@ impl Replica {
         }
         let left = self.quorum_patience(cx).saturating_sub(age);
         self.set_timer(Timer::Quorum, cx.now + left + Duration::from_nanos(1), cx);
-        if std::mem::take(&mut self.announced_lost) {
-            self.emit(Output::QuorumRegained);
+        if self.announced_lost {
+            let before = self.states_of_unreachable(cx);
+            self.announced_lost = false;
+            self.emit(Output::QuorumRegained(before));
         }
     }
 
@@ -62,8 +64,9 @@ impl Replica {
             return self.on_quorum_heard(Duration::ZERO, cx);
         }
         if self.quorum(cx) == Quorum::Lost && !self.announced_lost {
+            let before = self.states_of_unreachable(cx);
             self.announced_lost = true;
-            self.emit(Output::QuorumLost);
+            self.emit(Output::QuorumLost(before));
         }
     }
 

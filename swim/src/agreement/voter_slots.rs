@@ -138,6 +138,21 @@ impl Replica {
         if !long && self.awaits_prospects(&next, &present.voters, cx) {
             return None;
         }
+        let wait = self.prepare_lock_leases(
+            if next.is_empty() {
+                &present.voters
+            } else {
+                &next
+            },
+            cx,
+        );
+        if let Some(term) = self.term.as_mut().filter(|_| !wait.is_zero()) {
+            term.voters_checked = VotersChecked {
+                with: Some(choice),
+                until: Some(cx.now + wait.max(PROBE_INTERVAL)),
+            };
+            return None;
+        }
         let mut old: Vec<&Voter> = present.voters.iter().collect();
         let mut new: Vec<&Voter> = next.iter().collect();
         old.sort();
@@ -343,11 +358,12 @@ impl Replica {
         let admitted = term.and_then(|term| term.admitted.get(&standing.name));
         let formed = self.partners.contains(&standing.name);
         let long = formed || admitted.is_none_or(|at| cx.now.since(*at) >= STEADY);
+        let is_reachable = !self.is_unreachable(standing.name.as_str(), standing.instance);
         Some(Candidate {
             votes,
             zone: held.record.tags.value("zone").map(str::to_owned),
             since: standing.since,
-            steady: same_instance && held.status == Status::Alive && long,
+            steady: same_instance && held.status == Status::Alive && long && is_reachable,
             leads: standing.name == cx.me.name,
             presence: Presence::Here,
             voter,

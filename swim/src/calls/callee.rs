@@ -57,7 +57,7 @@ pub(super) struct Callee {
     /// This member's own identity as a caller, for calls to itself.
     pub(super) own: Option<CallerId>,
     /// Once set, no further call begins.
-    is_leaving: bool,
+    pub(super) is_leaving: bool,
     /// The lock that an announced call requires. The call itself follows immediately.
     for_holders: BTreeMap<(CallerId, u64), (Name, Token)>,
     /// The combined size of all stored bodies and answers.
@@ -167,6 +167,16 @@ impl Callee {
         offer.begins += 1;
         self.bytes -= offer.body.len();
         Some((offer.topic.name.clone(), std::mem::take(&mut offer.body)))
+    }
+
+    /// The outcome of an internal call that the caller's stream has delivered or passed over.
+    pub(super) fn earlier_outcome(&self, caller: &CallerId, number: u64) -> Option<CallOutcome> {
+        let id = self.numbers.get(&(caller.clone(), number));
+        if let Some(Stage::Done(outcome)) = id.and_then(|id| Some(&self.offers.get(id)?.stage)) {
+            return Some(outcome.clone());
+        }
+        let (highest, _) = self.highest.get(caller)?;
+        (number <= *highest).then_some(CallOutcome::NotDone(NotDone::Expired))
     }
 
     /// The queue for a call, and the shard to which the call is addressed.
@@ -381,6 +391,9 @@ impl Calls {
         {
             // The call has finished, and its outcome has been forgotten.
             return;
+        }
+        if let Some(outcome) = self.urgent.overtaken(caller_id, &wanted.topic, number) {
+            return self.send_outcome(caller_id, number, outcome, cx);
         }
         let binding = cx.holder(holder.as_ref());
         let (topic, shard) = self

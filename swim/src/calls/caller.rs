@@ -16,6 +16,9 @@ use crate::timers::Timers;
 use crate::wire::CallMessage;
 
 mod connections;
+mod liveness;
+
+use liveness::{Liveness, PING};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Timer {
@@ -23,6 +26,8 @@ enum Timer {
     Deadline(u64),
     /// A connection is retried, or closed because it is idle.
     Connection(Name),
+    /// A connection with pending calls has been silent for a while.
+    Silence(Name),
 }
 
 #[derive(Debug, Default)]
@@ -109,6 +114,7 @@ struct Connection {
     numbers: BTreeSet<u64>,
     /// The number of consecutive attempts that failed before the member sent anything.
     fails: u32,
+    liveness: Liveness,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -144,6 +150,16 @@ impl Caller {
     /// The id that the next call will get.
     pub(super) fn next_call(&self) -> CallId {
         CallId(self.last_call + 1)
+    }
+
+    /// The number that the next call to a single member will get.
+    pub(super) fn next_number(&self) -> u64 {
+        self.last_number + 1
+    }
+
+    /// The called member and the parameters of a call that has no outcome yet.
+    pub(super) fn open_call(&self, number: u64) -> Option<(&Name, &NewCall)> {
+        self.open.get(&number).map(|open| (&open.to, &*open.params))
     }
 
     /// Allocates the id of a call to this many members.
@@ -211,7 +227,16 @@ pub(super) fn choose(target: &Target, cx: &Context<'_>) -> Result<Vec<Name>, Cal
             .coordinator_name(&cx.around())
             .map(|name| vec![name])
             .ok_or(CallError::NoCoordinator),
-        Target::Any(key, value) => some(&(key.clone(), value.clone())),
+        Target::Any(key, value) => {
+            let all = some(&(key.clone(), value.clone()))?;
+            let is_reachable = |name: &&Name| {
+                let record = cx.record(name).filter(|_| **name != cx.me.name);
+                !record.is_some_and(|of| cx.agreed.is_unreachable(name.as_str(), of.instance))
+            };
+            // If none is reachable, one may be back before the deadline.
+            let reachable: Vec<Name> = all.iter().filter(is_reachable).cloned().collect();
+            Ok(if reachable.is_empty() { all } else { reachable })
+        }
         Target::All(Some(tag)) => some(tag),
         Target::All(None) => Ok(there(None)),
     }
@@ -268,7 +293,10 @@ impl Calls {
                 self.caller.waiting.insert(to);
                 self.open_connections(cx);
             }
-            Stage::Up { .. } | Stage::Own => self.send_pending(&to, cx),
+            Stage::Up { .. } | Stage::Own => {
+                self.expect_answer(&to, cx);
+                self.send_pending(&to, cx);
+            }
             Stage::Opening(_) => {}
         }
     }
@@ -282,6 +310,7 @@ impl Calls {
     ) {
         if let Some(name) = self.caller.member_of_stream(stream) {
             self.on_callee_message(&name, message, cx);
+            self.note_answer(&name, cx);
         }
     }
 
@@ -340,7 +369,7 @@ impl Calls {
                 let is_open = self.caller.open.contains_key(&number);
                 if is_open {
                     self.finish(number, outcome, cx);
-                } else {
+                } else if number != PING {
                     self.send_to(name, CallMessage::Forget { number }, cx);
                 }
             }
@@ -417,7 +446,7 @@ impl Calls {
                 }
                 None => {}
             }
-            open.sent_to = Some((instance, stream));
+            let is_resent = open.sent_to.replace((instance, stream)).is_some();
             let params = Arc::clone(&open.params);
             let (topic, body) = open.content();
             let left_ms = left_ms(open.until, cx.now);
@@ -444,16 +473,29 @@ impl Calls {
                 body,
             };
             self.send_to(name, message, cx);
+            if is_resent {
+                // The member's question, or the reply, may have been lost with the last stream.
+                self.send_to(
+                    name,
+                    CallMessage::Waits {
+                        number,
+                        echo,
+                        left_ms,
+                    },
+                    cx,
+                );
+            }
         }
     }
 
     /// Reports the outcome of a call. After `not-done`, tries another candidate instead if there is
     /// one.
-    fn finish(&mut self, number: u64, outcome: CallOutcome, cx: &mut Context<'_>) {
+    pub(super) fn finish(&mut self, number: u64, outcome: CallOutcome, cx: &mut Context<'_>) {
         let Some(mut open) = self.caller.open.remove(&number) else {
             return;
         };
         self.caller.timers.cancel(&Timer::Deadline(number));
+        self.urgent.finish(number);
         if open.sent_to.is_some() {
             self.send_to(&open.to, CallMessage::Forget { number }, cx);
         }
@@ -506,6 +548,7 @@ impl Calls {
                     };
                     self.finish(number, outcome, cx);
                 }
+                Timer::Silence(name) => self.on_silence(&name, cx),
                 Timer::Connection(name) => {
                     let Some(connection) = self.caller.connections.get(&name) else {
                         continue;

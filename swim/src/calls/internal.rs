@@ -22,7 +22,7 @@ impl Calls {
             answers: true,
         };
         // Register it first, because the call may finish immediately.
-        let id = self.caller.next_call();
+        let (id, number) = (self.caller.next_call(), self.caller.next_number());
         self.internal_calls.insert(id, request.ticket);
         if self.begin(call, vec![request.to], cx).is_err() {
             self.internal_calls.remove(&id);
@@ -30,12 +30,16 @@ impl Calls {
                 request.ticket,
                 CallOutcome::NotDone(NotDone::Full),
             ));
+        } else if let Some(urgency) = request.urgency {
+            self.make_urgent(number, urgency, cx);
         }
     }
 
     /// Sends a feature's response.
     pub(crate) fn respond(&mut self, offer: OfferId, body: Vec<u8>, cx: &mut Context<'_>) {
-        self.close(offer, CallOutcome::Answered { status: 0, body }, cx);
+        if let Some(body) = self.respond_urgently(offer, body, cx) {
+            self.close(offer, CallOutcome::Answered { status: 0, body }, cx);
+        }
     }
 
     /// Routes a notification to the feature that made the call, or else to the user.

@@ -9,6 +9,7 @@ mod callee;
 mod caller;
 mod context;
 mod internal;
+mod urgent;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -26,6 +27,7 @@ use crate::wire::{CallMessage, Frame};
 use any::Candidates;
 use callee::Callee;
 use caller::Caller;
+use urgent::Urgent;
 
 pub use crate::call_outcome::{CallOutcome, NotDone, OfferId, Unknown};
 #[cfg(test)]
@@ -209,6 +211,7 @@ pub(crate) struct Calls {
     session: Option<Instance>,
     caller: Caller,
     callee: Callee,
+    urgent: Urgent,
     news: VecDeque<CallNews>,
     /// The pending internal calls, with the tickets of their requests.
     internal_calls: BTreeMap<CallId, Ticket>,
@@ -292,7 +295,11 @@ impl Calls {
     }
 
     pub(crate) fn next_timer(&self) -> Option<Deadline> {
-        let times = [self.caller.poll_timeout(), self.callee.poll_timeout()];
+        let times = [
+            self.caller.poll_timeout(),
+            self.callee.poll_timeout(),
+            self.urgent.poll_timeout(),
+        ];
         let at = times.into_iter().flatten().min()?;
         Some(Deadline {
             at,
@@ -303,6 +310,7 @@ impl Calls {
     pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
         self.expire_calls(cx);
         self.expire_offers(cx);
+        self.repeat_urgent(cx);
     }
 
     fn session(&mut self, cx: &Context<'_>) -> Instance {

@@ -187,7 +187,10 @@ impl Detection {
                 self.relay(seq, target, (NameHash::of(header.from), from), cx);
             }
             Message::Wrong { seq } => self.on_wrong_instance(seq, header, from, cx),
-            Message::PingRequest { .. } | Message::Gossip | Message::Coordinator(_) => {}
+            Message::PingRequest { .. }
+            | Message::Gossip
+            | Message::Coordinator(_)
+            | Message::Call(_) => {}
         }
     }
 

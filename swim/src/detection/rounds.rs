@@ -360,11 +360,15 @@ impl Detection {
         if is_direct {
             self.contacts
                 .note_answered(round.target.as_str(), cx.members.rings(), cx.now);
-            // Of a witness's pings the first counts, so a member that was slow gets more time.
-            cx.emit(ToMembership::RoundTrip(
-                round.target.clone(),
-                cx.now.since(round.sent),
-            ));
+            // Of a witness's pings the first counts, so a member that was slow gets more time. One
+            // that is back from an outage was not slow.
+            if !cx
+                .agreed
+                .is_unreachable(round.target.as_str(), round.instance)
+            {
+                let took = cx.now.since(round.sent);
+                cx.emit(ToMembership::RoundTrip(round.target.clone(), took));
+            }
         } else {
             notify_suspect(round, cx);
         }

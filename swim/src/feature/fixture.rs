@@ -34,7 +34,7 @@ impl Fixture {
         };
         let (record, status) = (me.clone().into(), Status::Alive);
         Fixture {
-            shared: Shared::new(Config::lan(), name, &1.into(), Time::ZERO),
+            shared: Shared::new(Config::lan().into(), name, &1.into(), Time::ZERO),
             members: Table::new(Statement { record, status }, 3, Time::ZERO),
             me,
             replica: Replica::new(&memory, Time::ZERO),

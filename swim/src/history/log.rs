@@ -1,11 +1,11 @@
 //! A member's copy of the agreed views: the current roster, and recent cuts for members that are
 //! behind.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::cut::{Change, Cut, Lineage};
-use super::evidence::Evidence;
+use super::evidence::{Evidence, Reason};
 use super::roster::{Roster, Transition};
 use super::roster_cache::RosterCache;
 use super::signatures::Signature;
@@ -24,6 +24,36 @@ pub(crate) struct History {
     bytes: usize,
     /// Recently decided cases, oldest first. They outlive the members that they are about.
     files: VecDeque<DecidedCase>,
+    /// Why members are marked as degraded. Only the cut says that, so it is unknown for the marks
+    /// of a whole roster.
+    impairments: BTreeMap<Name, Impairment>,
+}
+
+/// What is wrong with a member that the view marks as degraded (design: Outages).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Impairment {
+    /// No observer reaches it.
+    Unreachable,
+    /// Some observers reach it, and others do not.
+    Disputed,
+}
+
+impl Impairment {
+    pub(crate) fn of(reason: &Reason) -> Impairment {
+        match reason {
+            Reason::Unreached => Impairment::Unreachable,
+            Reason::Disputed | Reason::DegradedTooLong | Reason::Operator { .. } => {
+                Impairment::Disputed
+            }
+        }
+    }
+
+    pub(crate) fn reason(self) -> Reason {
+        match self {
+            Impairment::Unreachable => Reason::Unreached,
+            Impairment::Disputed => Reason::Disputed,
+        }
+    }
 }
 
 /// The record of a decided case.
@@ -60,6 +90,7 @@ impl History {
             cuts: VecDeque::new(),
             bytes: 0,
             files: VecDeque::new(),
+            impairments: BTreeMap::new(),
         }
     }
 
@@ -74,6 +105,7 @@ impl History {
         self.roster = Arc::new(roster);
         self.rosters.share(&mut self.roster);
         self.cuts.clear();
+        self.impairments.clear();
         self.bytes = 0;
     }
 
@@ -95,6 +127,34 @@ impl History {
         files.filter(move |file| file.name.as_str() == name)
     }
 
+    /// Why the view marks this instance as degraded, if it does and the reason is known.
+    pub(crate) fn impairment(&self, name: &str, instance: Instance) -> Option<Impairment> {
+        let impairment = *self.impairments.get(name)?;
+        (self.roster.standing(name)?.instance == instance).then_some(impairment)
+    }
+
+    /// The members that the view marks as unreachable.
+    pub(crate) fn unreachable(&self) -> impl Iterator<Item = &Name> {
+        let all = self.impairments.iter();
+        all.filter_map(|(name, of)| (*of == Impairment::Unreachable).then_some(name))
+    }
+
+    fn note_impairment(&mut self, change: &Change) {
+        let (name, instance) = change.subject();
+        let is_degraded = |roster: &Roster| {
+            let standing = roster.standing(name.as_str());
+            standing.filter(|of| of.degraded).map(|of| of.instance)
+        };
+        if let Change::Degraded { evidence, .. } = change
+            && is_degraded(&self.roster) == Some(instance)
+        {
+            let impairment = Impairment::of(&evidence.reason);
+            self.impairments.insert(name.clone(), impairment);
+        } else if self.impairments.contains_key(name) && is_degraded(&self.roster).is_none() {
+            self.impairments.remove(name);
+        }
+    }
+
     /// A snapshot of the current roster, which later changes do not affect.
     pub(crate) fn snapshot(&self) -> Arc<Roster> {
         Arc::clone(&self.roster)
@@ -110,8 +170,15 @@ impl History {
         let (cut, transitions) = self.rosters.apply(&mut self.roster, cut, bytes);
         let view = self.view();
         for change in &cut.changes {
+            self.note_impairment(change);
             let (evidence, removed) = match change {
                 Change::Dead { evidence, .. } => (evidence, true),
+                // It repeats an earlier decision for new members.
+                Change::Degraded { evidence, .. }
+                    if evidence.reason == Reason::Unreached && evidence.testimonies.is_empty() =>
+                {
+                    continue;
+                }
                 Change::Degraded { evidence, .. } => (evidence, false),
                 Change::Up { .. } | Change::Left { .. } | Change::Restored { .. } => continue,
             };

@@ -14,7 +14,7 @@ pub use crate::ids::{View, VoterId};
 pub(crate) use cut::{Change, Cut, Leader, Voter, Voters};
 pub use cut::{Epoch, Lineage, Verdict};
 pub use evidence::{Evidence, Finding, OpenCase, Reason, Testimony};
-pub(crate) use log::{CatchUp, History, Signed};
+pub(crate) use log::{CatchUp, History, Impairment, Signed};
 pub(crate) use merge::{Meeting, is_alone, meet};
 pub use roster::Standing;
 pub(crate) use roster::{Removal, Roster, RosterHead, Transition};

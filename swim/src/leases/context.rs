@@ -4,7 +4,7 @@ use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 use super::{DRIFT_DIVISOR, Requester};
-use crate::agreement::{LockLimits, longest_lock_lease};
+use crate::agreement::{Input as ToReplica, LockLimits, LockTiming};
 use crate::call_outcome::{CallOutcome, NotDone};
 use crate::effect::Recheck;
 use crate::feature::Context;
@@ -63,6 +63,15 @@ impl LeaseContext<'_> {
         }
     }
 
+    pub(crate) fn timing(&self) -> LockTiming {
+        LockTiming::of(self.config)
+    }
+
+    /// Records that a member has asked this coordinator for a lease, or renewed one.
+    pub(crate) fn note_request(&mut self) {
+        self.emit(ToReplica::LeaseRequested);
+    }
+
     /// The length of a lease that this coordinator grants now.
     pub(crate) fn lease(&self) -> Duration {
         let leading = self.leading.as_ref();
@@ -78,7 +87,7 @@ impl LeaseContext<'_> {
 
     /// The end of a resumed lease, which cannot be longer than any that a coordinator grants.
     pub(crate) fn resumed_until(&self, until: Time) -> Time {
-        until.min(self.now + longest_lock_lease(self.config.lease))
+        until.min(self.now + self.timing().longest())
     }
 
     /// Checks that all voters support this protocol version. One that does not could become the

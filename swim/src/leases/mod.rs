@@ -26,6 +26,9 @@ pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The delay before a retry.
 pub(crate) const RETRY: Duration = Duration::from_millis(100);
 
+/// The delay before a renewal is repeated that a coordinator without a lease has refused.
+pub(crate) const RENEW_AGAIN: Duration = Duration::from_millis(50);
+
 /// How long a query keeps trying to reach a coordinator.
 pub(crate) const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -38,8 +41,10 @@ pub(crate) const RELEASE_TIME: Duration = Duration::from_secs(2);
 /// A lease is shortened by 1/50 to allow for clock drift, like the coordinator's own lease.
 const DRIFT_DIVISOR: u32 = 50;
 
-/// A holder is notified that it has lost its lease when 1/16 of it is left.
-const WARNING_DIVISOR: u32 = 16;
+/// A holder is notified that it has lost its lease when 1/24 of it is left, but no earlier than
+/// this before its end.
+const WARNING_DIVISOR: u32 = 24;
+const WARNING: Duration = Duration::from_millis(125);
 
 /// Identifies a member's process, across all its instances, within one cluster. The order of the
 /// fields is the wire format.
@@ -73,7 +78,7 @@ impl Lease {
 
     /// The lease to report to a holder that was last sent this expiry and length, if any.
     ///
-    /// A holder stops when a third of the reported length is left. After leases have become much
+    /// A holder may stop when a third of the reported length is left. After leases have become much
     /// shorter, it would stop before a renewal passes the earlier expiry, so it gets the new length
     /// with that expiry.
     pub(crate) fn following(self, until: Time, length: Duration) -> Option<Lease> {
@@ -84,7 +89,8 @@ impl Lease {
 
     /// When the holder is notified of the loss, unless the lease has been renewed.
     pub(crate) fn warn_at(self) -> Time {
-        self.asked + (self.length - self.length / WARNING_DIVISOR)
+        let notice = (self.length / WARNING_DIVISOR).min(WARNING);
+        self.asked + (self.length - self.length / DRIFT_DIVISOR - notice)
     }
 }
 

@@ -90,6 +90,9 @@ impl Locks {
         if requester.is_some_and(|requester| Some(requester.family) != cx.family) {
             return Response::Refused(Refusal::NotLeading);
         }
+        if requester.is_some() {
+            cx.note_request();
+        }
         let lease_ms = millis(cx.lease());
         match request {
             Request::Want { from, wants } => {

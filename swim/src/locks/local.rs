@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::message::{Refusal, Request, Response, Stand, Value, WANTS, Want};
+use super::message::{Refusal, Request, Response, Stand, Value, WANTS, Want, encode};
 use super::request::{Freed, Hold, LocalRequest, Reported, Sent, Stage, WAITS};
 use super::resume::RESUMABLE;
 use super::{
     LockError, LockId, LockNews, Locks, LostCause, NewLock, Purpose, RESPONSE_TIMEOUT, RETRY,
     SINCE, Timer, Token,
 };
-use crate::agreement::{lock_renewal, longest_lock_lease};
 use crate::calls::CallOutcome;
+use crate::effect::Urgency;
 use crate::history::Epoch;
-use crate::leases::{Lease, LeaseContext, millis};
+use crate::leases::{Lease, LeaseContext, RENEW_AGAIN, millis};
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
@@ -256,7 +256,12 @@ impl Locks {
 
     fn send_to_coordinator(&mut self, sent: Sent, request: &Request, cx: &mut LeaseContext<'_>) {
         if let Some((to, ..)) = &cx.leader.clone() {
-            self.call(Purpose::Local(sent), to, request, RESPONSE_TIMEOUT, cx);
+            let urgency = match sent {
+                Sent::Renewal(..) => Urgency::Renewal,
+                Sent::Wants(..) | Sent::Free(_) => Urgency::Change,
+            };
+            let ticket = cx.request_urgently(to, (encode(request), urgency), RESPONSE_TIMEOUT);
+            self.pending_calls.insert(ticket, Purpose::Local(sent));
         }
     }
 
@@ -266,7 +271,7 @@ impl Locks {
         let has_any = wanted.clone().any(|held| held.token().is_some());
         if has_any {
             self.timers
-                .set(Timer::Renew, cx.now + lock_renewal(cx.config));
+                .set(Timer::Renew, cx.now + cx.timing().renewal());
         }
         let renewed = wanted.filter(|held| held.is_known && held.is_renewed());
         let tokens: BTreeSet<Token> = renewed.filter_map(LocalRequest::token).collect();
@@ -320,11 +325,12 @@ impl Locks {
                 self.notify_no_coordinator(&ids);
                 self.try_again(cx);
             }
+            (Sent::Renewal(..), Ok(_)) => self.timers.advance(Timer::Renew, cx.now + RENEW_AGAIN),
             // The next renewal is already scheduled.
             (Sent::Renewal(..), _) => {}
             (Sent::Free(id), _) => {
                 // Give up once the lease must have expired anyway.
-                let longest = longest_lock_lease(cx.config.lease);
+                let longest = cx.timing().longest();
                 if let Some(freed) = self.local.freed.get_mut(&id) {
                     freed.is_in_flight = false;
                     if cx.now.since(freed.at) > longest {
@@ -469,7 +475,7 @@ impl Locks {
         self.timers.set(Timer::Lost(id), warn_at);
         if !self.timers.is_set(&Timer::Renew) {
             self.timers
-                .set(Timer::Renew, cx.now + lock_renewal(cx.config));
+                .set(Timer::Renew, cx.now + cx.timing().renewal());
         }
         if warn_at > cx.now {
             self.news.push_back(LockNews::Held {

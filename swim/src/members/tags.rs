@@ -10,10 +10,14 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::manifest::Summary;
+use super::profile::Profile;
 use crate::limits;
 
 /// The tag that carries a member's [`Summary`]. Older releases relay it like any other.
 const SUMMARY_KEY: &str = "muster.services";
+
+/// The same for its [`Profile`].
+const PROFILE_KEY: &str = "muster.protocol";
 
 /// A member's tags, sorted by key. There are at most 64, with a combined size of at most 1 KiB.
 ///
@@ -33,6 +37,8 @@ pub struct Tags {
     map: Option<Arc<BTreeMap<Box<str>, Box<str>>>>,
     /// Only in a record. It counts against the limits, and is hidden from users.
     summary: Option<Arc<Summary>>,
+    /// Only in a record, and hidden too. It is left out if the others leave no room.
+    profile: Option<Arc<Profile>>,
 }
 
 /// Why a tag was refused. Nothing was changed.
@@ -77,6 +83,7 @@ impl Tags {
         Tags {
             map: (!map.is_empty()).then(|| Arc::new(map)),
             summary: self.summary.clone(),
+            profile: None,
         }
     }
 
@@ -86,6 +93,10 @@ impl Tags {
         }
         for (key, value) in self.iter() {
             check_tag(key, value)?;
+        }
+        let profile = self.value(PROFILE_KEY);
+        if profile.is_some_and(|value| self.profile.is_some() || Profile::parse(value).is_some()) {
+            return Err(TagError::Key);
         }
         let bytes = self
             .on_wire()
@@ -104,33 +115,48 @@ impl Tags {
         self.summary.as_deref()
     }
 
-    /// Returns a copy with another summary, or an error if that does not fit.
+    pub(crate) fn profile(&self) -> Option<&Profile> {
+        self.profile.as_deref()
+    }
+
+    /// Returns a copy with another summary and no profile, or an error if that does not fit.
     pub(crate) fn with_summary(&self, summary: Option<Summary>) -> Result<Tags, TagError> {
-        let (map, summary) = (self.map.clone(), summary.map(Arc::new));
-        Tags { map, summary }.checked()
+        let mut tags = self.visible();
+        tags.summary = summary.map(Arc::new);
+        tags.checked()
     }
 
     /// Returns `visible` with the summary of these tags, or an error if that does not fit.
     pub(crate) fn replaced_by(&self, visible: &Tags) -> Result<Tags, TagError> {
-        let (map, summary) = (visible.map.clone(), self.summary.clone());
-        Tags { map, summary }.checked()
+        let mut tags = visible.visible();
+        tags.summary = self.summary.clone();
+        tags.checked()
+    }
+
+    /// Adds the profile, if it fits.
+    pub(crate) fn with_profile(self, profile: Option<Arc<Profile>>) -> Tags {
+        let mut tags = self.clone();
+        tags.profile = profile;
+        tags.checked().unwrap_or(self)
     }
 
     /// The tags as users see them.
-    pub(crate) fn without_summary(&self) -> Tags {
-        let (map, summary) = (self.map.clone(), None);
-        Tags { map, summary }
+    pub(crate) fn visible(&self) -> Tags {
+        Tags {
+            map: self.map.clone(),
+            ..Tags::default()
+        }
     }
 
-    /// All keys and values including the summary, sorted by key.
+    /// All keys and values including the hidden ones, sorted by key.
     pub(crate) fn on_wire(&self) -> impl Iterator<Item = (&str, &str)> {
-        let mut summary = self
-            .summary()
-            .map(|summary| (SUMMARY_KEY, summary.as_str()));
+        let profile = self.profile().map(|of| (PROFILE_KEY, of.as_str()));
+        let summary = self.summary().map(|of| (SUMMARY_KEY, of.as_str()));
+        let mut hidden = profile.into_iter().chain(summary).peekable();
         let mut visible = self.iter().peekable();
         std::iter::from_fn(move || {
-            let is_first = |(key, _): &(&str, &str)| summary.is_none() || *key < SUMMARY_KEY;
-            visible.next_if(is_first).or_else(|| summary.take())
+            let is_first = |tag: &(&str, &str)| hidden.peek().is_none_or(|next| tag < next);
+            visible.next_if(is_first).or_else(|| hidden.next())
         })
     }
 
@@ -219,9 +245,14 @@ impl TagsRef<'_> {
         if summary.is_some() {
             map.remove(SUMMARY_KEY);
         }
+        let profile = map.get(PROFILE_KEY).and_then(|text| Profile::parse(text));
+        if profile.is_some() {
+            map.remove(PROFILE_KEY);
+        }
         Tags {
             map: (!map.is_empty()).then(|| Arc::new(map)),
             summary: summary.map(Arc::new),
+            profile: profile.map(Arc::new),
         }
     }
 }

@@ -25,7 +25,7 @@ impl Membership {
         let held = before.filter(|before| before.record.instance == info.instance);
         let held_status = held.as_ref().map(|held| held.status);
         let is_updated = held.as_ref().is_some_and(|held| {
-            held.record.tags.without_summary() != info.tags || held.record.addr != info.addr
+            held.record.tags.visible() != info.tags || held.record.addr != info.addr
         });
         let verdict = match info.verdict {
             Some(Verdict::Dead) => Some(EventKind::Dead {
@@ -37,7 +37,14 @@ impl Membership {
         let is_removed = verdict.is_some();
         let unreachable = |cause| Some(EventKind::Unreachable { cause });
         let updated = is_updated.then_some(EventKind::Updated);
+        // While the voters consider it unreachable, this node's own opinion changes nothing.
+        let is_agreed =
+            held.is_some() && cx.agreed.is_unreachable(info.name.as_str(), info.instance);
         let (first, second) = match member.statement.status {
+            Status::Alive | Status::Unreachable if is_agreed => (updated, None),
+            Status::Alive if info.state == State::Unreachable => {
+                (unreachable(UnreachableCause::Verdict), None)
+            }
             Status::Alive if held_status != Some(Status::Alive) => {
                 (Some(EventKind::Reachable), updated)
             }
@@ -92,7 +99,7 @@ fn report_superseded(old: &Statement, apps: Apps, instance: Instance, cx: &mut C
         incarnation: record.incarnation,
         state: State::Unreachable,
         since: cx.now,
-        tags: record.tags.without_summary(),
+        tags: record.tags.visible(),
         apps,
         is_self: false,
         rtt: None,
@@ -101,7 +108,10 @@ fn report_superseded(old: &Statement, apps: Apps, instance: Instance, cx: &mut C
         voter: false,
     };
     let info = with_verdict(info, cx.agreed);
-    if old.status.is_present() && info.state == State::Unreachable {
+    let was_reported = cx
+        .agreed
+        .is_unreachable(record.name.as_str(), record.instance);
+    if old.status.is_present() && !was_reported && info.state == State::Unreachable {
         let cause = UnreachableCause::Superseded { instance };
         cx.report(info.clone(), EventKind::Unreachable { cause });
     }

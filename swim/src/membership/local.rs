@@ -9,7 +9,9 @@ use crate::agreement::Input as ToReplica;
 use crate::effect::{Change, Priority, ToDetection, ToParticipation};
 use crate::event::{AppDownCause, EventKind, RemovedCause};
 use crate::lifecycle::Lifecycle;
-use crate::members::{Apps, Incarnation, Instance, Name, Rank, Record, Statement, Status, Tags};
+use crate::members::{
+    Apps, Incarnation, Instance, Name, Profile, Rank, Record, Statement, Status, Tags,
+};
 use crate::updates::Notice;
 use crate::wire::Message;
 
@@ -26,7 +28,8 @@ const OWN_STEP_US: usize = 1_000;
 impl Membership {
     /// The record of a leaving member is final.
     pub(crate) fn set_tags(&mut self, tags: Tags, cx: &mut Context<'_>) {
-        if let Ok(tags) = self.me.tags.replaced_by(&tags)
+        let tags = self.me.tags.replaced_by(&tags);
+        if let Ok(tags) = tags.map(|tags| tags.with_profile(Profile::of(cx.config)))
             && self.stays(cx)
             && self.me.tags != tags
         {

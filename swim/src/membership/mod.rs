@@ -101,6 +101,9 @@ impl Membership {
             }
             ToMembership::Applied(applied) => self.on_applied(*applied, cx),
             ToMembership::Adopted(adopted) => self.on_adopted(*adopted, cx),
+            ToMembership::ReportChanges(before) => {
+                self.report_side_effects(before, cx.events().len(), cx)
+            }
             ToMembership::Report(kind) => self.report_own(kind, cx),
             ToMembership::NotifyLaterInstance(name, later) => {
                 self.notify_later_instance(&name, later, cx)
@@ -181,7 +184,7 @@ impl Membership {
             incarnation: record.incarnation,
             state: member.state(),
             since: member.since,
-            tags: record.tags.without_summary(),
+            tags: record.tags.visible(),
             apps: self.all_apps(record),
             is_self: record.name == self.me.name,
             rtt: member.round_trip.estimate(),
@@ -235,7 +238,8 @@ fn with_verdict(mut info: MemberInfo, agreed: &Replica) -> MemberInfo {
     info.voter = roster.is_voter(name);
     if let Some((verdict, view, degraded)) = roster.agreed_on(name, info.instance) {
         (info.verdict, info.view) = (Some(verdict), view);
-        info.state = state_with_verdict(verdict, degraded, info.state);
+        let is_unreachable = !info.is_self && agreed.is_unreachable(name, info.instance);
+        info.state = state_with_verdict(verdict, (degraded, is_unreachable), info.state);
     }
     info
 }

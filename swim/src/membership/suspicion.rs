@@ -8,7 +8,7 @@ use crate::agreement::Input as ToReplica;
 use crate::config::Tell;
 use crate::detector::Suspicion;
 use crate::effect::{Priority, ToDetection, ToGossip};
-use crate::event::{EventKind, Silence, UnreachableCause};
+use crate::event::{EventKind, Silence, State, UnreachableCause};
 use crate::members::{Instance, Name, Rank, Statement, Status};
 use crate::updates::Notice;
 use crate::wire::Message;
@@ -177,13 +177,10 @@ impl Membership {
         let info = self
             .info(name.as_str(), cx.agreed)
             .expect("it was just merged");
-        cx.report(
-            info,
-            EventKind::Suspect {
-                by: by.clone(),
-                silence,
-            },
-        );
+        if info.state != State::Unreachable {
+            let by = by.clone();
+            cx.report(info, EventKind::Suspect { by, silence });
+        }
         notify_coordinator(name, cx);
         let is_own = *by == self.me.name;
         spread(

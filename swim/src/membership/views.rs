@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use hashbrown::HashSet;
 
-use super::{Context, Membership, apps, notify_coordinator, with_verdict};
+use super::{Context, Membership, apps, notify_catalog, notify_coordinator, with_verdict};
 use crate::agreement::{Adopted, Applied, Input as ToReplica, Replica, VisibleState};
 use crate::effect::{Change, ToDetection, ToGossip, ToParticipation, ToSync};
 use crate::event::{
@@ -122,15 +122,17 @@ impl Membership {
             }
             Transition::Gone(name, instance, Verdict::Dead | Verdict::Up) => {
                 let evidence = evidence();
-                let held = self.table.get(name.as_str());
-                let is_news = held.is_some_and(|held| held.statement.status == Status::Alive);
-                if is_news && evidence.as_deref().is_some_and(is_host_failure) {
-                    cx.emit(ToDetection::HostFailed(name.clone()));
-                }
+                self.note_host_failure(name, evidence.as_deref(), cx);
                 let cause = evidence.map_or(DeadCause::Unknown, |evidence| DeadCause::Convicted {
                     evidence,
                 });
                 self.on_removed(name, *instance, EventKind::Dead { cause }, cx);
+            }
+            // The event for an unreachable member is a side effect, unless a hint came first.
+            Transition::Degraded(name, instance)
+                if cx.agreed.is_unreachable(name.as_str(), *instance) =>
+            {
+                self.note_host_failure(name, evidence().as_deref(), cx);
             }
             Transition::Degraded(name, instance) => {
                 let kind = EventKind::Degraded {
@@ -141,6 +143,15 @@ impl Membership {
             Transition::Restored(name, instance) => {
                 self.report_if_in(State::Alive, (name, *instance), EventKind::Reachable, cx);
             }
+        }
+    }
+
+    /// Hosts that fail together are found sooner if each failure that is news leads to a probe.
+    fn note_host_failure(&self, name: &Name, evidence: Option<&Evidence>, cx: &mut Context<'_>) {
+        let held = self.table.get(name.as_str());
+        let is_news = held.is_some_and(|held| held.statement.status == Status::Alive);
+        if is_news && evidence.is_some_and(is_host_failure) {
+            cx.emit(ToDetection::HostFailed(name.clone()));
         }
     }
 
@@ -268,7 +279,7 @@ impl Membership {
     /// Reports members whose state the new roster changed without naming them: instances that were
     /// never admitted, and verdicts of a history that was given up. The events since `first_event`
     /// are about those that it named.
-    fn report_side_effects(
+    pub(super) fn report_side_effects(
         &mut self,
         before: Vec<VisibleState>,
         first_event: usize,
@@ -277,6 +288,10 @@ impl Membership {
         let mut reported = Reported::new(first_event..cx.events().len());
         for old in before {
             let held = &self.table.member(old.id).statement.record;
+            let is_unreachable = cx.agreed.is_unreachable(held.name.as_str(), held.instance);
+            if is_unreachable || old.state == State::Unreachable {
+                notify_catalog(held, None, cx);
+            }
             if reported.is_next(cx.events(), held) {
                 continue;
             }

@@ -8,14 +8,16 @@ use crate::action::{Answer, Speaker};
 use crate::agreement::{
     Agreement, AskError, CaseFile, Input as ToReplica, Mark, RecoverError, SaveTicket, Ticket,
 };
-use crate::config::Config;
+use crate::config::{Config, ProtocolSettings};
 use crate::detection::ContactInfo;
 use crate::event::MemberInfo;
 use crate::history::{OpenCase, Roster, Standing};
 use crate::key_change::{KeyChange, KeyTicket};
 use crate::lifecycle::Lifecycle;
 use crate::links::LinkInfo;
-use crate::members::{AppError, AppHealth, Apps, Attachment, Ending, Name, TagError, Tags};
+use crate::members::{
+    AppError, AppHealth, Apps, Attachment, Ending, Name, Profile, TagError, Tags,
+};
 use crate::participation::{Awaited, SeedError, SeedInfo};
 use crate::stats::Stats;
 use crate::time::Time;
@@ -55,6 +57,38 @@ impl Node {
         &self.shared.config
     }
 
+    /// The same with the outage tolerance; see the example of [`ProtocolSettings`].
+    pub fn settings(&self) -> &ProtocolSettings {
+        &self.shared.config
+    }
+
+    /// The present members whose outage tolerance differs from this one's, sorted by name. It is
+    /// `None` for a member that publishes none, such as one of an earlier release. See the example
+    /// of [`ProtocolSettings`].
+    pub fn other_tolerances(&self) -> Vec<(Name, Option<Duration>)> {
+        let statements = self
+            .membership
+            .table()
+            .iter()
+            .map(|member| &member.statement);
+        let present = statements.filter(|held| held.status.is_present());
+        let mut found: Vec<_> = present
+            .filter(|held| held.record.name != self.membership.me().name)
+            .map(|held| {
+                (
+                    &held.record.name,
+                    held.record.tags.profile().map(Profile::outage_tolerance),
+                )
+            })
+            .filter(|(_, of)| {
+                of.is_none_or(|of| of.as_millis() != self.settings().outage_tolerance.as_millis())
+            })
+            .map(|(name, of)| (name.clone(), of))
+            .collect();
+        found.sort();
+        found
+    }
+
     /// The counters; see the example of [`Stats`].
     pub fn stats(&self) -> &Stats {
         &self.shared.stats
@@ -69,7 +103,7 @@ impl Node {
             name: me.name.clone(),
             addr: me.addr,
             instance: me.instance,
-            tags: me.tags.without_summary(),
+            tags: me.tags.visible(),
         }
     }
 
@@ -509,8 +543,16 @@ impl Node {
         self.replica.is_unverified()
     }
 
+    /// Whether an [`Action::Save`](crate::Action::Save) contains the whole state. The caller should
+    /// write it to a new file, because the old one cannot be trusted after a failed write. See the
+    /// example of [`Node::handle_saved`].
+    pub fn replaces_storage(&self, ticket: SaveTicket) -> bool {
+        self.replica.replaces_storage(ticket)
+    }
+
     /// Reports whether an [`Action::Save`](crate::Action::Save) reached the disk. After a failure,
-    /// this instance never votes again.
+    /// all later saves must fail too, until one [replaces](Node::replaces_storage) the stored
+    /// state. The node votes again when such a save has succeeded.
     ///
     /// ```
     /// # use muster_swim::doctest::*;

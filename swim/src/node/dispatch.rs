@@ -10,7 +10,6 @@ use crate::effect::{
     ToReplication, WitnessRequest,
 };
 use crate::event::EventKind;
-use crate::history::VoterId;
 use crate::queue;
 use crate::transport::StreamEvent;
 use crate::wire::Message;
@@ -144,20 +143,22 @@ impl Node {
             Output::LaterInstance { voter, instance } => {
                 self.queue(ToMembership::NotifyLaterInstance(voter, instance))
             }
-            Output::StoppedVoting => self.queue(ToMembership::SetVoter(VoterId::NEVER)),
+            Output::VoterId(voter) => self.queue(ToMembership::SetVoter(voter)),
             Output::SuccessorInformed => self.queue(ToParticipation::ContinueLeaving),
             Output::Decides => {
                 self.queue(ToMembership::Report(EventKind::CoordinatorChanged));
                 self.queue(Change::Coordinator);
             }
             Output::Resigns { successor } => self.queue(Change::Resigned(successor)),
-            Output::QuorumLost => {
+            Output::QuorumLost(before) => {
+                self.queue(ToMembership::ReportChanges(before));
                 self.queue(ToMembership::Report(EventKind::QuorumLost));
                 self.queue(ToGossip::QuorumLost);
                 self.queue(ToDetection::QuorumLost);
                 self.queue(Change::Quorum);
             }
-            Output::QuorumRegained => {
+            Output::QuorumRegained(before) => {
+                self.queue(ToMembership::ReportChanges(before));
                 let kind = EventKind::QuorumRegained { recovered: false };
                 self.queue(ToMembership::Report(kind));
                 self.queue(Change::Quorum);

@@ -51,7 +51,7 @@ pub use crate::agreement::{
     Ticket, Write,
 };
 use crate::agreement::{Input as ToReplica, Replica, Surroundings};
-use crate::config::{Config, ConfigError};
+use crate::config::{Config, ConfigError, ProtocolSettings};
 use crate::context::{Local, Shared};
 pub use crate::detection::ContactInfo;
 use crate::detection::Detection;
@@ -65,7 +65,7 @@ pub use crate::lifecycle::Lifecycle;
 use crate::limits;
 use crate::links::Links;
 pub use crate::links::{LinkInfo, LinkState};
-use crate::members::{Apps, Incarnation, Instance, Name, Record, Tags};
+use crate::members::{Apps, Incarnation, Instance, Name, Profile, Record, Tags};
 use crate::membership::Membership;
 use crate::outputs::Outputs;
 use crate::participation::Participation;
@@ -183,6 +183,18 @@ impl Node {
         seed: impl Into<Seed>,
         now: Time,
     ) -> Result<Node, NewError> {
+        Node::with_settings(config.into(), identity, memory, seed, now)
+    }
+
+    /// Like [`Node::new`], with an outage tolerance other than that of the preset. See the example
+    /// of [`ProtocolSettings`].
+    pub fn with_settings(
+        config: ProtocolSettings,
+        identity: Identity,
+        memory: Memory,
+        seed: impl Into<Seed>,
+        now: Time,
+    ) -> Result<Node, NewError> {
         if let Some(error) = config
             .check()
             .into_iter()
@@ -196,7 +208,7 @@ impl Node {
             addr: identity.addr,
             instance: identity.instance,
             incarnation: Incarnation::default(),
-            tags: identity.tags,
+            tags: identity.tags.with_profile(Profile::of(&config)),
             voter: memory.id(),
             returns: 0,
             apps: Apps::default(),

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use super::Node;
 use crate::detection;
 use crate::inbound;
-use crate::members::{RecordRef, Status};
+use crate::members::{Name, NameHash, Profile, RecordRef, Status};
 use crate::replication;
 use crate::stream::{Role, StreamEnd, StreamId};
 use crate::sync::{self, TablePart, TableSync};
@@ -14,7 +14,8 @@ use crate::transport::{Endpoints, StreamEvent};
 use crate::versions;
 use crate::wire::encryption::{Fault, Origin};
 use crate::wire::{
-    CallMessage, CoordinatorMessage, Datagram, DropReason, Entry, Frame, FrameKind, Header, Message,
+    CallMessage, CallPart, CoordinatorMessage, Datagram, DropReason, Entry, Frame, FrameKind,
+    Header, Message,
 };
 
 impl Node {
@@ -369,6 +370,10 @@ impl Node {
                     replica.on_message(message, header.from, tag, from, cx)
                 });
             }
+        } else if let Message::Call(part) = datagram.message {
+            if !is_superseded && self.shared.config.protocol >= Profile::SINCE.into() {
+                self.on_call_part(*part, header, from);
+            }
         } else {
             let message = datagram.message;
             deliver!(
@@ -381,6 +386,19 @@ impl Node {
         if is_cut {
             self.on_header(header, from, is_superseded);
         }
+    }
+
+    /// The sender may have missed a change of the coordinator, and has no time for a stream.
+    fn on_call_part(&mut self, part: CallPart, header: &Header<'_>, from: SocketAddr) {
+        let Ok(sender) = Name::new(header.from) else {
+            return;
+        };
+        let to = (NameHash::of(header.from), from);
+        self.with_replica(|replica, cx| replica.push_missed_cuts(header.outlook, to, cx));
+        deliver!(
+            self.features
+                .calls(|calls, cx| calls.handle_part(part, (sender, from), cx))
+        );
     }
 
     fn on_header(&mut self, header: &Header<'_>, from: SocketAddr, is_superseded: bool) {

@@ -138,6 +138,7 @@ impl Participation {
             Message::Ping { .. }
             | Message::Beat { .. }
             | Message::BeatAck { .. }
+            | Message::Call(_)
             | Message::Nack { .. }
             | Message::PingRequest { .. }
             | Message::Gossip

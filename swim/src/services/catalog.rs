@@ -64,6 +64,7 @@ impl Entry {
             let endpoint = Endpoint {
                 is_retained: true,
                 is_unreachable: false,
+                is_agreed_unreachable: false,
                 ..endpoint
             };
             self.retained
@@ -89,16 +90,16 @@ impl Entry {
             .map(|member| &member.statement);
         let running = held.filter(|held| !is_over(held, cx));
         if let Some(mut known) = self.published.take() {
-            let was_unreachable = known.is_unreachable;
+            let was_avoided = known.is_avoided(cx);
             let same = held.filter(|held| held.record.instance == known.record.instance);
             if let Some(held) = same {
-                known.update(held, offered.as_ref());
+                known.update(held, offered.as_ref(), cx);
             }
             if same.is_some() && running.is_some() {
                 self.published = Some(known);
             } else {
                 self.retained.retain(|app, _| !known.supersedes(app));
-                match known.grace(was_unreachable, cx) {
+                match known.grace(was_avoided, cx) {
                     Some(Duration::ZERO) => self.retained.clear(),
                     Some(grace) => known
                         .endpoints(None)
@@ -111,7 +112,7 @@ impl Entry {
         if let Some(held) = running.filter(|_| self.published.is_none()) {
             self.published
                 .insert(Published::new(held))
-                .update(held, offered.as_ref());
+                .update(held, offered.as_ref(), cx);
         }
         if let Some(published) = self.published.as_ref().filter(|_| *name != cx.me.name)
             && let Some(apps) = published.unrecorded_apps()

@@ -29,6 +29,8 @@ pub struct Endpoint {
     pub is_unreachable: bool,
     /// Whether clients should use it.
     pub is_listed: bool,
+    /// Whether the voters have agreed that its member is unreachable.
+    pub(super) is_agreed_unreachable: bool,
 }
 
 /// All endpoints of a service.
@@ -66,7 +68,7 @@ impl Endpoint {
 }
 
 impl Listing {
-    /// With a quorum, only a verdict unlists a member's endpoints. Without one, a hint has to do.
+    /// With a quorum, only the voters unlist a member's endpoints. Without one, a hint has to do.
     pub(super) fn new(mut endpoints: Vec<Endpoint>, has_quorum: bool) -> Listing {
         let ready = || {
             endpoints
@@ -77,8 +79,11 @@ impl Listing {
             && ready().next().is_some()
             && ready().all(|endpoint| endpoint.is_unreachable);
         for endpoint in &mut endpoints {
-            endpoint.is_listed =
-                endpoint.state.is_ready() && (has_quorum || is_stale || !endpoint.is_unreachable);
+            let is_avoided = match has_quorum {
+                true => endpoint.is_agreed_unreachable,
+                false => endpoint.is_unreachable && !is_stale,
+            };
+            endpoint.is_listed = endpoint.state.is_ready() && !is_avoided;
         }
         endpoints.sort_by(|one, other| (&one.member, &one.app).cmp(&(&other.member, &other.app)));
         Listing {

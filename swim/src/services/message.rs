@@ -94,7 +94,7 @@ impl RetainedEndpoint {
         let endpoint = Endpoint {
             member: self.member,
             member_address: self.member_address,
-            member_tags: self.member_tags.without_summary(),
+            member_tags: self.member_tags.visible(),
             app: self.app,
             service: self.service,
             state,
@@ -102,6 +102,7 @@ impl RetainedEndpoint {
             is_retained: true,
             is_unreachable: false,
             is_listed: false,
+            is_agreed_unreachable: false,
         };
         Some((endpoint, Duration::from_millis(self.left_ms.into())))
     }

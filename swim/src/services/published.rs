@@ -17,6 +17,7 @@ use crate::state::Silence;
 pub(super) struct Published {
     pub(super) record: Arc<Record>,
     pub(super) is_unreachable: bool,
+    is_agreed_unreachable: bool,
     /// The latest manifest that was received. The record may already refer to another one.
     pub(super) manifest: Option<Arc<Manifest>>,
     /// The state of each of its slots.
@@ -28,15 +29,24 @@ impl Published {
         Published {
             record: Arc::clone(&held.record),
             is_unreachable: false,
+            is_agreed_unreachable: false,
             manifest: None,
             states: Vec::new(),
         }
     }
 
     /// Applies the instance's latest statement. `offered` is used if the record refers to it.
-    pub(super) fn update(&mut self, held: &Statement, offered: Option<&Arc<Manifest>>) {
+    pub(super) fn update(
+        &mut self,
+        held: &Statement,
+        offered: Option<&Arc<Manifest>>,
+        cx: &Context<'_>,
+    ) {
         self.record = Arc::clone(&held.record);
-        self.is_unreachable = held.status == Status::Unreachable;
+        let Record { name, instance, .. } = &*held.record;
+        self.is_agreed_unreachable =
+            *name != cx.me.name && cx.agreed.is_unreachable(name.as_str(), *instance);
+        self.is_unreachable = held.status == Status::Unreachable || self.is_agreed_unreachable;
         let Some(summary) = held.record.tags.summary() else {
             (self.manifest, self.states) = (None, Vec::new());
             return;
@@ -97,7 +107,7 @@ impl Published {
             Some(Endpoint {
                 member: self.record.name.clone(),
                 member_address: self.record.addr.ip(),
-                member_tags: self.record.tags.without_summary(),
+                member_tags: self.record.tags.visible(),
                 app: Arc::clone(&slot.app),
                 service: Arc::clone(service),
                 state,
@@ -105,6 +115,7 @@ impl Published {
                 is_retained: false,
                 is_unreachable: self.is_unreachable,
                 is_listed: false,
+                is_agreed_unreachable: self.is_agreed_unreachable,
             })
         })
     }
@@ -122,9 +133,15 @@ impl Published {
         })
     }
 
+    /// Whether its endpoints are not listed, because it is unreachable.
+    pub(super) fn is_avoided(&self, cx: &Context<'_>) -> bool {
+        let has_quorum = || cx.agreed.quorum(&cx.around()) == Quorum::Held;
+        self.is_agreed_unreachable || self.is_unreachable && !has_quorum()
+    }
+
     /// How long the endpoints stay after this instance has ended: zero unless its host is still up,
-    /// and `None` if its manifest never arrived. `was_unreachable` is the hint from before its end.
-    pub(super) fn grace(&self, was_unreachable: bool, cx: &Context<'_>) -> Option<Duration> {
+    /// and `None` if its manifest never arrived. `was_avoided` is from before its end.
+    pub(super) fn grace(&self, was_avoided: bool, cx: &Context<'_>) -> Option<Duration> {
         let Record { name, instance, .. } = &*self.record;
         let held = cx
             .members
@@ -147,10 +164,8 @@ impl Published {
         {
             _ if has_left => true,
             Some(file) => shows_that_host_is_up(&file.evidence),
-            // Without a quorum, its endpoints were left out already. The host may have rebooted.
-            None => {
-                is_replaced && (!was_unreachable || cx.agreed.quorum(&cx.around()) == Quorum::Held)
-            }
+            // If its endpoints were left out already, the host may have rebooted.
+            None => is_replaced && !was_avoided,
         };
         let grace_ms = match is_host_up {
             true => self.manifest.as_ref()?.contents.grace_ms,

@@ -100,6 +100,7 @@ impl Shards {
         }
         self.publish(changed, cx);
         self.announce_use(cx);
+        cx.note_request();
         let lease_ms = millis(cx.lease());
         Some(Response::Reported { lease_ms, statuses })
     }
@@ -125,6 +126,7 @@ impl Shards {
             }
         }
         self.announce_use(cx);
+        cx.note_request();
         let lease_ms = millis(lease);
         Some(Response::Renewed { lease_ms, stale })
     }

@@ -2,9 +2,10 @@
 
 use super::message::{Report, Request, Response, Room, Status, Version};
 use super::{Purpose, ShardCause, ShardError, Shards, Timer, WorkerId};
-use crate::agreement::{lock_renewal, longest_lock_lease};
 use crate::calls::CallOutcome;
-use crate::leases::{Lease, LeaseContext, RESPONSE_TIMEOUT, RETRY};
+use crate::effect::Urgency;
+use crate::feature::encode;
+use crate::leases::{Lease, LeaseContext, RENEW_AGAIN, RESPONSE_TIMEOUT, RETRY};
 use crate::limits;
 use crate::time::Time;
 use crate::token::Token;
@@ -26,7 +27,7 @@ impl Shards {
         self.follow_coordinator(cx);
         if !self.timers.is_set(&Timer::Renew) {
             self.timers
-                .set(Timer::Renew, cx.now + lock_renewal(cx.config));
+                .set(Timer::Renew, cx.now + cx.timing().renewal());
         }
         let Some((to, _, epoch)) = cx.leader.clone().filter(|_| !self.local.is_reporting) else {
             return;
@@ -51,7 +52,9 @@ impl Shards {
             reports,
         };
         self.local.is_reporting = true;
-        self.call(Purpose::Report(sent), &to, &request, RESPONSE_TIMEOUT, cx);
+        let ticket =
+            cx.request_urgently(&to, (encode(&request), Urgency::Change), RESPONSE_TIMEOUT);
+        self.pending_calls.insert(ticket, Purpose::Report(sent));
     }
 
     /// As many reports as fit, those with the least time left first.
@@ -106,7 +109,7 @@ impl Shards {
     /// Renews the leases of all local workers, with one request.
     pub(super) fn renew(&mut self, cx: &mut LeaseContext<'_>) {
         // After this long, the coordinator has dropped a closed worker anyway.
-        let longest = longest_lock_lease(cx.config.lease);
+        let longest = cx.timing().longest();
         let closed = &mut self.local.closed;
         closed.retain(|_, (_, at)| cx.now.since(*at) <= longest);
         self.send_reports(cx);
@@ -116,8 +119,9 @@ impl Shards {
         if let Some((to, ..)) = cx.leader.clone().filter(|_| !workers.is_empty()) {
             let purpose = Purpose::Renewal(workers.clone(), cx.now);
             let from = cx.requester(&mut self.session);
-            let renew = Request::Renew { from, workers };
-            self.call(purpose, &to, &renew, RESPONSE_TIMEOUT, cx);
+            let renew = encode(&Request::Renew { from, workers });
+            let ticket = cx.request_urgently(&to, (renew, Urgency::Renewal), RESPONSE_TIMEOUT);
+            self.pending_calls.insert(ticket, purpose);
         }
     }
 
@@ -127,6 +131,9 @@ impl Shards {
         response: Result<Response, &CallOutcome>,
         cx: &mut LeaseContext<'_>,
     ) {
+        if let Ok(Response::NotLeading) = response {
+            return self.timers.advance(Timer::Renew, cx.now + RENEW_AGAIN);
+        }
         // Otherwise the next renewal is already scheduled.
         let Ok(Response::Renewed { lease_ms, stale }) = response else {
             return;

@@ -37,7 +37,8 @@ struct Disk {
     stored: BTreeMap<Vec<u8>, Vec<u8>>,
     /// Whether all writes fail.
     full: bool,
-    /// A process that had a failed write. Its later writes fail too, or they would leave a gap.
+    /// A process that had a failed write. Its later writes fail too, or they would leave a gap,
+    /// until one replaces the whole state.
     failed: Option<Pid>,
     /// Whether writes never complete.
     hangs: bool,
@@ -130,6 +131,7 @@ impl Cluster {
     /// Completes a write, successfully or not.
     pub(super) fn on_saved(&mut self, pid: Pid, ticket: SaveTicket) {
         let name = self.process(pid).launch.name.to_string();
+        let is_whole = self.process(pid).node.replaces_storage(ticket);
         let Some(disk) = self.disks.disks.get_mut(&name) else {
             return;
         };
@@ -146,6 +148,9 @@ impl Cluster {
         }
         if disk.full {
             disk.failed = Some(pid);
+        } else if is_whole {
+            disk.failed = None;
+            disk.stored.clear();
         }
         let done = disk.failed != Some(pid);
         if let Some((_, _, writes)) = disk.under_way.pop_front()

@@ -62,3 +62,60 @@ pub(crate) enum CallMessage {
         token: Token,
     },
 }
+
+/// A part of an urgent internal call, or of its answer, in a datagram (design: Outages). It is sent
+/// only to members that publish a profile.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CallPart {
+    pub(crate) route: Route,
+    pub(crate) kind: PartKind,
+    /// The caller's session, and the number that the call also has on the stream.
+    pub(crate) session: Instance,
+    pub(crate) number: u64,
+    /// The hash of the whole body. Two answers to one renewal can differ.
+    pub(crate) hash: [u8; 8],
+    pub(crate) index: u8,
+    pub(crate) count: u8,
+    #[serde(with = "bounded::bytes")]
+    pub(crate) bytes: Vec<u8>,
+}
+
+/// The path of a [`CallPart`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Route {
+    Direct,
+    /// The receiver is a relay, and passes it on to this member.
+    To(Name),
+    /// The sender is a relay, and got it from this member.
+    From(Name),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum PartKind {
+    /// A request on this topic that is executed at most once.
+    Change(Name),
+    /// A request on this topic that may be executed repeatedly.
+    Renewal(Name),
+    Answer,
+}
+
+impl CallPart {
+    /// The largest part of a body, and the longest topic. They fit into a datagram together with
+    /// the longest names.
+    pub(crate) const BYTES: usize = 700;
+    const TOPIC_BYTES: usize = 32;
+
+    /// A body with more parts is sent only on the stream.
+    pub(crate) const MOST: usize = 32;
+
+    pub(super) fn is_valid(&self) -> bool {
+        let topic = match &self.kind {
+            PartKind::Change(topic) | PartKind::Renewal(topic) => topic.as_str(),
+            PartKind::Answer => "",
+        };
+        self.index < self.count
+            && usize::from(self.count) <= CallPart::MOST
+            && self.bytes.len() <= CallPart::BYTES
+            && topic.len() <= CallPart::TOPIC_BYTES
+    }
+}

@@ -110,6 +110,7 @@ fn check(message: &Message) -> Result<(), DropReason> {
         | Message::Wrong { .. }
         | Message::Beat { .. }
         | Message::BeatAck { .. } => Ok(()),
+        Message::Call(part) => part.is_valid().then_some(()).ok_or(DropReason::Malformed),
         Message::Coordinator(message) => check_message(message),
     }
 }

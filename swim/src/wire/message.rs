@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::calls::CallPart;
 use super::coordinator::CoordinatorMessage;
 use crate::bounded::at_most;
 use crate::history::{Lineage, View};
@@ -105,6 +106,8 @@ pub(crate) enum Message {
     },
     /// The reply to a heartbeat, with the preferred delay until the next one.
     BeatAck { seq: u32, next_ms: u32 },
+    /// A part of an urgent internal call, or of its answer.
+    Call(Box<CallPart>),
 }
 
 /// The member that a relay must ping.

@@ -567,3 +567,18 @@ fn all_members_are_called_at_once() {
         assert!(is_answered || dead.contains(pid), "{outcome:?}");
     }
 }
+
+#[test]
+fn a_connection_that_stops_delivering_is_replaced_within_a_second() {
+    for seed in seeds(0..5) {
+        let (mut cluster, pids) = agreed(seed, 3);
+        cluster.attend(pids[1], &topic(), 2);
+        for limit in [ms(20), secs(1)] {
+            let call = to(&cluster, pids[1], b"");
+            cluster.call(pids[2], call).expect("a valid call");
+            cluster.run_for(limit);
+            assert_eq!(offered(&mut cluster, pids[1]).len(), 1, "seed {seed}");
+            cluster.drop_streams(pids[1]);
+        }
+    }
+}

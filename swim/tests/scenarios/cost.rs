@@ -124,10 +124,11 @@ fn killing_a_tenth_of_the_members_causes_little_traffic() {
     assert!(received_when_a_tenth_ends(Cluster::crash, secs(1)) < 20_000);
 }
 
-/// Each dead member has eight witnesses, and each witness has many suspicions to gossip.
+/// Each dead member has eight witnesses in each of two inquiries, and each witness has many
+/// suspicions to gossip.
 #[test]
 fn powering_off_a_tenth_of_the_hosts_causes_little_traffic() {
-    assert!(received_when_a_tenth_ends(Cluster::crash_host, secs(4)) < 40_000);
+    assert!(received_when_a_tenth_ends(Cluster::crash_host, secs(4)) < 2 * 40_000);
 }
 
 /// Kills 30 of 300 members with `end`, and returns the most bytes that a survivor receives while

@@ -39,27 +39,33 @@ fn median(what: &str, runs: u64, run: impl Fn(u64) -> Duration) -> Duration {
     times[times.len() / 2]
 }
 
-/// The time until all survivors have the verdicts on 3 of 60 hosts.
-fn three_of_sixty(seed: u64, config: &Config) -> Duration {
+/// The time until all survivors see 3 of 60 hosts in this state.
+fn three_of_sixty(seed: u64, config: &Config, state: State) -> Duration {
     let (mut cluster, _) = calm(seed, 60, config);
     let gone = non_voters(&mut cluster, 3);
     gone.iter().for_each(|pid| cluster.crash_host(*pid));
     let up = cluster.up();
     must(&mut cluster, secs(5), "all know", |cluster| {
-        all_see_state(cluster, &up, &gone, State::Dead)
+        all_see_state(cluster, &up, &gone, state)
     })
 }
 
 /// If the witnesses start only after the accuser's round, the median is 0.8 s.
 #[test]
-fn three_hosts_of_sixty_are_removed_within_0_7_seconds() {
-    let took = median("lan", 21, |seed| three_of_sixty(seed, &Config::lan()));
-    assert!(took < ms(700), "{took:?}");
+fn three_hosts_of_sixty_are_unreachable_within_0_7_seconds_and_removed_2_seconds_later() {
+    for (state, limit) in [(State::Unreachable, ms(700)), (State::Dead, ms(2_700))] {
+        let took = median("lan", 21, |seed| {
+            three_of_sixty(seed, &Config::lan(), state)
+        });
+        assert!(took < limit, "{took:?}");
+    }
 }
 
 #[test]
 fn with_fast_three_hosts_of_sixty_are_removed_within_a_quarter_of_a_second() {
-    let took = median("fast", 21, |seed| three_of_sixty(seed, &Config::fast()));
+    let took = median("fast", 21, |seed| {
+        three_of_sixty(seed, &Config::fast(), State::Dead)
+    });
     assert!(took < ms(250), "{took:?}");
 }
 

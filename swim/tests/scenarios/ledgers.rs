@@ -374,7 +374,11 @@ fn a_writer_that_is_cut_off_acknowledges_no_write() {
 fn reading_the_ledger_of_a_removed_member_closes_it() {
     let mut counts = (0, 0);
     for seed in seeds(0..40) {
-        let (mut cluster, pids) = agreed(seed, 12);
+        // With a tolerance, the writer would refute in time through its holder.
+        let mut cluster = Cluster::new(seed, options());
+        cluster
+            .set_tolerance(muster_swim::ProtocolSettings::default().with_outage_tolerance(ms(0)));
+        let pids = crate::verdicts::agree(&mut cluster, 12, muster_swim::sim::Launch::numbered);
         let writer = pids[5];
         write(&mut cluster, writer, new(&[0; 4], 1)).expect("all members are up");
         let of = of(&cluster, writer);

@@ -467,7 +467,7 @@ fn a_new_coordinator_waits_exactly_until_earlier_leases_expire() {
         took.push(cluster.now() - died);
     }
     took.sort();
-    assert!(took[took.len() / 2] < ms(3_300), "{took:?}");
+    assert!(took[took.len() / 2] < ms(4_000), "{took:?}");
 }
 
 #[test]

@@ -28,6 +28,7 @@ mod links;
 mod locks;
 mod malicious;
 mod names;
+mod outages;
 mod outcomes;
 mod partitions;
 mod preformed;

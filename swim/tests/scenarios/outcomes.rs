@@ -90,7 +90,7 @@ fn mass_failures_that_include_voters_are_detected_in_time() {
     let cut_off = Fault::Loss { incoming, outgoing };
     for (fault, half, longest) in [
         (Fault::Block, secs(8), secs(10)),
-        (cut_off, secs(3), secs(5)),
+        (cut_off, secs(5), secs(7)),
     ] {
         let mut found: Vec<Duration> = Vec::new();
         let (mut decided, mut undecided) = (0, 0);

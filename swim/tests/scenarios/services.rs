@@ -57,7 +57,7 @@ pub(crate) fn published(cluster: &Cluster, pids: &[Pid]) -> Vec<String> {
 }
 
 /// The members on which `web` is listed.
-fn listed(cluster: &Cluster, at: Pid) -> String {
+pub(crate) fn listed(cluster: &Cluster, at: Pid) -> String {
     let listed = all_at(cluster, at)
         .into_iter()
         .filter(|one| one.is_listed && one.service.name == "web");
@@ -67,7 +67,7 @@ fn listed(cluster: &Cluster, at: Pid) -> String {
         .join(" ")
 }
 
-fn all_list(cluster: &Cluster, expected: &str) -> bool {
+pub(crate) fn all_list(cluster: &Cluster, expected: &str) -> bool {
     cluster
         .up()
         .iter()
@@ -91,7 +91,7 @@ fn serve(cluster: &mut Cluster, pid: Pid, app: &str, registration: &Registration
 }
 
 /// A cluster in which `web` is listed on n1 and n2.
-fn serving(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
+pub(crate) fn serving(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
     let (mut cluster, pids) = settled_with(seed, options(), count, Launch::numbered);
     pids.iter()
         .for_each(|pid| cluster.open_catalog(*pid, GRACE));
@@ -343,7 +343,9 @@ fn without_a_quorum_unreachable_endpoints_are_left_out_unless_none_would_remain(
 fn a_member_has_64_apps_with_events_and_older_members_see_8() {
     let launch = |at| {
         let mut launch = Launch::numbered(at);
-        launch.config.protocol -= usize::from(at == 3);
+        if at == 3 {
+            launch.config.protocol = 4;
+        }
         launch
     };
     let (mut cluster, pids) = settled_with(1, options(), 4, launch);

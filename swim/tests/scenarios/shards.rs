@@ -191,7 +191,7 @@ fn a_worker_that_does_not_read_loses_its_shards_after_its_lease() {
     let mut world = World::new(1, 3, 12);
     let before = world.table();
     world.workers.all[1].is_paused = true;
-    world.run(2_400);
+    world.run(3_200);
     assert_eq!(world.table(), before);
     world.run(1_300);
     assert_eq!(world.loads(), [6, 4, 6], "it has not noticed yet");

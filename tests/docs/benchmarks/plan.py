@@ -54,6 +54,7 @@ def measurements(smoke: bool) -> list[Measurement]:
     others = "consul,etcd,kinship,foca,serf"
     crash = "<(sed s/crash-host/crash/ sidecar/examples/scenarios/rack.toml)"
     return [
+        Measurement("outages", 400, [["tests/bench/outages" + " --members 3 --outages 1 --failures 1" * smoke]]),
         Measurement("cut", 115, [[peers("cut", "muster", 9, 9, 15)], [peers("cut", "muster-fast", 9, 3)]]),
         Measurement(
             "settled",

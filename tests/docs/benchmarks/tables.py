@@ -145,6 +145,24 @@ def tradeoff(*results: Results) -> str:
     return f"{picture}\n\n" + table(["Settings", "Packets/s per member", "3 hosts cut off", "Runs"], zip(*columns))
 
 
+def outages(results: Results) -> str:
+    names = {"muster-fast": "Muster `fast`", "muster": "Muster", "muster-10s": "Muster, tolerance of 10 s", **SYSTEMS}
+    figures = {
+        "Unlisted": "Out of DNS",
+        "Dead": "Declared dead",
+        "Takeover": "Lock taken over",
+        "CoordinatorDead": "Coordinator: declared dead",
+        "CoordinatorTakeover": "Coordinator: lock taken over",
+    }
+
+    def column(figure: str) -> list[list[float]]:
+        return [samples([results], figure, name) for name in names]
+
+    columns = [medians(column("Tolerated"), " s", max), *(with_ranges(column(figure)) for figure in figures)]
+    picture = "![Time until a dead host is declared dead, against the tolerated outage.](pictures/outages.svg)"
+    return f"{picture}\n\n" + table(["System", "Tolerated outage", *figures.values()], zip(names.values(), *columns))
+
+
 def faults(results: Results) -> str:
     systems = ["muster", "muster-fast", "serf", "serf-local"]
     rows = {
@@ -184,7 +202,7 @@ def failover_table(role: str, results: Iterable[Results]) -> str:
 
 
 def summary(*results: Results) -> str:
-    *detection, own_failover, peer_failover = results
+    *detection, own_failover, peer_failover, tolerance = results
     failover = [own_failover, peer_failover]
     leaders = failovers("coordinator", failover)
 
@@ -194,6 +212,7 @@ def summary(*results: Results) -> str:
     columns = {
         "3 processes killed": column("KillDead", " s"),
         "3 hosts cut off": column("CutDead", " s"),
+        "Tolerated outage": medians([samples([tolerance], "Tolerated", system) for system in SYSTEMS], " s", max),
         "Leader's host off": medians(
             [leaders.get(("host off", name.split(",")[0]), []) for name in SYSTEMS.values()], " s"
         ),
@@ -259,7 +278,8 @@ def simulator(results: Results) -> str:
 # Each block's function, and the measurements whose results are its arguments.
 TABLES: dict[str, tuple[Callable[..., str], list[str]]] = {
     "environment": (environment, ["settled", "cut", "idle", "peers"]),
-    "summary": (summary, ["settled", "cut", "idle", "peers", "failover", "peer-failover"]),
+    "summary": (summary, ["settled", "cut", "idle", "peers", "failover", "peer-failover", "outages"]),
+    "outages": (outages, ["outages"]),
     "detection": (detection, ["settled", "cut", "idle", "peers"]),
     "crowded": (crowded, ["cut"]),
     "cost": (cost, ["idle"]),

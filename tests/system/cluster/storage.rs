@@ -80,18 +80,23 @@ fn wait_failed(cluster: &mut Cluster, victim: usize) {
     });
 }
 
-/// Frees the disk and restarts the member, which must then recover.
+/// Frees the disk. The member must then vote again, and what it wrote must open after a restart.
 fn wait_recovered(cluster: &mut Cluster, victim: usize) {
     cluster.host(victim).fill_disk(false);
+    cluster.wait(TIMEOUT, "it resumes without a restart", |cluster| {
+        let status = cluster.host(victim).status()?;
+        let logged = cluster.host(victim).log_text();
+        let logged = logged.contains(" storage-recovered ");
+        if status["memory_failed"] == false && logged {
+            Ok(())
+        } else {
+            Err(format!("logged: {logged}; {status}"))
+        }
+    });
     cluster.host_mut(victim).kill();
     cluster.start(victim);
     cluster.wait_all_see_all();
     cluster.wait_all_agree();
-    let status = cluster.host(victim).status().expect("it answers");
-    assert_eq!(
-        status["memory_failed"], false,
-        "it recovers with free space"
-    );
     cluster.assert_one_history();
 }
 

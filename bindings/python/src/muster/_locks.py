@@ -14,8 +14,7 @@ from ._calls import Lines, wait
 from ._waiting import PATIENCE, Closing, Deadline, Waits
 from .errors import Broken, MusterError, NoAgent, Refused, WrongUse
 
-#: A lock counts as lost when this fraction of its lease is left, so that the holder has time to
-#: stop.
+#: The fraction of a lease in which the holder stops, if an agent before release 0.4 names no grace.
 SHUTDOWN_FRACTION = 1 / 3
 
 #: The problem type and HTTP status for each reason in a `refused` line.
@@ -57,7 +56,8 @@ class Expiry:
         raise NotImplementedError
 
     def _renew(self, line: model.Json) -> None:
-        self._end = line["until"] - line["lease_ms"] / 1000 * SHUTDOWN_FRACTION
+        grace_ms = line.get("grace_ms", line["lease_ms"] * SHUTDOWN_FRACTION)
+        self._end = line["until"] - grace_ms / 1000
         self.until = line["until"]
 
     @property
@@ -234,8 +234,8 @@ class Lost(threading.Event):
 class Lock(Held, Closing):
     """A lock that this process holds until it is closed or garbage-collected, or the process exits.
 
-    The event ``lost`` is set when the agent reports that the lock is lost, or when a third of the
-    lease is left. Stop all work that depends on the lock then: the next waiter acquires it as soon
+    The event ``lost`` is set when the agent reports that the lock is lost, or when only the grace
+    period is left. Stop all work that depends on the lock then: the next waiter acquires it as soon
     as this object is closed or the lease expires. The lock survives a restart of the agent that
     completes before ``lost`` is set.
 

@@ -19,8 +19,8 @@ from .errors import MusterError, UsageError, WrongUse
 class Shard(OwnedShard):
     """A shard that this worker owns.
 
-    The event ``stop`` is set when the shard is revoked, when the worker leaves, and when a third of
-    the lease is left without a renewal. ``stop.is_set()`` checks the clock, so it is correct even
+    The event ``stop`` is set when the shard is revoked, when the worker leaves, and when only the
+    grace period is left without a renewal. ``stop.is_set()`` checks the clock, so it is correct even
     immediately after the process was suspended.
     """
 

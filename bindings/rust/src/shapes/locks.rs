@@ -51,7 +51,7 @@ pub struct LockLine {
     pub detail: Option<String>,
 }
 
-// A `LockLine` with the field for resuming the lock, as the agent sends it.
+// A `LockLine` with the fields that later releases have added, as the agent sends it.
 #[doc(hidden)]
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -59,6 +59,10 @@ pub struct LockLine {
 pub struct ResumableLockLine {
     #[serde(flatten)]
     pub line: LockLine,
+    /// How long before `until` the holder must begin to stop, in milliseconds (`held`). Before
+    /// release 0.4 it is absent, and a third of `lease_ms`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub grace_ms: Option<u64>,
     /// Needed to resume the lock; do not share it. With `Muster-Resume`, it is in the first `held`
     /// line, and again whenever it changes.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -86,6 +86,10 @@ pub struct ShardLine {
     /// The duration of the lease after each renewal, in milliseconds (`acquired`, `renewed`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_ms: Option<u64>,
+    /// How long before `until` the worker must begin to stop, in milliseconds (`acquired`,
+    /// `renewed`). Before release 0.4 it is absent, and a third of `lease_ms`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grace_ms: Option<u64>,
     /// When the shards must have been released, in seconds of `CLOCK_BOOTTIME` (`revoke`). After
     /// that, the worker loses all its shards.
     #[serde(default, skip_serializing_if = "Option::is_none")]

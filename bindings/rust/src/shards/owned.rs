@@ -44,9 +44,9 @@ impl OwnedShard {
         self.shard.token
     }
 
-    /// Whether the work must stop: the shard was revoked, the worker is leaving, or only a third of
-    /// the lease is left. It checks the clock, so it is correct even immediately after a pause of
-    /// the process. Once true, it stays true.
+    /// Whether the work must stop: the shard was revoked, the worker is leaving, or only the
+    /// grace period is left. It checks the clock, so it is correct even immediately after a pause
+    /// of the process. Once true, it stays true.
     pub fn should_stop(&self) -> bool {
         if !self.is_stopped.load(Ordering::Acquire) && !self.handle.has_lease() {
             self.stop();

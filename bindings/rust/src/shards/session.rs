@@ -93,7 +93,7 @@ impl ShardHandle {
     }
 
     /// Whether work on this shard may continue: the worker owns it with this token, it is not
-    /// revoked, and more than a third of the lease is left by the clock.
+    /// revoked, and more than the grace period is left by the clock.
     pub fn is_active(&self, shard: ShardToken) -> bool {
         let is_active = |state: &mut State| state.find(&shard).is_some_and(|is| !is.is_revoked);
         self.read(is_active).unwrap_or_default() && self.has_lease()

@@ -1,6 +1,7 @@
 //! Acquires, lists and watches locks for local clients.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use muster_swim::{
     LockChange, LockError, LockId, LockNews, LockSecret, LockTicket, LockWaiter, Name, NewLock,
@@ -111,6 +112,13 @@ impl Feature for Locks {
 }
 
 impl Handle {
+    /// The part of a lease in which the holder of a lock or shard stops.
+    pub(crate) fn grace_ms(&self, lease_ms: Option<u64>) -> Option<u64> {
+        let lease = Duration::from_millis(lease_ms?);
+        let grace = self.read(|node| node.settings().grace_within(lease));
+        u64::try_from(grace.as_millis()).ok()
+    }
+
     /// The first waiters of a lock.
     pub(crate) async fn lock_waiters(&self, name: Name) -> Result<Vec<LockWaiter>, CommandError> {
         let (sender, list) = bounded(1);

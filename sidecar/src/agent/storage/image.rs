@@ -12,7 +12,7 @@
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use muster_swim::VoterKey;
+use muster_swim::{VoterKey, Write};
 use redb::{
     Builder, Database, ReadableTable, StorageBackend, TableDefinition, TableError, WriteTransaction,
 };
@@ -129,12 +129,33 @@ pub(super) fn begin(database: &Database) -> Result<WriteTransaction, redb::Error
 }
 
 /// The bytes of a new database.
-pub(super) fn fresh(header: &Header) -> Result<Vec<u8>, redb::Error> {
+pub(super) fn with_rows(header: &Header, writes: &[Write]) -> Result<Vec<u8>, redb::Error> {
     let image = Image::of(empty());
     let database = builder().create_with_backend(image.clone())?;
     write_header(&database, header)?;
+    if !writes.is_empty() {
+        write_rows(&database, writes.iter())?;
+    }
     drop(database);
     Ok(image.take())
+}
+
+/// Applies writes to the core's table, in one transaction.
+pub(super) fn write_rows<'a>(
+    database: &Database,
+    writes: impl Iterator<Item = &'a Write>,
+) -> Result<(), redb::Error> {
+    let transaction = begin(database)?;
+    {
+        let mut table = transaction.open_table(CORE)?;
+        for Write { key, value } in writes {
+            match value {
+                Some(value) => drop(table.insert(&**key, &**value)?),
+                None => drop(table.remove(&**key)?),
+            }
+        }
+    }
+    Ok(transaction.commit()?)
 }
 
 /// Writes the header table, and creates the core's table.

@@ -14,7 +14,7 @@ use rustix::io::Errno;
 use super::super::generate_voter_key;
 use super::MemoryError;
 use super::backend::FileBackend;
-use super::image::{self, CORE, FILE_BYTES, FORMAT, Header, Unreadable};
+use super::image::{self, FILE_BYTES, FORMAT, Header, Unreadable};
 
 /// The database.
 const FILE: &str = "voter.redb";
@@ -30,6 +30,7 @@ const LOCK_FILE: &str = "lock";
 #[derive(Debug)]
 pub(crate) struct Store {
     dir: PathBuf,
+    header: Header,
     database: Database,
     /// Dropped last, so that no other agent opens the database before it is closed.
     _lock: ProcessLocal<File>,
@@ -78,6 +79,7 @@ impl Store {
         let opened = opened.map_err(Unreadable::damaged).map_err(unreadable)?;
         let store = Store {
             dir: dir.to_owned(),
+            header: contents.header.clone(),
             database: opened,
             _lock: lock,
         };
@@ -137,17 +139,17 @@ impl Store {
         &self,
         writes: impl Iterator<Item = &'a Write>,
     ) -> Result<(), redb::Error> {
-        let transaction = image::begin(&self.database)?;
-        {
-            let mut table = transaction.open_table(CORE)?;
-            for Write { key, value } in writes {
-                match value {
-                    Some(value) => drop(table.insert(&**key, &**value)?),
-                    None => drop(table.remove(&**key)?),
-                }
-            }
-        }
-        Ok(transaction.commit()?)
+        image::write_rows(&self.database, writes)
+    }
+
+    /// Replaces the database with a new file that contains only these writes. After a failed write
+    /// or sync, neither the old file nor its pages in the cache can be trusted.
+    pub(super) fn replace(&mut self, writes: &[Write]) -> Result<(), redb::Error> {
+        install(&self.dir, &image::with_rows(&self.header, writes)?)?;
+        let open = || OpenOptions::new().read(true).write(true).open(self.file());
+        let file = FileBackend::lock(ProcessLocal::open(open)?)?;
+        self.database = image::builder().create_with_backend(file)?;
+        Ok(())
     }
 }
 
@@ -216,26 +218,28 @@ fn create(dir: &Path, cluster: &Name, member: &Name) -> Result<(), MemoryError> 
         member: member.to_string(),
         key: generate_voter_key().map_err(system(dir, "generate a voter key"))?,
     };
-    let bytes = image::fresh(&header).map_err(|error| MemoryError::System {
+    let bytes = image::with_rows(&header, &[]).map_err(|error| MemoryError::System {
         dir: dir.to_owned(),
         step: "create its database",
         error: io::Error::other(error),
     })?;
+    install(dir, &bytes).map_err(system(dir, "create its database"))
+}
+
+/// Makes these bytes the database, atomically and durably.
+fn install(dir: &Path, bytes: &[u8]) -> io::Result<()> {
     let (new, path) = (dir.join(NEW_FILE), dir.join(FILE));
     let write = || {
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(true).mode(0o600);
         let mut file = options.open(&new)?;
-        file.write_all(&bytes)?;
+        file.write_all(bytes)?;
         file.sync_all()?;
         fs::rename(&new, &path)?;
         File::open(dir)?.sync_all()
     };
-    write().map_err(|error| {
-        // Best effort: the next start overwrites it anyway.
-        let _ = fs::remove_file(&new);
-        system(dir, "create its database")(error)
-    })
+    // Best effort: the next attempt overwrites it anyway.
+    write().inspect_err(|_| drop(fs::remove_file(&new)))
 }
 
 fn read(dir: &Path, file: &File) -> Result<Vec<u8>, MemoryError> {

@@ -282,7 +282,11 @@ fn another_format_is_refused_by_its_number() {
             member: "n1".to_owned(),
             key: VoterKey::from_seed(&[5; 32]),
         };
-        fs::write(&file, image::fresh(&header).expect("made in memory")).expect("written");
+        fs::write(
+            &file,
+            image::with_rows(&header, &[]).expect("made in memory"),
+        )
+        .expect("written");
         (folder, refused(&dir))
     };
     let (_folder, later) = file_of(FORMAT + 1);
@@ -408,7 +412,7 @@ fn writes_are_acknowledged_in_order_and_flushed_on_close() {
     for number in 0..500 {
         let key = format!("{number:03}");
         let writes = vec![write(&key, Some("1")), write("last", Some(&key))];
-        assert!(writer.save(SaveTicket(number), writes));
+        writer.save(SaveTicket(number), writes, false);
     }
     smol::block_on(writer.close());
     assert!(outcomes(&answers, 500).iter().all(Result::is_ok));
@@ -417,38 +421,17 @@ fn writes_are_acknowledged_in_order_and_flushed_on_close() {
     assert_eq!(rows(&memory)[500], ("last", "499"));
 }
 
-/// Accepting a write after a rejected one would leave a gap.
-#[test]
-fn after_a_rejected_write_all_later_ones_are_rejected() {
-    let (_folder, dir) = place();
-    let (inputs, answers) = bounded(1);
-    let writer = Writer::start(opened(&dir).0, inputs).expect("a thread");
-    let save = |number: u64| {
-        let key = format!("{number:05}");
-        writer.save(SaveTicket(number), vec![write(&key, Some("1"))])
-    };
-    let taken = (0..100_000).take_while(|number| save(*number)).count();
-    let taken = u64::try_from(taken).expect("it is a few thousand");
-    assert!(
-        taken < 100_000,
-        "nobody takes the answers: some save does not fit"
-    );
-    assert!(outcomes(&answers, taken).iter().all(Result::is_ok));
-    assert!(!save(taken + 1), "there is room again");
-    smol::block_on(writer.close());
-    assert_eq!(opened(&dir).1.stored.len() as u64, taken);
-}
-
 #[test]
 fn pending_writes_finish_after_the_loop_stops_reading() {
     let (_folder, dir) = place();
     let (inputs, answers) = bounded(1);
     let writer = Writer::start(opened(&dir).0, inputs).expect("a thread");
     for number in 0..100 {
-        assert!(writer.save(
+        writer.save(
             SaveTicket(number),
-            vec![write(&number.to_string(), Some("1"))]
-        ));
+            vec![write(&number.to_string(), Some("1"))],
+            false,
+        );
     }
     answers.close();
     smol::block_on(writer.close());
@@ -498,7 +481,7 @@ fn a_full_disk_fails_the_save_and_all_later_ones_and_keeps_what_was_saved() {
     let error = (0..100)
         .find_map(|number| {
             let writes = vec![write(&format!("{number:03}"), Some(&"x".repeat(100_000)))];
-            assert!(writer.save(SaveTicket(number), writes));
+            writer.save(SaveTicket(number), writes, false);
             let Ok(Input::Saved(_, outcome)) = answers.recv_blocking() else {
                 panic!("every save is answered");
             };
@@ -511,7 +494,7 @@ fn a_full_disk_fails_the_save_and_all_later_ones_and_keeps_what_was_saved() {
         error.contains("data: ") && error.contains("No space left"),
         "{error}"
     );
-    assert!(writer.save(SaveTicket(100), vec![write("one more", None)]));
+    writer.save(SaveTicket(100), vec![write("one more", None)], false);
     let Ok(Input::Saved(SaveTicket(100), Err(again))) = answers.recv_blocking() else {
         panic!("a store that failed is not tried again");
     };
@@ -529,6 +512,43 @@ fn a_full_disk_fails_the_save_and_all_later_ones_and_keeps_what_was_saved() {
     store
         .save([write("after", Some("1"))].iter())
         .expect("there is room again");
+}
+
+#[test]
+fn a_save_of_the_whole_state_replaces_the_file_after_a_failure() {
+    let Some(disk) = std::env::var_os(DISK) else {
+        let test = "a_save_of_the_whole_state_replaces_the_file_after_a_failure";
+        return run_on_private_tmpfs(test, "size=8m", "true");
+    };
+    let dir = Path::new(&disk).join("data");
+    let (inputs, answers) = bounded(1);
+    let (store, before) = opened(&dir);
+    let (file, writer) = (
+        store.file(),
+        Writer::start(store, inputs).expect("a thread"),
+    );
+    let save = |key: &str, bytes: usize, is_whole| {
+        writer.save(
+            SaveTicket(0),
+            vec![write(key, Some(&"x".repeat(bytes)))],
+            is_whole,
+        );
+        outcomes(&answers, 1)[0].is_ok()
+    };
+    let inode = || std::os::unix::fs::MetadataExt::ino(&fs::metadata(&file).expect("it exists"));
+    let first = inode();
+    assert!(save("old", 1, false));
+    let filler = Path::new(&disk).join("filler");
+    fs::write(&filler, vec![0; 9 << 20]).expect_err("the disk is smaller");
+    assert!(!save("large", 1 << 20, false) && !save("whole", 1, true));
+    fs::remove_file(filler).expect("it exists");
+    assert!(!save("change", 1, false), "it would leave a gap");
+    assert!(save("whole", 1, true) && save("later", 1, false));
+    assert_ne!(inode(), first);
+    smol::block_on(writer.close());
+    let (_store, after) = opened(&dir);
+    assert_eq!(rows(&after), [("later", "x"), ("whole", "x")]);
+    assert_eq!(after.key, before.key);
 }
 
 #[test]

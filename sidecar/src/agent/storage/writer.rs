@@ -1,7 +1,6 @@
 //! Writes to storage on a separate thread, so that a slow disk never blocks the protocol.
 
-use std::cell::Cell;
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
@@ -13,17 +12,13 @@ use smol::future::or;
 use super::{Store, StoreMetrics};
 use crate::agent::input::Input;
 
-/// The capacity of the write queue. If it fills up, the disk is considered hung.
-const WRITE_QUEUE: usize = 1024;
-
 /// How long shutdown waits for the last writes.
 const CLOSE: Duration = Duration::from_secs(2);
 
 /// A handle to the storage thread.
 pub(in crate::agent) struct Writer {
-    queue: SyncSender<QueuedWrite>,
-    /// A write was rejected. Accepting a later one would leave a gap in the stored state.
-    refused: Cell<bool>,
+    /// The core stops saving when a write is overdue, which limits the length of this queue.
+    queue: mpsc::Sender<QueuedWrite>,
     ended: channel::Receiver<()>,
     metrics: StoreMetrics,
 }
@@ -31,17 +26,19 @@ pub(in crate::agent) struct Writer {
 struct QueuedWrite {
     ticket: SaveTicket,
     writes: Vec<Write>,
+    /// Whether the writes are the whole state.
+    is_whole: bool,
 }
 
 impl Writer {
     /// Starts the thread. Each write is acknowledged with [`Input::Saved`], in order.
-    pub(in crate::agent) fn start(store: Store, inputs: Sender<Input>) -> io::Result<Writer> {
-        let (queue, incoming) = sync_channel(WRITE_QUEUE);
+    pub(in crate::agent) fn start(mut store: Store, inputs: Sender<Input>) -> io::Result<Writer> {
+        let (queue, incoming) = mpsc::channel();
         let (end, ended) = channel::bounded(1);
         let metrics = StoreMetrics::of(store.file());
         let thread_metrics = metrics.clone();
         let work = move || {
-            save_all(&store, &incoming, &inputs, &thread_metrics);
+            save_all(&mut store, &incoming, &inputs, &thread_metrics);
             // Release the directory's lock before signalling completion.
             drop((store, end));
         };
@@ -50,7 +47,6 @@ impl Writer {
             .spawn(work)?;
         Ok(Writer {
             queue,
-            refused: Cell::new(false),
             ended,
             metrics,
         })
@@ -60,14 +56,14 @@ impl Writer {
         self.metrics.clone()
     }
 
-    /// Queues a write. Returns false if the queue is full, and for every later write.
-    #[must_use]
-    pub(in crate::agent) fn save(&self, ticket: SaveTicket, writes: Vec<Write>) -> bool {
-        if !self.refused.get() {
-            let sent = self.queue.try_send(QueuedWrite { ticket, writes });
-            self.refused.set(sent.is_err());
-        }
-        !self.refused.get()
+    /// Queues a write. After a failure, only one with the whole state can succeed.
+    pub(in crate::agent) fn save(&self, ticket: SaveTicket, writes: Vec<Write>, is_whole: bool) {
+        // If the thread has died, the write misses its deadline.
+        let _ = self.queue.send(QueuedWrite {
+            ticket,
+            writes,
+            is_whole,
+        });
     }
 
     /// Waits up to two seconds for the pending writes to finish and the directory to be unlocked.
@@ -86,19 +82,26 @@ impl Writer {
 
 /// Commits all queued writes in one transaction (group commit), which helps on a slow disk.
 fn save_all(
-    store: &Store,
+    store: &mut Store,
     incoming: &Receiver<QueuedWrite>,
     inputs: &Sender<Input>,
     metrics: &StoreMetrics,
 ) {
     let mut failure: Option<String> = None;
     while let Ok(first) = incoming.recv() {
-        let rest = incoming.try_iter().take(WRITE_QUEUE);
-        let queue: Vec<QueuedWrite> = std::iter::once(first).chain(rest).collect();
-        // After a failure the stored state is unknown, so no further writes are attempted.
-        if failure.is_none() {
+        let queue: Vec<QueuedWrite> = std::iter::once(first).chain(incoming.try_iter()).collect();
+        let whole = queue.iter().rposition(|queued| queued.is_whole);
+        if let Some(at) = whole {
+            failure = store
+                .replace(&queue[at].writes)
+                .err()
+                .map(|error| error.to_string());
+        }
+        // After a failure the stored state is unknown, so no changes are applied to it.
+        let changes = &queue[whole.map_or(0, |at| at + 1)..];
+        if failure.is_none() && !changes.is_empty() {
             let start = Instant::now();
-            let saved = store.save(queue.iter().flat_map(|queued| &queued.writes));
+            let saved = store.save(changes.iter().flat_map(|queued| &queued.writes));
             metrics.saves.observe(start.elapsed().as_secs_f64());
             failure = saved.err().map(|error| error.to_string());
         }

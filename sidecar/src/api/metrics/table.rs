@@ -309,7 +309,7 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Gauge "muster_storage_failed"
-        "1 after a write to the data directory failed; this member does not vote until it is restarted",
+        "1 from a failed write to the data directory until the disk works again; this member does not vote meanwhile",
         storage_failed
     ),
     metric!(

@@ -1,6 +1,6 @@
 //! Checks based on the agent's status: membership, quorum, timers and dropped messages.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use muster_client::Error;
 use muster_swim::{SeedError, limits};
@@ -9,6 +9,7 @@ use super::finding::Finding;
 use crate::cli::messages;
 use crate::cli::output::ago;
 use crate::cli::status::FaultTolerance;
+use crate::settings::human;
 use crate::shapes::{Dropped, Member, Status, StatusReport};
 
 /// The local health score from which the `timers` check fails.
@@ -122,6 +123,22 @@ pub(super) fn voters(report: &StatusReport) -> Option<Finding> {
         ),
         (false, _) => Finding::ok("voters", found),
     })
+}
+
+/// The outage tolerance, and whatever undercuts it.
+pub(super) fn outages(report: &StatusReport) -> Vec<Finding> {
+    let advice =
+        "a shorter outage may cause a failover; `muster settings` shows each value's source";
+    let warn = |text: &String| Finding::warn("outages", text, advice);
+    if !report.tolerance_warnings.is_empty() {
+        return report.tolerance_warnings.iter().map(warn).collect();
+    }
+    let tolerance = report.outage_tolerance_ms.map(Duration::from_millis);
+    let found = tolerance.map(|of| format!("all members tolerate an outage of {}", human(of)));
+    found
+        .map(|found| Finding::ok("outages", found))
+        .into_iter()
+        .collect()
 }
 
 /// Lists the members that are unreachable or dead.

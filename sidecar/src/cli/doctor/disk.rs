@@ -53,17 +53,17 @@ pub(super) fn check(dir: Option<&Path>, agent: Option<Agent>) -> Vec<Finding> {
     };
     if agent.is_some_and(|agent| agent.failed) {
         let found = format!(
-            "{}: a write failed, so this member no longer votes",
+            "{}: a write failed, so this member does not vote",
             dir.display()
         );
         let advice =
-            "free disk space or repair the disk (see the agent's log), then restart the agent";
+            "free disk space or repair the disk (see the agent's log); it then resumes by itself";
         return vec![Finding::fail("data", found, advice)];
     }
     if !is_responsive(dir) {
         let found = format!("{}: a test write did not finish within 5 s", dir.display());
         let advice = "the disk is hung, the file system is frozen, or the network storage is \
-            unreachable; fix that, then restart the agent";
+            unreachable; the agent resumes by itself once that is fixed";
         return vec![Finding::fail("data", found, advice)];
     }
     let directory = directory(dir, agent.is_some());

@@ -130,6 +130,7 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
         agent::cluster(status, agent.unready.as_deref()),
     ];
     findings.extend(agent::voters(&agent.report));
+    findings.extend(agent::outages(&agent.report));
     // An agent that is still waiting to join does not know which members are missing.
     if status.awaits.is_none() || !agent.gone.is_empty() {
         findings.push(agent::members(&agent.gone, SystemTime::now()));

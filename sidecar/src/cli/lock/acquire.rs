@@ -130,7 +130,9 @@ impl Waiting {
                 return Err(Failed::Restarting("the agent closed the request".into()));
             };
             match &*line.state {
-                "held" if Lease::of(&line).is_nearly_over() => return Err(Failed::Expired),
+                "held" if Lease::of_lock(&line, lines.get_mut()).is_nearly_over() => {
+                    return Err(Failed::Expired);
+                }
                 "held" => {
                     return Ok(Acquired {
                         client,

@@ -34,10 +34,11 @@ Waits for the lock, runs the command while holding it, and stops the command if 
 The command's environment has MUSTER_LOCK, MUSTER_SOCKET and the fencing token MUSTER_TOKEN. Your
 storage should reject older tokens: that is the only protection against a host that was frozen.
 
-If the lock cannot be renewed, the command and all its descendants get TERM when a third of the
-lease is left, and KILL before the lease expires, even if `muster lock` itself is killed or
-suspended. Processes that the command leaves running are terminated before the lock is released. The
-lock survives a restart of the agent that takes less than 1.5 s, or 0.5 s with the preset `fast`.
+The lock survives an outage, or a restart of the agent, that is shorter than the agent's
+outage_tolerance. If it cannot be renewed, the command and all its descendants get TERM when the
+agent's termination_grace is left, and KILL before the lease expires, even if `muster lock` itself
+is killed or suspended. Processes that the command leaves running are terminated before the lock is
+released.
 
 Examples:
   muster lock broker -- ./broker --port 5672
@@ -122,7 +123,8 @@ async fn hold(
         ("MUSTER_LOCK", OsStr::new(&args.name)),
         ("MUSTER_TOKEN", OsStr::new(&token)),
     ];
-    let lease = SharedLease::new(Lease::of(&lock.held), lock.lines.get_mut().connection());
+    let lease = Lease::of_lock(&lock.held, lock.lines.get_mut());
+    let lease = SharedLease::new(lease, lock.lines.get_mut().connection());
     let lease = lease.map_err(|error| program.unsupervised(&error))?;
     lock.lines.get_mut().on_reconnect(lease.connection_keeper());
     let role = Role::Locked {
@@ -171,7 +173,9 @@ async fn hold(
 async fn until_lost(lines: &mut AsyncLockLines, mut renewed: impl FnMut(Lease)) -> String {
     loop {
         match lines.next().await {
-            Ok(Some(line)) if line.state == "held" => renewed(Lease::of(&line)),
+            Ok(Some(line)) if line.state == "held" => {
+                renewed(Lease::of_lock(&line, lines.get_mut()))
+            }
             Ok(line) => return line.and_then(|line| line.detail).unwrap_or_default(),
             Err(error) => return messages::describe(&error),
         }

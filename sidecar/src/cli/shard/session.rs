@@ -35,6 +35,7 @@ pub(super) enum Ending {
     Refused(String),
 }
 
+#[allow(clippy::large_enum_variant, reason = "only one exists at a time")]
 enum Event {
     Line(Result<Option<ShardLine>, Error>),
     Request(Request),
@@ -152,7 +153,7 @@ impl Session<'_, '_> {
         let detail = printable(&messages::in_cli_terms(detail.unwrap_or_default()));
         let shards = || shard_list(line.shards.iter().map(|shard| shard.shard));
         if line.until.is_some() {
-            self.lease.renew(Lease::new(line.until, line.lease_ms));
+            self.lease.renew(Lease::of_shards(line));
         }
         match &*line.state {
             "joined" if self.id.is_none() => {

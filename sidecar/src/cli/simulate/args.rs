@@ -20,6 +20,7 @@ the flags.
 Examples:
   muster simulate                        list the built-in scenarios
   muster simulate crash                  measure how fast a killed process is detected
+  muster simulate --outage 3s            find out what an outage of one host costs
   muster simulate lossy --members 200 --config /etc/muster/muster.toml
   muster simulate crash --compare new.toml --svg report.svg
   muster simulate flip-flop --preset lifeguard
@@ -53,6 +54,11 @@ pub(in crate::cli) struct SimulateArgs {
     /// Length of the measured phase [default: set by the scenario]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(super) duration: Option<Duration>,
+
+    /// Cut off one member for this long, and report what that costs. Without a scenario, nothing
+    /// else happens
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    pub(super) outage: Option<Duration>,
 
     /// Skip joining, and start with a formed cluster. Saves most of the time and memory with
     /// thousands of members
@@ -120,6 +126,7 @@ impl SimulateArgs {
             members,
             seeds,
             duration,
+            outage,
             formed,
             replay,
             config,
@@ -134,7 +141,7 @@ impl SimulateArgs {
         } = self;
         let numbers = members.is_some() || jobs.is_some() || replay.is_some();
         let files = config.is_some() || compare.is_some() || svg.is_some();
-        let others = seeds.is_some() || duration.is_some() || !settings.is_empty();
+        let others = seeds.is_some() || duration.or(*outage).is_some() || !settings.is_empty();
         numbers || files || *formed || others || self.only_for_experiments().is_some()
     }
 
@@ -157,6 +164,7 @@ impl SimulateArgs {
             ("--members", self.members.is_some()),
             ("--seeds", self.seeds.is_some()),
             ("--duration", self.duration.is_some()),
+            ("--outage", self.outage.is_some()),
             ("--formed", self.formed),
             ("--replay", self.replay.is_some()),
             ("--config", self.config.is_some()),
@@ -187,6 +195,7 @@ impl SimulateArgs {
         option("members", self.members.map(|members| members.to_string()));
         let longer = self.compare.is_some().then_some(duration);
         option("duration", self.duration.or(longer).map(human));
+        option("outage", self.outage.map(human));
         option("config", compare.or(self.config.as_deref()).map(path));
         if compare.is_none() {
             words.extend(self.settings.arguments());

@@ -58,6 +58,7 @@ fn run_cells(
         .map(|(at, cell)| Job {
             scenario: &cell.scenario,
             seed: cell.seed,
+            settings: None,
             formed: false,
             options: RunOptions {
                 series: args.svg.is_some() && firsts.contains(&at),
@@ -94,12 +95,16 @@ fn draw(path: &std::path::Path, cells: &[Cell], outcomes: &[Outcome]) -> Result<
         .iter()
         .map(|(begin, end)| Summary::of(&outcomes[*begin..*end]))
         .collect();
+    let settings = shown
+        .iter()
+        .map(|(begin, _)| cells[*begin].scenario.config.clone().into());
+    let settings: Vec<muster_swim::ProtocolSettings> = settings.collect();
     let columns: Vec<Column<'_>> = shown
         .iter()
-        .zip(&summaries)
-        .map(|((begin, end), summary)| Column {
+        .zip(summaries.iter().zip(&settings))
+        .map(|((begin, end), (summary, config))| Column {
             name: cells[*begin].row,
-            config: &cells[*begin].scenario.config,
+            config,
             summary,
             outcomes: &outcomes[*begin..*end],
         })

@@ -5,6 +5,7 @@ mod experiments;
 mod file;
 mod json;
 mod memory;
+mod outage;
 mod plan;
 mod pool;
 mod progress;
@@ -19,6 +20,7 @@ use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
+use muster_swim::ProtocolSettings;
 use muster_swim::sim::experiments::{self as papers, Experiment};
 use muster_swim::sim::scenario::{Outcome, RunOptions, Scenario, Summary, builtin};
 use muster_swim::sim::{Property, Violation};
@@ -90,7 +92,11 @@ pub(crate) fn check_only(path: &str) -> Result<Scenario, Vec<crate::settings::Pr
 
 /// Runs the command and prints the results.
 pub(super) fn run(args: &SimulateArgs) -> Result<(), Failure> {
-    let Some(word) = &args.scenario else {
+    let Some(word) = &args
+        .scenario
+        .clone()
+        .or(args.outage.map(|_| "quiet".to_owned()))
+    else {
         if args.asks_for_runs() {
             return Err(SimulateError::NoScenario.into());
         }
@@ -114,13 +120,11 @@ pub(super) fn run(args: &SimulateArgs) -> Result<(), Failure> {
 
 fn run_many(args: &SimulateArgs, plan: &Plan) -> Result<(), Failure> {
     let seeds = args.seeds.clone().unwrap_or_default().0;
-    let compared = plan.compared.as_ref().map(|(_, scenario)| scenario);
-    let scenarios: Vec<_> = std::iter::once(&plan.scenario).chain(compared).collect();
-    let jobs: Vec<Job<'_>> = scenarios
-        .iter()
-        .flat_map(|scenario| {
+    let jobs: Vec<Job<'_>> = plan
+        .columns()
+        .flat_map(|(_, scenario, settings)| {
             let seeds = seeds.iter().enumerate();
-            seeds.map(|(number, seed)| job(args, scenario, *seed, number == 0))
+            seeds.map(move |(number, seed)| job(args, (scenario, settings), *seed, number == 0))
         })
         .collect();
     let outcomes = pool::run_all(
@@ -137,7 +141,7 @@ fn run_many(args: &SimulateArgs, plan: &Plan) -> Result<(), Failure> {
 }
 
 fn replay_one(args: &SimulateArgs, plan: &Plan, seed: u64) -> Result<(), Failure> {
-    let replay = replay::run(job(args, &plan.scenario, seed, true));
+    let replay = replay::run(job(args, (&plan.scenario, &plan.settings), seed, true));
     let replay = replay.map_err(|error| SimulateError::Pool(error.into()))?;
     let outcomes = std::slice::from_ref(&replay.outcome);
     let summaries = [Summary::of(outcomes)];
@@ -148,7 +152,12 @@ fn replay_one(args: &SimulateArgs, plan: &Plan, seed: u64) -> Result<(), Failure
 }
 
 /// Describes one run. Only the first run records the series that the SVG report plots.
-fn job<'a>(args: &SimulateArgs, scenario: &'a Scenario, seed: u64, is_first: bool) -> Job<'a> {
+fn job<'a>(
+    args: &SimulateArgs,
+    (scenario, settings): (&'a Scenario, &'a ProtocolSettings),
+    seed: u64,
+    is_first: bool,
+) -> Job<'a> {
     let options = RunOptions {
         series: is_first && args.svg.is_some(),
         watch: memory::is_watched(scenario.members_in_the_end()),
@@ -156,6 +165,7 @@ fn job<'a>(args: &SimulateArgs, scenario: &'a Scenario, seed: u64, is_first: boo
     };
     Job {
         scenario,
+        settings: Some(settings),
         seed,
         options,
         formed: args.formed,
@@ -176,16 +186,12 @@ fn show<'a>(
     results_by_column: impl Iterator<Item = (&'a Summary, &'a [Outcome])>,
     timeline: &[String],
 ) -> Result<(), Failure> {
-    let compared = plan
-        .compared
-        .iter()
-        .map(|(name, scenario)| (name, scenario));
-    let names = std::iter::once((&plan.name, &plan.scenario)).chain(compared);
-    let columns: Vec<Column<'_>> = names
+    let columns: Vec<Column<'_>> = plan
+        .columns()
         .zip(results_by_column)
-        .map(|((name, scenario), (summary, outcomes))| Column {
+        .map(|((name, _, config), (summary, outcomes))| Column {
             name,
-            config: &scenario.config,
+            config,
             summary,
             outcomes,
         })
@@ -203,6 +209,7 @@ fn show<'a>(
         Format::Json => json::print(&results),
         Format::Table => {
             table::print_table(&results)?;
+            print_lines(&outage::costs(&results))?;
             print_lines(timeline)
         }
     }

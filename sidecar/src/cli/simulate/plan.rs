@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use muster_swim::Config;
 use muster_swim::sim::Faults;
 use muster_swim::sim::scenario::{BuiltIn, Scenario, ScenarioError, builtin};
+use muster_swim::{Config, ProtocolSettings};
 
 use super::args::SimulateArgs;
 use super::file::{self, Draft, short};
@@ -21,10 +21,11 @@ const DEFAULT_MEMBERS: usize = 50;
 pub(super) struct Plan {
     /// The scenario, with the settings of the first column.
     pub(super) scenario: Scenario,
+    pub(super) settings: ProtocolSettings,
     /// The name of the first column.
     pub(super) name: String,
     /// For `--compare`: the second column's name, and the same scenario with its settings.
-    pub(super) compared: Option<(String, Scenario)>,
+    pub(super) compared: Option<(String, Scenario, ProtocolSettings)>,
 }
 
 /// An error in the scenario or the settings. Nothing was run.
@@ -67,6 +68,13 @@ impl Source {
 }
 
 impl Plan {
+    /// The name, the scenario and the settings of each column.
+    pub(super) fn columns(&self) -> impl Iterator<Item = (&str, &Scenario, &ProtocolSettings)> {
+        let compared = self.compared.iter();
+        let compared = compared.map(|(name, scenario, settings)| (&**name, scenario, settings));
+        std::iter::once((&*self.name, &self.scenario, &self.settings)).chain(compared)
+    }
+
     /// Builds the plan for the scenario `word`, and validates it.
     pub(super) fn new(word: &str, args: &SimulateArgs) -> Result<Plan, PlanError> {
         let source = Source::of(word)?;
@@ -109,7 +117,8 @@ impl PlanBuilder<'_> {
         let flags = protocol_of_flags(&self.args.settings);
         let config = self.args.config.as_deref();
         let config = config.map_or_else(Layer::default, |path| protocol_of_file(path, problems));
-        let mut scenario = self.scenario(&merge_protocol(&[own, &config, &flags], problems));
+        let settings = merge_protocol(&[own, &config, &flags], problems);
+        let mut scenario = self.scenario(&settings);
         let compared = self.args.compare.as_deref().map(|path| {
             let other = protocol_of_file(path, problems);
             // Do not repeat the errors in the settings that both columns share.
@@ -123,13 +132,13 @@ impl PlanBuilder<'_> {
             scenario.duration = scenario.duration.max(other.duration);
             scenario.agree_within = scenario.agree_within.max(other.agree_within);
             let other = Scenario {
-                config,
+                config: config.config.clone(),
                 ..scenario.clone()
             };
-            (self.name_of(path), other)
+            (self.name_of(path), other, config)
         });
         self.check(&scenario, problems);
-        if let Some((name, other)) = &compared {
+        if let Some((name, other, _)) = &compared {
             let known = scenario.check();
             let errors = other.check().into_iter();
             let only_there = errors.filter(|error| !known.contains(error));
@@ -142,6 +151,7 @@ impl PlanBuilder<'_> {
         }
         Plan {
             scenario,
+            settings,
             name: self.column_name(),
             compared,
         }
@@ -196,6 +206,9 @@ impl PlanBuilder<'_> {
         }
         if let Some(about) = &self.draft.about {
             scenario.about.clone_from(about);
+        }
+        if let Some(lasts) = self.args.outage {
+            super::outage::add(&mut scenario, lasts);
         }
         let duration = self.args.duration.or(self.draft.duration);
         scenario.duration = duration.unwrap_or(scenario.duration);

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 
+use muster_swim::ProtocolSettings;
 use muster_swim::sim::scenario::{Outcome, Run, RunOptions, Scenario, ScenarioError};
 
 use super::progress::Progress;
@@ -14,6 +15,8 @@ pub(super) struct Job<'a> {
     pub(super) scenario: &'a Scenario,
     pub(super) seed: u64,
     /// What the outcome should contain.
+    /// `None` for the outage tolerance of the scenario's preset.
+    pub(super) settings: Option<&'a ProtocolSettings>,
     pub(super) options: RunOptions,
     /// Whether the run starts with a formed cluster.
     pub(super) formed: bool,
@@ -22,8 +25,15 @@ pub(super) struct Job<'a> {
 impl Job<'_> {
     /// Creates the run, at time zero.
     pub(super) fn start(&self) -> Result<Run, ScenarioError> {
-        let start = if self.formed { Run::formed } else { Run::new };
-        start(self.scenario, self.seed, self.options)
+        let settings = self.settings.cloned();
+        let settings = settings.unwrap_or_else(|| self.scenario.config.clone().into());
+        Run::with_settings(
+            self.scenario,
+            settings,
+            self.seed,
+            self.options,
+            self.formed,
+        )
     }
 }
 

@@ -1,6 +1,6 @@
 //! The results from which the table, the JSON document and the SVG report are generated.
 
-use muster_swim::Config;
+use muster_swim::ProtocolSettings;
 use muster_swim::sim::scenario::{Outcome, Scenario, Summary};
 
 use crate::settings::{self, AnyPreset};
@@ -21,7 +21,7 @@ pub(super) struct Results<'a> {
 pub(super) struct Column<'a> {
     /// The heading, such as `default` or the name of a settings file.
     pub(super) name: &'a str,
-    pub(super) config: &'a Config,
+    pub(super) config: &'a ProtocolSettings,
     /// The statistics over all runs.
     pub(super) summary: &'a Summary,
     /// The individual runs, in the order of the seeds.
@@ -62,7 +62,7 @@ pub(super) fn plural(count: usize, noun: &str) -> String {
 
 /// Describes settings as the closest preset and the differences from it: `preset lan with period
 /// 2s, rings 2`.
-pub(super) fn described(config: &Config) -> String {
+pub(super) fn described(config: &ProtocolSettings) -> String {
     let nearest = presets()
         .into_iter()
         .map(|(name, preset)| (differences(config, &preset), name))
@@ -76,14 +76,14 @@ pub(super) fn described(config: &Config) -> String {
 }
 
 /// The agent's presets, then those of the papers.
-fn presets() -> Vec<(&'static str, Config)> {
+fn presets() -> Vec<(&'static str, ProtocolSettings)> {
     let all = AnyPreset::all(true);
-    all.map(|preset| (preset.as_str(), preset.config()))
+    all.map(|preset| (preset.as_str(), preset.config().into()))
         .collect()
 }
 
 /// The settings that differ from `preset`, each with its value.
-fn differences(config: &Config, preset: &Config) -> Vec<String> {
+fn differences(config: &ProtocolSettings, preset: &ProtocolSettings) -> Vec<String> {
     let (ours, theirs) = (settings::of_protocol(config), settings::of_protocol(preset));
     let mut differing: Vec<String> = ours
         .iter()

@@ -81,7 +81,7 @@ fn status_shows_lost_quorum_conflict_and_storage_failure() {
             "  conflict    found a separate cluster with the same name (history \
              00000000000000cd0000); dissolve one of the two",
             "  storage     a write to the data directory failed; this member does not vote until \
-             it is restarted (see its log)",
+             the disk works again (see its log)",
         ]
     );
 }

@@ -2,31 +2,46 @@
 
 use std::time::Duration;
 
+use muster_client::LockLines;
+use muster_client::shapes::{LockLine, ShardLine};
 use serde::{Deserialize, Serialize};
 
 use crate::clock::since_boot;
-use crate::shapes::LockLine;
+
+/// The longest time before the end of a lease at which a command gets KILL.
+const KILL_MARGIN: Duration = Duration::from_millis(200);
 
 /// How long a lock or a worker's shards are held without a renewal. The default has expired.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(in crate::cli) struct Lease {
     until: Duration,
-    length: Duration,
+    stop_at: Duration,
 }
 
 impl Lease {
-    /// The lease in a `held` line.
-    pub(in crate::cli) fn of(line: &LockLine) -> Lease {
-        Lease::new(line.until, line.lease_ms)
+    /// The lease in the last of these lines, which is a `held` line.
+    pub(in crate::cli) fn of_lock(line: &LockLine, lines: &LockLines) -> Lease {
+        Lease::new(line.until.unwrap_or_default(), lines.stop_at())
     }
 
-    /// The lease with these fields of a line.
-    pub(in crate::cli) fn new(until: Option<f64>, lease_ms: Option<u64>) -> Lease {
-        let seconds = Duration::try_from_secs_f64(until.unwrap_or_default());
+    /// The lease in an `acquired` or `renewed` line.
+    pub(in crate::cli) fn of_shards(line: &ShardLine) -> Lease {
+        let grace_ms = line.grace_ms.or(line.lease_ms.map(|lease| lease / 3));
+        let grace = Duration::from_millis(grace_ms.unwrap_or_default());
+        let until = line.until.unwrap_or_default();
+        Lease::new(until, until - grace.as_secs_f64())
+    }
+
+    fn new(until: f64, stop_at: f64) -> Lease {
+        let time = |seconds| Duration::try_from_secs_f64(seconds).unwrap_or_default();
         Lease {
-            until: seconds.unwrap_or_default(),
-            length: Duration::from_millis(lease_ms.unwrap_or_default()),
+            until: time(until),
+            stop_at: time(stop_at),
         }
+    }
+
+    fn kill_margin(&self) -> Duration {
+        (self.until.saturating_sub(self.stop_at) / 16 * 3).min(KILL_MARGIN)
     }
 
     /// Whether the command should have been asked to stop by now.
@@ -36,17 +51,17 @@ impl Lease {
 
     /// When the command gets TERM.
     pub(super) fn term_at(&self) -> Duration {
-        self.until.saturating_sub(self.length / 3)
+        self.stop_at
     }
 
     /// When it gets KILL.
     pub(super) fn kill_at(&self) -> Duration {
-        self.until.saturating_sub(self.length / 16)
+        self.until.saturating_sub(self.kill_margin())
     }
 
     /// When the wrapper stops relying on the guard.
     pub(super) fn last_resort_at(&self) -> Duration {
-        self.until.saturating_sub(self.length / 48)
+        self.until.saturating_sub(self.kill_margin() / 3)
     }
 
     /// When another process may hold the lock or the shards.

@@ -22,7 +22,7 @@ fn protocol(arguments: &[&str], file: Option<&str>, table: &str) -> Result<Confi
         .unwrap_or_default();
     let message = |error: SettingsError| error.to_string().replace(&path, "muster.toml");
     problem::into_result(problems)
-        .map(|()| config)
+        .map(|()| config.config)
         .map_err(message)
 }
 
@@ -106,4 +106,38 @@ fn the_agent_and_the_simulator_accept_the_fast_preset() {
     assert_eq!(settings.preset_name(), "fast");
     assert_eq!(settings.swim, Config::fast());
     assert_eq!(protocol(&[], None, "preset = 'fast'"), Ok(Config::fast()));
+}
+
+fn of_text(text: &str) -> Settings {
+    Settings::of_text(std::path::Path::new("muster.toml"), text).expect("valid settings")
+}
+
+#[test]
+fn timeouts_follow_the_outage_tolerance_unless_they_are_set() {
+    let seconds = Duration::from_secs;
+    let settings = of_text("outage_tolerance = '20s'");
+    let protocol = settings.protocol();
+    assert_eq!(
+        (protocol.stall_timeout, protocol.suspicion),
+        (seconds(20), seconds(20))
+    );
+    assert_eq!(protocol.termination_grace, seconds(1));
+    assert!(protocol.lock_lease() > seconds(21));
+    assert_eq!(settings.doubts(), [""; 0]);
+
+    let doubts = of_text("outage_tolerance = '20s'\nstall_timeout = '5s'").doubts();
+    assert!(
+        doubts[0].starts_with("stall_timeout is 5s, which undercuts"),
+        "{doubts:?}"
+    );
+}
+
+#[test]
+fn a_short_lease_keeps_its_effect_and_is_reported() {
+    let settings = of_text("lease = '450ms'");
+    assert_eq!(settings.protocol().lock_lease(), Duration::from_secs(1));
+    assert!(settings.doubts()[0].starts_with("lease or probe_timeout_min undercuts"));
+    for preset in ["lan", "wan", "local", "fast"] {
+        assert_eq!(of_text(&format!("preset = '{preset}'")).doubts(), [""; 0]);
+    }
 }

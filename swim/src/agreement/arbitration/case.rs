@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::degraded::Degraded;
 use super::weights::{CORROBORATED, FailureKind, Tally};
 use crate::history::{Evidence, Finding, Reason, Testimony};
 use crate::limits;
@@ -26,13 +27,14 @@ pub(super) enum Stage {
     },
     /// Waiting between two inquiries.
     Recess { until: Time, cause: Cause },
-    /// Found to have failed, and held so that it can be removed together with others.
+    /// Found to have failed, and held so that the ruling shares a cut with others.
     Convicted {
         since: Time,
         /// When to stop waiting for the voters' confirmation, and schedule another inquiry.
         until: Time,
         kind: FailureKind,
-        reason: Reason,
+        /// The reason for its removal. Without one, it is only marked as unreachable.
+        reason: Option<Reason>,
     },
     /// The ruling was emitted, and takes effect once it is committed.
     Decided { until: Time },
@@ -49,14 +51,8 @@ pub(super) enum Cause {
     Stalled,
     /// The subject is degraded.
     Degraded,
-}
-
-/// The timestamps of a degraded member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Degraded {
-    pub(super) since: Time,
-    /// When an accuser or an inquiry last found a problem.
-    pub(super) trouble: Time,
+    /// The host does not respond, and has the outage tolerance to recover.
+    Unreachable,
 }
 
 /// An observer's latest report.
@@ -134,6 +130,9 @@ pub(super) struct Case {
     /// When the stall timeout ends. It is set while every inquiry finds the process stalled and
     /// there is no refutation.
     pub(super) stall_deadline: Option<Time>,
+    /// When the inquiry starts that can convict a silent host. It is set until the subject answers
+    /// any observer, or refutes.
+    pub(super) last_inquiry_at: Option<Time>,
     pub(super) degraded: Option<Degraded>,
     /// The cached result of [`Case::is_in_flux`], on which other cases depend.
     pub(super) in_flux: bool,
@@ -159,6 +158,7 @@ impl Case {
             disputes: 0,
             unclear: 0,
             stall_deadline: None,
+            last_inquiry_at: None,
             degraded: None,
             in_flux: false,
             first: None,
@@ -299,7 +299,7 @@ impl Case {
 
     /// Invalidates all reports so far, because the subject has refuted them.
     pub(super) fn void(&mut self) {
-        self.stall_deadline = None;
+        (self.stall_deadline, self.last_inquiry_at) = (None, None);
         self.refuted = true;
         for observer in self.observers.values_mut() {
             if let Some(observation) = &mut observer.observation {
@@ -394,6 +394,18 @@ impl Case {
             .values()
             .filter(|of| of.reported_unreached())
             .count()
+    }
+
+    /// When the second observer of this inquiry reported a failure, or else the only one.
+    pub(super) fn corroborated_at(&self) -> Option<Time> {
+        let fresh = self.observers.values();
+        let fresh = fresh.filter_map(|of| of.fresh(self.inquiry));
+        let mut times: Vec<Time> = fresh
+            .filter(|of| of.is_unreached())
+            .map(|of| of.at)
+            .collect();
+        times.sort_unstable();
+        times.into_iter().take(CORROBORATED).next_back()
     }
 
     /// Whether at least two observers fail to reach the subject, so that a decision may be near

@@ -15,13 +15,13 @@ use std::time::Duration;
 use super::case::{Case, Stage};
 use super::weights::{self, FailureKind};
 use super::{Arbitration, Order, Ruling, inquiry};
-use crate::history::Reason;
+use crate::history::{Impairment, Reason};
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
 
-/// The longest hold for a refused or stalled subject. It is short because both were already
-/// confirmed: a refusal by the host, and a stall by an earlier inquiry.
+/// The longest hold for a failure that was already confirmed: a refusal by the host, and a stall or
+/// an outage by an earlier inquiry.
 const CERTAIN: Duration = Duration::from_millis(300);
 
 /// The longest hold for any conviction.
@@ -34,12 +34,18 @@ const FROM_REPORT: Duration = Duration::from_secs(2);
 /// Removals this recent count towards the limit of a minority.
 const TOGETHER: Duration = Duration::from_secs(60);
 
-/// When the hold ends for a case that was `opened` and then convicted at `since`.
-pub(super) fn held_until(opened: Time, since: Time, kind: FailureKind) -> Time {
-    match kind {
-        FailureKind::Refused | FailureKind::Stalled => since + CERTAIN,
-        FailureKind::CutOff => (since + LONGEST).min(opened + FROM_REPORT),
+/// When the hold ends for a case that was convicted at `since`.
+pub(super) fn held_until(case: &Case, since: Time) -> Time {
+    match is_certain(case) {
+        true => since + CERTAIN,
+        false => (since + LONGEST).min(case.opened + FROM_REPORT),
     }
+}
+
+fn is_certain(case: &Case) -> bool {
+    let is_cut_off =
+        matches!(case.stage, Stage::Convicted { kind, .. } if kind == FailureKind::CutOff);
+    !is_cut_off || case.impairment() == Some(Impairment::Unreachable)
 }
 
 /// Members that were removed in the last minute and have not returned.
@@ -145,18 +151,20 @@ impl Arbitration {
     /// Whether no further conviction is expected, or the hold has timed out.
     fn may_release(&self, now: Time) -> bool {
         let mut end: Option<Time> = None;
-        // A refused or stalled subject waits only for `others`, a cut-off one for `any` inquiry.
+        // A confirmed failure waits only for `others`, a new one for `any` inquiry.
         let mut others = false;
         let mut any = !self.early.is_empty();
         let mut certain = false;
         for case in self.cases.values() {
             match &case.stage {
-                Stage::Convicted { since, kind, .. } => {
-                    let ends = held_until(case.opened, *since, *kind);
+                Stage::Convicted { since, .. } => {
+                    let ends = held_until(case, *since);
                     end = Some(end.map_or(ends, |end| end.min(ends)));
-                    certain |= *kind != FailureKind::CutOff;
+                    certain |= is_certain(case);
                 }
-                Stage::Inquiry { .. } if case.degraded.is_none() => {
+                Stage::Inquiry { .. }
+                    if case.degraded.is_none() || case.last_inquiry_at.is_some() =>
+                {
                     any = true;
                     others |= case.in_flux || case.is_refused();
                 }
@@ -171,17 +179,22 @@ impl Arbitration {
     }
 
     fn release(&mut self, guarded: bool, now: Time) {
-        let mut released: Vec<(Name, Reason)> = Vec::new();
+        let mut removed: Vec<(Name, Reason)> = Vec::new();
+        let mut unreachable = Vec::new();
         for (name, case) in &self.cases {
             if let Stage::Convicted { reason, .. } = &case.stage
                 && (!guarded || voters_agree(case))
             {
-                released.push((name.clone(), reason.clone()));
+                match reason {
+                    Some(reason) => removed.push((name.clone(), reason.clone())),
+                    None => unreachable.push(name.clone()),
+                }
             }
         }
-        for (name, reason) in released {
+        for (name, reason) in removed {
             self.decide(&name, reason, now);
         }
+        self.mark_unreachable(&unreachable, now);
     }
 }
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::case::{Case, Cause, Degraded, Stage};
+use super::case::{Case, Cause, Stage};
 use super::weights::CORROBORATED;
 use super::{Arbitration, Order, ProbePlan, hold};
-use crate::history::Finding;
+use crate::history::{Finding, Impairment, Reason};
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
@@ -90,7 +90,7 @@ impl Arbitration {
                 let hasten = match cause {
                     Cause::Disputed | Cause::Unclear => true,
                     Cause::Degraded => trusted,
-                    Cause::Stalled => false,
+                    Cause::Stalled | Cause::Unreachable => false,
                 };
                 if hasten {
                     *until = (*until).min(case.inquiry_started + RECESS).max(now);
@@ -102,36 +102,6 @@ impl Arbitration {
             | Stage::Decided { .. } => {}
         }
         false
-    }
-
-    /// Keeps a case open for a degraded member until it is restored or removed.
-    pub(super) fn note_degraded(&mut self, subject: &Name, instance: Instance, now: Time) {
-        if let Some(case) = self.cases.get(subject)
-            && case.instance < instance
-        {
-            self.drop_case(subject);
-        }
-        let known = self.cases.contains_key(subject);
-        if !known && !self.has_room() {
-            return;
-        }
-        let first_inquiry = self.first_inquiry(now);
-        let case = self.cases.entry(subject.clone());
-        let case = case.or_insert_with(|| Case::new(instance, first_inquiry, now));
-        if case.instance != instance || case.degraded.is_some() {
-            return;
-        }
-        case.degraded = Some(Degraded {
-            since: now,
-            trouble: now,
-        });
-        if let Stage::Doubted { .. } = case.stage {
-            self.promote(subject, now);
-        } else if !known {
-            let subject = subject.clone();
-            self.orders
-                .push_back(Order::PlanProbes { subject, instance });
-        }
     }
 
     /// Asks the witnesses that the caller chose, unless they have already reported.
@@ -194,7 +164,15 @@ impl Arbitration {
         if case.instance != instance || !case.report_probe(by, finding, health, now) {
             return;
         }
-        if let Stage::Doubted { .. } = case.stage {
+        if finding == Finding::Reached
+            && let Stage::Recess {
+                cause: Cause::Unreachable,
+                ..
+            } = case.stage
+        {
+            case.last_inquiry_at = None;
+            self.begin(subject, false, now);
+        } else if let Stage::Doubted { .. } = case.stage {
             // Only the coordinator was asked.
             match finding {
                 Finding::Unreached(_) => self.promote(subject, now),
@@ -211,7 +189,15 @@ impl Arbitration {
         };
         if case.degraded.is_some() {
             // A refutation shows that the process runs, but not that it is reachable.
-            case.stall_deadline = None;
+            (case.stall_deadline, case.last_inquiry_at) = (None, None);
+            let may_be_back = match &case.stage {
+                Stage::Recess { .. } => case.impairment() != Some(Impairment::Disputed),
+                Stage::Convicted { reason, .. } => *reason != Some(Reason::DegradedTooLong),
+                Stage::Doubted { .. } | Stage::Inquiry { .. } | Stage::Decided { .. } => false,
+            };
+            if may_be_back {
+                self.begin(subject, false, now);
+            }
             return;
         }
         match &case.stage {
@@ -248,6 +234,10 @@ impl Arbitration {
                 }
                 self.ask_later(subject);
             }
+            Stage::Recess {
+                cause: Cause::Unreachable,
+                ..
+            } => self.probe_unreachable(subject, now),
             Stage::Recess { cause, .. } => {
                 let new_witnesses = *cause == Cause::Unclear;
                 self.begin(subject, new_witnesses, now);
@@ -313,7 +303,7 @@ impl Arbitration {
     }
 
     /// Starts the first inquiry of a doubted case. The reports so far count in it.
-    fn promote(&mut self, subject: &Name, now: Time) {
+    pub(super) fn promote(&mut self, subject: &Name, now: Time) {
         let first_inquiry = self.first_inquiry(now);
         let Some(case) = self.cases.get_mut(subject) else {
             return;
@@ -351,7 +341,7 @@ impl Arbitration {
 
     /// Repeats the inquiries of all pending cases after a gap in the lease, in which reports or
     /// rulings may have been lost. Stall timeouts keep running. `voters` are the current voters.
-    pub(crate) fn recheck_cases(&mut self, voters: &[Name], now: Time) {
+    pub(crate) fn recheck_cases(&mut self, voters: &[Name], gap: Duration, now: Time) {
         self.clock = now;
         self.orders.retain_mut(|order| match order {
             Order::Decide(rulings) => {
@@ -364,6 +354,10 @@ impl Arbitration {
         let mut pending = Vec::new();
         for (name, case) in &mut self.cases {
             case.replace_voters(voters, name, &self.me);
+            if gap > self.round {
+                // The subject may have been back in the meantime.
+                case.last_inquiry_at = None;
+            }
             match case.stage {
                 Stage::Inquiry { until, .. } => pending.push((name.clone(), until)),
                 Stage::Convicted { .. } | Stage::Decided { .. } => {
@@ -396,7 +390,7 @@ impl Arbitration {
         }
     }
 
-    fn acquit(&mut self, subject: &Name, now: Time) {
+    pub(super) fn acquit(&mut self, subject: &Name, now: Time) {
         self.blame(subject, now);
         self.drop_case(subject);
     }
@@ -454,10 +448,8 @@ impl Arbitration {
                 since: None, until, ..
             } => *until,
             Stage::Inquiry { until, .. } => case.remind_at.min(*until),
-            Stage::Convicted {
-                since, until, kind, ..
-            } => {
-                let held = hold::held_until(case.opened, *since, *kind);
+            Stage::Convicted { since, until, .. } => {
+                let held = hold::held_until(case, *since);
                 if held > self.clock { held } else { *until }
             }
         }

@@ -11,14 +11,18 @@
 //!    deadline. The subject is then cleared, probed again, marked as degraded, or convicted.
 //! 3. `hold` delays a conviction while other cases are close to a decision, and then emits
 //!    `Order::Decide`.
+//! 4. A silent host goes through these steps twice: it is marked as unreachable, and is convicted
+//!    once the outage tolerance has run out (see `outage`).
 //!
 //! This module sends nothing, and knows neither the member table nor the consensus. The caller
 //! chooses witnesses, performs the orders, and reports what was committed.
 
 mod case;
+mod degraded;
 mod early;
 mod hold;
 mod inquiry;
+mod outage;
 mod outcome;
 mod readmission;
 mod trust;
@@ -31,8 +35,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::Config;
-use crate::history::{Evidence, Finding, OpenCase, Reason};
+use crate::config::ProtocolSettings;
+use crate::history::{Evidence, Finding, Impairment, OpenCase, Reason};
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::state::Silence;
@@ -40,6 +44,7 @@ use crate::time::Time;
 use case::Case;
 use early::EarlyInquiries;
 use hold::Removed;
+use outage::OutageTiming;
 use readmission::Candidates;
 use trust::Trust;
 
@@ -103,7 +108,7 @@ pub(crate) enum Ruling {
         instance: Instance,
         evidence: Arc<Evidence>,
     },
-    /// Only some members can reach it.
+    /// Only some members can reach it, or none. The reason in the evidence says which.
     Degrade {
         name: Name,
         instance: Instance,
@@ -133,6 +138,7 @@ pub(crate) struct Arbitration {
     /// How long witnesses have to answer.
     witness_timeout: Duration,
     stall_timeout: Duration,
+    outage: OutageTiming,
     /// The minimum duration of a failed probe round: the wait for the ack, then for relays and a
     /// stream.
     round: Duration,
@@ -154,13 +160,14 @@ pub(crate) struct Arbitration {
 }
 
 impl Arbitration {
-    pub(crate) fn new(config: &Config, me: &Name, now: Time) -> Arbitration {
+    pub(crate) fn new(config: &ProtocolSettings, me: &Name, now: Time) -> Arbitration {
         let witness_timeout = config.probe_timeout_max * 2 + WITNESS_SLACK;
         let shortest = config.probe_timeout_min;
         Arbitration {
             me: me.clone(),
             witness_timeout,
             stall_timeout: config.stall_timeout,
+            outage: OutageTiming::new(config),
             round: shortest + (shortest * 4).min(config.probe_timeout_max),
             clock: now,
             cases: BTreeMap::new(),
@@ -219,13 +226,19 @@ impl Arbitration {
     ///
     /// A ruling may be committed in a later term than the one that made it. Every degraded member
     /// needs a case, or it would never be restored.
-    pub(crate) fn on_degraded(&mut self, subject: &Name, instance: Instance, now: Time) {
+    pub(crate) fn on_degraded(
+        &mut self,
+        subject: &Name,
+        instance: Instance,
+        impairment: Option<Impairment>,
+        now: Time,
+    ) {
         self.clock = now;
         if *subject == self.me {
             return;
         }
         self.candidates.remove(subject);
-        self.note_degraded(subject, instance, now);
+        self.note_degraded(subject, instance, impairment, now);
         self.touch(subject, now);
         self.finish(now);
     }
@@ -233,10 +246,8 @@ impl Arbitration {
     /// Records that a committed cut restored a degraded member.
     pub(crate) fn on_restored(&mut self, subject: &Name, instance: Instance, now: Time) {
         self.clock = now;
-        let case = self.cases.get(subject);
-        if case.is_some_and(|case| case.instance == instance && case.is_only_degraded()) {
-            self.drop_case(subject);
-        }
+        self.note_restored(subject, instance, now);
+        self.touch(subject, now);
         self.finish(now);
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::case::{Case, Cause, Degraded, Observation, Stage};
+use super::case::{Case, Cause, Observation, Stage};
 use super::inquiry::RECESS;
 use super::weights::{self, CORROBORATED, Discounts, FIRST_REPORTERS, FailureKind, Outcome, Tally};
 use super::{Arbitration, Ruling, hold};
@@ -13,20 +13,6 @@ use crate::time::Time;
 
 /// The maximum backoff between inquiries for a case that stays unclear.
 const RECESS_MAX: Duration = Duration::from_secs(4);
-
-/// The number of consecutive disputed inquiries that marks a member as degraded. One is not enough,
-/// because the member may have failed in the middle of it.
-const DISPUTES: u32 = 2;
-
-/// The interval between inquiries about a degraded member if no new reports arrive.
-const DEGRADED_RECESS: Duration = Duration::from_secs(2);
-
-/// A member that has been degraded for this long is removed if half of the observers, by weight,
-/// cannot reach it.
-const DEGRADED_FOR: Duration = Duration::from_secs(15);
-
-/// A degraded member is restored after this long without problems.
-const DEGRADED_CALM: Duration = Duration::from_secs(10);
 
 /// A case is reopened if its ruling is not committed within this time.
 const DECIDED_FOR: Duration = Duration::from_secs(10);
@@ -59,7 +45,7 @@ impl Arbitration {
     }
 
     /// Updates the case's cached `in_flux`. Returns true if it changed.
-    fn note_flux(&mut self, subject: &Name) -> bool {
+    pub(super) fn note_flux(&mut self, subject: &Name) -> bool {
         let Some(case) = self.cases.get_mut(subject) else {
             return false;
         };
@@ -90,7 +76,7 @@ impl Arbitration {
             // The host may report between inquiries that the process has exited.
             Stage::Recess { .. } => (false, refused),
             Stage::Convicted { reason, .. } => {
-                let too_long = *reason == Reason::DegradedTooLong
+                let too_long = *reason == Some(Reason::DegradedTooLong)
                     && outcome == Outcome::Disputed
                     && tally.unreached_by >= CORROBORATED;
                 let stands = outcome == Outcome::Unreached || too_long;
@@ -122,6 +108,12 @@ impl Arbitration {
         if !stalled {
             case.stall_deadline = None;
         }
+        if matches!(outcome, Outcome::Reached | Outcome::Disputed) {
+            case.last_inquiry_at = None;
+        }
+        if let Some(degraded) = &mut case.degraded {
+            degraded.note_outcome(outcome, &tally, now);
+        }
         match outcome {
             Outcome::Unclear => case.unclear = case.unclear.saturating_add(1),
             Outcome::Unreached | Outcome::Reached => (case.unclear, case.disputes) = (0, 0),
@@ -140,6 +132,9 @@ impl Arbitration {
                     self.convict(subject, FailureKind::Stalled, Reason::Unreached, now);
                 }
             }
+            Outcome::Unreached if tally.kind() == FailureKind::CutOff => {
+                self.close_cut_off(subject, now);
+            }
             Outcome::Unreached => {
                 self.convict(subject, tally.kind(), Reason::Unreached, now);
             }
@@ -149,73 +144,18 @@ impl Arbitration {
         }
     }
 
-    /// Handles a reachable subject. Observers that still accuse it lose weight for a while.
-    fn close_reached(&mut self, subject: &Name, now: Time) {
-        self.blame(subject, now);
-        let Some(case) = self.cases.get_mut(subject) else {
-            return;
-        };
-        case.end();
-        let Some(degraded) = &case.degraded else {
-            self.drop_case(subject);
-            return;
-        };
-        if now.since(degraded.trouble) >= DEGRADED_CALM {
-            let (name, instance) = (subject.clone(), case.instance);
-            self.drop_case(subject);
-            self.rulings.push(Ruling::Restore { name, instance });
-            return;
-        }
-        self.recess_degraded(subject, now);
-    }
-
-    /// Handles a subject that only some observers reach.
-    fn close_disputed(&mut self, subject: &Name, tally: Tally, now: Time) {
-        let Some(case) = self.cases.get_mut(subject) else {
-            return;
-        };
-        if let Some(degraded) = &mut case.degraded {
-            degraded.trouble = now;
-            let long = now.since(degraded.since) >= DEGRADED_FOR;
-            // Degradation alone is not enough: at 25% packet loss, every member is sometimes
-            // degraded.
-            let many = tally.against_degraded() >= tally.reached;
-            if long && many && tally.unreached_by >= CORROBORATED {
-                self.convict(subject, tally.kind(), Reason::DegradedTooLong, now);
-                return;
-            }
-        } else if case.disputes < DISPUTES {
-            case.end();
-            let until = case.inquiry_started + RECESS;
-            self.recess(subject, Cause::Disputed, until, now);
-            return;
-        } else {
-            self.degrade(subject, now);
-        }
-        if let Some(case) = self.cases.get_mut(subject) {
-            case.end();
-        }
-        self.recess_degraded(subject, now);
-    }
-
-    fn degrade(&mut self, subject: &Name, now: Time) {
-        let case = &self.cases[subject];
-        let evidence = Arc::new(self.evidence(case, Reason::Disputed, now));
-        let instance = case.instance;
-        if let Some(case) = self.cases.get_mut(subject) {
-            case.degraded = Some(Degraded {
-                since: now,
-                trouble: now,
-            });
-        }
-        self.rulings.push(Ruling::Degrade {
-            name: subject.clone(),
-            instance,
-            evidence,
-        });
-    }
-
     pub(super) fn convict(&mut self, subject: &Name, kind: FailureKind, reason: Reason, now: Time) {
+        self.hold(subject, (kind, Some(reason)), now);
+    }
+
+    /// Holds the finding that a member has failed. Without a reason for its removal, it will only
+    /// be marked as unreachable.
+    pub(super) fn hold(
+        &mut self,
+        subject: &Name,
+        (kind, reason): (FailureKind, Option<Reason>),
+        now: Time,
+    ) {
         let until = now + self.witness_timeout + hold::LONGEST;
         if let Some(case) = self.cases.get_mut(subject) {
             case.stage = Stage::Convicted {
@@ -265,13 +205,8 @@ impl Arbitration {
         self.recess(subject, Cause::Unclear, now + recess, now);
     }
 
-    fn recess_degraded(&mut self, subject: &Name, now: Time) {
-        let until = self.cases[subject].inquiry_started + DEGRADED_RECESS;
-        self.recess(subject, Cause::Degraded, until, now);
-    }
-
     /// Waits for the next inquiry, or starts it immediately if `until` has passed.
-    fn recess(&mut self, subject: &Name, cause: Cause, until: Time, now: Time) {
+    pub(super) fn recess(&mut self, subject: &Name, cause: Cause, until: Time, now: Time) {
         let Some(case) = self.cases.get_mut(subject) else {
             return;
         };

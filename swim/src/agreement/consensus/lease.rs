@@ -52,9 +52,6 @@ pub(super) struct Leases {
     longest: Duration,
     /// When this voter's own lease expires.
     held_until: Option<Time>,
-    /// After losing its lease, this voter requests none until then, so that the others can elect a
-    /// new leader.
-    paused_until: Option<Time>,
     pub(super) lock_leases: LockLeases,
 }
 
@@ -66,6 +63,8 @@ struct Granted {
     at: Time,
     until: Time,
     held: bool,
+    /// Whether that leader has answered a heartbeat since the grant expired.
+    is_back: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -89,12 +88,17 @@ struct Round {
 const TURN: u32 = 3;
 
 /// The number of recent rounds whose grants still count.
-const ROUNDS: usize = 8;
+const ROUNDS: usize = 32;
 
 impl Leases {
     /// `lasts` is the length to grant. `silence` is how long a grant from before a restart may
     /// still be valid.
-    pub(super) fn new(lasts: Duration, voters: usize, silence: Duration, now: Time) -> Leases {
+    pub(super) fn new(
+        (lasts, silence): (Duration, Duration),
+        voters: usize,
+        lock_leases: LockLeases,
+        now: Time,
+    ) -> Leases {
         Leases {
             lasts,
             voters,
@@ -106,8 +110,7 @@ impl Leases {
             length: lasts,
             longest: lasts,
             held_until: None,
-            paused_until: None,
-            lock_leases: LockLeases::new(lasts, silence, now),
+            lock_leases,
         }
     }
 
@@ -186,6 +189,7 @@ impl Leases {
     ///
     /// The lease holder can renew indefinitely. A candidate without the lease gets only one grant,
     /// because it may be unable to receive answers and the others must get their [turn](TURN).
+    /// That does not apply to a former holder that is back from an outage.
     pub(super) fn on_ask(
         &mut self,
         (ballot, instance): (Ballot, Instance),
@@ -199,7 +203,7 @@ impl Leases {
             return None;
         }
         let before = self.granted.filter(|granted| granted.ballot == ballot);
-        if let Some(before) = before.filter(|_| !held) {
+        if let Some(before) = before.filter(|before| !held && !before.is_back) {
             if before.held || now >= before.until {
                 if now < before.until + self.lasts / TURN {
                     return None;
@@ -212,6 +216,13 @@ impl Leases {
         Some(self.lasts)
     }
 
+    /// Records that a voter has answered a heartbeat, and so can receive.
+    pub(super) fn on_answer(&mut self, pid: u64, now: Time) {
+        if let Some(granted) = &mut self.granted {
+            granted.is_back |= granted.ballot.pid == pid && granted.held && granted.until <= now;
+        }
+    }
+
     /// Records a grant, without shortening the previous one.
     fn grant_to(&mut self, ballot: Ballot, instance: Instance, held: bool, now: Time) {
         let before = self.granted.map_or(now, |granted| granted.until);
@@ -221,6 +232,7 @@ impl Leases {
             at: now,
             until: before.max(now + self.lasts),
             held,
+            is_back: false,
         });
     }
 
@@ -276,7 +288,6 @@ impl Leases {
             let until = round.asked + round.shortest / 100 * 98;
             self.length = round.shortest;
             self.held_until = Some(self.held_until.map_or(until, |held| held.max(until)));
-            self.paused_until = None;
             if begins {
                 self.lock_leases.begin();
             }
@@ -300,17 +311,9 @@ impl Leases {
         Some(until.since(now))
     }
 
-    /// Clears this voter's lease if it has expired, and starts the pause before the next request.
+    /// Clears this voter's lease if it has expired.
     pub(super) fn expire(&mut self, now: Time) {
-        if self.held_until.is_some_and(|until| until <= now) {
-            self.held_until = None;
-            self.paused_until = Some(now + self.lasts);
-        }
-    }
-
-    /// When this voter may request a lease again after losing one.
-    pub(super) fn paused_until(&self, now: Time) -> Option<Time> {
-        self.paused_until.filter(|until| now < *until)
+        self.held_until.take_if(|until| *until <= now);
     }
 
     /// When this voter's own lease expires unless it is renewed.
@@ -323,7 +326,6 @@ impl Leases {
         self.rounds.clear();
         self.lock_leases.forget_own();
         self.held_until = None;
-        self.paused_until = None;
     }
 
     /// When the wait after a restart ends.

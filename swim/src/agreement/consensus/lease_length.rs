@@ -38,7 +38,7 @@ const JITTER: Duration = Duration::from_millis(20);
 const REMEMBERED: Duration = Duration::from_secs(300);
 
 /// Whether this `lease` setting selects short leases.
-pub(super) fn is_short(setting: Duration) -> bool {
+pub(crate) fn is_short(setting: Duration) -> bool {
     setting < SHORT_BELOW
 }
 

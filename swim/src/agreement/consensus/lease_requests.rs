@@ -70,12 +70,13 @@ impl Consensus {
         };
         self.leases.ask(self.facts.me, ballot, now);
         let settled = self.ask_silent(ballot, now);
+        let length = self.leases.length();
+        let interval = self.leases.lock_leases.request_interval(now);
         (self.next_ask, self.repeat) = if settled {
-            let length = self.leases.length();
             let soon = now + length / BEHIND;
-            (now + length / RENEWALS, Some((soon, REPEATS)))
+            (now + interval.min(length / RENEWALS), Some((soon, REPEATS)))
         } else {
-            (now + self.leases.lasts() / BEHIND, None)
+            (now + (length / BEHIND).min(interval / 4), None)
         };
     }
 

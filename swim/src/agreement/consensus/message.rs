@@ -88,8 +88,8 @@ pub(super) struct Facts {
     pub(super) leads: Option<(Ballot, bool)>,
 }
 
-/// The cap on a received lock lease time. It covers coordinator leases of up to a minute.
-const LONGEST_LOCK_LEASE: Duration = Duration::from_secs(120);
+/// The cap on a received lock lease time. It covers the largest values of all settings.
+const LONGEST_LOCK_LEASE: Duration = Duration::from_secs(720);
 
 /// The highest valid ballot number. No election gets this far, and incrementing it cannot overflow.
 const LAST_BALLOT: u32 = 1 << 30;

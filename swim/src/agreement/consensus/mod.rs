@@ -10,6 +10,7 @@ mod lease;
 mod lease_length;
 mod lease_requests;
 mod lock_leases;
+mod lock_timing;
 mod message;
 mod outputs;
 mod session;
@@ -34,17 +35,19 @@ use crate::wire::DropReason;
 use election_pace::Pace;
 use lease::Leases;
 use lease_length::LeaseLength;
+use lock_leases::LockLeases;
 use message::{ConsensusMessage, Facts};
 use session::{Order, Session};
 use storage::Log;
 
-pub(crate) use lease_length::nominal_lease;
+pub(crate) use lease_length::{is_short as is_short_lease, nominal_lease};
+pub(crate) use lock_timing::LockTiming;
 pub(crate) use outputs::{Outgoing, Output};
+pub(super) use storage::LEASE;
 pub(crate) use storage::StoredError;
 
 #[cfg(feature = "sim")]
 pub(crate) use lease_length::shortest_lease;
-pub(crate) use lock_leases::{lock_renewal, longest_lock_lease};
 
 /// A voter's position in its configuration, counted from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -66,6 +69,7 @@ impl VoterNumber {
 pub(crate) struct ConsensusSettings {
     /// The maximum length of a lease.
     pub(crate) lease: Duration,
+    pub(crate) locks: LockTiming,
     /// Whether the caller has persistent storage.
     pub(crate) durable: bool,
 }
@@ -170,7 +174,11 @@ impl Consensus {
         } else {
             Duration::ZERO
         };
-        let leases = Leases::new(settings.lease, voters.voters.len(), silence, now);
+        let earlier = log.lock().lock_bound();
+        let lock_leases = LockLeases::new(settings.locks, earlier, now);
+        log.lock().allow_lock_leases(settings.locks.longest());
+        let lengths = (settings.lease, silence);
+        let leases = Leases::new(lengths, voters.voters.len(), lock_leases, now);
         let mut consensus = Consensus {
             facts,
             settings,
@@ -231,8 +239,10 @@ impl Consensus {
         (leader == self.facts.me).then(|| (paxos.get_promise(), promised))
     }
 
-    /// Carries over the lease length that was measured in the previous configuration.
-    pub(crate) fn inherit_lease_length(&mut self, former: &Consensus) {
+    /// Carries over the lease length that was measured in the previous configuration, and what is
+    /// known about lock leases.
+    pub(crate) fn inherit(&mut self, former: &Consensus) {
+        self.leases.lock_leases.inherit(&former.leases.lock_leases);
         self.lease_length = former.lease_length;
         self.leases.set_grant_length(self.lease_length.lasts());
     }
@@ -290,7 +300,9 @@ impl Consensus {
             return Ok(());
         }
         self.leases.expire(now);
-        self.unheard = 0;
+        if std::mem::take(&mut self.unheard) > UNHEARD {
+            self.next_tick = self.next_tick.min(now + self.tick());
+        }
         if message.carries_lock_expiry() {
             self.leases.lock_leases.record(lock_expiry, now);
         }
@@ -310,6 +322,7 @@ impl Consensus {
             ConsensusMessage::Beat(beat) => {
                 if let HeartbeatMsg::Reply(reply) = &beat {
                     self.pace.on_answer(reply.round);
+                    self.leases.on_answer(from.0, now);
                 }
                 paxos.handle_incoming(facts.addressed_beat(beat));
             }
@@ -414,10 +427,9 @@ impl Consensus {
         if self.leading.is_none() {
             return Some(elects);
         }
-        let rests = self.leases.paused_until(Time::ZERO);
         let repeats = self.repeat.map_or(self.next_ask, |(at, _)| at);
         let asks = self.next_ask.min(repeats);
-        let asks = asks.max(silent).max(rests.unwrap_or(silent));
+        let asks = asks.max(silent);
         // There is no election while this voter holds the lease.
         let ends = self.leases.held_until().unwrap_or(elects);
         let next = asks.min(ends);
@@ -431,9 +443,7 @@ impl Consensus {
     }
 
     fn may_ask(&self, now: Time) -> bool {
-        self.leading.is_some()
-            && !self.leases.is_silent(now)
-            && self.leases.paused_until(now).is_none()
+        self.leading.is_some() && !self.leases.is_silent(now)
     }
 
     /// Records that a save, and every save before it, is durable.
@@ -442,7 +452,13 @@ impl Consensus {
         self.collect(now);
     }
 
-    /// Handles a failed save. This voter sends nothing more until it restarts.
+    /// The whole state in the form in which it is stored, including what was not saved yet.
+    pub(crate) fn state(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
+        self.log.lock().rows()
+    }
+
+    /// Handles a failed save. Nothing more is sent, and the voter continues only with a new
+    /// `Consensus`.
     pub(crate) fn handle_save_failed(&mut self) {
         self.failed = true;
         self.leading = None;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::storage::{Entry, NoSnapshot, StopSign, Storage, StorageOp, StorageResult};
 
+use super::lock_timing::longest_under;
 use crate::agreement::Write;
 use crate::history::Cut;
 use crate::limits;
@@ -28,6 +29,9 @@ pub(super) struct LogState {
     decided: usize,
     /// The longest lease that this voter may have granted.
     lease: Duration,
+    /// The longest lock lease that it may have allowed. It is stored after `lease`, where releases
+    /// before 0.4 ignore it.
+    lock_bound: Duration,
     pub(super) cuts: Vec<Cut>,
     changed: Changed,
 }
@@ -52,7 +56,7 @@ pub(crate) struct StoredError;
 const PROMISE: &[u8] = b"promise";
 const ACCEPTED: &[u8] = b"accepted";
 const DECIDED: &[u8] = b"decided";
-const LEASE: &[u8] = b"lease";
+pub(in crate::agreement) const LEASE: &[u8] = b"lease";
 const CUT: &[u8] = b"cut/";
 
 fn cut_key(at: usize) -> Vec<u8> {
@@ -69,7 +73,11 @@ impl Log {
                 PROMISE => state.promise = Some(decode(value)?),
                 ACCEPTED => state.accepted = Some(decode(value)?),
                 DECIDED => state.decided = decode(value)?,
-                LEASE => state.lease = decode(value)?,
+                LEASE => {
+                    let both =
+                        decode(value).or_else(|_| decode(value).map(|of| (of, Duration::ZERO)));
+                    (state.lease, state.lock_bound) = both?;
+                }
                 key if *key == cut_key(state.cuts.len()) => state.cuts.push(decode(value)?),
                 _ => return Err(StoredError),
             }
@@ -119,6 +127,17 @@ impl LogState {
         self.lease = self.lease.max(lasts);
     }
 
+    /// The longest lock lease that an earlier instance may have allowed.
+    pub(super) fn lock_bound(&self) -> Duration {
+        self.lock_bound.max(longest_under(self.lease))
+    }
+
+    /// Like [`LogState::allow_lease`], for lock leases.
+    pub(super) fn allow_lock_leases(&mut self, bound: Duration) {
+        self.changed.lease |= bound > self.lock_bound();
+        self.lock_bound = self.lock_bound.max(bound);
+    }
+
     /// Appends a cut and decides it immediately. Only a sole voter may do this.
     pub(super) fn decide_alone(&mut self, cut: Cut) {
         self.append(vec![cut]);
@@ -128,6 +147,27 @@ impl LogState {
     /// Takes the changes that must be saved.
     pub(super) fn take_writes(&mut self) -> Vec<Write> {
         let changed = std::mem::take(&mut self.changed);
+        self.changed.stored = self.cuts.len();
+        self.writes(&changed)
+    }
+
+    /// All keys and values, sorted by key.
+    pub(super) fn rows(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
+        let all = Changed {
+            promise: true,
+            accepted: true,
+            decided: true,
+            lease: true,
+            from: Some(0),
+            stored: 0,
+        };
+        let writes = self.writes(&all).into_iter();
+        let mut rows: Vec<_> = writes.filter_map(|of| Some((of.key, of.value?))).collect();
+        rows.sort();
+        rows
+    }
+
+    fn writes(&self, changed: &Changed) -> Vec<Write> {
         let mut writes = Vec::new();
         let mut write = |key: &[u8], value| {
             let key = key.to_vec();
@@ -151,9 +191,8 @@ impl LogState {
             write(DECIDED, encode(&self.decided));
         }
         if changed.lease {
-            write(LEASE, encode(&self.lease));
+            write(LEASE, encode(&(self.lease, self.lock_bound)));
         }
-        self.changed.stored = self.cuts.len();
         writes
     }
 

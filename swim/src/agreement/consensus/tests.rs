@@ -190,12 +190,13 @@ impl Cluster {
         let (voters, now) = (self.voters.clone(), self.clock(number));
         let node = self.node(number);
         let stored: Vec<_> = node.disk.clone().into_iter().collect();
-        let settings = ConsensusSettings {
-            lease: node.lease,
-            durable: true,
-        };
+        let settings = settings(node.lease);
         let me = voter(number);
         let consensus = Consensus::new(&voters, &me, &stored, restarted, settings, now);
+        let consensus = consensus.map(|mut consensus| {
+            consensus.set_lock_ceiling(settings.locks.longest(), now);
+            consensus
+        });
         node.committed.clear();
         node.instance += 1;
         node.consensus = Some(consensus.expect("the stored state is readable"));
@@ -478,5 +479,17 @@ impl Cluster {
                 consensus.check_invariants();
             }
         }
+    }
+}
+
+fn settings(lease: Duration) -> ConsensusSettings {
+    let config = crate::config::Config {
+        lease,
+        ..Default::default()
+    };
+    ConsensusSettings {
+        lease,
+        locks: crate::agreement::LockTiming::of(&config.into()),
+        durable: true,
     }
 }

@@ -9,7 +9,7 @@ use super::name;
 use crate::agreement::{
     Context, Memory, Output, Quorum, Replica, RosterParts, SeedHosts, Surroundings,
 };
-use crate::config::Config;
+use crate::config::ProtocolSettings;
 use crate::history::{Finding, key_of};
 use crate::lifecycle::Lifecycle;
 use crate::members::{Apps, Incarnation, Instance, Name, Record, Statement, Status, Table, Tags};
@@ -71,7 +71,7 @@ struct Member {
 }
 
 struct Cluster {
-    config: Config,
+    config: ProtocolSettings,
     cluster: Name,
     members: Vec<Member>,
     now: Time,
@@ -82,7 +82,7 @@ struct Cluster {
 
 impl Cluster {
     fn new() -> Cluster {
-        let (config, now) = (Config::default(), Time::ZERO);
+        let (config, now) = (ProtocolSettings::default(), Time::ZERO);
         let member = |of: usize| {
             let alive = |of| Statement {
                 record: Arc::new(record(of)),
@@ -205,12 +205,12 @@ impl Cluster {
                 | Output::Probe { .. }
                 | Output::AskProtocol { .. }
                 | Output::ResolveSeeds
-                | Output::StoppedVoting
+                | Output::VoterId(_)
                 | Output::SuccessorInformed
                 | Output::Decides
                 | Output::Resigns { .. }
-                | Output::QuorumLost
-                | Output::QuorumRegained => {}
+                | Output::QuorumLost(_)
+                | Output::QuorumRegained(_) => {}
             }
         }
     }

@@ -60,7 +60,10 @@ impl Calls {
                 .record(&to)
                 .and_then(|record| cx.connect(record.addr, Role::CallsOut))
             {
-                Some(stream) => connection.stage = Stage::Opening(stream),
+                Some(stream) => {
+                    connection.stage = Stage::Opening(stream);
+                    self.expect_welcome(&to, cx);
+                }
                 None => self.retry_connection(&to, cx.now),
             }
         }

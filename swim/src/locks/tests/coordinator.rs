@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{name, requester};
-use crate::agreement::{LockLimits, longest_lock_lease};
+use crate::agreement::{LockLimits, LockTiming};
 use crate::config::Config;
 use crate::feature::fixture::Fixture;
 use crate::history::Epoch;
@@ -187,4 +187,15 @@ fn a_request_from_another_history_is_refused() {
     let refused = coordinator.want(outsider);
     assert_eq!(refused, Response::Refused(Refusal::NotLeading));
     assert!(held(&coordinator.want(requester())).is_some());
+}
+
+fn longest_lock_lease(lease: Duration) -> Duration {
+    LockTiming::of(
+        &Config {
+            lease,
+            ..Config::lan()
+        }
+        .into(),
+    )
+    .longest()
 }

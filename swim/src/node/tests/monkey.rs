@@ -153,6 +153,7 @@ impl Monkey {
                 | Message::Gossip
                 | Message::Wrong { .. }
                 | Message::Coordinator(_)
+                | Message::Call(_)
                 | Message::BeatAck { .. } => None,
             });
         let Some((to, seq, target)) = pings.clone().nth(back) else {

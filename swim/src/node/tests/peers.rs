@@ -186,6 +186,7 @@ pub(super) fn pinged(message: &Message) -> Option<(u32, Instance)> {
         | Message::Gossip
         | Message::Wrong { .. }
         | Message::Coordinator(_)
+        | Message::Call(_)
         | Message::BeatAck { .. } => None,
     }
 }

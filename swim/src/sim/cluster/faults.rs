@@ -130,6 +130,33 @@ impl Cluster {
         }
     }
 
+    /// Simulates a firewall that loses its connection state: the established streams of a process
+    /// deliver nothing more, and neither end is notified. New streams work.
+    pub fn drop_streams(&mut self, pid: Pid) {
+        self.streams.drop_silently(pid);
+    }
+
+    /// Cuts off the hosts of these processes from everything, including each other, or connects
+    /// them again.
+    pub fn set_silent(&mut self, pids: &[Pid], is_silent: bool) {
+        let loss = if is_silent { 1.0 } else { 0.0 };
+        for pid in pids {
+            let host = self.host(*pid);
+            self.network.lose(host, loss, loss);
+        }
+    }
+
+    /// Freezes the machines of these processes, as a hypervisor does, or lets them continue.
+    pub fn set_frozen(&mut self, pids: &[Pid], is_frozen: bool) {
+        self.set_silent(pids, is_frozen);
+        for pid in pids {
+            match is_frozen {
+                true => self.pause(*pid),
+                false => self.resume(*pid),
+            }
+        }
+    }
+
     /// Terminates a process and releases its address and streams.
     pub(in crate::sim) fn end(&mut self, pid: Pid, condition: Condition) {
         self.changes += 1;

@@ -26,6 +26,7 @@ use super::network::{Faults, Network};
 use super::process::{Pid, Process};
 use super::streams::{Medium, Streams};
 use super::trace::Trace;
+use crate::config::ProtocolSettings;
 use crate::event::Event;
 use crate::history::RosterCache;
 use crate::members::Records;
@@ -109,6 +110,8 @@ pub struct Cluster {
     /// Rosters, shared in the same way.
     rosters: RosterCache,
     names: BTreeMap<String, Vec<SocketAddr>>,
+    /// The outage tolerance of new processes, unless it is that of their preset.
+    tolerance: Option<ProtocolSettings>,
     /// Whether new processes get a twin, which snapshots need.
     has_twins: bool,
     /// Host names that fail to resolve for a particular process.
@@ -148,6 +151,7 @@ impl Cluster {
             records: Records::shared(),
             rosters: RosterCache::shared(),
             names: BTreeMap::new(),
+            tolerance: None,
             has_twins: false,
             unresolvable: BTreeSet::new(),
             sent_to: HashMap::new(),
@@ -166,6 +170,12 @@ impl Cluster {
     }
 
     // The environment
+
+    /// Gives the processes that start from now on the outage tolerance and the termination grace of
+    /// these settings. The rest comes from their [`Launch`](super::Launch).
+    pub fn set_tolerance(&mut self, settings: ProtocolSettings) {
+        self.tolerance = Some(settings);
+    }
 
     /// Sets the addresses that a seed name resolves to. With an empty list, it fails to resolve.
     pub fn set_name(&mut self, seed: &str, addresses: &[SocketAddr]) {

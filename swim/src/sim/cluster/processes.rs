@@ -42,9 +42,12 @@ impl Cluster {
         let memory = self.stored_state(launch.name.as_str(), keeping);
         let seed = self.dice.seed();
         let read = clock.read(now);
+        let tolerance = self.tolerance.clone();
+        let mut settings = tolerance.unwrap_or_else(|| launch.config.clone().into());
+        settings.config = launch.config.clone();
         let node = || {
-            let (config, identity) = (launch.config.clone(), identity.clone());
-            let mut node = Node::new(config, identity, memory.clone(), seed, read)
+            let (settings, identity) = (settings.clone(), identity.clone());
+            let mut node = Node::with_settings(settings, identity, memory.clone(), seed, read)
                 .expect("the scenario's settings are valid");
             node.set_keys(launch.keys.clone(), launch.plaintext, read);
             node.share(self.records.clone(), self.rosters.clone());

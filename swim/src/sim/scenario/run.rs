@@ -8,6 +8,7 @@ use super::faults::ActiveFault;
 use super::measure::Measure;
 use super::{Fault, Outcome, Scenario, ScenarioError, Step, Whom};
 use crate::agreement::readmission_wait;
+use crate::config::ProtocolSettings;
 use crate::event::State;
 use crate::node::Stop;
 use crate::sim::network::Faults;
@@ -110,9 +111,13 @@ impl Run {
     /// Starts a run of `scenario` from `seed`. For an invalid scenario, returns the first error.
     /// [`Scenario::check`] returns all of them.
     pub fn new(scenario: &Scenario, seed: u64, options: RunOptions) -> Result<Run, ScenarioError> {
-        let mut run = Run::empty(scenario, seed, options, scenario.members)?;
-        run.begin();
-        Ok(run)
+        Run::with_settings(
+            scenario,
+            scenario.config.clone().into(),
+            seed,
+            options,
+            false,
+        )
     }
 
     /// Like [`Run::new`], but starts with a formed cluster ([`Cluster::form`]). The per-step
@@ -122,14 +127,37 @@ impl Run {
         seed: u64,
         options: RunOptions,
     ) -> Result<Run, ScenarioError> {
+        Run::with_settings(
+            scenario,
+            scenario.config.clone().into(),
+            seed,
+            options,
+            true,
+        )
+    }
+
+    /// Like [`Run::new`] or [`Run::formed`], with the outage tolerance of `settings`.
+    pub fn with_settings(
+        scenario: &Scenario,
+        settings: ProtocolSettings,
+        seed: u64,
+        options: RunOptions,
+        is_formed: bool,
+    ) -> Result<Run, ScenarioError> {
         let options = RunOptions {
-            watch: false,
+            watch: options.watch && !is_formed,
             ..options
         };
-        let mut run = Run::empty(scenario, seed, options, 0)?;
-        (0..scenario.members).for_each(|_| run.launch());
-        run.cluster.form();
-        run.settle_from(Time::ZERO);
+        let expected = if is_formed { 0 } else { scenario.members };
+        let mut run = Run::empty(scenario, seed, options, expected)?;
+        run.cluster.set_tolerance(settings);
+        if is_formed {
+            (0..scenario.members).for_each(|_| run.launch());
+            run.cluster.form();
+            run.settle_from(Time::ZERO);
+        } else {
+            run.begin();
+        }
         Ok(run)
     }
 

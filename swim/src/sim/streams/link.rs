@@ -14,6 +14,8 @@ pub(super) struct Link {
     pub(super) caller: SocketAddr,
     pub(super) callee: SocketAddr,
     pub(super) established: bool,
+    /// Whether a firewall discards its segments.
+    pub(super) is_dropped: bool,
     pub(super) attempts: u32,
     pub(super) ends: [End; 2],
     pub(super) directions: [Direction; 2],
@@ -53,6 +55,7 @@ impl Link {
             caller,
             callee,
             established: false,
+            is_dropped: false,
             attempts: 0,
             ends: [end(Some(pid)), end(None)],
             directions: [Direction::default(), Direction::default()],

@@ -187,6 +187,13 @@ impl Streams {
         notification.into_iter().flatten().collect()
     }
 
+    /// Discards all further segments of a process's established streams.
+    pub(super) fn drop_silently(&mut self, pid: Pid) {
+        for link in self.links.values_mut().filter(|link| link.established) {
+            link.is_dropped |= link.ends.iter().any(|end| end.pid == Some(pid));
+        }
+    }
+
     /// Drops the streams and unsent data of a host that was powered off, without notifying peers.
     pub(super) fn end_host(&mut self, host: IpAddr) {
         for (id, side) in self.held_by(|link, side| link.host(side) == host) {
@@ -322,9 +329,10 @@ impl Streams {
             return Vec::new();
         };
         let (from, to) = (link.host(side), link.host(side.other()));
+        let is_open = medium.network.is_open(from, to) && !link.is_dropped;
         let direction = &mut link.directions[side.index()];
         direction.moving = false;
-        if !medium.network.is_open(from, to) && !direction.segments.is_empty() {
+        if !is_open && !direction.segments.is_empty() {
             return self.retransmit(id, side, medium);
         }
         direction.attempts = 0;

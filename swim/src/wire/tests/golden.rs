@@ -8,7 +8,7 @@ use crate::history::VoterId;
 use crate::members::{NameHash, Status};
 use crate::time::Time;
 use crate::wire::encryption::{HeldKeys, Key, Keyring, Plaintext};
-use crate::wire::{CallMessage, Entry, Refusal, RelayTarget};
+use crate::wire::{CallMessage, CallPart, Entry, PartKind, Refusal, RelayTarget, Route};
 
 /// A message and the file that holds its bytes.
 struct Vector {
@@ -132,7 +132,8 @@ fn message_after(message: &Message) -> Option<Message> {
             }))
         }
         Message::Beat { .. } => Some(Message::BeatAck { seq: 0, next_ms: 0 }),
-        Message::BeatAck { .. } => None,
+        Message::BeatAck { .. } => Some(call_part(Route::Direct, PartKind::Answer)),
+        Message::Call(_) => None,
     }
 }
 
@@ -181,7 +182,35 @@ fn message_samples(message: &Message) -> (&'static str, Vec<(String, Message)>) 
             let next_ms = 4_400;
             ("beat-ack", plain(Message::BeatAck { seq, next_ms }))
         }
+        Message::Call(_) => {
+            let topic = || name("muster.locks");
+            let parts = [
+                ("-change", Route::Direct, PartKind::Change(topic())),
+                (
+                    "-renewal",
+                    Route::To(name("n7")),
+                    PartKind::Renewal(topic()),
+                ),
+                ("-answer", Route::From(name("n7")), PartKind::Answer),
+            ];
+            let parts =
+                parts.map(|(suffix, route, kind)| (suffix.to_owned(), call_part(route, kind)));
+            ("call-part", parts.to_vec())
+        }
     }
+}
+
+fn call_part(route: Route, kind: PartKind) -> Message {
+    Message::Call(Box::new(CallPart {
+        route,
+        kind,
+        session: Instance(1_767_225_600_000_002),
+        number: 70_000,
+        hash: [1, 2, 3, 4, 5, 6, 7, 8],
+        index: 1,
+        count: 2,
+        bytes: b"body".to_vec(),
+    }))
 }
 
 fn record_ipv4() -> Record {

@@ -85,6 +85,22 @@ fn the_longest_head_equals_its_limit() {
     }
 }
 
+#[test]
+fn the_longest_part_of_a_call_fits_into_a_datagram() {
+    let part = crate::wire::CallPart {
+        route: crate::wire::Route::From(longest_name()),
+        kind: crate::wire::PartKind::Change(name(&"t".repeat(32))),
+        session: Instance(u64::MAX),
+        number: u64::MAX,
+        hash: [0; 8],
+        index: 31,
+        count: 32,
+        bytes: vec![0; crate::wire::CallPart::BYTES],
+    };
+    assert!(part.is_valid());
+    assert!(longest_head(&Message::Call(Box::new(part))) <= limits::PLAIN_DATAGRAM_BYTES);
+}
+
 /// A claim is sent in place of a record that is too long, so a claim must always fit.
 #[test]
 fn the_longest_claim_fits_into_any_datagram_and_the_longest_record_does_not() {

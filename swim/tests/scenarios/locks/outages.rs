@@ -11,7 +11,7 @@ use crate::verdicts::agreed_with;
 
 #[test]
 fn the_lease_setting_determines_the_lease_of_locks() {
-    for (lease, expected) in [(450, 1_000), (500, 3_000), (2_400, 3_000), (8_000, 13_650)] {
+    for (lease, expected) in [(450, 1_000), (500, 3_826), (2_400, 3_826), (8_000, 13_650)] {
         let lease = ms(lease);
         let launch = |number| Launch {
             config: Config {

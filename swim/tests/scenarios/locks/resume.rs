@@ -163,7 +163,9 @@ fn a_member_that_leaves_permanently_keeps_no_lock() {
 fn with_a_voter_of_release_0_2_the_lock_is_lost() {
     let (mut cluster, pids) = agreed_with(1, 3, |at| {
         let mut launch = Launch::numbered(at);
-        launch.config.protocol -= usize::from(at == 1);
+        if at == 1 {
+            launch.config.protocol = 4;
+        }
         launch
     });
     let holder = acquire(&mut cluster, pids[2]);

@@ -14,7 +14,7 @@ fn the_shards_of_a_host_that_is_switched_off_move_after_their_lease() {
         let mut world = World::new(seed, 6, 60);
         let (before, shard) = (world.table(), world.a_shard_of(0));
         world.cluster.crash_host(world.pids[0]);
-        world.run(3_100);
+        world.run(3_900);
         assert_eq!(world.loads(), [0, 12, 12, 12, 12, 12]);
         assert_eq!(world.table().needless_moves(&before), NONE);
         assert_eq!(world.cause(shard), ShardCause::NotRenewed);
@@ -101,7 +101,7 @@ fn a_worker_that_was_cut_off_does_not_get_its_shards_back() {
     for seed in seeds(0..20) {
         let mut world = World::new(seed, 3, 12);
         world.cluster.partition(&[world.pids[0]]);
-        world.run(2_500 + seed * 50);
+        world.run(3_330 + seed * 50);
         world.cluster.network().heal();
         world.run(8_000);
         let is_lost = world.last(0) == Some(WorkerUpdate::Lost(ShardCause::NotRenewed));

@@ -23,7 +23,7 @@ struct Kind {
 }
 
 /// Add new kinds at the end: simultaneous actions run in this order.
-static KINDS: [Kind; 59] = [
+static KINDS: [Kind; 60] = [
     kind("crash", crash),
     kind("crash host", crash_host),
     kind("start", start),
@@ -87,6 +87,11 @@ static KINDS: [Kind; 59] = [
     kind("register", services::register),
     kind("services change", services::change),
     kind("services change again", services::change),
+    kind("drop streams", |swarm, dice| {
+        if let Some(pid) = victim(swarm, dice) {
+            swarm.cluster.drop_streams(pid);
+        }
+    }),
 ];
 
 const fn kind(name: &'static str, apply: fn(&mut Swarm, &mut Dice)) -> Kind {

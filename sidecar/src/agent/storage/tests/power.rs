@@ -125,7 +125,7 @@ fn committed_writes_survive_a_power_failure_at_any_point() {
     };
     for seed in 0..20 {
         let mut dice = Dice::new(seed);
-        let first = image::fresh(&header).expect("made in memory");
+        let first = image::with_rows(&header, &[]).expect("made in memory");
         let disk = Recorder(Arc::new(Mutex::new((first.clone(), Vec::new()))));
         let database = image::builder().create_with_backend(disk.clone());
         let database = database.expect("it was just made");

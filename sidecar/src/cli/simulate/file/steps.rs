@@ -8,9 +8,10 @@ use toml::de::DeValue;
 
 use super::values::{self, Fields, Reader, percentage, probability, whole};
 use super::{NetworkDraft, network};
+use crate::cli::simulate::outage::OUTAGE;
 
 /// The values of `what`, in the order of the documentation.
-pub(super) const ACTIONS: [&str; 17] = [
+pub(super) const ACTIONS: [&str; 18] = [
     "crash",
     "crash-host",
     "restart",
@@ -21,6 +22,7 @@ pub(super) const ACTIONS: [&str; 17] = [
     "block-prober",
     "starve",
     "loss",
+    "outage",
     "partition",
     "cut",
     "partial-partition",
@@ -167,6 +169,10 @@ impl Parameters {
         match word {
             "crash-host" => Fault::CrashHost,
             "pause" => Fault::Pause,
+            "outage" => {
+                reader.require(fields, "step", "lasts", "\"1500ms\"");
+                OUTAGE
+            }
             "block" => Fault::Block,
             "block-prober" => Fault::BlockProber,
             "partition" => Fault::Partition,

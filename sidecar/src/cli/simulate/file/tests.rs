@@ -109,7 +109,7 @@ rings = 2
     let config = settings::merge_protocol(&[&draft.settings], &mut Vec::new());
     let mut wanted = muster_swim::Config::wan();
     wanted.rings = 2;
-    assert_eq!(config, wanted);
+    assert_eq!(config.config, wanted);
 }
 
 #[test]
@@ -175,6 +175,7 @@ fn every_fault_can_be_written_in_a_file() {
         let more = match word {
             "starve" => "late = \"10ms\"",
             "loss" => "outgoing = \"80%\"",
+            "outage" => "lasts = \"1s\"",
             "network" => "network = { loss = 0.1 }",
             "cut" | "partial-partition" => "others = 2",
             "clock-rate" => "rate = \"-1%\"",
@@ -185,7 +186,7 @@ fn every_fault_can_be_written_in_a_file() {
             "[[step]]\nat = \"1s\"\nwhat = {word:?}\nwhom = 1\n{more}\n"
         ));
         let what = steps(&draft).remove(0).what;
-        assert_eq!(what.as_str(), word);
+        assert_eq!(what.as_str(), if word == "outage" { "loss" } else { word });
         // This match is exhaustive, so a new fault does not compile until it is listed here.
         let is_here = match what {
             Fault::Crash
@@ -204,7 +205,7 @@ fn every_fault_can_be_written_in_a_file() {
             | Fault::ResetStreams
             | Fault::ClockRate(_)
             | Fault::ClockJump(_)
-            | Fault::Network(_) => ACTIONS.len() == 17,
+            | Fault::Network(_) => ACTIONS.len() == 18,
         };
         assert!(is_here);
     }
@@ -343,8 +344,9 @@ fn errors_name_the_line_column_field_and_valid_values() {
         (
             &format!("{step}\"crash-hosts\""),
             "4:8: what is \"crash-hosts\", but must be one of crash, crash-host, restart, leave, \
-             join, pause, block, block-prober, starve, loss, partition, cut, partial-partition, \
-             reset-streams, clock-rate, clock-jump, network; did you mean \"crash-host\"?",
+             join, pause, block, block-prober, starve, loss, outage, partition, cut, \
+             partial-partition, reset-streams, clock-rate, clock-jump, network; did you mean \
+             \"crash-host\"?",
         ),
         (
             &format!("{step}\"pause\"\nlate = \"1s\""),

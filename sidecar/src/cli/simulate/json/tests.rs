@@ -7,7 +7,7 @@ use super::super::results::tests::{scenario, summary};
 use super::*;
 
 fn document(columns: &[(&str, &Summary)]) -> Value {
-    let (config, outcomes) = (Config::wan(), [outcome()]);
+    let (config, outcomes) = (Config::wan().into(), [outcome()]);
     let columns: Vec<Column<'_>> = columns
         .iter()
         .map(|(name, summary)| Column {

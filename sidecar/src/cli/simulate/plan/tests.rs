@@ -60,7 +60,7 @@ fn protocols_of_the_papers_are_simulation_presets() {
     let file = file_of("preset = 'swim'");
     let path = file.path().display().to_string();
     let plan = super::tests::plan(&["crash", "--compare", &path]).expect("a valid plan");
-    let (_, compared) = plan.compared.expect("it was requested");
+    let (_, compared, _) = plan.compared.expect("it was requested");
     assert_eq!(compared.config, Config::swim());
 }
 
@@ -135,7 +135,7 @@ fn compared_columns_run_the_same_scenario() {
     let patient = file_of("preset = \"wan\"\n");
     let path = patient.path().display().to_string();
     let both = plan(&["crash", "--preset", "local", "--compare", &path]).expect("a valid plan");
-    let (name, other) = both.compared.expect("it was requested");
+    let (name, other, _) = both.compared.expect("it was requested");
     assert!(path.ends_with(&name));
     assert_eq!(both.scenario.config, Config::local());
     assert_eq!(

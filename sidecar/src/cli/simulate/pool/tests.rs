@@ -109,6 +109,7 @@ fn invalid_scenario_returns_its_error() {
     let none = quiet(0);
     let options = RunOptions::default();
     let job = |scenario, seed| Job {
+        settings: None,
         scenario,
         seed,
         options,
@@ -129,6 +130,7 @@ fn the_number_of_threads_changes_no_outcome() {
     let scenario = quiet(4);
     let jobs: Vec<Job<'_>> = (1..=6)
         .map(|seed| Job {
+            settings: None,
             scenario: &scenario,
             seed,
             options: RunOptions::default(),

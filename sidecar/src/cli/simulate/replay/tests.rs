@@ -11,6 +11,7 @@ fn scenario(name: &str, members: usize) -> Scenario {
 
 fn timeline(scenario: &Scenario, seed: u64) -> Vec<String> {
     let job = Job {
+        settings: None,
         scenario,
         seed,
         options: RunOptions::default(),

@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use muster_swim::Config;
 use muster_swim::Time;
 use muster_swim::sim::scenario::{Fault, Series, Spread, Step, TrafficRates, Whom};
 use muster_swim::sim::{Property, Violation};
@@ -101,11 +102,11 @@ fn settings_are_described_by_the_nearest_preset() {
         ..Config::wan()
     };
     assert_eq!(
-        described(&changed),
+        described(&changed.into()),
         "preset wan with period 2500ms, rings 2"
     );
     let mut lifeguard = Config::lifeguard();
     lifeguard.parts.pushes += 1;
-    let text = described(&lifeguard);
+    let text = described(&lifeguard.into());
     assert!(text.ends_with("with other protocol components"), "{text}");
 }

@@ -16,7 +16,7 @@ fn with<T>(
     columns: &[(&str, &Summary)],
     then: impl FnOnce(&Results<'_>) -> T,
 ) -> T {
-    let config = Config::lan();
+    let config = Config::lan().into();
     let columns: Vec<Column<'_>> = columns
         .iter()
         .map(|(name, summary)| Column {
@@ -318,7 +318,7 @@ fn steps_are_marked_unless_there_are_too_many() {
         };
         let columns = [Column {
             name: "default",
-            config: &scenario.config,
+            config: &scenario.config.clone().into(),
             summary: &seen,
             outcomes: &[],
         }];

@@ -9,7 +9,7 @@ use super::*;
 
 /// The lines of a table with these columns.
 fn lines_of(columns: &[(&str, &Summary)]) -> Vec<String> {
-    let config = Config::lan();
+    let config = Config::lan().into();
     let columns: Vec<Column<'_>> = columns
         .iter()
         .map(|(name, summary)| Column {

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::agreement::arbitration::{Arbitration, Order, ProbePlan, Report, Ruling};
-use crate::config::Config;
-use crate::history::{Finding, Reason};
+use crate::config::ProtocolSettings;
+use crate::history::{Finding, Impairment, Reason};
 use crate::members::{Instance, Name};
 use crate::state::Silence;
 use crate::time::Time;
@@ -93,8 +93,10 @@ pub(super) const INSTANCE: Instance = Instance(1);
 impl Bench {
     /// Creates members from `n0000` up. The first is the coordinator, and the first `voters` vote.
     pub(super) fn new(members: usize, voters: usize) -> Bench {
+        // The scenarios in `swim/tests` cover the wait for the end of an outage.
+        let settings = ProtocolSettings::default().with_outage_tolerance(Duration::ZERO);
         Bench {
-            arbitration: Arbitration::new(&Config::lan(), &name(0), Time::ZERO),
+            arbitration: Arbitration::new(&settings, &name(0), Time::ZERO),
             now: Time::ZERO,
             members: (0..members).map(name).collect(),
             voters,
@@ -288,14 +290,18 @@ impl Bench {
     /// Simulates a brief gap in the lease, with the same voters afterwards.
     pub(super) fn recheck_cases(&mut self, now: Time) {
         let voters: Vec<Name> = (0..self.voters).map(name).collect();
-        self.arbitration.recheck_cases(&voters, now);
+        self.arbitration.recheck_cases(&voters, Duration::ZERO, now);
         self.drain();
     }
 
     /// Simulates a view that marks the member as degraded.
     pub(super) fn degraded_in_view(&mut self, number: usize) {
-        self.arbitration
-            .on_degraded(&name(number), INSTANCE, self.now);
+        self.arbitration.on_degraded(
+            &name(number),
+            INSTANCE,
+            Some(Impairment::Disputed),
+            self.now,
+        );
         self.drain();
     }
 

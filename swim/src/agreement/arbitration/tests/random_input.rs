@@ -243,7 +243,7 @@ impl Monkey {
             Step::Admitted { subject } => self.arbitration.on_admitted(&name(*subject), now),
             Step::Degraded { subject, instance } => {
                 self.arbitration
-                    .on_degraded(&name(*subject), Instance(*instance), now);
+                    .on_degraded(&name(*subject), Instance(*instance), None, now);
             }
             Step::Candidate {
                 subject,
@@ -254,7 +254,10 @@ impl Monkey {
                 let _ = (self.arbitration).on_candidate(&name(*subject), instance, *removals, now);
             }
             Step::Wait { millis } => self.wait(Duration::from_millis(*millis)),
-            Step::LeaseGap => self.arbitration.recheck_cases(&[name(0), name(1)], now),
+            Step::LeaseGap => {
+                self.arbitration
+                    .recheck_cases(&[name(0), name(1)], Duration::from_secs(1), now)
+            }
             Step::Sleep { millis } => {
                 self.now = now + Duration::from_millis(*millis);
                 self.arbitration.handle_timeout(self.now);
@@ -347,7 +350,7 @@ proptest! {
         steps in prop::collection::vec(any_step(), 1..200),
         helpful in any::<bool>(),
     ) {
-        let arbitration = Arbitration::new(&Config::lan(), &name(0), Time::ZERO);
+        let arbitration = Arbitration::new(&Config::lan().into(), &name(0), Time::ZERO);
         let (now, asked) = (Time::ZERO, Vec::new());
         let mut monkey = Monkey { arbitration, now, asked, helpful, members: 12, fewest: 12 };
         for step in &steps {

@@ -178,10 +178,7 @@ fn a_voter_catches_up_after_a_long_outage() {
 
 #[test]
 fn a_voter_outside_the_configuration_cannot_join_it() {
-    let settings = ConsensusSettings {
-        lease: LEASE,
-        durable: true,
-    };
+    let settings = settings(LEASE);
     let stranger = Voter {
         id: VoterId(77),
         ..voter(1)

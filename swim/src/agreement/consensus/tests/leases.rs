@@ -8,9 +8,14 @@ use omnipaxos::messages::sequence_paxos::PaxosMsg;
 
 use super::*;
 use crate::agreement::consensus::lease::Leases;
-use crate::agreement::longest_lock_lease;
+use crate::agreement::consensus::lock_leases::LockLeases;
 
 const INSTANCE: Instance = Instance(1);
+
+fn leases_of(voters: usize, silence: Duration, now: Time) -> Leases {
+    let lock_leases = LockLeases::new(settings(LEASE).locks, Duration::ZERO, now);
+    Leases::new((LEASE, silence), voters, lock_leases, now)
+}
 
 fn is_prepare(message: &ConsensusMessage) -> bool {
     matches!(message, ConsensusMessage::Log(PaxosMsg::Prepare(_)))
@@ -48,7 +53,7 @@ fn campaign_among(cluster: &mut Cluster, number: u64, side: &[u64]) {
 fn a_grant_blocks_other_candidates_until_it_expires() {
     let now = Time::from_nanos(1_000_000_000);
     let (end, promised) = (now + LEASE, ballot(5, 2));
-    let mut leases = Leases::new(LEASE, 3, Duration::ZERO, now);
+    let mut leases = leases_of(3, Duration::ZERO, now);
     assert!(
         leases.may_promise(ballot(6, 3), promised, now),
         "nothing is granted"
@@ -78,7 +83,7 @@ fn a_grant_ends_with_the_process_that_it_was_given_to() {
     let now = Time::from_nanos(1_000_000_000);
     let promised = ballot(5, 2);
     let newer = Instance(INSTANCE.0 + 1);
-    let mut leases = Leases::new(LEASE, 3, Duration::ZERO, now);
+    let mut leases = leases_of(3, Duration::ZERO, now);
     assert_eq!(leases.on_ask((promised, newer), true, now), Some(LEASE));
     let soon = now + ms(5);
     assert!(
@@ -98,7 +103,7 @@ fn a_grant_ends_with_the_process_that_it_was_given_to() {
 fn a_shorter_grant_does_not_cut_an_earlier_one_short() {
     let now = Time::from_nanos(1_000_000_000);
     let promised = ballot(5, 2);
-    let mut leases = Leases::new(LEASE, 3, Duration::ZERO, now);
+    let mut leases = leases_of(3, Duration::ZERO, now);
     leases.on_ask((promised, INSTANCE), true, now);
     leases.set_grant_length(LEASE / 4);
     let soon = now + ms(5);
@@ -130,7 +135,7 @@ fn an_election_starts_immediately_when_the_leaders_process_exits() {
 #[test]
 fn a_candidate_gets_one_grant_and_then_others_have_their_turn() {
     let now = Time::from_nanos(1_000_000_000);
-    let mut leases = Leases::new(LEASE, 3, Duration::ZERO, now);
+    let mut leases = leases_of(3, Duration::ZERO, now);
     let mut ask = |held, at| leases.on_ask((ballot(5, 2), INSTANCE), held, at);
     assert_eq!(ask(false, now), Some(LEASE));
     assert_eq!(
@@ -155,7 +160,7 @@ fn a_candidate_gets_one_grant_and_then_others_have_their_turn() {
 fn grants_overlap_even_if_the_voters_are_out_of_phase() {
     let (now, step) = (Time::from_nanos(1_000_000_000), LEASE / 16);
     for late in (0..32).flat_map(|second| (0..32).map(move |third| [0, second, third])) {
-        let new = |from| (from, Leases::new(LEASE, 7, Duration::ZERO, now));
+        let new = |from| (from, leases_of(7, Duration::ZERO, now));
         let mut voters = late.map(new);
         let together = (0..128).any(|round| {
             let granted = voters.each_mut().map(|(from, leases)| {
@@ -192,7 +197,7 @@ fn a_leader_that_hears_nobody_is_replaced() {
 fn a_restarted_voter_supports_only_the_voter_that_it_promised() {
     let now = Time::from_nanos(1_000_000_000);
     let promised = ballot(5, 2);
-    let mut leases = Leases::new(LEASE, 3, LEASE, now);
+    let mut leases = leases_of(3, LEASE, now);
     let last = Time::from_nanos((now + LEASE).as_nanos() - 1);
     assert!(!leases.may_promise(ballot(6, 3), promised, last));
     assert!(leases.may_promise(ballot(6, 3), promised, now + LEASE));
@@ -210,7 +215,7 @@ fn a_restarted_voter_supports_only_the_voter_that_it_promised() {
 #[test]
 fn a_lease_counts_from_its_request_and_lasts_as_long_as_the_shortest_grant() {
     let now = Time::from_nanos(1_000_000_000);
-    let mut leases = Leases::new(LEASE, 5, Duration::ZERO, now);
+    let mut leases = leases_of(5, Duration::ZERO, now);
     let round = leases.ask(1, ballot(5, 1), now);
     let later = now + ms(500);
     leases.on_grant(2, round, LEASE, later);
@@ -479,7 +484,7 @@ fn the_next_leader_knows_when_all_lock_leases_expire() {
         cluster.separate(&[old], &[next]);
         cluster.run_for(4 * LEASE + ms(after * 20));
         let ends = cluster.lock_deadline(old).expect("it lends");
-        let longest = longest_lock_lease(LEASE);
+        let longest = settings(LEASE).locks.longest();
         assert!((longest / 2..=longest).contains(&ends.since(cluster.now)));
         let (died, gone) = (cluster.now, Instance(cluster.node(old).instance));
         cluster.crash(old);

@@ -214,9 +214,43 @@ fn any_message() -> impl Strategy<Value = Message> {
         (seq, any::<u32>()).prop_map(|(seq, next_ms)| Message::BeatAck { seq, next_ms }),
     ];
     prop_oneof![
-        plain,
-        agreement::any_message().prop_map(Message::Coordinator)
+        4 => plain,
+        4 => agreement::any_message().prop_map(Message::Coordinator),
+        1 => any_call_part().prop_map(|part| Message::Call(Box::new(part))),
     ]
+}
+
+fn any_call_part() -> impl Strategy<Value = crate::wire::CallPart> {
+    use crate::wire::{CallPart, PartKind, Route};
+    let name = |text| crate::members::Name::new(text).unwrap();
+    let routes = vec![Route::Direct, Route::To(name("a")), Route::From(name("b"))];
+    let kinds = vec![
+        PartKind::Answer,
+        PartKind::Change(name("muster.locks")),
+        PartKind::Renewal(name("muster.shards")),
+    ];
+    let (route, kind) = (prop::sample::select(routes), prop::sample::select(kinds));
+    let bytes = prop::collection::vec(0u8..4, 0..8);
+    let all = (
+        route,
+        kind,
+        any_instance(),
+        0u64..4,
+        (0u8..3, 0u8..3),
+        bytes,
+    );
+    all.prop_map(
+        |(route, kind, session, number, (index, count), bytes)| CallPart {
+            route,
+            kind,
+            session,
+            number,
+            hash: xxhash_rust::xxh3::xxh3_64(&bytes).to_le_bytes(),
+            index,
+            count,
+            bytes,
+        },
+    )
 }
 
 fn any_frame() -> impl Strategy<Value = Frame> {
