@@ -77,8 +77,8 @@ fn an_outage_costs_nothing_below_the_tolerance_and_a_verdict_above_it() {
         ("1900ms", "dead in 0 of 3 outages", "keeps its locks"),
         ("6s", "dead in 3 of 3 outages", "loses its locks"),
     ] {
-        let run = simulate(&["--outage", lasts, "--members", "8", "--seeds", "3"]);
-        let text = stdout(&run);
+        let text =
+            stdout(muster(&["simulate", "--members=8", "--seeds=3"]).args(["--outage", lasts]));
         assert!(text.contains(verdicts) && text.contains(locks), "{text}");
     }
 }
