@@ -232,6 +232,9 @@ pub const REMOVALS: usize = 1024;
 /// reaches it. A roster beyond it is rejected, so the counters never overflow.
 pub const VIEWS: u64 = 1 << 53;
 
+/// The highest epoch to which a cluster skips ahead. Its tokens are still exact in JSON.
+pub const EPOCHS: u64 = VIEWS / 1_000_000;
+
 /// The highest configuration number and generation in a roster.
 pub const CONFIGURATIONS: u32 = 1 << 31;
 

@@ -70,6 +70,11 @@ impl CatchUpState {
         self.tags.get(name) == Some(&LineageTag::of(lineage))
     }
 
+    /// The history that this member last advertised, if it is recorded.
+    pub(super) fn tag_of(&self, name: &Name) -> Option<LineageTag> {
+        self.tags.get(name).copied()
+    }
+
     /// Whether a pull is in progress, or the last one was too recent to start another.
     fn is_throttled(&self, pause: Duration, now: Time) -> bool {
         let recent = self.last.is_some_and(|last| now.since(last) < pause);
@@ -174,6 +179,9 @@ const PUSHED_CUTS: usize = 4;
 /// The minimum interval between pulls from members of another history.
 const FOREIGN_PULL_INTERVAL: Duration = Duration::from_secs(2);
 
+/// For how many periods a conflict is reported after the last message from the other cluster.
+const CONFLICT_PERIODS: u32 = 50;
+
 impl Replica {
     /// Handles the history, view and quorum age that another member advertises in a header.
     pub(crate) fn on_outlook(
@@ -192,6 +200,11 @@ impl Replica {
             return;
         }
         if theirs.lineage != self.tag() {
+            if let Some((other, heard)) = &mut self.conflict
+                && LineageTag::of(*other) == theirs.lineage
+            {
+                *heard = cx.now;
+            }
             let pause = if self.history.is_some() {
                 FOREIGN_PULL_INTERVAL
             } else {
@@ -269,12 +282,10 @@ impl Replica {
         shown.any(|(name, tag)| !tag.is_none() && present(name))
     }
 
-    /// Whether a member outside the view may belong to another history, which it would not leave.
-    pub(super) fn may_be_of_another_history(&self, name: &Name, cx: &Surroundings<'_>) -> bool {
-        let alone = self.roster().is_none_or(is_alone);
-        let shown = self.catch_up_state.tags.get(name);
-        let free = |tag: &LineageTag| tag.is_none() || *tag == self.tag();
-        alone && *name != cx.me.name && !shown.is_some_and(free)
+    /// The conflicting history, unless its members have been silent for long.
+    pub(super) fn conflict(&self, cx: &Surroundings<'_>) -> Option<Lineage> {
+        let (other, heard) = self.conflict?;
+        (cx.now.since(heard) < cx.config.period * CONFLICT_PERIODS).then_some(other)
     }
 
     /// Starts a pull, unless one is in progress or was too recent. Returns whether it did.
@@ -414,7 +425,7 @@ impl Replica {
             let later = their > our;
             let gives_up = self.quorum(cx) != Quorum::Held && theirs.head.view > ours.head.view;
             if later && !gives_up {
-                self.conflict = Some(their);
+                self.conflict = Some((their, cx.now));
             }
             later && gives_up
         } else if let Some(prefers) = self.prefers(&theirs, cx) {
@@ -422,7 +433,7 @@ impl Replica {
         } else {
             let meeting = meet(ours, &theirs);
             if meeting == Meeting::Conflict {
-                self.conflict = Some(their);
+                self.conflict = Some((their, cx.now));
             }
             meeting == Meeting::Yields
         };

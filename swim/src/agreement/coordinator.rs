@@ -87,9 +87,8 @@ impl Replica {
             return false;
         }
         let idle = self.voting.as_ref().is_some_and(|voting| voting.is_idle());
-        let is_due = !self.is_leader(cx) || self.wants_epoch;
+        let is_due = !self.is_leader(cx) || self.epochs.is_wanted();
         if idle && is_due {
-            self.wants_epoch = false;
             return self.take_the_lead(cx);
         }
         if !self.continue_term(cx) && self.is_leader(cx) {
@@ -155,6 +154,7 @@ impl Replica {
                     term.next_review = cx.now;
                 }
                 term.newcomers.remove(name);
+                term.prospects.forget(name);
                 term.stopped.remove(name);
                 term.admitted.insert(name.clone(), cx.now);
                 term.arbitration.on_admitted(name, cx.now);
@@ -199,11 +199,13 @@ impl Replica {
         let window = term.window.filter(|_| idle).map(|window| window.until);
         let absent = (!term.absent.is_empty()).then_some(term.next_review);
         let voters = term.voters_checked.until.filter(|_| idle);
+        let epoch = (idle && self.epochs.is_wanted()).then_some(cx.now);
         let arbitration = term.arbitration.poll_timeout();
         let next = [
             window,
             absent,
             voters,
+            epoch,
             arbitration,
             term.flapping.poll_timeout(),
         ]
@@ -252,6 +254,8 @@ impl Replica {
             held.is_some_and(|(_, instance, _)| roster.is_condemned(name.as_str(), instance));
         let since = self.term.as_ref().map_or(cx.now, |term| term.since);
         let unheard_of = cx.now.since(since) >= UNKNOWN_MEMBER_WAIT;
+        let is_present = matches!(held, Some((Status::Alive | Status::Suspect, ..)));
+        let is_ahead = is_present && self.pass_abandoned_epoch(name, cx);
         let mut absent = false;
         match (held, standing) {
             (Some((Status::Alive | Status::Suspect, instance, _)), Some(standing))
@@ -259,7 +263,7 @@ impl Replica {
             (Some((Status::Alive | Status::Suspect, ..)), _) if condemned => {}
             (Some((status @ (Status::Alive | Status::Suspect), instance, returns)), standing) => {
                 let removals = removals.unwrap_or(0);
-                if self.may_be_of_another_history(name, cx) {
+                if self.may_be_of_another_history(name, standing.is_some(), cx) {
                     absent = true;
                 } else if status == Status::Alive {
                     // Keep reviewing a returning member: arbitration may drop it as unreachable,
@@ -305,7 +309,10 @@ impl Replica {
             (Some((Status::Unreachable | Status::Left, ..)) | None, None) => {}
         }
         if let Some(term) = &mut self.term {
-            if absent {
+            if !is_present {
+                term.prospects.forget(name);
+            }
+            if absent || is_ahead {
                 term.absent.insert(name.clone());
             } else {
                 term.absent.remove(name);

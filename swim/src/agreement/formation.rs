@@ -18,11 +18,12 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::epochs::vacancy;
 use super::surroundings::{Context, Listing, SeedHosts, Surroundings};
 use super::{Output, Replica, Timer};
-use crate::history::{Epoch, Leader, Lineage, Roster, Voter, VoterId};
+use crate::history::{Epoch, Lineage, Roster, Voter, VoterId};
 use crate::lifecycle::Lifecycle;
-use crate::members::{Instance, Name, NameHash, Status};
+use crate::members::{Name, NameHash, Status};
 use crate::time::Time;
 use crate::wire::CoordinatorMessage;
 
@@ -313,15 +314,15 @@ impl Replica {
             id: self.voter,
         };
         let mut roster = Roster::genesis(lineage, founder);
-        if self.history.is_some() {
-            // Epochs continue from those of the cluster that this one replaces.
-            roster.head.leader = Some(Leader {
-                epoch: self.epoch().max(Epoch::first(cx.me.instance)),
-                coordinator: cx.me.name.clone(),
-                instance: Instance(0),
-            });
+        let is_first = self.history.is_none();
+        let clock = self.epochs.wall_clock(cx);
+        let epoch = self.epochs.take_from_clock(clock).max(self.epoch().next());
+        // Without a leader, the first epoch follows from the time at which this process started.
+        if !is_first || epoch != Epoch::first(cx.me.instance) {
+            roster.head.leader = Some(vacancy(epoch, cx));
         }
         self.adopt(roster, cx);
+        self.epochs.first = is_first.then_some(epoch);
         self.partners = partners;
         self.schedule_work();
     }

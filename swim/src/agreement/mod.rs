@@ -18,6 +18,7 @@ mod catch_up;
 mod configuration;
 mod consensus;
 mod coordinator;
+mod epochs;
 mod failure_reports;
 mod flapping;
 mod formation;

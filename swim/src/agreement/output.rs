@@ -44,6 +44,8 @@ pub(crate) enum Output {
     },
     /// Start an ordinary probe of a member.
     Probe { name: Name },
+    /// Ping a member, only to see the header of its ack.
+    Ping { name: Name },
     /// Ask a member for its protocol version.
     AskProtocol { name: Name },
     /// Resolve the seeds again.

@@ -1,22 +1,25 @@
-//! Checks that a member belongs to this cluster's history before it becomes a voter.
+//! Checks that a member belongs to this cluster's history, before it is admitted or may vote.
 //!
-//! Two clusters that meet share their member lists, but keep their own histories. A voter slot for
-//! a member of the other one would only lower the fault tolerance (design: Voters).
+//! Two clusters that meet share their member lists, but keep their own histories. A member of the
+//! other one does not obey this cluster's verdicts or locks (design: Voters).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::surroundings::Context;
+use super::{Output, Replica};
+use crate::history::is_alone;
 use crate::members::Name;
 use crate::time::Time;
 use crate::wire::LineageTag;
 
-/// How often a prospective voter is probed until it has answered.
+/// How often a member is asked until it has answered.
 pub(super) const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// After this long without an answer, other members are preferred.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// The members that the coordinator has considered as new voters.
+/// The members that the coordinator has considered as new members or voters.
 #[derive(Debug, Default)]
 pub(crate) struct Prospects(BTreeMap<Name, Prospect>);
 
@@ -25,7 +28,7 @@ struct Prospect {
     since: Time,
     probed: Option<Time>,
     /// The history on its last datagram.
-    history: LineageTag,
+    history: Option<LineageTag>,
 }
 
 /// What is known of a member's history.
@@ -40,11 +43,17 @@ pub(super) enum Check {
 impl Prospects {
     pub(super) fn check(&self, name: &Name, ours: LineageTag, now: Time) -> Check {
         match self.0.get(name) {
-            Some(prospect) if prospect.history == ours => Check::Confirmed,
-            Some(prospect) if !prospect.history.is_none() => Check::Foreign,
+            Some(prospect) if prospect.history == Some(ours) => Check::Confirmed,
+            Some(prospect) if prospect.history.is_some_and(|of| !of.is_none()) => Check::Foreign,
             Some(prospect) if now.since(prospect.since) >= PATIENCE => Check::Unanswered,
             Some(_) | None => Check::Pending,
         }
+    }
+
+    /// Whether the member has shown that it is in no history yet.
+    fn is_free(&self, name: &Name) -> bool {
+        let shown = self.0.get(name).and_then(|prospect| prospect.history);
+        shown.is_some_and(LineageTag::is_none)
     }
 
     /// Starts or continues the check of a member. Returns whether to probe it now.
@@ -52,7 +61,7 @@ impl Prospects {
         let prospect = self.0.entry(name.clone()).or_insert(Prospect {
             since: now,
             probed: None,
-            history: LineageTag::NONE,
+            history: None,
         });
         let is_due = prospect.probed.is_none_or(|at| at + PROBE_INTERVAL <= now);
         if is_due {
@@ -61,13 +70,50 @@ impl Prospects {
         is_due
     }
 
-    /// Records the history on a datagram. Returns whether that is news about a prospective voter.
+    /// Records the history on a datagram. Returns whether that is news about a prospect.
     pub(super) fn observe(&mut self, from: &str, history: LineageTag) -> bool {
         let prospect = self.0.get_mut(from);
-        prospect.is_some_and(|known| std::mem::replace(&mut known.history, history) != history)
+        prospect.is_some_and(|known| known.history.replace(history) != Some(history))
     }
 
     pub(super) fn forget(&mut self, name: &Name) {
         self.0.remove(name);
+    }
+}
+
+impl Replica {
+    /// Whether an instance outside the view may belong to another history. If so, it is asked.
+    ///
+    /// A member that does not answer, or `replaces` one of the view, gets the benefit of the doubt
+    /// unless another cluster is known to exist.
+    pub(super) fn may_be_of_another_history(
+        &mut self,
+        name: &Name,
+        replaces: bool,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        let (ours, is_wary) = (self.tag(), self.conflict(cx).is_some());
+        if *name == cx.me.name {
+            return false;
+        }
+        if self.roster().is_none_or(is_alone) {
+            // With a second member, this history could no longer yield.
+            let shown = self.catch_up_state.tag_of(name);
+            return !shown.is_some_and(|tag| tag.is_none() || tag == ours);
+        }
+        let Some(term) = self.term.as_mut().filter(|_| is_wary || !replaces) else {
+            return false;
+        };
+        match term.prospects.check(name, ours, cx.now) {
+            Check::Confirmed => return false,
+            Check::Unanswered if !is_wary => return false,
+            Check::Pending if !is_wary && term.prospects.is_free(name) => return false,
+            Check::Pending => term.next_review = term.next_review.min(cx.now + PROBE_INTERVAL),
+            Check::Foreign | Check::Unanswered => {}
+        }
+        if term.prospects.consider(name, cx.now) {
+            self.emit(Output::Ping { name: name.clone() });
+        }
+        true
     }
 }

@@ -109,7 +109,7 @@ impl Replica {
                 Role::NonVoting
             },
             voters,
-            conflict: agreed.conflict,
+            conflict: agreed.conflict(cx),
             memory_failed: agreed.saves.failed,
         }
     }

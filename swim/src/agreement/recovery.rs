@@ -3,13 +3,14 @@
 
 use super::Replica;
 use super::api::{Quorum, RecoverError};
+use super::epochs::vacancy;
 use super::surroundings::{Context, Surroundings};
-use crate::history::{Epoch, Leader, View, Voter, VoterId};
+use crate::history::{Epoch, View, Voter, VoterId};
 use crate::members::{Name, Status};
 
-/// How far views and epochs skip ahead, to pass anything that the lost voters may have committed.
-/// It is multiplied by the member's position in the view, so that independent recoveries in two
-/// parts of a cluster do not use the same numbers.
+/// How far views skip ahead, to pass anything that the lost voters may have committed. It is
+/// multiplied by the member's position in the view, so that independent recoveries in two parts of
+/// a cluster do not use the same numbers. Epochs skip as far if the clock is of no use.
 const JUMP: u64 = 1000;
 
 impl Replica {
@@ -41,14 +42,14 @@ impl Replica {
         // Even if this node knows of no coordinator, there may have been one.
         let instances = cx.members.iter().map(|held| held.statement.record.instance);
         let latest = instances.max().unwrap_or(cx.me.instance);
-        let leader = head.leader.get_or_insert(Leader {
-            epoch: Epoch::first(latest),
-            coordinator: cx.me.name.clone(),
-            instance: latest,
-        });
-        leader.epoch.0 = leader.epoch.0.saturating_add(jump);
-        // No instance is 0, so whoever leads next must commit a new epoch.
-        leader.instance.0 = 0;
+        let known = head.leader.as_ref().map(|leader| leader.epoch);
+        let known = known.unwrap_or(Epoch::first(latest));
+        let clock = self.epochs.wall_clock(cx);
+        let epoch = match self.epochs.take_from_clock(clock) {
+            epoch if epoch > known.next() => epoch,
+            _ => Epoch(known.0.saturating_add(jump)).next(),
+        };
+        head.leader = Some(vacancy(epoch, cx));
         // The other members are removed on the operator's authority, because a lone survivor has no
         // witnesses to confirm their failure.
         let standings = roster.standings().iter();
@@ -78,7 +79,7 @@ impl Replica {
         // A voter that has moved to another cluster does not count, although it responds. One in a
         // later generation of this history does count, because this node will follow it.
         let ours = roster.head.lineage.family;
-        let other = self.conflict.filter(|other| other.family != ours);
+        let other = self.conflict(cx).filter(|other| other.family != ours);
         let votes = |voter: &&Voter| {
             if other.is_some_and(|other| self.catch_up_state.advertised(other, &voter.name)) {
                 return false;

@@ -9,6 +9,7 @@ use super::api::Memory;
 use super::catch_up::CatchUpState;
 use super::configuration::Voting;
 use super::coordinator::Term;
+use super::epochs::Epochs;
 use super::failure_reports::PendingReports;
 use super::formation::Founding;
 use super::handover::Handover;
@@ -70,13 +71,10 @@ pub(crate) struct Replica {
     pub(super) announced_lost: bool,
     /// The epoch for which [`Output::Decides`] was emitted, while this node still decides.
     pub(super) announced_epoch: Option<Epoch>,
-    /// The first epoch of this history, if this node applied the cut that started it.
-    pub(super) first_epoch: Option<Epoch>,
-    /// Whether this coordinator should commit a new epoch for itself.
-    pub(super) wants_epoch: bool,
+    pub(super) epochs: Epochs,
     pub(super) floor: ProtocolFloor,
-    /// A conflicting history under the same cluster name, if one was seen.
-    pub(super) conflict: Option<Lineage>,
+    /// A conflicting history under the same cluster name, and when a member of it was last heard.
+    pub(super) conflict: Option<(Lineage, Time)>,
     /// Members that an operator abandoned in a recovery. They are removed when this node's term
     /// starts.
     pub(super) abandoned: Vec<Name>,
@@ -113,8 +111,7 @@ impl Replica {
             quorum_heard: None,
             announced_lost: false,
             announced_epoch: None,
-            first_epoch: None,
-            wants_epoch: false,
+            epochs: Epochs::new(now),
             floor: ProtocolFloor::default(),
             conflict: None,
             abandoned: Vec::new(),

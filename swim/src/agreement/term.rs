@@ -10,7 +10,7 @@ use super::prospects::Prospects;
 use super::surroundings::{Context, Surroundings};
 use super::voter_slots::VotersChecked;
 use super::{Arbitration, Output, Replica, Timer, nominal_lease};
-use crate::history::{Change, Cut, Epoch, Leader};
+use crate::history::Change;
 use crate::members::{Instance, Name, Status};
 use crate::time::Time;
 
@@ -27,9 +27,7 @@ pub(crate) struct LockLimits {
     pub(crate) until: Time,
     /// When all lock leases granted by earlier coordinators have expired.
     pub(crate) former_until: Time,
-    /// In a cluster's first epoch, the microsecond within the second at which this process started.
-    /// It separates the tokens of a node that lost its storage and restarted within that second,
-    /// and so has the same epoch.
+    /// Where the tokens of this epoch begin.
     pub(crate) micros: u64,
 }
 
@@ -55,7 +53,7 @@ impl Replica {
     pub(crate) fn lock_limits(&self, cx: &Surroundings<'_>) -> Option<LockLimits> {
         let term = self.term.as_ref().filter(|_| self.decides(cx))?;
         let until = self.voting.as_ref()?.consensus.lock_deadline(cx.now)?;
-        let is_first = self.first_epoch == Some(term.epoch);
+        let is_first = self.epochs.first == Some(term.epoch);
         Some(LockLimits {
             since: term.since,
             until,
@@ -63,17 +61,8 @@ impl Replica {
                 true => term.since,
                 false => term.earlier_locks_end.max(term.since),
             },
-            micros: match is_first {
-                true => cx.me.instance.micros(),
-                false => 0,
-            },
+            micros: self.epochs.first_token(term.epoch),
         })
-    }
-
-    /// Asks the voters to commit a new epoch for this coordinator.
-    pub(super) fn begin_epoch(&mut self) {
-        self.wants_epoch = true;
-        self.schedule_work();
     }
 
     pub(super) fn leads(&self, cx: &Surroundings<'_>) -> bool {
@@ -87,29 +76,6 @@ impl Replica {
         leader.is_some_and(|leader| {
             leader.coordinator == cx.me.name && leader.instance == cx.me.instance
         })
-    }
-
-    pub(super) fn take_the_lead(&mut self, cx: &mut Context<'_>) -> bool {
-        let Some(roster) = self.roster() else {
-            return false;
-        };
-        let before = roster.head.leader.as_ref();
-        let first = || Epoch::first(cx.me.instance);
-        let leader = Leader {
-            epoch: before.map_or_else(first, |leader| leader.epoch.next()),
-            coordinator: cx.me.name.clone(),
-            instance: cx.me.instance,
-        };
-        let cut = Cut {
-            leader: Some(leader),
-            ..Cut::default()
-        };
-        self.propose(cut, cx)
-    }
-
-    /// The current epoch, or zero if there is none yet.
-    pub(crate) fn epoch(&self) -> Epoch {
-        self.roster().map_or(Epoch(0), |roster| roster.epoch())
     }
 
     /// Pauses the term while there is no lease, which is usually a brief gap during a change of

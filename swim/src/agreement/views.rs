@@ -87,7 +87,7 @@ impl Replica {
         let is_first = history.roster().head.leader.is_none();
         let transitions = history.apply((Arc::clone(cut), *signature), bytes, cx.now);
         if let Some(leader) = cut.leader.as_ref().filter(|_| is_first) {
-            self.first_epoch = Some(leader.epoch);
+            self.epochs.first = Some(leader.epoch);
         }
         for transition in transitions.iter() {
             self.on_transition(transition, cx);
@@ -132,6 +132,7 @@ impl Replica {
             if let (Some(_), Some(old)) = (self.voting.take(), &before) {
                 self.left = Some((old.head.lineage, old.head.view));
             }
+            self.epochs.on_new_history(self.epoch(), roster.epoch());
             self.term = None;
             self.quorum_heard = None;
             self.since = cx.now;

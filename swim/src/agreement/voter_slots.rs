@@ -251,6 +251,7 @@ impl Replica {
             && term.prospects.observe(from, history)
         {
             term.voters_checked = VotersChecked::default();
+            term.review.extend(Name::new(from));
             self.set_timer(Timer::Govern, cx.now, cx);
         }
     }

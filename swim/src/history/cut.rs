@@ -38,7 +38,7 @@ pub struct Epoch(pub u64);
 const INSTANCES_PER_S: u64 = 1_000_000;
 
 impl Epoch {
-    /// The first epoch of a cluster that this instance formed.
+    /// The first epoch of a history that begins at this Unix time in microseconds.
     pub(crate) fn first(founder: Instance) -> Epoch {
         Epoch(founder.0 / INSTANCES_PER_S).next()
     }
@@ -47,6 +47,10 @@ impl Epoch {
     #[must_use]
     pub fn next(self) -> Epoch {
         Epoch(self.0.saturating_add(1))
+    }
+
+    pub(crate) fn previous(self) -> Epoch {
+        Epoch(self.0.saturating_sub(1))
     }
 }
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use super::cut::{Change, Cut, Lineage};
+use super::cut::{Change, Cut, Epoch, Lineage};
 use super::evidence::{Evidence, Reason};
 use super::roster::{Roster, Transition};
 use super::roster_cache::RosterCache;
@@ -27,6 +27,8 @@ pub(crate) struct History {
     /// Why members are marked as degraded. Only the cut says that, so it is unknown for the marks
     /// of a whole roster.
     impairments: BTreeMap<Name, Impairment>,
+    /// The epochs before and after the last cut that skipped some.
+    skipped: Option<(Epoch, Epoch)>,
 }
 
 /// What is wrong with a member that the view marks as degraded (design: Outages).
@@ -91,6 +93,7 @@ impl History {
             bytes: 0,
             files: VecDeque::new(),
             impairments: BTreeMap::new(),
+            skipped: None,
         }
     }
 
@@ -106,6 +109,7 @@ impl History {
         self.rosters.share(&mut self.roster);
         self.cuts.clear();
         self.impairments.clear();
+        self.skipped = None;
         self.bytes = 0;
     }
 
@@ -119,6 +123,14 @@ impl History {
 
     pub(crate) fn view(&self) -> View {
         self.roster.head.view
+    }
+
+    /// The epoch that the current one replaced, if known, and otherwise the number before it.
+    pub(crate) fn previous_epoch(&self) -> Epoch {
+        match self.skipped {
+            Some((from, to)) if to == self.roster.epoch() => from,
+            Some(_) | None => self.roster.epoch().previous(),
+        }
     }
 
     /// The recently decided cases about a member, newest first.
@@ -167,6 +179,7 @@ impl History {
         bytes: &Arc<[u8]>,
         now: Time,
     ) -> Arc<[Transition]> {
+        let before = self.roster.epoch();
         let (cut, transitions) = self.rosters.apply(&mut self.roster, cut, bytes);
         let view = self.view();
         for change in &cut.changes {
@@ -194,6 +207,13 @@ impl History {
             if self.files.len() > limits::FILES {
                 self.files.pop_front();
             }
+        }
+        if before != Epoch(0) && self.roster.epoch() > before.next() {
+            // A member of a release before 0.4 rejects this cut. It gets the roster instead.
+            self.skipped = Some((before, self.roster.epoch()));
+            self.cuts.clear();
+            self.bytes = 0;
+            return transitions;
         }
         self.bytes += bytes.len();
         self.cuts.push_back(((cut, signature), bytes.len()));

@@ -282,7 +282,7 @@ impl Roster {
         let voters = cut.voters.as_ref();
         let before = self.head.leader.as_ref();
         let last = |leader: &Leader| match before {
-            Some(before) => before.epoch.next(),
+            Some(before) => before.epoch.next().max(Epoch(limits::EPOCHS)),
             None => Epoch::first(leader.instance),
         };
         leader.is_none_or(|leader| leader.epoch <= last(leader))

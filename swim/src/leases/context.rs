@@ -26,6 +26,8 @@ pub(crate) struct LeaseContext<'a> {
 #[derive(Clone, Debug)]
 pub(crate) struct Leading {
     pub(crate) epoch: Epoch,
+    /// The epoch that this one replaced.
+    pub(crate) previous: Epoch,
     pub(crate) limits: LockLimits,
 }
 
@@ -43,6 +45,7 @@ impl LeaseContext<'_> {
         let leader = cx.coordinator();
         let leading = cx.agreed.lock_limits(&cx.around()).map(|limits| Leading {
             epoch: cx.agreed.epoch(),
+            previous: cx.agreed.previous_epoch(),
             limits,
         });
         LeaseContext {

@@ -41,7 +41,7 @@ impl Tenure {
     /// Advances to the current epoch if there was no other coordinator in between. Otherwise the
     /// table is out of date, and the result is false.
     pub(crate) fn continues(&mut self, leading: &Leading) -> bool {
-        if self.epoch.next() == leading.epoch && !self.is_handed_over {
+        if self.epoch == leading.previous && !self.is_handed_over {
             (self.epoch, self.tokens) = (leading.epoch, 0);
         }
         self.epoch == leading.epoch

@@ -377,6 +377,9 @@ pub(crate) struct Ledgers {
     reservations: BTreeMap<LedgerId, Reservation>,
     /// Apps that were attached to an earlier instance of this member.
     resumed: BTreeMap<Attachment, Resumed>,
+    /// Ledgers without an app that ended with an earlier instance of this process. The next write
+    /// of each fails.
+    lost: BTreeSet<Name>,
     /// Ledgers of earlier instances that are still to be deleted, keyed by their successors.
     replaced: BTreeMap<LedgerId, Replaced>,
     stopping: Option<Stopping>,
@@ -542,15 +545,19 @@ impl Ledgers {
     /// This process continues as a new instance. Its own ledgers are closed, and the copies that it
     /// holds are discarded, because their writers may have written newer versions.
     pub(crate) fn handle_new_instance(&mut self, cx: &mut Context<'_>) {
-        for (_, own) in std::mem::take(&mut self.own) {
-            self.refuse_writes(own.waiting, &LedgerError::Closed);
-        }
+        let own = std::mem::take(&mut self.own);
         self.held.clear();
         self.held_bytes = 0;
         self.refills.clear();
         self.confirmed = None;
         self.reservations.clear();
         self.restart_claims(cx);
+        for (id, own) in own {
+            if own.has_unaware_writer() {
+                self.remember_loss(id);
+            }
+            self.refuse_writes(own.waiting, &LedgerError::Closed);
+        }
     }
 
     /// Advances every operation that waits for other members.

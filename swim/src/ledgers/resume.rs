@@ -29,6 +29,9 @@ const STOP_DELAY: Duration = Duration::from_millis(300);
 /// The maximum number of claims in progress. Claims of ended apps pile up while there is no quorum.
 const MAX_CLAIMS: usize = 64;
 
+/// The maximum number of lost ledgers that wait for a write. Their writers may have exited.
+const MAX_LOST: usize = 1024;
+
 /// What an app must present to keep its ledger after its agent has restarted; see
 /// [`Node::resume_app`](crate::Node::resume_app).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -155,6 +158,17 @@ impl Ledgers {
         })
     }
 
+    /// This member was removed while the ledger `id` listed work, which others may take over.
+    pub(super) fn remember_loss(&mut self, id: LedgerId) {
+        if id.attachment != Attachment::default() {
+            let (earlier, state) = (Vec::new(), State::Closed);
+            self.resumed
+                .insert(id.attachment, Resumed { earlier, state });
+        } else if self.lost.insert(id.name) && self.lost.len() > MAX_LOST {
+            self.lost.pop_first();
+        }
+    }
+
     /// Checks that a write is meant for the current owner, `id`.
     ///
     /// An app that lost its ledger must learn of that before it writes the same jobs to a new one.
@@ -164,6 +178,10 @@ impl Ledgers {
         id: &LedgerId,
         new: &NewLedger,
     ) -> Result<(), LedgerError> {
+        let is_lost = id.attachment == Attachment::default() && self.lost.remove(&id.name);
+        if is_lost && new.instance.is_none() && !new.body.is_empty() {
+            return Err(LedgerError::Closed);
+        }
         let resumed = self.resumed.get_mut(&id.attachment);
         let earlier = resumed.iter().flat_map(|resumed| &resumed.earlier);
         let mut owners = earlier.copied().chain([(id.instance, id.attachment)]);

@@ -31,6 +31,8 @@ pub(super) struct Own {
     /// All members that may have some version of it.
     pub(super) holders: BTreeMap<Name, HolderState>,
     has_witnesses: bool,
+    /// Whether a write has failed because a reader closed it.
+    is_known_closed: bool,
     pub(super) waiting: Vec<Write>,
     /// When its app ended.
     pub(super) orphaned_at: Option<Time>,
@@ -78,9 +80,17 @@ impl Own {
             copies: usize::from(copy.copies).min(limits::LEDGER_COPIES),
             holders: holders.map(|one| (one.name.clone(), state(one))).collect(),
             has_witnesses: false,
+            is_known_closed: false,
             waiting: Vec::new(),
             orphaned_at: None,
         }
+    }
+
+    /// Whether it may list work, and no write has failed or is about to fail with `Closed`.
+    pub(super) fn has_unaware_writer(&self) -> bool {
+        let is_settled = |state: &HolderState| state.stored == self.version;
+        let is_empty = self.body.is_empty() && self.holders.values().all(is_settled);
+        self.orphaned_at.is_none() && self.waiting.is_empty() && !self.is_known_closed && !is_empty
     }
 
     pub(super) fn is_stored_anywhere(&self) -> bool {
@@ -164,6 +174,7 @@ impl Ledgers {
             copies: 0,
             holders: BTreeMap::new(),
             has_witnesses: false,
+            is_known_closed: false,
             waiting: Vec::new(),
             orphaned_at: None,
         });
@@ -433,6 +444,7 @@ impl Ledgers {
             }
             Ok(Response::Refused(Refusal::Closed)) => {
                 let waiting = std::mem::take(&mut own.waiting);
+                own.is_known_closed |= !waiting.is_empty();
                 self.refuse_writes(waiting, &LedgerError::Closed);
                 return;
             }

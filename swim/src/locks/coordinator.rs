@@ -37,7 +37,7 @@ impl Locks {
         let is_over = table.tenure.is_handed_over;
         let of_last = |last: &mut Inherited| {
             let is_ours = |held: &Held| Some(held.by.family) == cx.family;
-            last.epoch.next() == leading.epoch && last.held.iter().all(is_ours)
+            last.epoch == leading.previous && last.held.iter().all(is_ours)
         };
         if let Some(last) = self.inherited.take_if(of_last) {
             let ends = table.tenure.known_from;

@@ -31,6 +31,11 @@ impl Watching {
 }
 
 impl Locks {
+    /// Whether locks are watched, and their initial state has yet to arrive.
+    pub(crate) fn is_starting_watch(&self) -> bool {
+        self.watching.is_wanted && self.watching.seen.is_none()
+    }
+
     /// Starts or stops watching all locks.
     pub(crate) fn watch(&mut self, is_wanted: bool, cx: &mut LeaseContext<'_>) {
         if !is_wanted {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::agreement::LockTiming;
 use crate::config::ProtocolSettings;
+use crate::history::Epoch;
 
 /// A member's protocol version, and the settings that other members must know. Members of releases
 /// before 0.4 publish none, and neither does one whose tags leave no room.
@@ -13,7 +14,8 @@ pub(crate) struct Profile {
     protocol: u8,
     outage_tolerance_ms: u32,
     longest_lock_lease_ms: u32,
-    /// The three numbers, separated by commas. A later release may append more.
+    abandoned_epoch: Option<u64>,
+    /// The numbers, separated by commas. A later release may append more.
     text: Box<str>,
 }
 
@@ -22,11 +24,15 @@ impl Profile {
     pub(crate) const SINCE: u8 = 6;
 
     /// The profile of a member with these settings, which have been checked.
-    pub(crate) fn of(settings: &ProtocolSettings) -> Option<Arc<Profile>> {
+    pub(crate) fn of(
+        settings: &ProtocolSettings,
+        abandoned: Option<Epoch>,
+    ) -> Option<Arc<Profile>> {
         let protocol = settings.protocol;
         let tolerance = settings.outage_tolerance.as_millis();
         let lock_lease = LockTiming::of(settings).longest().as_millis();
-        let profile = Profile::parse(&format!("{protocol},{tolerance},{lock_lease}"))?;
+        let epoch = abandoned.map_or_else(String::new, |epoch| format!(",{epoch}"));
+        let profile = Profile::parse(&format!("{protocol},{tolerance},{lock_lease}{epoch}"))?;
         (profile.protocol >= Profile::SINCE && settings.parts.verdicts).then(|| Arc::new(profile))
     }
 
@@ -36,6 +42,7 @@ impl Profile {
             protocol: numbers.next()?.parse().ok()?,
             outage_tolerance_ms: numbers.next()?.parse().ok()?,
             longest_lock_lease_ms: numbers.next()?.parse().ok()?,
+            abandoned_epoch: numbers.next().and_then(|epoch| epoch.parse().ok()),
             text: text.into(),
         })
     }
@@ -46,6 +53,11 @@ impl Profile {
 
     pub(crate) fn outage_tolerance(&self) -> Duration {
         Duration::from_millis(self.outage_tolerance_ms.into())
+    }
+
+    /// The epoch of a history that the member has left. Its present one must pass that.
+    pub(crate) fn abandoned_epoch(&self) -> Option<Epoch> {
+        self.abandoned_epoch.map(Epoch)
     }
 
     /// The lease that the member, as a voter, assumes to be outstanding when it knows no better.

@@ -17,7 +17,7 @@ use crate::event::{AppDownCause, EventKind, MemberInfo, State};
 use crate::history::Verdict;
 use crate::members::{
     AppChange, AppError, AppHealth, Apps, Attachment, Ending, Instance, MANIFESTS_SINCE, MemberId,
-    Name, Profile, Record, ServiceError,
+    Name, Record, ServiceError,
 };
 
 /// A member with apps, before a change of the view.
@@ -174,7 +174,7 @@ impl Membership {
             .tags
             .with_summary(summary)
             .map_err(|_| ServiceError::NoRoom)?
-            .with_profile(Profile::of(cx.config));
+            .with_profile(cx.agreed.profile(cx.config));
         self.local_apps = draft;
         // The record of a leaving member is final.
         if self.stays(cx) && (&self.me.apps, &self.me.tags) != (&self.local_apps.apps, &tags) {

@@ -9,9 +9,7 @@ use crate::agreement::Input as ToReplica;
 use crate::effect::{Change, Priority, ToDetection, ToParticipation};
 use crate::event::{AppDownCause, EventKind, RemovedCause};
 use crate::lifecycle::Lifecycle;
-use crate::members::{
-    Apps, Incarnation, Instance, Name, Profile, Rank, Record, Statement, Status, Tags,
-};
+use crate::members::{Apps, Incarnation, Instance, Name, Rank, Record, Statement, Status, Tags};
 use crate::updates::Notice;
 use crate::wire::Message;
 
@@ -29,13 +27,23 @@ impl Membership {
     /// The record of a leaving member is final.
     pub(crate) fn set_tags(&mut self, tags: Tags, cx: &mut Context<'_>) {
         let tags = self.me.tags.replaced_by(&tags);
-        if let Ok(tags) = tags.map(|tags| tags.with_profile(Profile::of(cx.config)))
+        if let Ok(tags) = tags.map(|tags| tags.with_profile(cx.agreed.profile(cx.config)))
             && self.stays(cx)
             && self.me.tags != tags
         {
             self.me.tags = tags;
             self.publish(self.me.incarnation.next(), cx);
             self.report_own(EventKind::Updated, cx);
+        }
+    }
+
+    /// Publishes the profile, if it has changed.
+    pub(super) fn refresh_profile(&mut self, cx: &mut Context<'_>) {
+        let profile = cx.agreed.profile(cx.config);
+        let tags = self.me.tags.clone().with_profile(profile);
+        if self.stays(cx) && self.me.tags != tags {
+            self.me.tags = tags;
+            self.publish_urgently(cx);
         }
     }
 

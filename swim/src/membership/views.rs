@@ -74,6 +74,7 @@ impl Membership {
         self.on_new_view(cx);
         cx.emit(Change::Coordinator);
         if adopted.new_lineage {
+            self.refresh_profile(cx);
             cx.emit(ToReplica::SaveHistory);
         }
     }

@@ -10,6 +10,7 @@ use crate::effect::{
     ToReplication, WitnessRequest,
 };
 use crate::event::EventKind;
+use crate::members::{NameHash, Record};
 use crate::queue;
 use crate::transport::StreamEvent;
 use crate::wire::Message;
@@ -129,6 +130,14 @@ impl Node {
                 })));
             }
             Output::Probe { name } => self.queue(ToDetection::Probe(name)),
+            Output::Ping { name } => {
+                let mut cx = context!(self);
+                if let Some(&Record { instance, addr, .. }) = cx.record(&name) {
+                    let (seq, target) = (cx.next_seq(), instance);
+                    let to = (NameHash::of(name.as_str()), addr);
+                    cx.send(to, Message::Ping { seq, target });
+                }
+            }
             Output::AskProtocol { name } => self.queue(Recheck::Member(name)),
             Output::ResolveSeeds => self.queue(ToParticipation::ResolveSeeds),
             Output::Applied(applied) => {

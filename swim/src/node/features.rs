@@ -705,6 +705,22 @@ impl Node {
         self.on_leases(now, |shards: &mut Shards, cx| shards.watch(is_wanted, cx));
     }
 
+    /// Whether [`Node::watch_locks`] or [`Node::watch_shards`] still waits for the coordinator's
+    /// initial state. Until that has arrived, a change may go unreported.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
+    /// node.watch_locks(true, now);
+    /// drain(&mut node);
+    /// assert!(!node.is_starting_watch(), "this member is the coordinator");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn is_starting_watch(&self) -> bool {
+        self.features.get::<Locks>().is_starting_watch()
+            || self.features.get::<Shards>().is_starting_watch()
+    }
+
     /// The next change of shard owners. See the example of [`Node::watch_shards`].
     #[must_use]
     pub fn poll_shard_change(&mut self) -> Option<ShardChange> {

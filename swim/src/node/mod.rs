@@ -208,7 +208,7 @@ impl Node {
             addr: identity.addr,
             instance: identity.instance,
             incarnation: Incarnation::default(),
-            tags: identity.tags.with_profile(Profile::of(&config)),
+            tags: identity.tags.with_profile(Profile::of(&config, None)),
             voter: memory.id(),
             returns: 0,
             apps: Apps::default(),

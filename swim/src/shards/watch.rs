@@ -73,6 +73,11 @@ impl Watching {
 }
 
 impl Shards {
+    /// Whether shards are watched, and their initial state has yet to arrive.
+    pub(crate) fn is_starting_watch(&self) -> bool {
+        self.watching.is_wanted && !self.watching.is_current
+    }
+
     /// Starts or stops watching all groups.
     pub(crate) fn watch(&mut self, is_wanted: bool, cx: &mut LeaseContext<'_>) {
         if !is_wanted {

@@ -125,16 +125,16 @@ fn killing_a_tenth_of_the_members_causes_little_traffic() {
 }
 
 /// Each dead member has eight witnesses in each of two inquiries, and each witness has many
-/// suspicions to gossip.
+/// suspicions to gossip. Between the inquiries, the coordinator probes it four times a second.
 #[test]
 fn powering_off_a_tenth_of_the_hosts_causes_little_traffic() {
-    assert!(received_when_a_tenth_ends(Cluster::crash_host, secs(4)) < 2 * 40_000);
+    assert!(received_when_a_tenth_ends(Cluster::crash_host, secs(4)) < 100_000);
 }
 
 /// Kills 30 of 300 members with `end`, and returns the most bytes that a survivor receives while
 /// they are removed.
 fn received_when_a_tenth_ends(end: fn(&mut Cluster, Pid), within: Duration) -> u64 {
-    let mut cluster = Cluster::new(1, options());
+    let mut cluster = Cluster::new(seeds(1..2)[0], options());
     let pids = cluster.grow(300, Launch::numbered);
     must(&mut cluster, secs(60), "all agree", Cluster::is_unanimous);
     cluster.run_for(secs(10));

@@ -219,6 +219,31 @@ fn a_leaving_member_hands_over_a_thousand_ledgers() {
 }
 
 #[test]
+fn a_writer_learns_of_a_takeover_on_its_next_write_however_late() {
+    for (seed, is_app) in [(1, false), (2, true)] {
+        let (mut cluster, pids) = agreed(seed, 5);
+        if is_app {
+            cluster.attach(pids[1], "web").expect("the name is free");
+        }
+        write(&mut cluster, pids[1], new(b"job 1", 2)).expect("all members are up");
+        let of = of(&cluster, pids[1]);
+        cluster.partition(&pids[1..2]);
+        cluster.run_for(secs(10));
+        assert_eq!(read(&mut cluster, pids[0], &of), Ok(b"job 1".to_vec()));
+        drop_it(&mut cluster, pids[0], &of).expect("it is orphaned");
+        cluster.network().heal();
+        cluster.run_for(secs(600));
+        let mut next = |body: &[u8]| write(&mut cluster, pids[1], new(body, 2)).map(drop);
+        assert_eq!(next(b"job 1, job 2"), Err(LedgerError::Closed));
+        if is_app {
+            assert_eq!(next(b"job 2"), Err(LedgerError::Closed));
+            assert_eq!(next(b""), Ok(()));
+        }
+        assert_eq!(next(b"job 2"), Ok(()));
+    }
+}
+
+#[test]
 fn an_app_that_ends_leaves_its_ledger_behind() {
     let (mut cluster, pids) = agreed(5, 4);
     let attachment = cluster.attach(pids[1], "web").expect("the name is free");

@@ -14,6 +14,7 @@ mod clones;
 mod outages;
 pub(crate) mod programs;
 mod resume;
+mod tokens;
 
 fn leads() -> Name {
     Name::new("leads").expect("a valid name")

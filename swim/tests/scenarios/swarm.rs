@@ -262,6 +262,7 @@ impl Swarm {
         self.converge(secs(60), "all still agree");
         if self.config.parts.verdicts {
             assert!(self.cluster.is_unanimous(), "all still have the same view");
+            self.check_epochs();
         }
         self.check_quiet();
         services::check(self);
@@ -270,6 +271,23 @@ impl Swarm {
         }
         outsiders::rotate(self);
         self.cluster.check();
+    }
+
+    /// Tokens derive from epochs, so no member may have seen a higher epoch in another history.
+    fn check_epochs(&self) {
+        let up = self.cluster.up();
+        let is_older = |pid: &Pid| self.cluster.launched(*pid).config.protocol < 6;
+        if up.iter().any(is_older) {
+            return;
+        }
+        for pid in up {
+            let current = self.cluster.node(pid).mark().map(|mark| mark.epoch);
+            let seen = self.cluster.events(pid).iter().map(|event| event.epoch);
+            assert!(
+                seen.max() <= current,
+                "the epoch of {pid:?} went back to {current:?}"
+            );
+        }
     }
 
     fn start_those(&mut self, which: impl Fn(usize) -> bool) {

@@ -536,7 +536,7 @@ fn a_lost_quorum_can_be_recovered_manually() {
             Cluster::is_unanimous,
         );
         let after = cluster.node(left[1]).agreement(cluster.clock(left[1]));
-        assert!(after.epoch.0 > agreement.epoch.0 + 999 && after.view.0 > agreement.view.0 + 999);
+        assert!(after.epoch > agreement.epoch.next() && after.view.0 > agreement.view.0 + 999);
         assert_eq!(
             event_times(&cluster, left[1], left[1], "quorum-regained", Time::ZERO).len(),
             1
@@ -633,6 +633,7 @@ fn two_separate_recoveries_give_different_histories_and_epochs() {
             },
         );
         rebuild(&mut cluster, &few);
+        cluster.run_for(secs(1));
         rebuild(&mut cluster, &most[..1]);
         must(
             &mut cluster,
@@ -644,12 +645,13 @@ fn two_separate_recoveries_give_different_histories_and_epochs() {
             },
         );
         let epoch = |pid: Pid| cluster.node(pid).mark().map(|mark| mark.epoch);
-        assert_ne!(epoch(few[0]), epoch(most[0]));
+        assert!(epoch(few[0]) < epoch(most[0]));
         assert_ne!(lineage(&cluster, few[0]), lineage(&cluster, most[0]));
         cluster.network().heal();
+        // Each member contacts one random lost member in 30 s, and half of those are dead.
         must(
             &mut cluster,
-            secs(60),
+            secs(600),
             "one side reports a conflict",
             |cluster| {
                 [few[0], most[0]].iter().any(|pid| {

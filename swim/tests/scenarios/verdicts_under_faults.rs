@@ -402,6 +402,15 @@ fn two_clusters_that_meet_stay_separate_and_report_a_conflict() {
             let voters = cluster.node(*pid).agreement(cluster.clock(*pid)).voters;
             assert_eq!(voters.len(), 3, "seed {seed}, member {at}: {voters:?}");
         }
+        for (at, pid) in pids.iter().enumerate() {
+            let admitted = cluster.node(*pid).standings().map(|of| &of.name);
+            let own = pids[at / 3 * 3..][..3].iter();
+            let own = own.map(|pid| &cluster.launched(*pid).name);
+            assert!(
+                admitted.eq(own),
+                "seed {seed}: member {at} has admitted others"
+            );
+        }
         // Neither cluster applies the other's cuts, although they have the same numbers.
         cluster.crash(pids[5]);
         cluster.run_for(secs(20));
@@ -413,6 +422,12 @@ fn two_clusters_that_meet_stay_separate_and_report_a_conflict() {
             pids.iter()
                 .all(|pid| quorum(&cluster, *pid) == Quorum::Held)
         );
+        // The operator dissolves the second cluster.
+        pids.drain(3..).for_each(|pid| cluster.crash(pid));
+        must(&mut cluster, secs(300), "the conflict is over", |cluster| {
+            let shown = |pid: &Pid| cluster.node(*pid).agreement(cluster.clock(*pid)).conflict;
+            pids.iter().all(|pid| shown(pid).is_none())
+        });
     }
 }
 

@@ -107,8 +107,8 @@ impl Context {
             return problem;
         }
         let detail = format!(
-            "the ledger of {app:?} was offered for takeover while the agent restarted; abandon \
-             the work in it, then write an empty ledger or create a new attachment"
+            "the ledger of {app:?} was offered for takeover while the agent restarted or was \
+             cut off; abandon the work in it, then write an empty ledger or create a new attachment"
         );
         Problem::new(Kind::Closed, detail)
     }

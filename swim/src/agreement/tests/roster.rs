@@ -289,7 +289,8 @@ fn a_cut_whose_numbers_jump_cannot_follow() {
     let cases = [
         (None, None, true),
         (Some(2), None, true),
-        (Some(3), None, false),
+        (Some(3), None, true),
+        (Some(limits::EPOCHS + 1), None, false),
         (Some(u64::MAX), None, false),
         (None, Some(3), true),
         (None, Some(2), false),
@@ -297,7 +298,7 @@ fn a_cut_whose_numbers_jump_cannot_follow() {
         (None, Some(u32::MAX), false),
         (Some(2), Some(3), true),
         (Some(2), Some(5), false),
-        (Some(5), Some(3), false),
+        (Some(u64::MAX), Some(3), false),
     ];
     for (epoch, configuration, follows) in cases {
         let cut = with(epoch, configuration);

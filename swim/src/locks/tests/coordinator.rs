@@ -41,6 +41,7 @@ impl Coordinator {
             cx.family = Some(requester().family);
             cx.leading = Some(Leading {
                 epoch: EPOCH,
+                previous: EPOCH.previous(),
                 limits: LockLimits {
                     since: Time::ZERO,
                     until: self.now + longest_lock_lease(self.lease),

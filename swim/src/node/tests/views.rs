@@ -261,6 +261,8 @@ fn a_member_known_only_by_gossip_is_admitted_after_the_first() {
     node.receive(&first, Message::Gossip, &records);
     node.wait(ms(300));
     assert!(node.is_in_view("a"));
+    assert!(!node.is_in_view("b"), "it is first asked for its history");
+    node.wait(ms(1_200));
     assert!(
         node.is_in_view("b"),
         "it need not have sent anything itself"

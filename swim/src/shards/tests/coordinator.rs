@@ -41,6 +41,7 @@ impl Coordinator {
             cx.family = Some(requester().family);
             cx.leading = Some(Leading {
                 epoch: self.epoch,
+                previous: self.epoch.previous(),
                 limits: LockLimits {
                     since: Time::ZERO,
                     until: self.now + LEASE,

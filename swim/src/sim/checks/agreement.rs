@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use hashbrown::HashMap;
 
+use super::epochs::EpochCheck;
 use super::voter_logs::Logs;
 use super::{Findings, Property, Violation};
 use crate::event::{Event, EventKind};
@@ -25,8 +26,8 @@ pub(in crate::sim) struct AgreementCheck {
     last: BTreeMap<Lineage, (View, Epoch)>,
     /// The last mark seen at each process.
     shown: BTreeMap<Pid, Mark>,
-    /// The first and last view seen in each epoch, across all generations of a history.
-    terms: BTreeMap<(u64, Epoch), (View, View)>,
+    /// The first and last view seen in each epoch of a history.
+    terms: BTreeMap<(Lineage, Epoch), (View, View)>,
     /// The view that removed each instance.
     removed_in: BTreeMap<(Lineage, Name, Instance), View>,
     /// When a voter last had a route to each other voter.
@@ -36,6 +37,7 @@ pub(in crate::sim) struct AgreementCheck {
     /// The processes that were acting as coordinator when they were last checked.
     deciding: BTreeSet<Pid>,
     logs: Logs,
+    epochs: EpochCheck,
 }
 
 impl AgreementCheck {
@@ -58,8 +60,12 @@ impl AgreementCheck {
                 text,
             });
         };
+        self.epochs.on_step(pid, node, read);
         if let Some(mark) = node.mark() {
             let me = node.identity();
+            if self.shown.get(&pid) != Some(&mark) {
+                self.epochs.on_mark(pid, mark.lineage, mark.epoch, read);
+            }
             if let Some(before) = self.shown.get(&pid).filter(|of| of.lineage != mark.lineage) {
                 self.logs.leave(pid, before.lineage);
             }
@@ -120,6 +126,9 @@ impl AgreementCheck {
         let Some(mark) = self.shown.get(&pid) else {
             return;
         };
+        if let Some(text) = self.epochs.on_deciding(mark.lineage, mark.epoch) {
+            report(Property::EpochsNeverRepeat, text);
+        }
         let last = self.last.get(&mark.lineage).map(|(view, _)| *view);
         if last > Some(mark.view) {
             let text = format!(
@@ -273,18 +282,17 @@ impl AgreementCheck {
                 report(Property::OneDecider, text);
             }
         }
-        let family = lineage.family;
-        let term = self.terms.entry((family, epoch)).or_insert((view, view));
+        let term = self.terms.entry((lineage, epoch)).or_insert((view, view));
         *term = (term.0.min(view), term.1.max(view));
         let (first, last) = *term;
-        let mut before = self.terms.range(..(family, epoch)).rev();
-        let mut after = self.terms.range((family, epoch.next())..);
+        let mut before = self.terms.range(..(lineage, epoch)).rev();
+        let mut after = self.terms.range((lineage, epoch.next())..);
         let overlaps = before
             .next()
-            .is_some_and(|((of, _), (_, end))| *of == family && *end >= first)
+            .is_some_and(|((of, _), (_, end))| *of == lineage && *end >= first)
             || after
                 .next()
-                .is_some_and(|((of, _), (start, _))| *of == family && *start <= last);
+                .is_some_and(|((of, _), (start, _))| *of == lineage && *start <= last);
         if overlaps {
             let text = format!(
                 "epoch {epoch} covers views {first} to {last}, which overlaps another epoch"
@@ -305,6 +313,7 @@ impl AgreementCheck {
     pub(in crate::sim) fn on_end(&mut self, pid: Pid) {
         self.deciding.remove(&pid);
         self.shown.remove(&pid);
+        self.epochs.on_end(pid);
         self.routes.retain(|(of, _), _| *of != pid);
         self.asked.retain(|(of, _), _| *of != pid);
     }

@@ -6,6 +6,7 @@
 
 mod agreement;
 mod apps;
+mod epochs;
 mod isolation;
 mod liveness;
 #[cfg(test)]
@@ -163,7 +164,7 @@ impl Property {
                  decrease."
             }
             Property::EpochsNeverRepeat => {
-                "Each epoch covers consecutive views, and a later view never has an earlier epoch."
+                "A later view never has an earlier epoch, and neither does a later history."
             }
             Property::NothingForgotten => {
                 "The coordinator knows every view that any member has seen, and a majority of the \

@@ -1,0 +1,126 @@
+//! Tokens increase from one history to the next (design: Epochs).
+
+use muster_swim::Quorum;
+
+use super::*;
+use crate::verdicts::agreed_with;
+
+/// Acquires and releases the lock.
+fn token(cluster: &mut Cluster, pid: Pid) -> Token {
+    let lock = cluster.lock(pid, new(None)).expect("a valid request");
+    let token = until_held(cluster, pid, lock, 20_000).expect("the lock is free");
+    cluster.unlock(pid, lock);
+    cluster.run_for(ms(100));
+    token
+}
+
+fn recover_alone(cluster: &mut Cluster, pid: Pid) {
+    let survivors = [cluster.launched(pid).name.clone()];
+    let mut seconds = 0..60;
+    while cluster.recover(pid, &survivors).is_err() {
+        seconds.next().expect("the quorum is lost within a minute");
+        cluster.run_for(secs(1));
+    }
+}
+
+/// Starts a member that forms its own cluster and grants the lock, and joins it to `seed`.
+fn merge_a_younger_cluster(cluster: &mut Cluster, seed: Pid) -> Token {
+    let alone = cluster.launch(Launch::numbered(20));
+    let token = token(cluster, alone);
+    let addr = cluster.launched(seed).addr.to_string();
+    cluster.join(alone, &[addr]);
+    must(cluster, secs(30), "all agree", Cluster::is_unanimous);
+    token
+}
+
+#[test]
+fn tokens_increase_after_a_merge_and_held_locks_stay_held() {
+    for seed in seeds(0..10) {
+        let (mut cluster, pids) = agreed(seed, 5);
+        cluster.run_for(secs(60));
+        let other = NewLock {
+            name: Name::new("other").expect("a valid name"),
+            ..new(None)
+        };
+        let held = cluster.lock(pids[3], other.clone()).expect("it is valid");
+        until_held(&mut cluster, pids[3], held, 5_000).expect("the lock is free");
+        let waits = cluster.lock(pids[4], other).expect("it is valid");
+
+        let alone = cluster.launch(Launch::numbered(20));
+        let before = token(&mut cluster, alone);
+        let addr = cluster.launched(pids[1]).addr.to_string();
+        cluster.join(alone, &[addr]);
+        assert_eq!(read_for(&mut cluster, &pids[3..4], 10_000), []);
+        assert!(cluster.is_unanimous(), "seed {seed}");
+        assert_eq!(until_held(&mut cluster, pids[4], waits, 10), None);
+        assert!(token(&mut cluster, pids[2]) > before, "seed {seed}");
+        cluster.check();
+    }
+}
+
+#[test]
+fn epochs_are_skipped_only_when_no_member_of_an_earlier_release_is_left() {
+    let (mut cluster, pids) = agreed_with(1, 4, |at| {
+        let mut launch = if at == 3 {
+            non_voting(at)
+        } else {
+            Launch::numbered(at)
+        };
+        if at == 3 {
+            launch.config.protocol = 5;
+        }
+        launch
+    });
+    cluster.run_for(secs(60));
+    let before = merge_a_younger_cluster(&mut cluster, pids[1]);
+    cluster.run_for(secs(10));
+    assert!(token(&mut cluster, pids[2]) < before);
+    cluster.crash(pids[3]);
+    cluster.run_for(secs(10));
+    assert!(token(&mut cluster, pids[2]) > before);
+}
+
+#[test]
+fn tokens_increase_over_two_recoveries_and_a_new_formation() {
+    for seed in seeds(0..6) {
+        let (mut cluster, mut pids) = agreed_with(seed, 3, Launch::numbered);
+        pids.rotate_left(seed as usize % 3);
+        cluster.run_for(secs(5));
+        let mut tokens = vec![token(&mut cluster, pids[0])];
+        cluster.crash(pids[0]);
+        cluster.crash(pids[1]);
+        recover_alone(&mut cluster, pids[2]);
+        tokens.push(token(&mut cluster, pids[2]));
+        cluster.crash(pids[2]);
+        let repaired = cluster.restart(pids[0]);
+        recover_alone(&mut cluster, repaired);
+        tokens.push(token(&mut cluster, repaired));
+        cluster.crash(repaired);
+        let new = cluster.launch(Launch::numbered(20));
+        tokens.push(token(&mut cluster, new));
+        assert!(tokens.is_sorted_by(|a, b| a < b), "seed {seed}: {tokens:?}");
+        cluster.check();
+    }
+}
+
+#[test]
+fn a_cluster_that_forms_long_after_its_founder_started_has_current_tokens() {
+    let mut cluster = Cluster::new(1, options());
+    let expecting = |at: usize| {
+        let mut launch = Launch::numbered(at).seed(Launch::numbered(0).addr);
+        launch.config.expect = 2;
+        launch
+    };
+    let founder = cluster.launch(expecting(0));
+    cluster.run_for(secs(30));
+    let earlier = cluster.launch(Launch::numbered(20));
+    let before = token(&mut cluster, earlier);
+    cluster.crash(earlier);
+    cluster.launch(expecting(1));
+    must(&mut cluster, secs(30), "it forms", |cluster| {
+        let agreement = cluster.node(founder).agreement(cluster.clock(founder));
+        agreement.quorum == Quorum::Held
+    });
+    assert!(token(&mut cluster, founder) > before);
+    cluster.check();
+}
