@@ -382,6 +382,43 @@ fn descendants_are_found_where_proc_belongs_to_another_pid_namespace() {
     assert!(report.contains("terminated sleep (pid "), "{report}");
 }
 
+/// Starts a server and two generations of its workers, none of them dumpable, and exits.
+const HIDES_ITSELF: &str = r#"
+import ctypes, os, signal, sys
+ctypes.CDLL(None).prctl(4, 0, 0, 0, 0)
+ready, done = os.pipe()
+if os.fork():
+    os.close(done)
+    sys.exit(len(os.read(ready, 1)))
+os.fork() or os.fork()
+def on_term(*_):
+    os.write(1, b"TERM\n")
+    os._exit(0)
+signal.signal(signal.SIGTERM, on_term if sys.argv[1] == "obeys" else signal.SIG_IGN)
+os.close(done)
+signal.pause()
+"#;
+
+#[test]
+fn descendants_are_terminated_although_proc_hides_them() {
+    let host = Host::new();
+    // The group 0 and CAP_SYS_PTRACE would each see all processes.
+    let hide = "mount -o remount,hidepid=2,gid=1 /proc && setpriv --bounding-set -sys_ptrace";
+    for (manner, terms) in [("obeys", 3), ("ignores", 0)] {
+        let line = format!(
+            "{hide} {} python3 -c \"$0\" {manner} 2>&1",
+            host.wrapper("lock")
+        );
+        let report = stdout(unshare("--pid --mount-proc").args(["sh", "-c", &line, HIDES_ITSELF]));
+        assert_eq!(
+            report.matches("a hidden process (pid ").count(),
+            3,
+            "{report}"
+        );
+        assert_eq!(report.matches("TERM\n").count(), terms, "{report}");
+    }
+}
+
 #[test]
 fn with_min_hold_a_short_job_runs_once() {
     let host = Host::new();

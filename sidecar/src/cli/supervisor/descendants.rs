@@ -1,10 +1,19 @@
 //! Finds the descendants of this process in `/proc`, by ancestry alone.
+//!
+//! With `hidepid`, `/proc` hides a process that is not dumpable even from its own user. Its
+//! parent's list of children still names it. Its own hidden children appear in this subreaper's
+//! list when it has exited.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, waitpid};
+use rustix::io::Errno;
+use rustix::process::{
+    Pid, Signal, WaitId, WaitIdOptions, WaitOptions, getpid, kill_process, test_kill_process,
+    waitid, waitpid,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::cli::table::printable;
@@ -21,9 +30,14 @@ pub(in crate::cli) struct Process {
     pid: i32,
     name: String,
     ignores_term: bool,
+    is_hidden: bool,
 }
 
 impl Process {
+    pub(super) fn is_hidden(&self) -> bool {
+        self.is_hidden
+    }
+
     pub(super) fn pid(&self) -> Pid {
         Pid::from_raw(self.pid).expect("only positive ids are listed")
     }
@@ -87,19 +101,30 @@ fn scan(except: &[Pid], seen: &mut BTreeSet<i32>) -> Vec<Process> {
     let (children, namespace) = (Children::open(own), Namespace::of(own));
     let mut found = Vec::new();
     let mut queue = children.of(own);
+    let scanned = LazyCell::new(Children::scan);
     while let Some(id) = queue.pop() {
-        let (Some(stat), Some(pid)) = (Stat::read(id), namespace.translate(id)) else {
+        let Some(pid) = namespace.translate(id) else {
             continue;
         };
         if except.contains(&pid) || !seen.insert(pid.as_raw_pid()) {
             continue;
         }
-        queue.extend(children.of(id));
+        let visible = Stat::read(id);
+        let is_hidden = visible.is_none();
+        let Some(stat) = visible.or_else(|| Stat::of_hidden(pid)) else {
+            continue;
+        };
+        queue.extend(if is_hidden {
+            scanned.of(id)
+        } else {
+            children.of(id)
+        });
         if stat.is_alive {
             found.push(Process {
                 pid: pid.as_raw_pid(),
                 name: stat.name,
                 ignores_term: stat.ignores_term,
+                is_hidden,
             });
         }
     }
@@ -189,6 +214,17 @@ impl Stat {
         Stat::parse(&fs::read(format!("/proc/{id}/stat")).ok()?)
     }
 
+    /// What is known without `/proc`, or `None` if the process is gone.
+    fn of_hidden(pid: Pid) -> Option<Stat> {
+        let peek = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        (test_kill_process(pid) != Err(Errno::SRCH)).then(|| Stat {
+            name: "a hidden process".to_owned(),
+            parent: 0,
+            is_alive: !matches!(waitid(WaitId::Pid(pid), peek), Ok(Some(_))),
+            ignores_term: false,
+        })
+    }
+
     /// The name may contain any byte, including spaces and parentheses.
     fn parse(bytes: &[u8]) -> Option<Stat> {
         let open = bytes.iter().position(|byte| *byte == b'(')?;
@@ -253,6 +289,7 @@ mod tests {
             pid: 3,
             name: "service".to_owned(),
             ignores_term: false,
+            is_hidden: false,
         };
         // Each script is a zombie by the time that its children are read.
         let mut scans = [&[1][..], &[1, 2], &[1, 2, 3], &[1, 2, 3]].into_iter();

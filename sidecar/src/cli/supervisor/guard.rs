@@ -96,6 +96,7 @@ pub(super) fn run() -> io::Result<()> {
         stop_deadline: Duration::ZERO,
         got_term: Vec::new(),
         terminated: BTreeMap::new(),
+        has_signalled_hidden: false,
         has_reported_unkillable: false,
     };
     if start.policy != Policy::Shard {
@@ -180,6 +181,7 @@ struct Guard {
     got_term: Vec<Pid>,
     /// The processes that the guard signalled after the command exited.
     terminated: BTreeMap<i32, Process>,
+    has_signalled_hidden: bool,
     has_reported_unkillable: bool,
 }
 
@@ -367,7 +369,8 @@ impl Guard {
     fn terminate(&mut self) -> Option<Duration> {
         let now = since_boot();
         let kill_at = self.kill_at.into_iter().chain(self.stop_by).min();
-        if self.term_at.is_none() && kill_at.is_none_or(|at| now < at) {
+        if self.term_at.is_none() && !self.has_signalled_hidden && kill_at.is_none_or(|at| now < at)
+        {
             // The last descendant to exit is a child, so SIGCHLD ends this wait.
             let lease = self.lease.filter(|_| !self.is_aborted);
             return kill_at
@@ -390,25 +393,33 @@ impl Guard {
             }
             None if is_cleaning_up && !self.is_aborted => {}
             None if self.term_at.take_if(|at| now >= *at).is_some() => {
-                for process in &alive {
-                    if !self.got_term.contains(&process.pid()) {
-                        self.got_term.push(process.pid());
-                        self.send(process, Signal::TERM);
-                    }
-                    // A stopped process cannot handle TERM.
-                    process.signal(Signal::CONT);
-                }
+                alive.iter().for_each(|one| self.send_term(one));
                 if self.stop_by.is_none() {
                     self.kill_at.get_or_insert(now + LEFTOVER_GRACE);
                 }
+            }
+            // These may have been out of sight, as children of a hidden process.
+            None if self.term_at.is_none() => {
+                let hidden = alive.iter().filter(|one| one.is_hidden());
+                hidden.for_each(|one| self.send_term(one));
             }
             None => {}
         }
         Some(now + RESCAN)
     }
 
+    fn send_term(&mut self, process: &Process) {
+        if !self.got_term.contains(&process.pid()) {
+            self.got_term.push(process.pid());
+            self.send(process, Signal::TERM);
+        }
+        // A stopped process cannot handle TERM.
+        process.signal(Signal::CONT);
+    }
+
     fn send(&mut self, process: &Process, signal: Signal) {
         process.signal(signal);
+        self.has_signalled_hidden |= process.is_hidden();
         if !self.was_running_at_abort {
             let pid = process.pid().as_raw_pid();
             self.terminated.insert(pid, process.clone());
