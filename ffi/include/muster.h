@@ -571,6 +571,29 @@ muster_status muster_client_lines(const muster_client *client,
                                   muster_error **error);
 
 /*
+ Like `muster_client_lines`, for `POST /v1/locks/...` or `POST /v1/shards/...`. A thread of
+ the library renews the lease, however slowly the program reads. Of consecutive renewals,
+ `muster_lines_next` returns only the last.
+ */
+muster_status muster_client_lease(const muster_client *client,
+                                  const char *path,
+                                  muster_lines **lines,
+                                  muster_error **error);
+
+/*
+ For a handle of `muster_client_lease`, returns the microseconds until the holder must begin
+ to stop its work, or 0. It knows of renewals that the program has not read. Any thread may
+ call it.
+ */
+uint64_t muster_lines_lease_left_us(const muster_lines *lines);
+
+/*
+ For a handle of `muster_client_lease`, lets the lease expire while the request stays open.
+ Call it when the work is told to stop because of a loss. Any thread may call it.
+ */
+void muster_lines_stop_renewing(const muster_lines *lines);
+
+/*
  Returns a descriptor that is readable when `muster_lines_next` can make progress. The handle
  owns it: do not read from it or close it. Returns -1 in a child after `fork`.
  */
@@ -683,12 +706,12 @@ muster_status muster_client_shards(const muster_client *client,
 
 /*
  Opens an event stream. It starts after the cursor `since`. If that is NULL or empty, it
- starts when the agent reads the request, which may be after this function has returned.
+ has begun when this function returns, which waits up to a second for the agent.
  Pass the cursor of a member list to get exactly the changes since that list.
  `types` is a comma-separated list of event types, or NULL for the default types. Free the
  stream with `muster_events_free`.
 
- Never blocks: if the agent cannot accept another connection now, the stream retries shortly.
+ If the agent cannot accept another connection now, the stream retries shortly.
  It also reconnects automatically, and resumes after the last event. If the agent restarted
  or events were lost, it returns an event of kind `MUSTER_KIND_RESET`.
 

@@ -3,7 +3,7 @@
 use std::os::fd::{AsFd, AsRawFd, RawFd};
 use std::sync::{Mutex, MutexGuard};
 
-use muster_client::{Canceller, Line, PendingLines, Request, ShardHandle};
+use muster_client::{Canceller, Line, PendingLines, RenewingLines, Request, ShardHandle};
 
 use crate::client::{Client, Response, check};
 use crate::failure::Failure;
@@ -13,25 +13,45 @@ use crate::origin::{CREATE_NEW, Origin};
 #[derive(Debug)]
 pub struct Lines {
     origin: Origin,
-    lines: Mutex<PendingLines>,
+    reader: Reader,
     descriptor: RawFd,
     canceller: Canceller,
     shards: Option<ShardHandle>,
 }
 
+#[derive(Debug)]
+enum Reader {
+    Program(Box<Mutex<PendingLines>>),
+    Thread(RenewingLines),
+}
+
 impl Lines {
     /// Sends a request without blocking. Fails with
     /// [`Status::Again`](crate::failure::Status::Again) if the agent's listen queue is full.
-    pub(crate) fn begin(client: &Client, request: &Request<'_>) -> Result<Lines, Failure> {
+    pub(crate) fn begin(
+        client: &Client,
+        request: &Request<'_>,
+        renews: bool,
+    ) -> Result<Lines, Failure> {
         check(request)?;
         let lines = client.agent.begin_lines(request)?;
         let lines = lines.ok_or_else(Failure::again)?;
+        let (canceller, shards) = (lines.canceller(), lines.shard_handle());
+        let (descriptor, reader) = if renews {
+            let lines = RenewingLines::start(lines)?;
+            (lines.as_fd().as_raw_fd(), Reader::Thread(lines))
+        } else {
+            (
+                lines.as_fd().as_raw_fd(),
+                Reader::Program(Box::new(Mutex::new(lines))),
+            )
+        };
         Ok(Lines {
             origin: Origin::here(),
-            descriptor: lines.as_fd().as_raw_fd(),
-            canceller: lines.canceller(),
-            shards: lines.shard_handle(),
-            lines: Mutex::new(lines),
+            reader,
+            descriptor,
+            canceller,
+            shards,
         })
     }
 
@@ -45,7 +65,11 @@ impl Lines {
 
     /// Returns the next line without blocking, or `None` after the last one.
     pub(crate) fn next(&self) -> Result<Option<Response>, Failure> {
-        match self.lock()?.try_next()? {
+        let next = match self.renewing() {
+            Some(lines) => lines.try_next()?,
+            None => self.lock()?.try_next()?,
+        };
+        match next {
             Some(Line::Is(line)) => Ok(Some(Response::of_line(line))),
             Some(Line::End) => Ok(None),
             None => Err(Failure::again()),
@@ -59,11 +83,17 @@ impl Lines {
 
     /// Whether the agent has accepted the request, as of the last `next`.
     pub(crate) fn is_agreed(&self) -> Result<bool, Failure> {
-        Ok(self.lock()?.is_agreed())
+        match self.renewing() {
+            Some(lines) => Ok(lines.is_agreed()),
+            None => Ok(self.lock()?.is_agreed()),
+        }
     }
 
     pub(crate) fn is_resuming(&self) -> Result<bool, Failure> {
-        Ok(self.lock()?.is_resuming())
+        match self.renewing() {
+            Some(lines) => Ok(lines.is_resuming()),
+            None => Ok(self.lock()?.is_resuming()),
+        }
     }
 
     /// The handle of a worker's shards, which any thread may use.
@@ -81,9 +111,22 @@ impl Lines {
         self.canceller.cancel();
     }
 
+    /// The request, if a thread of this process renews it.
+    pub(crate) fn renewing(&self) -> Option<&RenewingLines> {
+        match &self.reader {
+            Reader::Thread(lines) if self.origin.is_here() => Some(lines),
+            Reader::Thread(_) | Reader::Program(_) => None,
+        }
+    }
+
     fn lock(&self) -> Result<MutexGuard<'_, PendingLines>, Failure> {
         self.origin.check("streaming response", CREATE_NEW)?;
-        let lock = self.lines.try_lock();
+        let Reader::Program(lines) = &self.reader else {
+            return Err(Failure::invalid(
+                "this request is for a lock or shards: pass the handle of an inbox",
+            ));
+        };
+        let lock = lines.try_lock();
         lock.map_err(|_| Failure::busy("streaming response"))
     }
 }

@@ -173,7 +173,7 @@ fn the_header_has_each_comment_in_full() {
 
 /// The symbols that were added after the first release, by symbol version. The dynamic linker
 /// refuses to start a program that uses one of them with an older library.
-const LATER: [(&str, &[&str]); 3] = [
+const LATER: [(&str, &[&str]); 4] = [
     ("MUSTER_0_1", &["muster_events_wake"]),
     (
         "MUSTER_0_2",
@@ -200,6 +200,14 @@ const LATER: [(&str, &[&str]); 3] = [
             "muster_lines_shard_is_active",
             "muster_lines_shard_token",
             "muster_shard_of",
+        ],
+    ),
+    (
+        "MUSTER_0_4",
+        &[
+            "muster_client_lease",
+            "muster_lines_lease_left_us",
+            "muster_lines_stop_renewing",
         ],
     ),
 ];

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import faulthandler
 import inspect
 import os
@@ -272,3 +273,10 @@ def source_of(function: Callable[[], Any]) -> str:
 def watch_from_now(client: muster.Client, **options: Any) -> muster.Events:
     """Opens a stream that has every later event, even if the agent reads its request late."""
     return client.watch(since=client.members().cursor, **options)
+
+
+def outlast_a_lease(sidecar: Sidecar) -> None:
+    """Holds the GIL until another process has held a lock for longer than a lease."""
+    command = f"{os.environ['MUSTER_BIN']} lock --socket {sidecar.socket} --min-hold 6s outlast -- true"
+    # Unlike `os.system`, a call through `PyDLL` does not release the GIL.
+    assert ctypes.PyDLL(None).system(command.encode()) == 0

@@ -37,6 +37,49 @@ def test_a_hundred_clients_need_no_thread(sidecar: Any) -> None:
     asyncio.run(main())
 
 
+def test_a_stream_has_begun_when_watch_returns(trio: Any) -> None:
+    async def main() -> None:
+        near, far = (aio.Client(one.socket) for one in trio[1:])
+        for number in range(20):
+            async with near.watch(types=["member-updated"]) as events:
+                await near.set_tag("round", str(number))
+                await asyncio.wait_for(events.next(), 30)
+            async with near.watch(types=["lock-held"]) as events:
+                async with far.lock(f"job-{number}"):
+                    pass
+                await asyncio.wait_for(events.next(), 30)
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("to_all", [False, True])
+def test_a_queued_call_is_cancelled_while_its_exception_is_alive(sidecar: Any, to_all: bool) -> None:
+    client = aio.Client(sidecar.socket)
+
+    async def call(body: str) -> None:
+        if not to_all:
+            await client.call("n1", "pay", body, deadline=60)
+            return
+        async with client.call_all("n1", "pay", body, deadline=60) as outcomes:
+            await outcomes.next()
+
+    async def main() -> None:
+        async with client.inbox("pay") as inbox:
+            first = asyncio.create_task(call("first"))
+            busy = await inbox.next()
+            with pytest.raises(asyncio.TimeoutError) as kept:
+                await asyncio.wait_for(call("second"), 0.2)
+            third = asyncio.create_task(call("third"))
+            await client.status()
+            await busy.answer()
+            received = await inbox.next()
+            assert received.body == b"third", kept
+            await received.answer()
+            await asyncio.gather(first, third)
+
+    asyncio.run(main())
+
+
 def test_requests_errors_and_cancellation(sidecar: Any) -> None:
     async def main() -> None:
         async with aio.Client(sidecar.socket) as client:

@@ -73,6 +73,19 @@ def test_a_restart_between_calls_is_not_noticed(sidecar: Sidecar, ending: str) -
 
 
 @pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
+def test_a_connection_is_not_reused_after_a_change_of_user(sidecar: Sidecar) -> None:
+    client, before, group = sidecar.client(), sockets(), os.getegid()
+    client.status()
+    (first,) = sockets() - before
+    os.setegid(65534)
+    try:
+        client.status()
+    finally:
+        os.setegid(group)
+    (second,) = sockets() - before
+    assert second != first
+
+
 def test_forked_children_use_connections_of_their_own(sidecar: Sidecar, programs: Programs) -> None:
     programs.start(sys.executable, "-c", CONSUMER, sidecar.socket)
     client = sidecar.client()

@@ -15,7 +15,7 @@ import pytest
 
 import muster
 from interrupts import LONG, ctrl_c
-from support import Programs, Sidecar, eventually
+from support import Programs, Sidecar, eventually, outlast_a_lease
 
 WORKER = """
 import muster, os, signal, sys
@@ -105,6 +105,31 @@ def test_a_revoked_shard_is_released_only_when_its_work_has_ended(sidecar: Sidec
             past = client.shard("g", revoked.number).past[0]
             assert (past.worker, past.token, past.reason) == ("a", revoked.token, "rebalanced")
     assert not work.overlaps
+
+
+def test_shards_and_locks_are_renewed_without_the_gil(sidecar: Sidecar) -> None:
+    client, work = sidecar.client(), Recorder()
+    with client.lock("job") as lock, client.join_shards("g", count=2, work=work):
+        work.await_running(2)
+        outlast_a_lease(sidecar)
+        assert lock.is_held and not any(shard.stop.is_set() for shard in work.runs)
+        assert client.held_lock("job").token == lock.token
+        assert client.shard("g", 0).token == work.running[0].token
+
+
+def test_a_worker_works_again_although_the_work_of_a_revoked_shard_hangs(sidecar: Sidecar, caplog: Any) -> None:
+    client, unhang, first = sidecar.client(), threading.Event(), {}
+
+    def work(shard: muster.Shard) -> None:
+        (unhang if first.setdefault(shard.number, shard) is shard else shard.stop).wait()
+
+    with client.join_shards("g", count=2, work=work, release_timeout=0.1) as stuck, ExitStack() as stack:
+        stack.callback(unhang.set)
+        eventually(lambda: len(first) == 2)
+        with client.join_shards("g", count=2, work=idle):
+            eventually(lambda: "lost 2 shards of g: release-timeout" in caplog.text)
+        eventually(lambda: len(stuck.shards) == 2)
+        assert "the work of g/0, g/1 has ignored `stop`" in caplog.text
 
 
 def test_a_worker_that_releases_too_late_loses_all_shards_and_joins_again(sidecar: Sidecar, caplog: Any) -> None:

@@ -11,7 +11,7 @@ import pytest
 
 import muster
 from muster import aio
-from support import Programs, Sidecar, eventually
+from support import Programs, Sidecar, eventually, outlast_a_lease
 
 WORKER = """
 import asyncio, muster, sys
@@ -93,7 +93,7 @@ def test_ctrl_c_leaves_gracefully(sidecar: Sidecar, programs: Programs) -> None:
     assert eventually(lambda: sidecar.client().shard("g", 0).past)[0].reason == "left"
 
 
-def test_failed_work_runs_again_and_a_blocked_loop_loses_the_lease(sidecar: Sidecar, caplog: Any) -> None:
+def test_failed_work_runs_again_and_a_blocked_loop_keeps_the_lease(sidecar: Sidecar, caplog: Any) -> None:
     runs: List[aio.Shard] = []
 
     async def work(shard: aio.Shard) -> None:
@@ -105,9 +105,10 @@ def test_failed_work_runs_again_and_a_blocked_loop_loses_the_lease(sidecar: Side
     async def main() -> None:
         async with aio.Client(sidecar.socket).join_shards("g", count=1, work=work):
             await until(lambda: len(runs) == 2)
-            eventually(runs[1].stop.is_set)  # Blocks the loop.
-            await until(lambda: len(runs) == 3)
+            outlast_a_lease(sidecar)  # Blocks the loop.
+            assert not runs[1].stop.is_set()
+            assert (await aio.Client(sidecar.socket).shard("g", 0)).token == runs[1].token
 
     asyncio.run(main())
-    assert runs[0].token < runs[1].token < runs[2].token
-    assert "no database" in caplog.text and "lost 1 shards of g: not-renewed" in caplog.text
+    assert len(runs) == 2 and runs[0].token < runs[1].token
+    assert "no database" in caplog.text and "lost" not in caplog.text

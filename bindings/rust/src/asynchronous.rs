@@ -84,7 +84,7 @@ impl AsyncClient {
         }
     }
 
-    /// Opens an event stream. See [`Client::watch`]. Never blocks.
+    /// Opens an event stream. Like [`Client::watch`], it blocks for one round trip to the agent.
     ///
     /// ```no_run
     /// # async fn example() -> Result<(), muster_client::Error> {

@@ -184,7 +184,7 @@ impl Client {
     }
 
     /// Opens an event stream without blocking. It starts after the cursor `since`. Without one, it
-    /// starts when the agent reads the request, which may be after this method has returned. Pass
+    /// has begun when this method returns, which waits up to a second for the agent. Pass
     /// the cursor of [a member list](Client::members) to get exactly the changes since that list.
     /// If `types` is empty, the stream has all types except lock and shard events.
     ///

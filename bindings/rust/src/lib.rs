@@ -65,6 +65,7 @@ mod methods;
 mod pending;
 mod pool;
 pub mod question;
+mod renewing;
 mod resume;
 pub mod shapes;
 mod shards;
@@ -93,6 +94,7 @@ pub use lines::{Line, PendingLines};
 pub use locks::{LockLines, WantedLock};
 pub use pending::{Pending, Response};
 pub use question::Question;
+pub use renewing::RenewingLines;
 pub use shards::{
     LeaveHandle, OwnedShard, ShardCall, ShardHandle, ShardInbox, ShardLines, ShardRunner,
     WantedShards, shard_of,

@@ -63,12 +63,23 @@ pub(crate) struct Resumer {
 /// The fields of a line that matter here.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Renewal {
+pub(crate) struct Renewal {
     state: String,
     until: f64,
     lease_ms: f64,
     grace_ms: Option<f64>,
     secret: Option<String>,
+}
+
+impl Renewal {
+    pub(crate) fn of(line: &[u8]) -> Renewal {
+        serde_json::from_slice(line).unwrap_or_default()
+    }
+
+    /// Whether a later line of the same kind says all that this one does.
+    pub(crate) fn only_renews(&self) -> bool {
+        ["held", "renewed"].contains(&&*self.state)
+    }
 }
 
 impl Resumer {
@@ -220,7 +231,7 @@ impl Resumer {
     }
 
     fn note(&mut self, line: &[u8]) {
-        let line: Renewal = serde_json::from_slice(line).unwrap_or_default();
+        let line = Renewal::of(line);
         self.outage = None;
         if ["held", "acquired", "renewed"].contains(&&*line.state) {
             self.until = line.until;

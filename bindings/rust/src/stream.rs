@@ -1,15 +1,21 @@
 //! Drives an event stream's state machine with non-blocking connections. The blocking and the async
 //! client share it.
 
+use std::os::fd::AsFd;
 use std::path::PathBuf;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use muster_peer::fork::Generation;
+use rustix::event::PollFlags;
 
 use crate::connection::{Connection, READ_BYTES, Read};
 use crate::error::Error;
 use crate::feed::{Feed, News};
 use crate::sse::{Message, StreamData};
+use crate::waiting::{Woken, wait};
+
+/// How long opening a stream waits for the agent. Event loops open streams too, so this is short.
+const BEGIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) struct Stream {
@@ -22,8 +28,8 @@ pub(crate) struct Stream {
 }
 
 impl Stream {
-    /// Connects immediately, or shortly afterwards if the agent's listen queue is full. Fails if no
-    /// agent is listening.
+    /// Connects, and waits until the stream has begun. If the agent's listen queue is full, it
+    /// connects shortly afterwards. Fails if no agent is listening.
     pub(crate) fn open(
         socket: PathBuf,
         since: Option<&str>,
@@ -37,7 +43,24 @@ impl Stream {
             opened_by: Generation::current(),
         };
         stream.connect()?;
+        // The agent polls the coordinator for these only while a stream is open.
+        let is_polled = |kind: &&str| kind.contains("lock-") || kind.contains("shard-");
+        if stream.cursor().is_none() || types.iter().any(is_polled) {
+            stream.await_response()?;
+        }
         Ok(stream)
+    }
+
+    /// Leaves the response unread, so that the descriptor stays readable for the program.
+    fn await_response(&self) -> Result<(), Error> {
+        let begun = Instant::now();
+        while let Some(connection) = &self.connection {
+            let left = BEGIN_TIMEOUT.saturating_sub(begun.elapsed());
+            if wait(&[(connection.as_fd(), PollFlags::IN)], left)? != Woken::Signal {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Reconnects if that is due, and reads what has arrived. Fails only in a forked child.

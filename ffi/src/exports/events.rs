@@ -8,12 +8,12 @@ use crate::text::pointer;
 
 export! {
     /// Opens an event stream. It starts after the cursor `since`. If that is NULL or empty, it
-    /// starts when the agent reads the request, which may be after this function has returned.
+    /// has begun when this function returns, which waits up to a second for the agent.
     /// Pass the cursor of a member list to get exactly the changes since that list.
     /// `types` is a comma-separated list of event types, or NULL for the default types. Free the
     /// stream with `muster_events_free`.
     ///
-    /// Never blocks: if the agent cannot accept another connection now, the stream retries shortly.
+    /// If the agent cannot accept another connection now, the stream retries shortly.
     /// It also reconnects automatically, and resumes after the last event. If the agent restarted
     /// or events were lost, it returns an event of kind `MUSTER_KIND_RESET`.
     ///

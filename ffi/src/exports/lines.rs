@@ -31,8 +31,34 @@ export! {
         if let Some(body) = body.bytes(length)? {
             request = request.with_body(BYTES, body);
         }
-        lines.put(Lines::begin(client, &request)?);
+        lines.put(Lines::begin(client, &request, false)?);
         Ok(())
+    }
+
+    /// Like `muster_client_lines`, for `POST /v1/locks/...` or `POST /v1/shards/...`. A thread of
+    /// the library renews the lease, however slowly the program reads. Of consecutive renewals,
+    /// `muster_lines_next` returns only the last.
+    fn muster_client_lease(
+        client: Option<&Client>,
+        path: *const c_char,
+        lines: Out<'_, Lines>,
+    ) -> Status {
+        lines.put(Lines::begin(client, &Request::new("POST", path.required()?), true)?);
+        Ok(())
+    }
+
+    /// For a handle of `muster_client_lease`, returns the microseconds until the holder must begin
+    /// to stop its work, or 0. It knows of renewals that the program has not read. Any thread may
+    /// call it.
+    fn muster_lines_lease_left_us(lines: Option<&Lines>) -> u64 {
+        let left = lines.renewing().map(|lines| lines.lease_left().as_micros());
+        left.and_then(|left| left.try_into().ok()).unwrap_or(0)
+    }
+
+    /// For a handle of `muster_client_lease`, lets the lease expire while the request stays open.
+    /// Call it when the work is told to stop because of a loss. Any thread may call it.
+    fn muster_lines_stop_renewing(lines: Option<&Lines>) -> () {
+        lines.renewing().inspect(|lines| lines.stop_renewing());
     }
 
     /// Returns a descriptor that is readable when `muster_lines_next` can make progress. The handle

@@ -93,7 +93,7 @@ struct Waiting {
 
 /// The state that waiting requests depend on. They are woken only when it changes. The last element
 /// is the digest of the member table.
-type WatchedState = (View, Epoch, Option<Name>, Quorum, Lifecycle, u64);
+type WatchedState = (View, Epoch, Option<Name>, Quorum, Lifecycle, bool, u64);
 
 impl Handle {
     /// Wraps a node. The owner of the returned receiver must execute the commands.
@@ -336,6 +336,7 @@ impl Handle {
                 agreement.coordinator,
                 agreement.quorum,
                 node.lifecycle(),
+                node.is_starting_watch(),
                 node.digest(),
             )
         });

@@ -378,3 +378,28 @@ fn invalid_requests_fail_without_disturbing_a_worker() {
     assert_eq!(group.journal().running, before);
     worker.leave();
 }
+
+#[test]
+fn a_worker_works_again_although_the_work_of_a_revoked_shard_hangs() {
+    let group = Group::new(2, "3s");
+    let wanted = WantedShards::new("orders", 2).with_release_timeout(Duration::from_millis(100));
+    let runner = ShardRunner::new(&group.client, wanted).expect("it has descriptors");
+    let (started, starts) = mpsc::channel();
+    let (unhang, hang) = mpsc::channel::<()>();
+    let (hang, is_first) = (Mutex::new(hang), [(); 2].map(|()| AtomicBool::new(true)));
+    let stuck = spawn(runner, move |shard| {
+        started.send(()).expect("the test is running");
+        if is_first[shard.number() as usize].swap(false, Ordering::AcqRel) {
+            let _ = hang.lock().expect("no thread has panicked").recv();
+        }
+        shard.wait_for_stop(TIMEOUT);
+    });
+    let expect_start = || starts.recv_timeout(TIMEOUT).expect("work starts");
+    (0..2).for_each(|_| expect_start());
+    let other = group.start("other", |shard| _ = shard.wait_for_stop(TIMEOUT));
+    group.wait_for(&[("other", 2)]);
+    other.leave();
+    (0..2).for_each(|_| expect_start());
+    drop(unhang);
+    stuck.leave();
+}

@@ -51,13 +51,13 @@ class Lines:
     def send(self) -> bool:
         """Sends the request, once. Returns False if the agent cannot accept a connection now."""
         if self._handle is None:
-            method, path = _lib.c_string("POST"), _lib.c_string(self._path)
-            body = _lib.ffi.from_buffer(self._body)
-            begin = _lib.lib.muster_client_lines
-            _, self._handle = _lib.try_for_handle(
-                "muster_lines", begin, self._client, method, path, body, len(self._body)
-            )
+            self._handle = self._begin(_lib.c_string(self._path))
         return self._handle is not None
+
+    def _begin(self, path: Any) -> Any:
+        method, body = _lib.c_string("POST"), _lib.ffi.from_buffer(self._body)
+        begin = _lib.lib.muster_client_lines
+        return _lib.try_for_handle("muster_lines", begin, self._client, method, path, body, len(self._body))[1]
 
     def next_now(self) -> Optional[model.Json]:
         """Returns the next line if one is ready."""
@@ -109,6 +109,25 @@ class Lines:
             _lib.lib.muster_lines_cancel(handle)
 
 
+class LeaseLines(Lines):
+    """A request for a lock or shards. A native thread renews it, without the GIL."""
+
+    def _begin(self, path: Any) -> Any:
+        return _lib.try_for_handle("muster_lines", _lib.lib.muster_client_lease, self._client, path)[1]
+
+    @property
+    def lease_left(self) -> float:
+        """The seconds until the lease counts as lost, with the renewals that are still unread."""
+        handle = self._handle
+        return 0.0 if handle is None else int(_lib.lib.muster_lines_lease_left_us(handle)) / 1e6
+
+    def stop_renewing(self) -> None:
+        """Lets the lease expire, while the request stays open."""
+        handle = self._handle
+        if handle is not None:
+            _lib.lib.muster_lines_stop_renewing(handle)
+
+
 def _parse(line: Any) -> Any:
     return json.loads(_lib.bytes_of(line).decode("utf-8", "replace"))
 
@@ -142,6 +161,11 @@ class Calling:
         # The last line is a summary.
         self.is_over = "asked" in line
         return None if self.is_over else _questions.read(self.lines.socket, model.called_of, line)
+
+    def cancel(self) -> None:
+        """Cancels the call where it has not started, even if a traceback keeps this object alive."""
+        if not self.is_over:
+            self.lines.end()
 
     def check(self) -> None:
         """Raises if the call's deadline and the grace period have passed."""
@@ -452,6 +476,13 @@ class Outcomes(Waking):
         calling = client.start(call) if isinstance(client, Connections) else Calling(client, call)
         super().__init__("call", calling)
         self._waits = waits or Waits()
+        self._calling = weakref.ref(calling)
+
+    def close(self) -> None:
+        """Cancels the call wherever it has not started, and wakes a thread that is waiting."""
+        super().close()
+        if (calling := self._calling()) is not None:
+            calling.cancel()
 
     def __iter__(self) -> Iterator[model.Called]:
         return self
@@ -469,7 +500,9 @@ class Outcomes(Waking):
                         break
                     calling.check()
                     self._wait(calling.lines, calling.deadline)
-        except Closed:
+        except (Closed, Broken):
+            if self._owned.is_open:
+                raise
             # If the client was closed, the caller must not take the outcomes so far for all of them.
             check()
         raise StopIteration

@@ -145,9 +145,9 @@ class Client(Closing):
     def watch(
         self, *, since: Optional[str] = None, types: "Optional[str | Iterable[str]]" = None
     ) -> "Events":
-        """Opens an event stream. It starts after the cursor ``since``. Without one, it starts when
-        the agent reads the request, which may be after this method has returned. ``types`` selects
-        the event types."""
+        """Opens an event stream. It starts after the cursor ``since``. Without one, it has begun
+        when this method returns, which waits up to a second for the agent. ``types`` selects the
+        event types."""
         return Events(self._handle, since, types, self._waits)
 
     def call(
@@ -374,7 +374,7 @@ class Client(Closing):
         path = _questions.join_shards(group, count, worker, grace, release_timeout)
         check = self._waits.checker(indefinite=True)
         with contextlib.suppress(Closed):
-            with Worker(self._handle, group, path, work, answers or {}, check) as running:
+            with Worker(self._handle, group, path, work, answers or {}, check, release_timeout) as running:
                 with self._waits.waking(running.leave):
                     check()
                     running.wait()
@@ -404,7 +404,7 @@ class Client(Closing):
         """
         path = _questions.join_shards(group, count, worker, grace, release_timeout)
         check = self._waits.checker(indefinite=True)
-        return Worker(self._handle, group, path, work, answers or {}, check)
+        return Worker(self._handle, group, path, work, answers or {}, check, release_timeout)
 
     def shard_groups(self, *, timeout: Optional[float] = LONG_PATIENCE) -> List[model.ShardGroup]:
         """Lists the shard groups, with their totals."""

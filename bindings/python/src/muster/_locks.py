@@ -10,7 +10,7 @@ import weakref
 from typing import Any, Callable, Generator, Mapping, Optional, Tuple
 
 from . import _lib, _questions, model
-from ._calls import Lines, wait
+from ._calls import LeaseLines, wait
 from ._waiting import PATIENCE, Closing, Deadline, Waits
 from .errors import Broken, MusterError, NoAgent, Refused, WrongUse
 
@@ -41,14 +41,15 @@ class Expiry:
     """Tracks when the lease of a lock or of a shard worker counts as lost. Any thread may read
     it."""
 
+    lines: LeaseLines
+
     def __init__(self) -> None:
         self._process = os.getpid()
         self._reset()
 
     def _reset(self) -> None:
-        self.until, self._end = 0.0, 0.0
+        self.until, self._end, self._grace = 0.0, 0.0, 0.0
         self._reason: Optional[str] = None
-        self._is_resuming = False
 
     @property
     def is_in_use(self) -> bool:
@@ -56,14 +57,23 @@ class Expiry:
         raise NotImplementedError
 
     def _renew(self, line: model.Json) -> None:
-        grace_ms = line.get("grace_ms", line["lease_ms"] * SHUTDOWN_FRACTION)
-        self._end = line["until"] - grace_ms / 1000
+        self._grace = line.get("grace_ms", line["lease_ms"] * SHUTDOWN_FRACTION) / 1000
+        self._end = line["until"] - self._grace
         self.until = line["until"]
 
     @property
     def left(self) -> float:
         """The seconds until the lease counts as lost, unless it is renewed."""
-        return self._end - time.clock_gettime(time.CLOCK_BOOTTIME)
+        now, end = time.clock_gettime(time.CLOCK_BOOTTIME), self._end
+        if end <= now and self._reason is None:
+            # The thread that reads the lines may be waiting for the GIL.
+            end = self._end = now + self.lines.lease_left
+        return end - now
+
+    @property
+    def until_expiry(self) -> float:
+        """The seconds until the lease has expired at the latest, once it is no longer renewed."""
+        return self.lines.lease_left + self._grace
 
     @property
     def is_inherited(self) -> bool:
@@ -75,12 +85,17 @@ class Expiry:
         """Why the lease was lost, or None if it has not been."""
         is_renewed = self.left > 0 and not self.is_inherited
         if self._reason is None and self.is_in_use and not is_renewed:
-            self._reason = "agent-gone" if self._is_resuming else "not-renewed"
+            self._reason = "agent-gone" if self.lines.is_resuming else "not-renewed"
         return self._reason
 
     def lose(self, reason: str) -> None:
         """Marks the lease as permanently lost. An earlier reason takes precedence."""
         self._reason = self.reason or reason
+
+    def let_expire(self) -> None:
+        """Ends the renewals, so that work that ignores the loss cannot keep the lease."""
+        self.lose("not-renewed")
+        self.lines.stop_renewing()
 
 
 class Lease(Expiry):
@@ -108,7 +123,7 @@ class Lease(Expiry):
     def _send_request(self) -> None:
         name, value, app = self._wanted
         path = _questions.wanted_lock(name, self._patience.remaining, value, app)
-        self.lines = Lines(self._client, path)
+        self.lines = LeaseLines(self._client, path)
         self.token = 0
         self._reset()
 
@@ -160,7 +175,6 @@ class Lease(Expiry):
     def read(self) -> bool:
         """Processes the next line. Returns False if none is ready."""
         line = self.lines.next_now()
-        self._is_resuming = line is None and self.lines.is_resuming
         if line is not None:
             _questions.read(self.lines.socket, self._on_line, line)
         return line is not None
@@ -239,8 +253,7 @@ class Lock(Held, Closing):
     as this object is closed or the lease expires. The lock survives a restart of the agent that
     completes before ``lost`` is set.
 
-    A background thread renews the lock, so code that holds the GIL for two seconds loses it. A
-    forked child does not inherit the lock.
+    A native thread renews the lock, without the GIL. A forked child does not inherit the lock.
     """
 
     def __init__(self, name: str, lease: Lease) -> None:
@@ -287,5 +300,5 @@ def read_renewals(lock: "weakref.ref[Lock]", lease: Lease, lost: threading.Event
     except MusterError:
         lease.lose("agent-gone")
     finally:
-        lease.lose("not-renewed")
+        lease.let_expire()
         lost.set()

@@ -6,7 +6,7 @@ import logging
 from typing import Any, Dict, Optional
 
 from . import _questions, model
-from ._calls import Lines
+from ._calls import LeaseLines
 from ._locks import REFUSED, Expiry, refusal
 from ._waiting import RETRY_DELAY
 
@@ -30,7 +30,7 @@ class Session(Expiry):
     def __init__(self, client: Any, group: str, path: str) -> None:
         super().__init__()
         self._group = group
-        self.lines = Lines(client, path)
+        self.lines = LeaseLines(client, path)
         #: Both are None until the agent has accepted the worker.
         self.id: Optional[str] = None
         self.worker: Optional[str] = None
@@ -45,7 +45,6 @@ class Session(Expiry):
     def read(self) -> Optional[model.Json]:
         """Processes and returns the next line, if one is ready."""
         line = self.lines.next_now()
-        self._is_resuming = line is None and self.lines.is_resuming
         if line is not None:
             _questions.read(self.lines.socket, self._on_line, line)
         return line

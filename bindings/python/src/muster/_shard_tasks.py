@@ -36,11 +36,12 @@ class Worker(BaseWorker[Shard, Call]):
         work: Work,
         answers: Mapping[str, Handler],
         check: Callable[[], None],
+        release_timeout: Optional[float] = None,
     ) -> None:
         for function in work, *answers.values():
             if not callable(function):
                 raise UsageError(f"{function!r} is not callable: pass a coroutine function")
-        super().__init__(client, group, path, answers, Call)
+        super().__init__(client, group, path, answers, Call, release_timeout)
         self._work, self._check = work, check
         self._runner: Optional[asyncio.Task[None]] = None
         self._tasks: Set[asyncio.Task[None]] = set()
@@ -106,6 +107,11 @@ class Worker(BaseWorker[Shard, Call]):
             except asyncio.CancelledError:
                 # `asyncio.run` cancels all tasks. The request must stay open while work is running.
                 self.leave()
+
+    def _abandon(self) -> None:
+        super()._abandon()
+        for task in self._tasks:
+            task.cancel()
 
     def _new_shard(self, number: int, token: int, session: Session) -> Shard:
         shard = Shard(self.group, number, token)

@@ -34,8 +34,8 @@ Handler = Callable[[Shard, Call], Optional[_questions.Bytes]]
 class Worker(BaseWorker[Shard, Call], Closing):
     """A worker of a shard group. It runs in the background until it is closed or the process exits.
 
-    A background thread renews the lease, so code that holds the GIL for two seconds loses all
-    shards. A forked child does not inherit them: there, ``stop`` is set.
+    A native thread renews the lease, without the GIL. A forked child does not inherit the shards:
+    there, ``stop`` is set.
     """
 
     def __init__(
@@ -46,6 +46,7 @@ class Worker(BaseWorker[Shard, Call], Closing):
         work: Work,
         answers: Mapping[str, Handler],
         check: Callable[[], None],
+        release_timeout: Optional[float] = None,
     ) -> None:
         for function in work, *answers.values():
             if not callable(function) or inspect.iscoroutinefunction(function):
@@ -54,7 +55,7 @@ class Worker(BaseWorker[Shard, Call], Closing):
                     "coroutine functions"
                 )
         check()
-        super().__init__(client, group, path, answers, Call)
+        super().__init__(client, group, path, answers, Call, release_timeout)
         self._work = work
         self._accepted, self._done = threading.Event(), threading.Event()
         self._local = threading.local()

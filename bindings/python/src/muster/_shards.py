@@ -34,6 +34,9 @@ STABLE_AFTER = 10.0
 #: How long a leaving worker whose work has ended waits for the agent, in seconds.
 LEAVE_TIMEOUT = 2.0
 
+#: The agent's default for ``release_timeout``, in seconds.
+RELEASE_TIMEOUT = 30.0
+
 #: How long one step may spend on starting work before it reads the stream again, in seconds.
 START_BUDGET = 0.02
 
@@ -114,8 +117,12 @@ class BaseWorker(Generic[ShardT, CallT]):
         path: str,
         answers: Mapping[str, Callable[[ShardT, CallT], Any]],
         call_type: Type[CallT],
+        release_timeout: Optional[float],
     ) -> None:
         self.group = group
+        self._release_timeout = RELEASE_TIMEOUT if release_timeout is None else release_timeout
+        #: After a loss, when work that is still running counts as hung.
+        self._stuck = Deadline(None)
         self._client, self._path, self._process = client, path, os.getpid()
         self._answers, self._call_type = dict(answers), call_type
         self._bell = Bell()
@@ -202,6 +209,8 @@ class BaseWorker(Generic[ShardT, CallT]):
             self._on_lost(session)
         if self._is_lost:
             self._collect(session)
+            if self._slots and self._stuck.is_over:
+                self._abandon()
         if not self._slots and (self._is_lost or self._has_left(session)):
             session.close()
             self._inboxes.clear()
@@ -220,6 +229,9 @@ class BaseWorker(Generic[ShardT, CallT]):
             if line is None:
                 break
             self._on_line(session, line)
+            if line["state"] == "renewed":
+                # While other threads compete for the GIL, there may always be another one.
+                break
         if session.reason is None:
             self._collect(session)
             self._receive_calls(session)
@@ -252,6 +264,8 @@ class BaseWorker(Generic[ShardT, CallT]):
         # The request stays open but unread until the work has ended, so the shards move either
         # then or when the lease expires.
         self._is_lost = True
+        session.let_expire()
+        self._stuck = Deadline(session.until_expiry + self._release_timeout)
         self._inboxes.clear()
         self._inbox_pauses.clear()
         delay = self._rejoin.fail(self._joined_at)
@@ -260,6 +274,12 @@ class BaseWorker(Generic[ShardT, CallT]):
         elif not self._wants_to_leave:
             log.warning("cannot join %s (%s); retry in %.1f s", self.group, session.reason, delay)
         self._stop_all(session)
+
+    def _abandon(self) -> None:
+        """Stops waiting for work that hangs. Its lease has long expired."""
+        stuck = ", ".join(f"{self.group}/{number}" for number in sorted(self._slots))
+        log.error("the work of %s has ignored `stop` and seems to hang; no longer waiting for it", stuck)
+        self._slots.clear()
 
     def _has_left(self, session: Session) -> bool:
         if self._is_leaving and self._leave_deadline is None:
@@ -285,6 +305,8 @@ class BaseWorker(Generic[ShardT, CallT]):
     def _collect(self, session: Session) -> None:
         while self._ended:
             slot, is_work, error = self._ended.popleft()
+            if self._slots.get(slot.shard.number) is not slot:
+                continue
             slot.users -= 1
             if is_work:
                 self._on_work_ended(slot, error)
@@ -360,7 +382,7 @@ class BaseWorker(Generic[ShardT, CallT]):
         if session is None:
             return descriptors, self._rejoin.deadline
         if self._is_lost:
-            return descriptors, Deadline(None)
+            return descriptors, self._stuck
         if session.lines.descriptor is not None:
             descriptors.append(session.lines.descriptor)
         timeouts = [session.timeout, *map(self._delay, self._unstarted)]

@@ -136,7 +136,7 @@ async def in_thread(call: Callable[[], T]) -> T:
 
 
 class Lost(asyncio.Event):
-    """An event that also checks the lease, so that it is set as soon as a blocked loop resumes."""
+    """An event that also checks the lease, so that it is set as soon as a suspended process resumes."""
 
     def __init__(self, lease: Expiry) -> None:
         super().__init__()

@@ -1,10 +1,11 @@
-"""The asyncio client. It runs on the event loop, and uses a thread only for attaching and detaching
-apps."""
+"""The asyncio client. It runs on the event loop, and uses a Python thread only for attaching and
+detaching apps."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import weakref
 from types import TracebackType
 from typing import (
     Any,
@@ -189,7 +190,7 @@ class Client:
         """Waits for a lock, and holds it during the ``async with`` block. See
         ``muster.Client.lock``.
 
-        The event loop renews the lock, so code that blocks the loop for two seconds loses it.
+        A native thread renews the lock, so a busy or blocked loop does not lose it.
 
         >>> import asyncio
         >>> async def main():
@@ -259,13 +260,13 @@ class Client:
         owns. See ``muster.Client.run_shards``. ``work`` and the handlers are coroutine functions.
 
         Cancelling the task sets ``stop`` on all shards, waits for the work, and leaves the group.
-        Cancelling it again cancels the work. The event loop renews the lease, so code that blocks
-        the loop for two seconds loses all shards.
+        Cancelling it again cancels the work. A native thread renews the lease, so a busy or
+        blocked loop does not lose the shards.
         """
         path = _questions.join_shards(group, count, worker, grace, release_timeout)
         check = self._waits.checker(indefinite=True)
         with contextlib.suppress(Closed):
-            async with Worker(self._handle, group, path, work, answers or {}, check) as running:
+            async with Worker(self._handle, group, path, work, answers or {}, check, release_timeout) as running:
                 with self._waits.waking(running.leave):
                     check()
                     await running.wait()
@@ -296,7 +297,7 @@ class Client:
         """
         path = _questions.join_shards(group, count, worker, grace, release_timeout)
         check = self._waits.checker(indefinite=True)
-        return Worker(self._handle, group, path, work, answers or {}, check)
+        return Worker(self._handle, group, path, work, answers or {}, check, release_timeout)
 
     async def shard_groups(
         self, *, timeout: Optional[float] = LONG_PATIENCE
@@ -418,11 +419,13 @@ class Client:
         Cancelling the task cancels the call, unless it has already started.
         """
         call = _questions.one(target, topic, body, deadline, instance, key, redeliver, shard_key)
-        async with Outcomes(self._connections.start_awaited(call), self._waits) as outcomes:
-            try:
-                called = await outcomes.next()
-            except (Broken, Closed, Silent) as error:
-                raise unreported(call, error) from error
+        calling = self._connections.start_awaited(call)
+        try:
+            called = await Outcomes(calling, self._waits).next()
+        except (Broken, Closed, Silent) as error:
+            raise unreported(call, error) from error
+        finally:
+            calling.lines.move_to([])
         return answer_of(call, called)
 
     def call_all(
@@ -461,9 +464,9 @@ class Client:
     def watch(
         self, *, since: Optional[str] = None, types: "Optional[str | Iterable[str]]" = None
     ) -> "Events":
-        """Opens an event stream. It starts after the cursor ``since``. Without one, it starts when
-        the agent reads the request, which may be after this method has returned. ``types`` selects
-        the event types."""
+        """Opens an event stream. It starts after the cursor ``since``. Without one, it has begun
+        when this method returns, which waits up to a second for the agent. ``types`` selects the
+        event types."""
         return Events(BlockingEvents(self._handle, since, types), self._waits)
 
     async def __aenter__(self) -> "Client":
@@ -521,7 +524,7 @@ async def _read_renewals(lease: Lease, lost: asyncio.Event) -> None:
     except MusterError:
         lease.lose("agent-gone")
     finally:
-        lease.lose("not-renewed")
+        lease.let_expire()
         lost.set()
 
 
@@ -650,6 +653,13 @@ class Outcomes(Waking):
     def __init__(self, calling: Calling, waits: Optional[Waits] = None) -> None:
         super().__init__("call", calling)
         self._waits = waits or Waits()
+        self._calling = weakref.ref(calling)
+
+    def close(self) -> None:
+        """Cancels the call wherever it has not started, and wakes a task that is waiting."""
+        super().close()
+        if (calling := self._calling()) is not None:
+            calling.cancel()
 
     async def next(self) -> Optional[model.Called]:
         """Waits for the next member's outcome. Returns None after the last one."""
@@ -700,6 +710,9 @@ class Inbox(Waking):
         """Stops receiving calls, and wakes a task that waits for one. Calls that were passed to
         other tasks can still be answered."""
         self._hand_over()
+        if self._owned.is_open and not self._is_in_use and self._waiting is None:
+            # The traceback of a cancelled wait would keep the consumer registered.
+            self._owned.use().lines.move_to([])
         super().close()
 
     def __del__(self) -> None:

@@ -1,14 +1,15 @@
 //! Runs a work function for each owned shard.
 //!
-//! The calling thread reads the worker's lines, and never waits for work while it has a lease. Each
-//! membership in the group has its own thread scope, so all work has ended before its request is
-//! closed.
+//! The calling thread reads the worker's lines, and never waits for work while it has a lease.
+//! When a membership in the group ends, its request stays open until all work has ended or counts
+//! as hung.
 
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
 use std::os::fd::AsFd;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Scope};
 use std::time::{Duration, Instant};
@@ -19,6 +20,7 @@ use super::consumer::{Consumer, Handler};
 use super::owned::{OwnedShard, WorkingShards};
 use super::{ShardLines, WantedShards};
 use crate::client::Client;
+use crate::clock;
 use crate::error::Error;
 use crate::resume::is_restart;
 use crate::shapes::{Offered, Problem, ShardLine};
@@ -27,6 +29,9 @@ use crate::waiting::{Operation, Wakeup, wait};
 /// The first and the longest delay before work is restarted, or the group is joined again.
 const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
+
+/// The agent's default for the release timeout.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The default number of calls of a topic that are served concurrently.
 const CALL_THREADS: usize = 4;
@@ -158,11 +163,23 @@ impl<'a> ShardRunner<'a> {
 
     /// Like [`Client::run_shards`], but returns `Ok` after [`LeaveHandle::leave`].
     pub fn run(self, work: impl Fn(&OwnedShard) + Sync) -> Result<(), Error> {
+        thread::scope(|scope| self.join_until_left(&work, scope))?;
+        let failure = self.failure.into_inner();
+        failure
+            .unwrap_or_else(PoisonError::into_inner)
+            .map_or(Ok(()), Err)
+    }
+
+    fn join_until_left<'scope, 'env>(
+        &'env self,
+        work: &'env Work<'env>,
+        scope: &'scope Scope<'scope, 'env>,
+    ) -> Result<(), Error> {
         let mut backoff = Backoff::default();
         while !self.leave.is_requested() {
             let begun = Instant::now();
             let joined = self.client.join_shards(&self.wanted);
-            match joined.and_then(|mut lines| self.serve(&mut lines, &work)) {
+            match joined.and_then(|mut lines| self.serve(&mut lines, work, scope)) {
                 Ok(()) => {}
                 Err(error) if error.is_passing() || is_restart(&error) => {
                     (self.observer)(Err(&error));
@@ -172,27 +189,30 @@ impl<'a> ShardRunner<'a> {
             backoff.record(begun.elapsed());
             self.leave.sleep(backoff.delay)?;
         }
-        let failure = self.failure.into_inner();
-        failure
-            .unwrap_or_else(PoisonError::into_inner)
-            .map_or(Ok(()), Err)
+        Ok(())
     }
 
-    /// Serves one membership in the group. Returns when it has ended, and all its work too.
-    fn serve(&self, lines: &mut ShardLines, work: &Work<'_>) -> Result<(), Error> {
-        let shards = WorkingShards::new().map_err(system)?;
-        thread::scope(|scope| {
-            let mut membership = Membership {
-                runner: self,
-                work,
-                scope,
-                shards: &shards,
-                to_start: VecDeque::new(),
-                has_consumers: false,
-                is_leaving: false,
-            };
-            membership.read(lines)
-        })
+    /// Serves one membership in the group.
+    fn serve<'scope, 'env>(
+        &'env self,
+        lines: &mut ShardLines,
+        work: &'env Work<'env>,
+        scope: &'scope Scope<'scope, 'env>,
+    ) -> Result<(), Error> {
+        let (running, ended) = mpsc::channel();
+        let mut membership = Membership {
+            runner: self,
+            work,
+            scope,
+            shards: Arc::new(WorkingShards::new().map_err(system)?),
+            to_start: VecDeque::new(),
+            has_consumers: false,
+            is_leaving: false,
+            until: 0.0,
+            running: Some(running),
+            ended,
+        };
+        membership.read(lines)
     }
 
     /// The body of a shard's thread.
@@ -238,10 +258,15 @@ struct Membership<'scope, 'env> {
     runner: &'env ShardRunner<'env>,
     work: &'env Work<'env>,
     scope: &'scope Scope<'scope, 'env>,
-    shards: &'env WorkingShards,
+    shards: Arc<WorkingShards>,
     to_start: VecDeque<Arc<OwnedShard>>,
     has_consumers: bool,
     is_leaving: bool,
+    /// When the lease expires.
+    until: f64,
+    /// Each thread holds a clone, so `ended` is disconnected when all have ended.
+    running: Option<Sender<()>>,
+    ended: Receiver<()>,
 }
 
 impl Membership<'_, '_> {
@@ -280,6 +305,7 @@ impl Membership<'_, '_> {
     }
 
     fn apply(&mut self, line: &ShardLine, lines: &ShardLines) -> Result<(), Error> {
+        self.until = line.until.unwrap_or(self.until);
         match &*line.state {
             "renewed" => return Ok(()),
             "joined" if !self.has_consumers => self.start_consumers(line)?,
@@ -303,12 +329,14 @@ impl Membership<'_, '_> {
     }
 
     fn start_work(&mut self) -> Result<(), Error> {
-        let (runner, shards, work) = (self.runner, self.shards, self.work);
+        let (runner, work) = (self.runner, self.work);
         let count = self.to_start.len().min(STARTS_PER_READ);
         for shard in self.to_start.drain(..count) {
             let thread = thread::Builder::new().name(format!("shard-{}", shard.number()));
+            let (shards, running) = (Arc::clone(&self.shards), self.running.clone());
             let started = thread.spawn_scoped(self.scope, move || {
-                runner.work_on(&shard, shards, work);
+                runner.work_on(&shard, &shards, work);
+                drop((shard, running));
             });
             started.map_err(system)?;
         }
@@ -320,16 +348,19 @@ impl Membership<'_, '_> {
         let runner = self.runner;
         for (topic, handler) in &self.runner.handlers {
             for _ in 0..self.runner.call_threads {
-                let consumer = Consumer {
-                    client: &self.runner.client,
-                    topic,
-                    session: joined.session.clone().unwrap_or_default(),
-                    handler,
-                    shards: self.shards,
-                };
+                let session = joined.session.clone().unwrap_or_default();
+                let (shards, running) = (Arc::clone(&self.shards), self.running.clone());
                 let thread = thread::Builder::new().name("shard-calls".to_owned());
                 let started = thread.spawn_scoped(self.scope, move || {
+                    let consumer = Consumer {
+                        client: &runner.client,
+                        topic,
+                        session,
+                        handler,
+                        shards: &shards,
+                    };
                     consumer.run().unwrap_or_else(|error| runner.fail(error));
+                    drop(running);
                 });
                 started.map_err(system)?;
             }
@@ -341,6 +372,16 @@ impl Membership<'_, '_> {
 impl Drop for Membership<'_, '_> {
     fn drop(&mut self) {
         self.shards.close();
+        self.to_start.clear();
+        self.running = None;
+        let lease = Duration::try_from_secs_f64(self.until - clock::now()).unwrap_or_default();
+        let release = self
+            .runner
+            .wanted
+            .release_timeout
+            .unwrap_or(RELEASE_TIMEOUT);
+        // Work that outlasts this hangs, and must not keep the worker from joining again.
+        let _ = self.ended.recv_timeout(lease.saturating_add(release));
     }
 }
 

@@ -23,6 +23,9 @@ use crate::shapes::{self, Cursor, STATES};
 /// How long a status request waits for new voters to report their protocol versions.
 const VOTERS: Duration = Duration::from_millis(300);
 
+/// How long an event stream waits for the coordinator's list of locks or shards.
+const WATCH_START: std::time::Duration = std::time::Duration::from_millis(800);
+
 impl Context {
     /// Returns the status, including the voters' protocol versions. Each instance of a voter is
     /// queried only once.
@@ -144,8 +147,15 @@ impl Context {
         if types.names_shards() {
             watching.push(self.handle.watch_shards().await?);
         }
+        let is_polled = !watching.is_empty();
         let (types, stopping) = ((types, watching), self.stopping.clone());
         let stream = EventStream::new(&self.handle, since, types, self.keep_alive, stopping);
+        if is_polled {
+            // The head of the response tells the client that it misses nothing from then on.
+            let has_begun = |node: &Node| (!node.is_starting_watch()).then_some(());
+            let late = async { _ = smol::Timer::after(WATCH_START).await };
+            smol::future::or(self.handle.until(has_begun), late).await;
+        }
         let body = ResponseBody::Events(Box::new(stream));
         let mut response = with_type(StatusCode::OK, "text/event-stream", body);
         response
