@@ -17,9 +17,11 @@ readonly TEST_PYTHON=(pytest==9.2.0 pytest-xdist==3.8.0 cffi==2.1.1 "celery[redi
 readonly STEPS=(
     "lint:formatting, clippy, the dependencies, and the Python and JavaScript linters and type checkers"
     "core:the core's unit tests and simulated clusters, the doc examples, and the generated API requests"
+    "model:every execution of a model of the leases"
     "promises:backward compatibility with earlier releases"
     "agent:the agent, the commands, the Rust client, the deployment files and the repository checks"
     "cluster:clusters of up to thirty real agents in network namespaces"
+    "chaos:one minute of random faults, judged by what the clients saw"
     "ffi:C and C++ programs with an installed libmuster, under AddressSanitizer"
     "python:the Python package, and the Python, Rust and shell examples with real agents, Redis and PostgreSQL"
     "ui:the web page in Chromium, with real agents and 5,000 simulated members"
@@ -91,6 +93,15 @@ on_loopback_only() {
     local namespaces=(--net)
     [ "$(id -u)" = 0 ] || namespaces+=(--map-root-user)
     unshare "${namespaces[@]}" bash -c 'ip link set lo up && . tests/lib/install.sh && . tests/lib/build.sh && "$@"' "$0" "$@"
+}
+
+step_model() {
+    tests/model/run
+}
+
+step_chaos() {
+    need_root "a network namespace" chaos && need_packages python3:python3 &&
+        env --chdir tests/system/chaos python3 -m unittest --quiet && MUSTER_EARLIER='' tests/chaos --seconds 45 --seed 1
 }
 
 step_promises() {

@@ -148,6 +148,32 @@ fn the_recipes_refer_to_existing_items() {
     assert!(checked > 10, "only {checked} names were looked for");
 }
 
+/// A table in docs/testing.md names tests, and properties of the simulator.
+#[test]
+fn the_tests_of_the_guarantees_exist() {
+    let files = files::all();
+    let page = files.iter().find(|file| file.path == "docs/testing.md");
+    let rows = page.expect("the page exists").text.lines();
+    let cells = rows.filter_map(|row| row.strip_suffix(" |")?.rsplit('|').next());
+    let names = cells.flat_map(quoted).filter(|name| !name.contains('/'));
+    let names: Vec<&str> = names.collect();
+    let is_missing = |name: &&&str| {
+        let forms = [
+            format!("fn {name}("),
+            format!("def {name}("),
+            format!("=> \"{name}\","),
+        ];
+        let defines = |file: &File| forms.iter().any(|form| file.text.contains(form));
+        !files.iter().any(defines)
+    };
+    let missing = names.iter().filter(is_missing).map(ToString::to_string);
+    files::none(
+        "docs/testing.md names tests that do not exist",
+        &missing.collect::<Vec<_>>(),
+    );
+    assert!(names.len() > 50, "only {} names were found", names.len());
+}
+
 /// Code cites the design by heading or by the name of a guarantee: `(design: Healing)`.
 #[test]
 fn design_citations_are_valid() {

@@ -1,0 +1,125 @@
+"""Five hosts, each with an agent, a disk of its own, and the programs."""
+
+import contextlib
+import itertools
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+from testbed.network import Host, Process, kill_group, output_of
+from testbed.report import Failure, wait_for
+
+from .history import Recorder
+
+HERE = Path(__file__).parent
+RESOURCES = ["muster lock", "library lock", *(f"{kind} shard {n}" for kind in ("muster", "library") for n in range(3))]
+PORTS = itertools.count(10_000)
+
+
+class Machine:
+    def __init__(self, host: Host, cluster: "Cluster") -> None:
+        self.host, self.cluster, self.name = host, cluster, host.name
+        self.socket, self.disk = host.folder / "muster.sock", host.folder / "disk"
+        self.record = Recorder(cluster.history, host.name)
+        self.programs: list[Process] = []
+        self.agent: Process | None = None
+        self.port = 0
+        image = host.folder / "disk.img"
+        self.disk.mkdir()
+        output_of("mkfs.ext4", "-q", "-m0", "-F", image, "32M")
+        output_of("mount", "-o", "loop", image, self.disk)
+        image.unlink()
+
+    def start_agent(self, binary: str | None = None, has_seeds: bool = True) -> None:
+        flags = [f"--name={self.name}", f"--bind={self.host.address}", f"--data-dir={self.disk}/muster"]
+        flags += [f"--key-file={self.host.write('keys', self.cluster.key)}", f"--socket={self.socket}"]
+        flags += [f"--join={self.cluster.seeds}"] * has_seeds
+        self.agent = self.host.start("agent", binary or self.cluster.binary, "agent", *flags)
+
+    def signal_agent(self, number: int) -> None:
+        assert self.agent is not None
+        self.agent.send_signal(number)
+
+    def stop_agent(self, number: int) -> None:
+        agent, self.agent = self.agent, None
+        assert agent is not None
+        if agent.poll() is not None:
+            self.record("crash", trace=f"the agent exited by itself with status {agent.returncode}")
+        agent.send_signal(number)
+        wait_for(f"the exit of the agent of {self.name}", lambda: agent.poll() is not None, 60, 0.01)
+
+    def start_programs(self) -> None:
+        self.port, known = next(PORTS), [str(self.cluster.history), self.name]
+        job = [sys.executable, "-S", str(HERE / "job.py"), *known]
+        forever = ["sh", "-c", 'while :; do "$@"; sleep 0.2; done', "sh", self.cluster.binary, f"--socket={self.socket}"]
+        library = [sys.executable, str(HERE / "program.py"), *known, str(self.socket), str(self.port)]
+        self.programs = [
+            self.host.start("program", *library, *self.cluster.names),
+            self.host.start("lock", *forever, "lock", "wrapped", "--", *job, "5"),
+            self.host.start("shard", *forever, "shard", "wrapped", "--count=3", "--", *job, "inf"),
+        ]
+
+    def signal_programs(self, number: int) -> None:
+        for program in self.programs:
+            os.killpg(program.pid, number)
+
+    def kill_programs(self) -> None:
+        for program in self.programs:
+            kill_group(program)
+            program.wait()
+        self.record("ended", port=self.port)
+
+    def connect(self, is_connected: bool) -> None:
+        output_of("ip", "link", "set", "dev", self.name, *(["master", "switch"] if is_connected else ["nomaster"]))
+
+    def power_off(self) -> None:
+        self.connect(False)
+        self.kill_programs()
+        self.stop_agent(signal.SIGKILL)
+
+    def power_on(self) -> None:
+        self.connect(True)
+        self.start_agent()
+        self.start_programs()
+
+    def wipe_disk(self) -> None:
+        shutil.rmtree(self.disk / "muster")
+
+    def command(self, *words: str) -> str:
+        return output_of(self.cluster.binary, f"--socket={self.socket}", *words)
+
+    def status(self) -> dict[str, Any]:
+        """Empty if the agent does not answer."""
+        with contextlib.suppress(Failure):
+            status: dict[str, Any] = json.loads(output_of("curl", "-fsm2", "--unix-socket", self.socket, "muster/v1/status"))
+            return status
+        return {}
+
+
+class Cluster:
+    def __init__(self, hosts: list[Host], history: Path, binary: str) -> None:
+        self.history, self.binary = history, binary
+        self.key = output_of(binary, "keys", "generate")
+        self.seeds, self.names = ",".join(host.address for host in hosts), [host.name for host in hosts]
+        self.machines = [Machine(host, self) for host in hosts]
+        for machine in self.machines:
+            machine.power_on()
+
+    def is_whole(self) -> bool:
+        """Whether all hosts are working voters of one cluster, so that it can take the next fault."""
+        statuses = [machine.status() for machine in self.machines]
+        agreed = {(one.get("lineage"), one.get("view"), one.get("epoch")) for one in statuses}
+        return len(agreed) == 1 and all(
+            one.get("role") == "voter" and one["quorum"] == "held" and one["members"]["alive"] == len(statuses)
+            for one in statuses
+        ) and not any(one["memory_failed"] for one in statuses)
+
+    def thaw(self) -> None:
+        """A process that waits for a frozen disk cannot even be killed."""
+        for machine in self.machines:
+            subprocess.run(["fsfreeze", "--unfreeze", machine.disk], capture_output=True, check=False)

@@ -1,0 +1,250 @@
+"""The faults. Each begins in a whole cluster, lasts for a while, and ends its cause."""
+
+import contextlib
+import random
+import signal
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+from testbed.network import output_of
+from testbed.report import Failure, wait_for
+from testbed.schedule import pause
+
+from .checks import having
+from .cluster import Cluster, Machine
+from .history import Reader
+
+Victims = list[Machine]
+
+
+@dataclass
+class Scene:
+    cluster: Cluster
+    dice: random.Random
+    history: Reader
+    # The binary of the previous release.
+    earlier: str | None
+
+    def pause(self) -> None:
+        """Shorter than the outage tolerance, about as long as a lease, or longer."""
+        pause(self.dice.choice([0.3, 1.5, 3, 5, 8]) * self.dice.uniform(0.8, 1.2))
+
+    def others(self, victims: Victims) -> Victims:
+        return [machine for machine in self.cluster.machines if machine not in victims]
+
+    def await_lock(self, machine: Machine) -> None:
+        """Waits until a program of this host has used a lock."""
+        known = len(self.history.read())
+        writes = lambda: having("write", self.history.read()[known:])  # noqa: E731
+        wait_for(f"a lock on {machine.name}", lambda: any(one["host"] == machine.name and "lock" in one["resource"] for one in writes()), 60, 0.2)
+
+
+@dataclass
+class Fault:
+    run: Callable[[Scene, Victims], None]
+    # The largest number of hosts that it affects.
+    most: int = 2
+    # The guarantees that do not hold while it lasts; see checks.py.
+    voids: tuple[str, ...] = ()
+    # Whether a running agent may be removed. Repeated removals delay its readmission by minutes.
+    removes: bool = False
+
+
+def restart_agents(number: int) -> Callable[[Scene, Victims], None]:
+    def run(scene: Scene, victims: Victims) -> None:
+        for victim in victims:
+            victim.stop_agent(number)
+        scene.pause()
+        for victim in victims:
+            victim.start_agent()
+
+    return run
+
+
+def restart_programs(scene: Scene, victims: Victims) -> None:
+    for victim in victims:
+        victim.kill_programs()
+    scene.pause()
+    for victim in victims:
+        victim.start_programs()
+
+
+def suspend(agent: bool, programs: bool) -> Callable[[Scene, Victims], None]:
+    def run(scene: Scene, victims: Victims) -> None:
+        for number in signal.SIGSTOP, signal.SIGCONT:
+            for victim in victims:
+                if agent:
+                    victim.signal_agent(number)
+                if programs:
+                    victim.signal_programs(number)
+            if number == signal.SIGSTOP:
+                scene.pause()
+
+    return run
+
+
+def power_cycle(wipes: bool) -> Callable[[Scene, Victims], None]:
+    def run(scene: Scene, victims: Victims) -> None:
+        for victim in victims:
+            victim.power_off()
+        scene.pause()
+        for victim in victims:
+            if wipes:
+                victim.wipe_disk()
+            victim.power_on()
+
+    return run
+
+
+@contextlib.contextmanager
+def dropping(*matches: str) -> Iterator[None]:
+    """The switch drops the packets that match."""
+    rules = "".join(f"{match} drop; " for match in matches)
+    output_of("nft", f"table bridge chaos {{ chain pass {{ type filter hook forward priority 0; {rules}}}; }}")
+    try:
+        yield
+    finally:
+        output_of("nft", "delete table bridge chaos")
+
+
+def ports(machines: Victims) -> str:
+    return "{ " + ", ".join(machine.name for machine in machines) + " }"
+
+
+def partition(both_ways: bool) -> Callable[[Scene, Victims], None]:
+    def run(scene: Scene, victims: Victims) -> None:
+        sides = scene.dice.sample([ports(victims), ports(scene.others(victims))], 2)
+        directions = [sides, sides[::-1]] if both_ways else [sides]
+        with dropping(*(f"iifname {source} oifname {target}" for source, target in directions)):
+            pause(scene.dice.uniform(3, 10))
+
+    return run
+
+
+def short_outages(scene: Scene, victims: Victims) -> None:
+    for _ in range(3):
+        with dropping(f"iifname {ports(victims)}", f"oifname {ports(victims)}"):
+            pause(scene.dice.uniform(0.2, 1.8))
+        pause(scene.dice.uniform(0.5, 2))
+
+
+def lose_packets(scene: Scene, victims: Victims) -> None:
+    some = f"numgen random mod 100 < {scene.dice.choice([10, 30, 60])}"
+    with dropping(f"iifname {ports(victims)} {some}", f"oifname {ports(victims)} {some}"):
+        pause(6)
+
+
+def stall_disks(scene: Scene, victims: Victims) -> None:
+    for victim in victims:
+        output_of("fsfreeze", "--freeze", victim.disk)
+    pause(scene.dice.uniform(2, 18))
+    scene.cluster.thaw()
+
+
+def fill_disks(scene: Scene, victims: Victims) -> None:
+    for victim in victims:
+        subprocess.run(["cp", "/dev/zero", victim.disk / "filler"], capture_output=True, check=False)
+    restart_agents(signal.SIGTERM)(scene, scene.others(victims)[:1])
+    for victim in victims:
+        (victim.disk / "filler").unlink()
+
+
+def reinstall_alone(scene: Scene, victims: Victims) -> None:
+    """The host has no seeds, and its network comes up late. So it forms a cluster, which must then merge."""
+    (victim,) = victims
+    victim.power_off()
+    victim.wipe_disk()
+    pause(4)
+    victim.start_agent(has_seeds=False)
+    victim.start_programs()
+    scene.await_lock(victim)
+    victim.connect(True)
+    wait_for("the merge", scene.cluster.is_whole, 120, 0.2)
+    # Its holders may use their leases to the end.
+    pause(5)
+
+
+def recover_twice(scene: Scene, victims: Victims) -> None:
+    """One survivor is recovered and then lost. Another host is repaired, and recovered in turn."""
+    first = victims[0]
+    second = scene.dice.choice(scene.others(victims))
+    for machine in scene.others(victims):
+        machine.power_off()
+    recover(scene, first)
+    first.power_off()
+    second.power_on()
+    recover(scene, second)
+    for machine in scene.others([second]):
+        machine.wipe_disk()
+        machine.power_on()
+
+
+def recover(scene: Scene, survivor: Machine) -> None:
+    def is_accepted() -> bool:
+        with contextlib.suppress(Failure):
+            survivor.command("recover", f"--survivors={survivor.name}", "--yes")
+            return True
+        return False
+
+    wait_for(f"the recovery of {survivor.name}", is_accepted, 90, 0.5)
+    scene.await_lock(survivor)
+
+
+def downgrade(scene: Scene, victims: Victims) -> None:
+    """A rolling downgrade, a failure of some agent, and a rolling upgrade."""
+    for binary in scene.earlier, None:
+        for victim in victims:
+            victim.stop_agent(signal.SIGTERM)
+            victim.start_agent(binary)
+            wait_for(f"the return of {victim.name}", scene.cluster.is_whole, 90, 0.2)
+        if binary:
+            restart_agents(signal.SIGKILL)(scene, scene.others(victims)[:1])
+            wait_for("the mixed cluster", scene.cluster.is_whole, 90, 0.2)
+
+
+FAULTS = {
+    "kill-agent": Fault(restart_agents(signal.SIGKILL)),
+    "stop-agent": Fault(restart_agents(signal.SIGTERM)),
+    "kill-programs": Fault(restart_programs, most=5),
+    "pause-agent": Fault(suspend(agent=True, programs=False), removes=True),
+    "pause-programs": Fault(suspend(agent=False, programs=True), most=5),
+    "pause-host": Fault(suspend(agent=True, programs=True), removes=True),
+    "power-off": Fault(power_cycle(wipes=False)),
+    "lose-disk": Fault(power_cycle(wipes=True)),
+    "partition": Fault(partition(both_ways=True), removes=True),
+    "one-way-partition": Fault(partition(both_ways=False), removes=True),
+    "short-outages": Fault(short_outages, most=5),
+    "packet-loss": Fault(lose_packets, removes=True),
+    "stall-disk": Fault(stall_disks, most=5),
+    "fill-disk": Fault(fill_disks),
+    "reinstall-alone": Fault(reinstall_alone, most=1, voids=("one cluster", "copies")),
+    "recover-twice": Fault(recover_twice, most=1, voids=("copies",)),
+    "downgrade": Fault(downgrade, most=4),
+}
+
+
+def choose_victims(scene: Scene, most: int) -> Victims:
+    """Half of the time, they include the coordinator or the holder of a lock."""
+    machines = scene.dice.sample(scene.cluster.machines, len(scene.cluster.machines))
+    recent = [one for one in having("write", scene.history.read()[-300:]) if "lock" in one["resource"]]
+    notable = [machines[0].status().get("coordinator"), recent[-1]["host"] if recent else None]
+    first = scene.dice.choice([*notable, None, None])
+    return sorted(machines, key=lambda machine: machine.name != first)[: scene.dice.randint(1, most)]
+
+
+def inject(name: str, scene: Scene, was_removed: set[Machine]) -> None:
+    fault = FAULTS[name]
+    victims, began = choose_victims(scene, fault.most), time.monotonic()
+    try:
+        if fault.removes:
+            # A new process is readmitted without the wait that its predecessor has earned.
+            for victim in (victim for victim in victims if victim in was_removed):
+                victim.stop_agent(signal.SIGTERM)
+                victim.start_agent()
+                wait_for(f"the return of {victim.name}", scene.cluster.is_whole, 90, 0.2)
+            was_removed.update(victims)
+        fault.run(scene, victims)
+    finally:
+        victims[0].record("fault", name=name, hosts=[one.name for one in victims], voids=fault.voids, began=began)
