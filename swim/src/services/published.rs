@@ -44,9 +44,16 @@ impl Published {
     ) {
         self.record = Arc::clone(&held.record);
         let Record { name, instance, .. } = &*held.record;
-        self.is_agreed_unreachable =
-            *name != cx.me.name && cx.agreed.is_unreachable(name.as_str(), *instance);
-        self.is_unreachable = held.status == Status::Unreachable || self.is_agreed_unreachable;
+        let is_other = *name != cx.me.name;
+        let is_marked = is_other && cx.agreed.is_unreachable(name.as_str(), *instance);
+        // The voters can mark only a member of the view, so a removed one must first be readmitted.
+        let is_out = is_other
+            && held.record.returns > 0
+            && cx.agreed.admitted_instance(name) != Some(*instance);
+        self.is_agreed_unreachable = is_marked || is_out;
+        self.is_unreachable = held.status == Status::Unreachable
+            || is_marked
+            || is_out && cx.agreed.quorum(&cx.around()) == Quorum::Held;
         let Some(summary) = held.record.tags.summary() else {
             (self.manifest, self.states) = (None, Vec::new());
             return;

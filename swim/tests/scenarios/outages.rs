@@ -119,6 +119,22 @@ fn the_endpoint_of_a_flapping_host_is_unlisted_in_each_outage() {
 }
 
 #[test]
+fn the_endpoint_of_a_removed_host_is_listed_again_only_when_it_is_readmitted() {
+    for seed in seeds(0..4) {
+        let (mut cluster, pids) = crate::services::serving(seed, 3);
+        for outage in [5_000, 1_500, 1_500, 1_500].map(ms) {
+            cluster.set_silent(&pids[2..3], true);
+            cluster.run_for(outage);
+            assert_eq!(crate::services::listed(&cluster, pids[0]), "n1");
+            cluster.set_silent(&pids[2..3], false);
+            cluster.run_for(ms(1_500));
+        }
+        must(&mut cluster, secs(30), "it is back", Cluster::is_unanimous);
+        assert!(crate::services::all_list(&cluster, "n1 n2"), "seed {seed}");
+    }
+}
+
+#[test]
 fn a_host_that_is_silent_for_longer_than_the_tolerance_is_removed() {
     for seed in seeds(0..6) {
         let (mut cluster, pids) = agreed(seed, 9);

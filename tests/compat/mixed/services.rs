@@ -1,4 +1,4 @@
-//! Services in a cluster with members that do not know them.
+//! Services in a cluster with older members, which may not know them.
 
 use muster_client::shapes::Registration;
 use muster_tests::Release;
@@ -36,6 +36,11 @@ pub(crate) fn among_older_members(old: &Release, new: &Release) {
             is_known.then_some(()).ok_or(format!("{app:?} {web:?}"))
         });
     }
-    let refused = client(coordinator).attach_service("db", &Registration::new(80));
-    assert!(refused.is_err(), "an older agent must not ignore the port");
+    let attached = client(coordinator).attach_service("db", &Registration::new(80));
+    let knows_services = client(coordinator).service("web", &[]).is_ok();
+    assert_eq!(
+        attached.is_ok(),
+        knows_services,
+        "an older agent must not ignore the port"
+    );
 }
