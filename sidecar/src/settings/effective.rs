@@ -59,9 +59,10 @@ impl Settings {
         match (values.find(applies), setting.name) {
             (Some(given), _) => given.place.to_string(),
             (None, "name") => "host name".to_owned(),
-            (None, name) if self.follows_tolerance(name) => "outage_tolerance".to_owned(),
             (None, name) if name != "preset" && setting.is_protocol() => {
-                Place::Preset(self.preset_name()).to_string()
+                let preset = || Place::Preset(self.preset_name()).to_string();
+                self.leading_setting(name)
+                    .map_or_else(preset, str::to_owned)
             }
             (None, _) => "default".to_owned(),
         }

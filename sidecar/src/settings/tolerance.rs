@@ -34,8 +34,9 @@ impl Settings {
         let is_lowered = self.tolerance.outage.is_none() && settings.outage_tolerance < usual;
         let lowered = is_lowered.then(|| {
             format!(
-                "lease or probe_timeout_min undercuts the preset's outage_tolerance ({}), which is \
-                 therefore {}; set outage_tolerance explicitly",
+                "{} undercuts the preset's outage_tolerance ({}), which is therefore {}; set \
+                 outage_tolerance explicitly",
+                self.lowering_setting(),
                 human(usual),
                 human(settings.outage_tolerance)
             )
@@ -64,13 +65,31 @@ impl Settings {
         }
     }
 
-    /// Whether `outage_tolerance` has raised this setting above its preset.
-    pub(super) fn follows_tolerance(&self, name: &str) -> bool {
-        let preset = self.any_preset.config();
+    fn lowering_setting(&self) -> &'static str {
+        match self.swim.lease < self.any_preset.config().lease {
+            true => "lease",
+            false => "probe_timeout_min",
+        }
+    }
+
+    /// The setting that has moved this one, which was not set, away from its preset.
+    pub(super) fn leading_setting(&self, name: &str) -> Option<&'static str> {
+        let (own, preset) = (
+            self.protocol(),
+            ProtocolSettings::from(self.any_preset.config()),
+        );
         match name {
-            "stall_timeout" => self.swim.stall_timeout != preset.stall_timeout,
-            "suspicion" => self.swim.suspicion != preset.suspicion,
-            _ => false,
+            "stall_timeout" if own.stall_timeout != preset.stall_timeout => {
+                Some("outage_tolerance")
+            }
+            "suspicion" if own.suspicion != preset.suspicion => Some("outage_tolerance"),
+            "outage_tolerance" if own.outage_tolerance != preset.outage_tolerance => {
+                Some(self.lowering_setting())
+            }
+            "termination_grace" if own.termination_grace != preset.termination_grace => {
+                Some("lease")
+            }
+            _ => None,
         }
     }
 }

@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::surroundings::Context;
+use super::surroundings::{Context, Surroundings};
 use super::{Output, Replica};
 use crate::history::is_alone;
-use crate::members::Name;
+use crate::members::{Name, Record};
 use crate::time::Time;
 use crate::wire::LineageTag;
 
@@ -82,6 +82,14 @@ impl Prospects {
 }
 
 impl Replica {
+    /// Whether this member must get no traffic, because it may belong to a conflicting cluster.
+    pub(crate) fn may_be_foreign(&self, record: &Record, cx: &Surroundings<'_>) -> bool {
+        let Record { name, instance, .. } = record;
+        self.conflict(cx).is_some()
+            && *name != cx.me.name
+            && !self.succeeds_a_member(name.as_str(), *instance)
+    }
+
     /// Whether an instance outside the view may belong to another history. If so, it is asked.
     ///
     /// A member that does not answer, or `replaces` one of the view, gets the benefit of the doubt

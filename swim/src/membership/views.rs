@@ -193,9 +193,7 @@ impl Membership {
             .map(|id| self.table.member(id));
         if let Some(member) = member.filter(|member| member.statement.record.instance == instance) {
             cx.report(self.describe(member, cx.agreed), EventKind::Up);
-            if member.statement.record.returns > 0 {
-                notify_catalog(&member.statement.record, None, cx);
-            }
+            notify_catalog(&member.statement.record, None, cx);
         }
     }
 

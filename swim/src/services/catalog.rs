@@ -21,7 +21,8 @@ enum Timer {
     /// A service without endpoints is forgotten.
     Unused(String),
     /// An unreachable member is examined again. Its instance can end without a change of its own
-    /// entry: when its predecessor is removed, or when a whole roster is adopted.
+    /// entry: when its predecessor is removed, or when a whole roster is adopted. So is a member
+    /// outside the view, which may turn out to belong to another cluster.
     Unreachable(Name),
 }
 
@@ -243,7 +244,7 @@ impl Catalog {
         if entry
             .published
             .as_ref()
-            .is_some_and(|published| published.is_unreachable)
+            .is_some_and(|published| published.is_unreachable || !published.is_admitted)
         {
             self.timers
                 .set(Timer::Unreachable(name.clone()), now + RECHECK);

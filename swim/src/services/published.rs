@@ -18,6 +18,7 @@ pub(super) struct Published {
     pub(super) record: Arc<Record>,
     pub(super) is_unreachable: bool,
     is_agreed_unreachable: bool,
+    pub(super) is_admitted: bool,
     /// The latest manifest that was received. The record may already refer to another one.
     pub(super) manifest: Option<Arc<Manifest>>,
     /// The state of each of its slots.
@@ -30,6 +31,7 @@ impl Published {
             record: Arc::clone(&held.record),
             is_unreachable: false,
             is_agreed_unreachable: false,
+            is_admitted: false,
             manifest: None,
             states: Vec::new(),
         }
@@ -47,9 +49,9 @@ impl Published {
         let is_other = *name != cx.me.name;
         let is_marked = is_other && cx.agreed.is_unreachable(name.as_str(), *instance);
         // The voters can mark only a member of the view, so a removed one must first be readmitted.
-        let is_out = is_other
-            && held.record.returns > 0
-            && cx.agreed.admitted_instance(name) != Some(*instance);
+        self.is_admitted = cx.agreed.admitted_instance(name) == Some(*instance);
+        let is_out = is_other && held.record.returns > 0 && !self.is_admitted
+            || cx.agreed.may_be_foreign(&held.record, &cx.around());
         self.is_agreed_unreachable = is_marked || is_out;
         self.is_unreachable = held.status == Status::Unreachable
             || is_marked

@@ -18,7 +18,7 @@ fn topic() -> Name {
     Name::new("stop 工作").expect("a valid name")
 }
 
-fn of(target: Target, body: &[u8], deadline: Duration) -> NewCall {
+pub(crate) fn of(target: Target, body: &[u8], deadline: Duration) -> NewCall {
     NewCall {
         target,
         topic: topic(),

@@ -235,6 +235,34 @@ fn endpoints_outlive_a_killed_agent_in_a_cluster_where_most_members_are_not_its_
 }
 
 #[test]
+fn clusters_in_conflict_neither_list_nor_call_each_others_members() {
+    let (mut cluster, pids) = serving(1, 3);
+    let first = Launch::numbered(10);
+    let mut second = Launch::numbered(11).seed(first.addr);
+    second.tags = muster_swim::Tags::new([("role", "db")]).expect("within the limits");
+    let others = [first, second].map(|launch| cluster.launch(launch));
+    for pid in others {
+        cluster.open_catalog(pid, GRACE);
+    }
+    serve(&mut cluster, others[1], "web", &checked("web", 80));
+    cluster.run_for(secs(10));
+    cluster.join(others[0], &[Launch::numbered(0).addr.to_string()]);
+    cluster.run_for(secs(10));
+    for pid in others {
+        assert_eq!(listed(&cluster, pid), "n11");
+    }
+    for pid in pids {
+        assert_eq!(listed(&cluster, pid), "n1 n2");
+        let any = muster_swim::Target::Any("role".into(), "db".into());
+        let refused = cluster.call(pid, crate::calls::of(any, b"", secs(1)));
+        assert!(
+            matches!(refused, Err(muster_swim::CallError::Nobody(..))),
+            "{refused:?}"
+        );
+    }
+}
+
+#[test]
 fn restarting_every_agent_in_turn_never_changes_a_list() {
     for seed in seeds(0..12) {
         let (mut cluster, mut pids) = serving(seed, 5);

@@ -254,7 +254,7 @@ fn disagreement(node: &Node) -> Option<String> {
     (!listed.is_empty()).then(|| {
         format!(
             "outage_tolerance is {} here, but {}: verdicts follow the coordinator's value, and \
-             leases the lowest value among the voters; give all members the same",
+             leases are limited by the lowest among the voters; give all members the same",
             settings::human(node.settings().outage_tolerance),
             listed.join("; ")
         )

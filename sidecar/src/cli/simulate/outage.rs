@@ -47,9 +47,10 @@ pub(super) fn costs(results: &Results<'_>) -> Vec<String> {
         let (name, tolerance) = (column.name, human(column.config.outage_tolerance));
         lines.push(String::new());
         lines.push(format!(
-            "Cost of the outages with {name}, outage_tolerance {tolerance}"
+            "Cost of the outages ({name}; outage_tolerance {tolerance})"
         ));
         lines.push(format!("  {}", verdicts(column)));
+        lines.push("  its services are unlisted from its detection until it is back".to_owned());
         lines.extend(
             lengths
                 .iter()

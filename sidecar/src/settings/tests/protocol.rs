@@ -136,7 +136,7 @@ fn timeouts_follow_the_outage_tolerance_unless_they_are_set() {
 fn a_short_lease_keeps_its_effect_and_is_reported() {
     let settings = of_text("lease = '450ms'");
     assert_eq!(settings.protocol().lock_lease(), Duration::from_secs(1));
-    assert!(settings.doubts()[0].starts_with("lease or probe_timeout_min undercuts"));
+    assert!(settings.doubts()[0].starts_with("lease undercuts"));
     for preset in ["lan", "wan", "local", "fast"] {
         assert_eq!(of_text(&format!("preset = '{preset}'")).doubts(), [""; 0]);
     }
