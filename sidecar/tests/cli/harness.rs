@@ -12,7 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use muster_client::{Client, Request};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tempfile::TempDir;
 
 /// A generous timeout, even for a busy machine.
@@ -172,9 +172,12 @@ impl Running {
         self.process.id()
     }
 
-    /// Sends SIGKILL.
+    /// Sends SIGKILL, and waits for the exit. The kernel closes a process's descriptors one by one,
+    /// so until then some of its sockets may be closed while others still accept connections.
     pub(crate) fn kill(&mut self) {
         self.process.kill().expect("it is our child");
+        let exited = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        let _ = waitid(WaitId::Pid(Pid::from_child(&self.process)), exited);
     }
 
     pub(crate) fn type_line(&mut self, line: &str) {
