@@ -594,6 +594,13 @@ uint64_t muster_lines_lease_left_us(const muster_lines *lines);
 void muster_lines_stop_renewing(const muster_lines *lines);
 
 /*
+ For a lock of `muster_client_lease`, gives up the lock unless this is called again within
+ `timeout_ms`. The last line is then `lost` with the reason `stalled`, and the lease expires.
+ Any thread may call it.
+ */
+void muster_lines_expect_progress(const muster_lines *lines, uint64_t timeout_ms);
+
+/*
  Returns a descriptor that is readable when `muster_lines_next` can make progress. The handle
  owns it: do not read from it or close it. Returns -1 in a child after `fork`.
  */
@@ -677,6 +684,27 @@ muster_status muster_lines_release_shard(const muster_lines *lines,
                                          uint32_t shard,
                                          uint64_t token,
                                          muster_error **error);
+
+/*
+ Like `muster_lines_release_shard`, for a shard whose work has failed. `detail` says how. A
+ shard that keeps failing goes to another worker.
+ */
+muster_status muster_lines_fail_shard(const muster_lines *lines,
+                                      uint32_t shard,
+                                      uint64_t token,
+                                      const char *detail,
+                                      muster_error **error);
+
+/*
+ Revokes a shard unless this is called again for it within `timeout_ms`. Its `revoke` line
+ then has the reason `stalled`. The shard counts as failed, and is released after the grace
+ period even if its work still runs. Any thread may call this.
+ */
+muster_status muster_lines_expect_shard_progress(const muster_lines *lines,
+                                                 uint32_t shard,
+                                                 uint64_t token,
+                                                 uint64_t timeout_ms,
+                                                 muster_error **error);
 
 /*
  Starts to leave the shard group gracefully. All shards are revoked, and a `left` line

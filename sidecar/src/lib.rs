@@ -26,6 +26,7 @@ mod dns;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 pub mod log;
+mod probe;
 mod proc_status;
 mod service;
 pub mod settings;

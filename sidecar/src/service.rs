@@ -233,7 +233,11 @@ impl ServiceSpec {
 }
 
 impl Check {
-    fn parse(map: &Map<String, Value>, port: u16, origin: Origin) -> Result<Check, FieldError> {
+    pub(crate) fn parse(
+        map: &Map<String, Value>,
+        port: u16,
+        origin: Origin,
+    ) -> Result<Check, FieldError> {
         let fields = Fields {
             map,
             prefix: "check.",

@@ -19,6 +19,7 @@ pub use agreed::{coordinator, evidence, lineage_word};
 pub use apps::{app, apps_of, ending, health, signal_name};
 pub use events::event;
 pub use keys::keys;
+pub(crate) use locks::{DRAINED, annotate_lock_line, lock_report};
 pub use locks::{lock, lock_event, lock_line};
 pub use muster_client::shapes::{
     App, Apps, Attach, AttachedLine, CallSummary, Called, Case, Contact, Coordinator, Cursor,

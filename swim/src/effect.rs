@@ -15,6 +15,7 @@ use crate::history::VoterId;
 use crate::members::{Apps, Attachment, Instance, Manifest, MemberId, Name, NameHash};
 use crate::ring::RingSet;
 use crate::stream::{Role, StreamEnd, StreamId};
+use crate::token::Token;
 use crate::wire::wiped::Wiped;
 use crate::wire::{CallMessage, CoordinatorMessage, Outlook, Refusal};
 
@@ -76,6 +77,8 @@ pub(crate) enum ToMembership {
     Retire,
     /// The apps of this instance that are not in its record.
     UnrecordedApps(Name, Instance, Apps),
+    /// A local program has begun or ceased to hold the lock with this token.
+    Holds(Token, bool),
 }
 
 #[derive(Debug)]

@@ -123,13 +123,14 @@ pub use history::{
     VoterId, VoterKey,
 };
 pub use latency::{LatencyRow, LatencyTicket};
+pub use leases::{Failure, FailureKind};
 pub use ledgers::{
     LedgerAnswer, LedgerError, LedgerHistory, LedgerId, LedgerInfo, LedgerPick, LedgerTicket,
     NewLedger,
 };
 pub use locks::{
-    InvalidLockSecret, LockAnswer, LockChange, LockError, LockHolder, LockId, LockInfo, LockNews,
-    LockSecret, LockTicket, LockWaiter, LostCause, NewLock, PastHolder, Token,
+    InvalidLockSecret, LockAnswer, LockChange, LockEnding, LockError, LockHolder, LockId, LockInfo,
+    LockNews, LockSecret, LockTicket, LockWaiter, LostCause, NewLock, PastHolder, Token,
 };
 pub use members::{
     App, AppError, AppHealth, AppState, Apps, Attachment, Ending, EndpointState, Incarnation,
@@ -145,9 +146,9 @@ pub use node::{
 pub use rng::Seed;
 pub use services::{CatalogState, Endpoint, Listing};
 pub use shards::{
-    GroupTable, GroupTotals, NewWorker, PastOwner, ShardAnswer, ShardCause, ShardChange,
-    ShardError, ShardInfo, ShardLimit, ShardOwner, ShardQuery, ShardState, ShardStats, ShardTicket,
-    WaitReason, WorkerId, WorkerInfo, WorkerSecret, WorkerUpdate,
+    FailingShard, GroupTable, GroupTotals, NewWorker, PastOwner, ShardAnswer, ShardCause,
+    ShardChange, ShardError, ShardInfo, ShardLimit, ShardOwner, ShardQuery, ShardState, ShardStats,
+    ShardTicket, WaitReason, WorkerId, WorkerInfo, WorkerSecret, WorkerUpdate,
 };
 pub use stats::{Dropped, Stats};
 pub use time::Time;

@@ -434,3 +434,6 @@ pub const RELEASE_TIMEOUT: (Duration, Duration) =
 
 /// Maximum number of members in one measurement of round-trip times.
 pub const LATENCY_MEMBERS: usize = 32;
+
+/// The description of why the work under a lock or on a shard failed. A longer one is shortened.
+pub const FAILURE_BYTES: usize = 200;

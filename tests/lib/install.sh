@@ -8,7 +8,7 @@ readonly DEB_VERSION=3.8.0
 readonly CONSUL_VERSION=1.7.3
 readonly TOOLS="${MUSTER_TOOLS:-${XDG_CACHE_HOME:-$HOME/.cache}/muster-tools}"
 readonly TARGET="${CARGO_TARGET_DIR:-target}"
-readonly CLUSTER_PACKAGES=(ip:iproute2 nft:nftables tcpdump:tcpdump curl:curl jq:jq)
+readonly CLUSTER_PACKAGES=(ip:iproute2 arping:iputils-arping nft:nftables tcpdump:tcpdump curl:curl jq:jq)
 
 export PATH="$TOOLS/bin:$PATH"
 export CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-never}"

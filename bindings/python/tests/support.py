@@ -275,8 +275,8 @@ def watch_from_now(client: muster.Client, **options: Any) -> muster.Events:
     return client.watch(since=client.members().cursor, **options)
 
 
-def outlast_a_lease(sidecar: Sidecar) -> None:
-    """Holds the GIL until another process has held a lock for longer than a lease."""
+def outlast_a_lease(sidecar: Sidecar, *, hold_gil: bool = True) -> None:
+    """Returns once another process has held a lock for longer than a lease."""
     command = f"{os.environ['MUSTER_BIN']} lock --socket {sidecar.socket} --min-hold 6s outlast -- true"
-    # Unlike `os.system`, a call through `PyDLL` does not release the GIL.
-    assert ctypes.PyDLL(None).system(command.encode()) == 0
+    library = ctypes.PyDLL(None) if hold_gil else ctypes.CDLL(None)
+    assert library.system(command.encode()) == 0

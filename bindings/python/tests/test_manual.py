@@ -177,7 +177,7 @@ def test_ledgers(hosts: Tuple[Host, Host]) -> None:
 
 def test_locks(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
-    (lock, locks, explain), (by_hand,) = map(commands, samples("locks"))
+    (lock, locks, explain), *_, (by_hand,) = map(commands, samples("locks"))
     _, sample = samples("locks", "python")
     first = here.start(lock)
     first.wait_for("scheduler runs")

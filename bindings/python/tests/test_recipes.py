@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import http.client
 import os
 import re
@@ -14,6 +15,7 @@ from typing import Callable
 
 import pytest
 
+import muster
 from support import Programs, Sidecar, eventually
 
 ROOT = Path(os.environ["MUSTER_ROOT"])
@@ -36,6 +38,14 @@ WSGI_APP = """
 def app(environ, start_response):
     start_response("404 Not Found", [])
     return []
+"""
+
+PID_APP = """
+import os
+
+def app(environ, start_response):
+    start_response("200 OK", [])
+    return [f"VERSION {os.getpid()}".encode()]
 """
 
 
@@ -161,3 +171,50 @@ def test_all_samples_pass_mypy_strict(tmp_path: Path) -> None:
     command.append(examples / "ordered_queues/consumer.py")
     result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
     assert result.returncode == 0, result.stdout + result.stderr
+
+
+def test_gunicorn_as_a_service_fails_no_request(
+    cluster: Callable[..., Sidecar], programs: Programs, tmp_path: Path
+) -> None:
+    sidecar = cluster("n1", "--bind=127.0.0.1:0", "--restart-grace=1s")
+    (tmp_path / "app.py").write_text(PID_APP.replace("VERSION", "old"))
+    with socket.socket() as reserved:
+        # Another socket with this option can bind the port, but the kernel gives it to nobody else.
+        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reserved.bind(("127.0.0.1", 0))
+        (recipe,) = re.findall(r"^muster attach (?:.*\\\n)+ +gunicorn .*", (ROOT / "docs/services.md").read_text(), re.M)
+        words = recipe.replace("8000", str(reserved.getsockname()[1])).replace("0.0.0.0", "127.0.0.1")
+        words = words.replace("requests 1000", "requests 20").replace("jitter 100", "jitter 5")
+        words = words.replace("gunicorn", f"{sys.executable} -m gunicorn").replace("\\\n", "")
+        environment = {**os.environ, "MUSTER_SOCKET": sidecar.socket, "HOME": str(tmp_path)}
+        process, _ = programs.start(os.environ["MUSTER_BIN"], *words.split()[1:], cwd=tmp_path, env=environment)
+        client = sidecar.client()
+        (endpoint,) = eventually(lambda: listed(client), 60)
+    workers: set[str] = set()
+
+    def request() -> str:
+        connection = http.client.HTTPConnection(endpoint.address, endpoint.port, timeout=30)
+        with contextlib.closing(connection):
+            connection.request("GET", "/")
+            answer = connection.getresponse().read().decode()
+        workers.add(answer)
+        return answer
+
+    def serve_until(is_done: Callable[[str], bool]) -> None:
+        while not is_done(request()):
+            assert listed(client)
+
+    serve_until(lambda _: len(workers) > 8)
+    (tmp_path / "app.py").write_text(PID_APP.replace("VERSION", "newer"))
+    process.send_signal(signal.SIGHUP)
+    serve_until(lambda _: sum(worker.startswith("newer") for worker in workers) > 8)
+    process.terminate()
+    while listed(client):
+        request()
+    assert process.wait(60) == 0
+
+
+def listed(client: muster.Client) -> tuple[muster.Endpoint, ...]:
+    with contextlib.suppress(muster.Refused):
+        return client.service("web").endpoints
+    return ()

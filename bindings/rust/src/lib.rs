@@ -64,6 +64,7 @@ mod locks;
 mod methods;
 mod pending;
 mod pool;
+mod progress;
 pub mod question;
 mod renewing;
 mod resume;

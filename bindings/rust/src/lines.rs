@@ -198,6 +198,12 @@ impl PendingLines {
         }
     }
 
+    /// The socket, the path and the token of a lock that is held, and is not being moved.
+    pub(crate) fn held_lock(&self) -> Option<(&Path, &str, u64)> {
+        let (path, token) = self.resumer.as_ref()?.held_lock()?;
+        Some((self.reader.socket(), path, token))
+    }
+
     fn awaits(&self) -> Readiness<'_> {
         match &self.resumer {
             Some(resumer) => Readiness::from(resumer.as_fd()),

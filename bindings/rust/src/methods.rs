@@ -9,9 +9,9 @@ use crate::error::Error;
 use crate::ledgers::LedgerOf;
 use crate::question;
 use crate::shapes::{
-    Apps, Coordinator, Ended, Evidence, Keys, Ledger, LeftLedgers, Lock, Locks, Member, Members,
-    Reloaded, Removed, Rings, Rtt, Service, Services, ShardGroups, ShardTable, Status,
-    StatusReport, WrittenLedger,
+    Apps, Coordinator, Ended, Evidence, Failure, Keys, Ledger, LeftLedgers, Lock, LockReport,
+    LockWaiters, Locks, Member, Members, Reloaded, Removed, Rings, Rtt, Service, Services,
+    ShardGroups, ShardTable, Status, StatusReport, WrittenLedger,
 };
 use crate::uri::query;
 
@@ -198,6 +198,11 @@ methods! {
     [r#"client.drain(Some("web"), true)"#]
     fn drain(app: Option<&str>, is_draining: bool) -> () { question::drain(app, is_draining) }
 
+    /// Drains the local member. Also moves its locks to other members' waiters, and passes over its
+    /// own. `drain(None, false)` undoes it.
+    [r#"client.drain_locks()"#]
+    fn drain_locks() -> () { question::drain_locks() }
+
     /// Marks a call from an inbox as started. Do no work for the call until this has succeeded. It
     /// fails with `no-such-call` if the caller is no longer waiting.
     [r#"client.begin_call(17)"#]
@@ -251,6 +256,28 @@ methods! {
     /// Returns a lock's current and earlier holders.
     [r#"let lock = client.held_lock("broker")"#, r#"println!("{} {}", lock.state, lock.value);"#]
     fn held_lock(name: &str) -> Lock { question::held_lock(name) }
+
+    /// Like `held_lock`, with the failures that the earlier holders have reported.
+    [r#"let report = client.lock_report("broker")"#, r#"println!("{:?}", report.failures);"#]
+    fn lock_report(name: &str) -> LockReport { question::lock_report(name) }
+
+    /// Lists the first 64 waiters of a lock.
+    [r#"let list = client.lock_waiters("broker")"#, r#"println!("{:?}", list.waiters);"#]
+    fn lock_waiters(name: &str) -> LockWaiters { question::lock_waiters(name) }
+
+    /// Records why the holder with this token is about to release its lock. For ten minutes, the
+    /// waiters on its member then yield to all others.
+    [r#"client.fail_lock("broker", 17, &muster_client::shapes::Failure::error("no disk"))"#]
+    fn fail_lock(name: &str, token: u64, failure: &Failure) -> () {
+        question::fail_lock(name, token, failure)
+    }
+
+    /// Asks a lock's holder to release it for a waiter on `to`, or preferably on another member.
+    /// The lock is revoked after `timeout`. Returns it as it was, without waiting for the move.
+    [r#"client.move_lock("broker", Some("n2"), std::time::Duration::from_secs(30))"#]
+    fn move_lock(name: &str, to: Option<&str>, timeout: Duration) -> Lock {
+        question::move_lock(name, to, timeout)
+    }
 
     /// Changes the value that a lock's holder publishes. Fails with `stale-token` unless `token` is
     /// the current holder's.

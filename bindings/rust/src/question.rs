@@ -38,11 +38,14 @@ use crate::shapes::{
 use crate::uri::{percent_encoded, query, target};
 
 mod keys;
+mod locks;
 mod services;
 mod shards;
 
 pub use keys::{add_key, keys, remove_key, spread_key, use_key};
-pub use services::{attach_service, drain, service, service_since, services};
+pub(crate) use locks::fail_lock_at;
+pub use locks::{fail_lock, lock_report, lock_waiters, move_lock};
+pub use services::{attach_service, drain, drain_locks, service, service_since, services};
 pub use shards::{shard, shard_for_key, shard_groups, shard_inbox, shard_table};
 
 /// The longest timeout that an agent accepts.

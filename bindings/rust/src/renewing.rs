@@ -9,11 +9,17 @@ use std::time::Duration;
 use muster_peer::fork::without_signals;
 use rustix::event::PollFlags;
 
+use crate::client::Client;
 use crate::clock;
 use crate::error::Error;
 use crate::lines::{Line, PendingLines};
+use crate::progress::Progress;
+use crate::question::fail_lock_at;
 use crate::resume::{Renewal, system};
 use crate::waiting::{Wakeup, wait};
+
+/// How long reporting a stall to the agent may take.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A request for a lock or shards that is renewed however slowly the program reads its lines. The
 /// agent renews a lease only while its lines are read, so a thread reads them ahead, and keeps only
@@ -58,6 +64,7 @@ struct State {
     stop_at: f64,
     is_agreed: bool,
     is_resuming: bool,
+    progress: Option<Progress>,
 }
 
 impl RenewingLines {
@@ -94,6 +101,15 @@ impl RenewingLines {
     pub fn lease_left(&self) -> Duration {
         let stop_at = self.state().map_or(0.0, |state| state.stop_at);
         Duration::try_from_secs_f64(stop_at - clock::now()).unwrap_or_default()
+    }
+
+    /// Gives up a lock unless this is called again within `limit`. The last line is then `lost`
+    /// with the reason `stalled`, and the lease expires. A pause of the whole process counts as at
+    /// most half a second. Shards have [their own deadlines](crate::ShardHandle::expect_progress).
+    pub fn expect_progress(&self, limit: Duration) {
+        if let Some(mut state) = self.state() {
+            state.progress = Some(Progress::within(limit));
+        }
     }
 
     /// Lets the lease expire, while the request stays open. Call it when the work is told to stop
@@ -146,7 +162,7 @@ impl Shared {
                 !matches!(next, None | Some(Ok(Line::Is(_)))),
             );
             self.record(next, &lines);
-            if is_last {
+            if is_last || self.give_up_if_stalled(&lines) {
                 return;
             }
             let awaited = [lines.as_fd(), self.stop.as_fd()].map(|each| (each, PollFlags::IN));
@@ -154,6 +170,28 @@ impl Shared {
                 return self.record(Some(Err(error)), &lines);
             }
         }
+    }
+
+    fn give_up_if_stalled(&self, lines: &PendingLines) -> bool {
+        let Some((socket, path, token)) = lines.held_lock() else {
+            return false;
+        };
+        let overdue = self
+            .state()
+            .progress
+            .as_mut()
+            .and_then(|of| of.check(clock::now()));
+        let Some(failure) = overdue else {
+            return false;
+        };
+        // This only explains the loss, and must precede the release. An earlier agent refuses it.
+        let client = Client::at(socket).with_patience(REPORT_TIMEOUT);
+        let _ = client.ask(&fail_lock_at(path, token, &failure));
+        let lost = serde_json::json!({"state": "lost", "reason": failure.reason, "detail": failure.detail});
+        self.record(Some(Ok(Line::Is(lost.to_string().into_bytes()))), lines);
+        self.record(Some(Ok(Line::End)), lines);
+        self.state().stop_at = 0.0;
+        true
     }
 
     fn record(&self, next: Option<Result<Line<Vec<u8>>, Error>>, lines: &PendingLines) {

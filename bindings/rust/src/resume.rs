@@ -49,6 +49,8 @@ pub(crate) struct Resumer {
     /// What the epoll instance watches the current connection for; `None` once that has ended.
     watched: Option<EventFlags>,
     secret: Option<String>,
+    /// The token of a lock that is held, and is not being moved.
+    token: Option<u64>,
     until: f64,
     /// When the termination grace begins. The holder must then begin to stop its work.
     pub(crate) give_up_at: f64,
@@ -68,6 +70,8 @@ pub(crate) struct Renewal {
     until: f64,
     lease_ms: f64,
     grace_ms: Option<f64>,
+    token: Option<u64>,
+    reason: Option<String>,
     secret: Option<String>,
 }
 
@@ -106,6 +110,7 @@ impl Resumer {
             epoll,
             watched: None,
             secret: None,
+            token: None,
             until: 0.0,
             give_up_at: 0.0,
             outage: None,
@@ -119,6 +124,11 @@ impl Resumer {
 
     pub(crate) fn is_resuming(&self) -> bool {
         self.outage.is_some()
+    }
+
+    /// The path and the token of a lock that is held, and is not being moved.
+    pub(crate) fn held_lock(&self) -> Option<(&str, u64)> {
+        self.target.split('?').next().zip(self.token)
     }
 
     pub(crate) fn shard_handle(&self) -> Option<ShardHandle> {
@@ -174,6 +184,9 @@ impl Resumer {
             if give_up_at.is_some_and(|at| now >= at) {
                 shards.end();
                 return Ok(Some(Line::Is(NOT_RENEWED.into())));
+            }
+            if let Some(line) = shards.check_progress(now, self.until - self.give_up_at) {
+                return Ok(Some(Line::Is(line)));
             }
             shards.send_requests(reader.socket(), self.epoll.as_fd(), is_connected)?;
             return shards.set_timer(give_up_at).map(|()| None);
@@ -233,6 +246,7 @@ impl Resumer {
     fn note(&mut self, line: &[u8]) {
         let line = Renewal::of(line);
         self.outage = None;
+        self.token = line.token.filter(|_| line.reason.is_none());
         if ["held", "acquired", "renewed"].contains(&&*line.state) {
             self.until = line.until;
             self.give_up_at = line.until - line.grace_ms.unwrap_or(line.lease_ms / 3.0) / 1000.0;

@@ -25,6 +25,7 @@ mod apps;
 mod calls;
 mod counters;
 mod events;
+mod failures;
 mod keys;
 mod ledgers;
 mod locks;
@@ -49,6 +50,9 @@ pub use calls::{AnswerLine, AnswerReceipt, InboxLine};
 pub use calls::{CallSummary, Called, Offered};
 pub use counters::Counters;
 pub use events::{Cursor, CursorError, Details, EVENT_TYPES, Event, Grounds, RESET, Reset};
+#[doc(hidden)]
+pub use failures::{FailedShard, FailedShards};
+pub use failures::{FailingShard, Failure, LockFailure, LockReport};
 pub use keys::{KEY_STATES, Key, KeyMember, Keys, PLAINTEXTS};
 pub use ledgers::{Ledger, LeftLedger, LeftLedgers, WrittenLedger};
 #[doc(hidden)]
@@ -308,6 +312,9 @@ pub struct StatusReport<S = Counters> {
     /// Present and true while this member's endpoints are unlisted by `muster drain`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub draining: bool,
+    /// Present and true while this member's locks are moved away by `muster drain --locks`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub draining_locks: bool,
     /// The address of the read-only TCP listener and the web page, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<SocketAddr>,
@@ -334,6 +341,7 @@ impl<S> From<Status<S>> for StatusReport<S> {
             status,
             fault_tolerance: None,
             draining: false,
+            draining_locks: false,
             http: None,
             dns: None,
             consul_http: None,

@@ -1,4 +1,5 @@
 use std::ffi::{c_char, c_void};
+use std::time::Duration;
 
 use muster_client::Request;
 
@@ -59,6 +60,14 @@ export! {
     /// Call it when the work is told to stop because of a loss. Any thread may call it.
     fn muster_lines_stop_renewing(lines: Option<&Lines>) -> () {
         lines.renewing().inspect(|lines| lines.stop_renewing());
+    }
+
+    /// For a lock of `muster_client_lease`, gives up the lock unless this is called again within
+    /// `timeout_ms`. The last line is then `lost` with the reason `stalled`, and the lease expires.
+    /// Any thread may call it.
+    fn muster_lines_expect_progress(lines: Option<&Lines>, timeout_ms: u64) -> () {
+        let limit = Duration::from_millis(timeout_ms);
+        lines.renewing().inspect(|lines| lines.expect_progress(limit));
     }
 
     /// Returns a descriptor that is readable when `muster_lines_next` can make progress. The handle

@@ -1,6 +1,7 @@
 use std::ffi::{c_char, c_void};
+use std::time::Duration;
 
-use muster_client::shapes::ShardToken;
+use muster_client::shapes::{self, ShardToken};
 use muster_client::{question, shard_of};
 
 use crate::client::{Client, Response};
@@ -34,6 +35,33 @@ export! {
     /// yourself: the library must know which shards to list when it resumes the worker.
     fn muster_lines_release_shard(lines: Option<&Lines>, shard: u32, token: u64) -> Status {
         lines.shards()?.release(&[ShardToken { shard, token }]);
+        Ok(())
+    }
+
+    /// Like `muster_lines_release_shard`, for a shard whose work has failed. `detail` says how. A
+    /// shard that keeps failing goes to another worker.
+    fn muster_lines_fail_shard(
+        lines: Option<&Lines>,
+        shard: u32,
+        token: u64,
+        detail: *const c_char,
+    ) -> Status {
+        let failure = shapes::Failure::error(detail.required()?);
+        lines.shards()?.fail(ShardToken { shard, token }, failure);
+        Ok(())
+    }
+
+    /// Revokes a shard unless this is called again for it within `timeout_ms`. Its `revoke` line
+    /// then has the reason `stalled`. The shard counts as failed, and is released after the grace
+    /// period even if its work still runs. Any thread may call this.
+    fn muster_lines_expect_shard_progress(
+        lines: Option<&Lines>,
+        shard: u32,
+        token: u64,
+        timeout_ms: u64,
+    ) -> Status {
+        let limit = Duration::from_millis(timeout_ms);
+        lines.shards()?.expect_progress(ShardToken { shard, token }, limit);
         Ok(())
     }
 

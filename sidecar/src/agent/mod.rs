@@ -48,7 +48,8 @@ pub use command::{
 };
 pub use events::EventLog;
 pub(crate) use features::{
-    AppSnapshot, Delivery, Resumption, Selection, ServiceFailure, Serving, ShardFailure, Worker,
+    AppSnapshot, Delivery, Drain, Resumption, Selection, ServiceFailure, Serving, ShardFailure,
+    Worker, local_or_loopback,
 };
 pub use handle::Handle;
 pub(crate) use handle::{Listeners, Paths};

@@ -88,6 +88,16 @@ pub(super) fn shards_lost(group: &Name, worker: &Name, cause: ShardCause) {
     tracing::warn!(group, worker, reason, detail, "shards-lost");
 }
 
+/// Logs the first of the failures that a worker has reported together.
+pub(super) fn shards_failed(
+    group: &Name,
+    (shard, count): (u32, usize),
+    failure: &muster_swim::Failure,
+) {
+    let (group, reason, detail) = (group.as_str(), failure.kind.as_str(), &*failure.detail);
+    tracing::warn!(group, shard, count, reason, detail, "shards-failed");
+}
+
 /// Logs a storage failure. Call it only once until the storage has recovered.
 pub(crate) fn memory_failed(error: &str) {
     tracing::error!(

@@ -60,6 +60,8 @@ impl LockBody {
             LockNews::Refused { .. } => self.stream.end(),
         }
         let mut update = shapes::lock_line(news, self.handle.clock())?;
+        self.handle
+            .read(|node| shapes::annotate_lock_line(&mut update, news, node));
         let client_clock = self.stream.client_clock();
         update.until = update.until.map(|until| client_clock.convert(until));
         let secret = self.handle.read(|node| node.lock_secret(self.locking.id()));

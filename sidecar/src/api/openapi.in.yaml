@@ -420,10 +420,16 @@ paths:
     put:
       operationId: drain
       summary: Unlist all endpoints of this member, also across restarts of the agent.
+      query:
+        locks:
+          description: >-
+            Also move this member's locks to the waiters on other members, and pass over its own waiters. A holder has
+            30 s to release its lock.
+          schema: { type: boolean }
       responses:
         204:
           description: The member is drained.
-      errors: [DrainNotStored]
+      errors: [DrainNotStored, EarlierRelease]
     delete:
       operationId: undrain
       summary: List the endpoints of this member again.
@@ -887,6 +893,49 @@ paths:
           description: The value was published.
       errors: [StaleToken, EarlierRelease, NoCoordinator]
 
+  /v1/locks/{name}/failure:
+    path: { name: *lock_name }
+    put:
+      operationId: fail_lock
+      summary: Report why the holder is about to release a lock.
+      description: >-
+        The lock's history and the event `lock-free` then have that reason. For ten minutes, the waiters on the holder's
+        member yield to all others. This does not release the lock.
+      query:
+        token:
+          description: The holder's fencing token.
+          schema: *u64
+          required: true
+      requestBody:
+        description: The failure.
+        required: true
+        json: Failure
+      responses:
+        204:
+          description: The failure is recorded.
+      errors: [StaleToken, UnsupportedMediaType, EarlierRelease, NoCoordinator]
+
+  /v1/locks/{name}/move:
+    path: { name: *lock_name }
+    post:
+      operationId: move_lock
+      summary: Move a lock to one of its waiters.
+      description: >-
+        The holder's `held` lines get the reason `moving`, and its lease is renewed while it stops its work. The chosen
+        waiter acquires the lock when the holder has released it.
+      query:
+        to:
+          description: The member of the next holder. By default it is the first waiter on another member.
+          schema: *name
+        timeout:
+          description: When the lock is revoked from a holder that has not released it, up to `1h`. The default is `30s`.
+          schema: *duration
+      responses:
+        202:
+          description: The move has begun. The response is the lock as it was.
+          json: Lock
+      errors: [LockFree, NoWaiter, EarlierRelease, NoCoordinator]
+
   /v1/shards:
     get:
       operationId: shard_groups
@@ -996,6 +1045,24 @@ paths:
         description: The shards, with their fencing tokens.
         required: true
         json: ShardTokens
+      responses:
+        204:
+          description: The shards are released.
+      errors: [NoSuchWorker, ReleaseRefused, UnsupportedMediaType]
+
+  /v1/shards/{group}/fail:
+    path: { group: *group_name }
+    post:
+      operationId: fail_shards
+      summary: Release shards whose work has failed.
+      description: >-
+        As for a release, either all of the shards are released, or none. A shard goes to another worker after three
+        errors in a row, or after one failure of another kind.
+      query: { session: *session }
+      requestBody:
+        description: The shards, with their fencing tokens and failures.
+        required: true
+        json: FailedShards
       responses:
         204:
           description: The shards are released.
@@ -1243,6 +1310,9 @@ errors:
     AppRefused: >-
       An app with this name is already attached (`app-attached`), or this member's apps would exceed the limit on their
       number or size (`apps-full`), or its tags leave no room for a service (`tags-full`).
+    NoWaiter: >-
+      The lock has no such waiter, or only on a drained member (`no-waiter`). Or its holder has just changed
+      (`stale-token`).
     NotAService: The app has no port (`not-a-service`).
     AppsFull: The records of this member's apps would exceed their size limit (`apps-full`).
     SeedsFull: The agent has reached its limit of seeds (`seeds-full`).

@@ -128,6 +128,8 @@ pub(super) enum Kind {
     StaleToken,
     /// The lock is not held.
     LockFree,
+    /// The lock has no waiter to which it could move.
+    NoWaiter,
     /// There are too many locks or waiters.
     LocksFull,
     /// The group has another number of shards.
@@ -257,6 +259,7 @@ impl Kind {
             | Kind::AppAttached
             | Kind::AppsFull
             | Kind::NotAService
+            | Kind::NoWaiter
             | Kind::StillAlive
             | Kind::IsCoordinator
             | Kind::NoHistory
@@ -364,6 +367,7 @@ impl Kind {
             Kind::LockHeld => ("lock-held", "Another client holds the lock"),
             Kind::StaleToken => ("stale-token", "The fencing token is stale"),
             Kind::LockFree => ("lock-free", "The lock is not held"),
+            Kind::NoWaiter => ("no-waiter", "The lock has no such waiter"),
             Kind::LocksFull => ("locks-full", "Too many locks or waiters"),
             Kind::ShardCount => ("shard-count", "The group has another number of shards"),
             Kind::ShardsFull => ("shards-full", "Too many groups, shards or workers"),

@@ -71,9 +71,12 @@ pub(super) enum Endpoint {
     Lock,
     LockValue,
     LockWaiters,
+    LockFailure,
+    MoveLock,
     ShardGroups,
     ShardGroup,
     ReleaseShards,
+    FailShards,
     LeaveGroup,
     Join,
     Leave,
@@ -96,7 +99,7 @@ impl Endpoint {
 }
 
 /// The path, endpoint and methods of every route. `{name}` matches one path segment.
-pub(super) const ROUTES: [(&str, Endpoint, &str); 43] = [
+pub(super) const ROUTES: [(&str, Endpoint, &str); 46] = [
     ("/v1/status", Endpoint::Status, READ),
     ("/v1/members", Endpoint::Members, READ),
     ("/v1/members/{name}", Endpoint::Member, "GET, HEAD, DELETE"),
@@ -133,6 +136,8 @@ pub(super) const ROUTES: [(&str, Endpoint, &str); 43] = [
     ),
     ("/v1/locks/{name}/value", Endpoint::LockValue, "PUT"),
     ("/v1/locks/{name}/waiters", Endpoint::LockWaiters, READ),
+    ("/v1/locks/{name}/failure", Endpoint::LockFailure, "PUT"),
+    ("/v1/locks/{name}/move", Endpoint::MoveLock, "POST"),
     ("/v1/shards", Endpoint::ShardGroups, READ),
     (
         "/v1/shards/{group}",
@@ -144,6 +149,7 @@ pub(super) const ROUTES: [(&str, Endpoint, &str); 43] = [
         Endpoint::ReleaseShards,
         "POST",
     ),
+    ("/v1/shards/{group}/fail", Endpoint::FailShards, "POST"),
     ("/v1/shards/{group}/leave", Endpoint::LeaveGroup, "POST"),
     ("/v1/join", Endpoint::Join, "POST"),
     ("/v1/leave", Endpoint::Leave, "POST"),
@@ -263,6 +269,9 @@ impl Context {
             | Endpoint::WriteLedger
             | Endpoint::Ledger
             | Endpoint::LockValue
+            | Endpoint::LockFailure
+            | Endpoint::MoveLock
+            | Endpoint::FailShards
             | Endpoint::ShardGroup
             | Endpoint::ReleaseShards
             | Endpoint::LeaveGroup
@@ -270,6 +279,7 @@ impl Context {
             | Endpoint::Service
             | Endpoint::PrometheusTargets
             | Endpoint::Apps => false,
+            Endpoint::Drain => deletes,
             Endpoint::Key => !deletes,
             Endpoint::Lock => !deletes && !posts,
             Endpoint::Status
@@ -281,7 +291,6 @@ impl Context {
             | Endpoint::App
             | Endpoint::AppHealth
             | Endpoint::DrainApp
-            | Endpoint::Drain
             | Endpoint::Begin
             | Endpoint::Join
             | Endpoint::Leave
@@ -325,7 +334,7 @@ impl Context {
             Endpoint::App => self.attach(argument, &head.headers, body).await,
             Endpoint::AppHealth => self.report_app(argument, &head.headers, body).await,
             Endpoint::DrainApp => self.drain_app(argument, !deletes).await,
-            Endpoint::Drain => self.drain_member(!deletes).await,
+            Endpoint::Drain => self.drain_member(!deletes, &query).await,
             Endpoint::Services => self.services(Form::All, &query).await,
             Endpoint::Service => self.services(Form::One(argument), &query).await,
             Endpoint::PrometheusTargets => self.services(Form::Prometheus, &query).await,
@@ -349,6 +358,12 @@ impl Context {
             Endpoint::Lock => self.show_lock(&argument).await,
             Endpoint::LockWaiters => self.lock_waiters(&argument).await,
             Endpoint::LockValue => self.publish_lock(&argument, &query, body).await,
+            Endpoint::LockFailure => self.fail_lock(&argument, &query, &head.headers, body).await,
+            Endpoint::MoveLock => self.move_lock(&argument, &query).await,
+            Endpoint::FailShards => {
+                self.fail_shards(&argument, &query, &head.headers, body)
+                    .await
+            }
             Endpoint::ShardGroups => self.shard_groups().await,
             Endpoint::ShardGroup if posts => self.join_group(&argument, &query, &head, body).await,
             Endpoint::ShardGroup => self.shard_table(&argument, &query).await,

@@ -6,6 +6,7 @@ use muster_client::AsyncClient;
 
 use super::Failure;
 use super::output::print_line;
+use super::switchover;
 use super::table::printable;
 
 const EXAMPLES: &str = "\
@@ -14,6 +15,7 @@ when its agent restarts, and endpoints that register on it are drained too.
 
 Examples:
   muster drain                 before maintenance
+  muster drain --locks         also move its locks to the members that wait for them
   muster drain --off           afterwards
   muster drain --app web       only one endpoint, until --off or until it is registered again";
 
@@ -24,14 +26,29 @@ pub(super) struct DrainArgs {
     #[arg(long)]
     off: bool,
 
+    /// Also move this member's locks to waiters on other members, and pass over its own waiters
+    #[arg(long, conflicts_with_all = ["off", "app"])]
+    locks: bool,
+
     /// Drain only this app
     #[arg(long, value_name = "APP", value_parser = NonEmptyStringValueParser::new())]
     app: Option<String>,
 }
 
 pub(super) async fn run(client: &AsyncClient, args: &DrainArgs) -> Result<(), Failure> {
-    client.drain(args.app.as_deref(), !args.off).await?;
+    match args.locks {
+        true => client.drain_locks().await?,
+        false => client.drain(args.app.as_deref(), !args.off).await?,
+    }
     let report = client.status_report().await?;
+    if args.locks {
+        for lock in switchover::until_drained(client, &report.status.name).await? {
+            let name = printable(&lock.name);
+            print_line(format!(
+                "{name} stays here until another member waits for it."
+            ))?;
+        }
+    }
     let name = printable(args.app.as_ref().unwrap_or(&report.status.name));
     print_line(match args.off {
         true if report.draining => format!(

@@ -1,19 +1,25 @@
 //! `muster locks` and `muster explain --lock`.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use muster_client::AsyncClient;
+use muster_client::shapes::{Failure as WorkFailure, LockReport};
 
 use super::output::{ago, between, print_json, print_line, print_lines};
+use super::switchover::{self, STOP_TIMEOUT, holder};
 use super::table::{Cell, Style, Table, Tone, printable};
+use super::values::duration_within;
 use super::{Failure, Format, OutputArgs};
 use crate::shapes::{Lock, PastLock};
+
+const LONGEST_STOP: Duration = Duration::from_secs(3600);
 
 const EXAMPLES: &str = "\
 Examples:
   muster locks                         list the holders and the number of waiters
+  muster locks --move db --to n2       stop its holder gracefully, and let the waiter on n2 go next
   muster locks --take broker           revoke it; the next waiter gets it once the holder stops
   muster explain --lock broker         show earlier holders, and why they lost it";
 
@@ -28,11 +34,39 @@ pub(super) struct LocksArgs {
     #[arg(long, value_name = "TOKEN", requires = "take")]
     token: Option<u64>,
 
+    /// Move a lock to one of its waiters, and wait until that holds it
+    #[arg(long = "move", value_name = "NAME", conflicts_with = "take")]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    moved: Option<String>,
+
+    /// The member of the next holder [default: that of the first waiter on another member]
+    #[arg(long, value_name = "MEMBER", requires = "moved")]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    to: Option<String>,
+
+    /// How long the holder may take to stop, before the lock is revoked [default: 30s]
+    #[arg(long, value_name = "DURATION", requires = "moved")]
+    #[arg(value_parser = |text: &str| duration_within(text, (Duration::ZERO, LONGEST_STOP)))]
+    timeout: Option<Duration>,
+
     #[command(flatten)]
     output: OutputArgs,
 }
 
 pub(super) async fn run(client: &AsyncClient, args: &LocksArgs) -> Result<(), Failure> {
+    if let Some(name) = &args.moved {
+        let (to, timeout) = (args.to.as_deref(), args.timeout.unwrap_or(STOP_TIMEOUT));
+        let (before, after) = switchover::move_lock(client, name, to, timeout).await?;
+        if args.output.output == Format::Json {
+            return print_json(&after);
+        }
+        let next = holder(&after).or(after.past.first().map(|past| &*past.member));
+        let (from, to) = (
+            holder(&before).unwrap_or_default(),
+            next.unwrap_or_default(),
+        );
+        return print_line(printable(&format!("Moved {name} from {from} to {to}.")));
+    }
     if let Some(name) = &args.take {
         client.take_lock(name, args.token).await?;
         if args.output.output == Format::Json {
@@ -83,14 +117,15 @@ pub(super) async fn explain(
     name: &str,
     format: Format,
 ) -> Result<(), Failure> {
-    let lock = client.held_lock(name).await?;
+    let lock = client.lock_report(name).await?;
     match format {
         Format::Json => print_json(&lock),
         Format::Table => print_lines(&history_lines(&lock, SystemTime::now())),
     }
 }
 
-fn history_lines(lock: &Lock, now: SystemTime) -> Vec<String> {
+fn history_lines(report: &LockReport, now: SystemTime) -> Vec<String> {
+    let lock = &report.lock;
     let name = printable(&lock.name);
     let mut lines = vec![match (&lock.holder, &lock.since) {
         (Some(holder), Some(since)) => format!(
@@ -104,7 +139,8 @@ fn history_lines(lock: &Lock, now: SystemTime) -> Vec<String> {
     }];
     let mut next = lock.since.as_deref();
     for past in &lock.past {
-        lines.push(past_holder_line(past, next));
+        let failure = report.failures.iter().find(|of| of.token == past.token);
+        lines.push(past_holder_line(past, failure.map(|of| &of.failure), next));
         next = Some(&past.since);
     }
     lines.push(format!(
@@ -115,15 +151,17 @@ fn history_lines(lock: &Lock, now: SystemTime) -> Vec<String> {
 }
 
 /// Formats an earlier holder. `next` is the time at which the next holder acquired the lock.
-fn past_holder_line(past: &PastLock, next: Option<&str>) -> String {
+fn past_holder_line(past: &PastLock, failure: Option<&WorkFailure>, next: Option<&str>) -> String {
+    let failed = failure.map(|failure| format!("it failed: {}", printable(&failure.detail)));
     let why = match &*past.reason {
+        "moved" => "it was moved",
         "freed" => "the holder exited or released it",
         "taken-away" => "it was revoked",
         "not-renewed" => {
             "its lease expired: the agent or host was down or cut off, or the program stopped \
              reading"
         }
-        other => other,
+        other => failed.as_deref().unwrap_or(other),
     };
     let free = next.and_then(|next| between(&past.until, next));
     let free = free.map_or(String::new(), |free| {

@@ -6,6 +6,7 @@ pub mod client;
 mod dev;
 #[deprecated(since = "0.2.0", note = "use `muster_client::Events`")]
 pub mod sse;
+mod switchover;
 mod table;
 
 mod answer;
@@ -15,6 +16,7 @@ mod coordinator;
 mod doctor;
 mod drain;
 mod explain;
+mod health;
 mod join;
 mod keys;
 mod ledger;
@@ -39,6 +41,7 @@ mod simulate;
 mod status;
 mod supervisor;
 mod tag;
+mod values;
 mod watch;
 
 use std::io;

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use muster_client::AsyncClient;
-use muster_client::shapes::{PastShard, Shard, ShardGroup, ShardTable, ShardWorker};
+use muster_client::shapes::{FailingShard, PastShard, Shard, ShardGroup, ShardTable, ShardWorker};
 
 use super::output::{ago, between, print_json, print_lines, ranges};
 use super::table::{Cell, Style, Table, Tone, printable};
@@ -107,6 +107,7 @@ fn group_lines(groups: &[ShardGroup], style: Style) -> Vec<String> {
         ">MOVING",
         ">RESERVED",
         ">UNOWNED",
+        ">FAILING",
     ]);
     for group in groups {
         let number = |number: u32, tone| match number {
@@ -121,6 +122,7 @@ fn group_lines(groups: &[ShardGroup], style: Style) -> Vec<String> {
             number(group.moving, Tone::Warning),
             number(group.reserved, Tone::Warning),
             number(group.unowned, Tone::Bad),
+            number(group.failing, Tone::Bad),
         ]);
     }
     table.lines(style)
@@ -153,7 +155,35 @@ fn table_lines(group: &ShardTable, style: Style) -> Vec<String> {
         format!("{}: {}", style.paint(&label, Tone::Warning), ranges(shards))
     };
     lines.extend(unsettled.into_iter().map(line));
+    lines.extend(failure_lines(&group.failing, SystemTime::now()));
     lines
+}
+
+/// Formats a line for each set of shards that last failed in the same place and the same way.
+fn failure_lines(failing: &[FailingShard], now: SystemTime) -> Vec<String> {
+    let mut alike: BTreeMap<_, Vec<&FailingShard>> = BTreeMap::new();
+    for shard in failing {
+        let key = (&shard.worker, &shard.member, &shard.failure.detail);
+        alike.entry(key).or_default().push(shard);
+    }
+    let line = |((worker, member, detail), shards): (_, Vec<&FailingShard>)| {
+        let last = shards.iter().map(|of| &*of.time).max().unwrap_or_default();
+        let count = shards
+            .iter()
+            .map(|of| of.failures)
+            .max()
+            .unwrap_or_default();
+        let times = if count > 1 {
+            format!(", {count} times in a row")
+        } else {
+            String::new()
+        };
+        let (shards, ago) = (ranges(shards.iter().map(|of| of.shard)), ago(last, now));
+        printable(&format!(
+            "Failed: {shards}{times}, last {ago} ago on {worker} ({member}): {detail}"
+        ))
+    };
+    alike.into_iter().map(line).collect()
 }
 
 fn worker_row(worker: &ShardWorker, shards: &[Shard]) -> [Cell; 5] {
@@ -208,6 +238,7 @@ fn history_lines(group: &ShardTable, now: SystemTime) -> Vec<String> {
             next = Some(&past.since);
         }
     }
+    lines.extend(failure_lines(&group.failing, now));
     lines.push(format!(
         "The coordinator's record of owners begins at {}; earlier owners are unknown.",
         group.known_since

@@ -65,6 +65,10 @@ fn status_lines(report: &StatusReport, style: Style) -> Vec<String> {
         ));
     };
     fact("phase", format!("{}, {}", status.lifecycle, status.role));
+    if report.draining_locks {
+        let text = "drained: they move away, and its waiters are passed over";
+        fact("locks", style.paint(text, Tone::Warning));
+    }
     if report.draining {
         fact(
             "services",

@@ -1,6 +1,9 @@
 //! Converts locks and their updates.
 
-use muster_swim::{LockChange, LockError, LockInfo, LockNews, LostCause, Node, PastHolder};
+use muster_client::shapes::{Failure, LockFailure, LockReport};
+use muster_swim::{
+    LockChange, LockEnding, LockError, LockInfo, LockNews, LostCause, Node, PastHolder,
+};
 
 use super::events::lease_event;
 use super::{Details, Event, Lock, LockHolder, LockLine, PastLock, millis, time_ago};
@@ -107,13 +110,66 @@ pub fn lock(info: &LockInfo, clock: &Clock) -> Lock {
     }
 }
 
+/// Converts a lock that was requested by name, with what ended its earlier holders.
+pub(crate) fn lock_report(info: &LockInfo, node: &Node, clock: &Clock) -> LockReport {
+    let mut report = LockReport::default();
+    report.lock = lock(info, clock);
+    for (past, shown) in info.past.iter().zip(&mut report.lock.past) {
+        let Some(ending) = node.lock_ending(past.token) else {
+            continue;
+        };
+        shown.reason = ending.as_str().into();
+        if let LockEnding::Failed(reported) = ending {
+            let mut entry = LockFailure::default();
+            (entry.token, entry.failure) = (past.token.0, failure(reported));
+            report.failures.push(entry);
+        }
+    }
+    report
+}
+
+pub(super) fn failure(failure: &muster_swim::Failure) -> Failure {
+    Failure::new(failure.kind.as_str(), &failure.detail)
+}
+
+/// Why a request on a member whose locks are drained does not get its lock.
+pub(crate) const DRAINED: &str =
+    "this member is drained, so its waiters are passed over; undo that with `muster drain --off`";
+
+/// Adds what only the node's present state says about a request.
+pub(crate) fn annotate_lock_line(line: &mut LockLine, news: &LockNews, node: &Node) {
+    let (reason, detail) = match news {
+        LockNews::Held { lock, .. } if node.is_lock_moving(*lock) => (
+            "moving",
+            "the lock is being moved; stop the work and release it",
+        ),
+        LockNews::Waits { ahead: Some(_), .. }
+        | LockNews::Refused {
+            error: LockError::Unsure(_),
+            ..
+        } if node.is_draining_locks() => ("drained", DRAINED),
+        LockNews::Waits { .. }
+        | LockNews::Held { .. }
+        | LockNews::Lost { .. }
+        | LockNews::Refused { .. }
+        | LockNews::Changed(_) => return,
+    };
+    (line.reason, line.detail) = (Some(reason.into()), Some(detail.to_owned()));
+}
+
 /// Builds a `lock-held` or `lock-free` event.
 pub fn lock_event(change: &LockChange, node: &Node, clock: &Clock) -> Event {
     let kind = match change.is_held {
         true => "lock-held",
         false => "lock-free",
     };
+    let ending = node.lock_ending(change.token).filter(|_| !change.is_held);
     let details = Details {
+        cause: ending.map(|ending| ending.as_str().into()),
+        note: match ending {
+            Some(LockEnding::Failed(failure)) => Some(failure.detail.clone()),
+            _ => None,
+        },
         lock: Some(change.name.to_string()),
         token: Some(change.token.0),
         ..Details::default()

@@ -1,8 +1,8 @@
 //! Converts shard groups, their tables, and the updates for workers.
 
 use muster_client::shapes::{
-    PastShard, Shard, ShardEvent, ShardGroup, ShardGroups, ShardLine, ShardTable, ShardToken,
-    ShardWorker,
+    FailingShard, PastShard, Shard, ShardEvent, ShardGroup, ShardGroups, ShardLine, ShardTable,
+    ShardToken, ShardWorker,
 };
 use muster_swim::{
     GroupTable, GroupTotals, Node, PastOwner, ShardCause, ShardChange, ShardError, ShardInfo,
@@ -84,7 +84,7 @@ fn wait_detail(reason: WaitReason) -> &'static str {
         }
         WaitReason::NameInUse => "another worker with the same name is still running",
         WaitReason::CrashLoop => {
-            "earlier workers exited repeatedly soon after joining, so this one is delayed"
+            "this worker is held back, because its shards failed on it, or earlier workers exited repeatedly soon after joining"
         }
         WaitReason::Drained => "this member is drained",
         WaitReason::Leaving => "this worker is leaving the group",
@@ -140,6 +140,7 @@ pub(crate) fn shard_groups(totals: &[GroupTotals]) -> ShardGroups {
         (group.count, group.workers) = (totals.count, totals.workers);
         (group.owned, group.moving) = (totals.owned, totals.moving);
         (group.reserved, group.unowned) = (totals.reserved, totals.unowned);
+        group.failing = totals.failing;
         group
     };
     let mut all = ShardGroups::default();
@@ -154,8 +155,17 @@ pub(crate) fn shard_table(info: &GroupTable, clock: &Clock) -> ShardTable {
     (table.name, table.count) = (info.name.to_string(), info.count);
     table.workers = info.workers.iter().map(worker).collect();
     table.shards = info.shards.iter().map(|of| shard(of, &ago)).collect();
+    table.failing = info.failing.iter().map(|of| failing(of, &ago)).collect();
     table.known_since = ago(info.known_ms);
     table
+}
+
+fn failing(info: &muster_swim::FailingShard, ago: &impl Fn(u64) -> String) -> FailingShard {
+    let mut shard = FailingShard::default();
+    (shard.shard, shard.failures) = (info.shard, info.failures);
+    (shard.worker, shard.member) = (info.worker.to_string(), info.member.to_string());
+    (shard.time, shard.failure) = (ago(info.age_ms), super::locks::failure(&info.failure));
+    shard
 }
 
 fn worker(info: &WorkerInfo) -> ShardWorker {

@@ -7,6 +7,7 @@ mod commands;
 mod data_dir;
 mod dev;
 mod harness;
+mod health;
 mod idle;
 mod join;
 mod keys;

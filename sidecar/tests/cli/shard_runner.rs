@@ -403,3 +403,41 @@ fn a_worker_works_again_although_the_work_of_a_revoked_shard_hangs() {
     drop(unhang);
     stuck.leave();
 }
+
+#[test]
+fn shards_leave_work_that_fails_panics_or_stalls() {
+    let group = Group::new(3, "1s");
+    let (thaw, thawed) = mpsc::channel::<()>();
+    let thawed = Mutex::new(thawed);
+    let broken = spawn(group.runner("broken"), move |shard| match shard.number() {
+        0 => shard.fail("no database"),
+        1 => panic!("no disk"),
+        _ => {
+            shard.expect_progress(Duration::from_millis(100));
+            let _ = thawed.lock().map(|thawed| thawed.recv());
+        }
+    });
+    let details = || {
+        let failing = group
+            .client
+            .shard_table("orders")
+            .map(|table| table.failing);
+        Vec::from_iter(
+            failing
+                .unwrap_or_default()
+                .into_iter()
+                .map(|of| of.failure.detail),
+        )
+    };
+    let expected = ["no database", "panic: no disk", "no progress for 100ms"];
+    wait_for(
+        "the failures",
+        || details().join(", "),
+        || (details() == expected).then_some(()),
+    );
+    let healthy = group.start("healthy", |shard| _ = shard.wait_for_stop(TIMEOUT * 2));
+    group.wait_for(&[("healthy", 3)]);
+    drop(thaw);
+    broken.leave();
+    healthy.leave();
+}

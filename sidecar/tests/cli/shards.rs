@@ -127,7 +127,7 @@ fn workers_on_two_members_split_the_shards_and_hand_them_over() {
     assert!(moved.iter().all(|(n, new)| new.token > before[n].token));
 
     let words = |text: String| text.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(words(host.stdout("shards")).ends_with("UNOWNED orders 4 2 4 0 0 0"));
+    assert!(words(host.stdout("shards")).ends_with("FAILING orders 4 2 4 0 0 0 0"));
     let table = words(host.stdout("shards orders"));
     assert!(table.contains("a n1 active 2 ") && table.contains("b n2 active 2 "));
     // The CRC-32 of this key is 0xCBF43926.
@@ -222,11 +222,16 @@ fn a_command_that_ignores_term_is_killed_in_time_and_the_other_shards_stay() {
 }
 
 #[test]
-fn a_command_that_exits_is_restarted_with_back_off_under_the_same_token() {
+fn a_command_that_exits_is_restarted_with_back_off_and_after_a_failure_with_a_new_token() {
     let host = Host::new();
+    let polling = host.worker("polls --count 1", START);
+    let first = started(&polling, 1)[&0];
+    assert_eq!(started(&polling, 3)[&0].token, first.token);
     let mut worker = host.worker("jobs --count 1", &format!("{START}; sleep 600 & exit 3"));
-    let first = started(&worker, 1)[&0];
-    assert_eq!(started(&worker, 3)[&0].token, first.token);
+    started(&worker, 2);
+    let log = worker.stdout.get();
+    let tokens: Vec<_> = log.lines().map(|line| line.split(' ').nth(2)).collect();
+    assert!(tokens[0] < tokens[1], "{log}");
     for delay in ["100ms", "200ms"] {
         let line = logs(&worker, &format!("; restarting it in {delay}"));
         let expected = "muster: shard jobs/0: the command exited with status 3; terminated ";

@@ -9,7 +9,7 @@ use crate::call_outcome::{CallOutcome, NotDone};
 use crate::effect::Recheck;
 use crate::feature::Context;
 use crate::history::Epoch;
-use crate::members::{Instance, Name};
+use crate::members::{Instance, Name, Profile};
 use crate::time::Time;
 
 pub(crate) struct LeaseContext<'a> {
@@ -107,6 +107,18 @@ impl LeaseContext<'_> {
     /// This member, if it is set to use an earlier protocol version than this one.
     pub(crate) fn too_old_for(&self, version: u8) -> Option<Name> {
         (crate::versions::own(self.config) < version).then(|| self.me.name.clone())
+    }
+
+    /// This member or the coordinator, if its release is before 0.4. It then knows nothing of
+    /// failures and planned moves.
+    pub(crate) fn member_before_failures(&self) -> Option<Name> {
+        let is_old = |name: &&Name| {
+            self.record(name)
+                .is_none_or(|of| of.tags.profile().is_none())
+        };
+        let leader = self.leader.as_ref().map(|(name, ..)| name);
+        self.too_old_for(Profile::SINCE)
+            .or_else(|| leader.filter(is_old).cloned())
     }
 
     /// The coordinator, if a request failed because its release lacks the feature.

@@ -5,6 +5,7 @@
 //! [`Tenure`] says until when those of its predecessors may be valid, and issues the tokens.
 
 mod context;
+mod failure;
 mod tenure;
 
 use std::time::Duration;
@@ -18,6 +19,7 @@ use crate::members::{Instance, Name};
 use crate::time::Time;
 
 pub(crate) use context::{Barrier, Leading, LeaseContext};
+pub use failure::{Failure, FailureKind};
 pub(crate) use tenure::Tenure;
 
 /// How long to wait for the coordinator's response before the request may be repeated.

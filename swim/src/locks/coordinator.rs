@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::message::{Held, Refusal, Request, Requester, Response, Stand, Value, Want};
-use super::table::{Holder, Inherited, Table, Waiter};
+use super::table::{Holder, Inherited, Sender, Table, Waiter};
 use super::{Locks, LostCause, Purpose, RESPONSE_TIMEOUT, RETRY, SINCE, Timer, Token};
 use crate::calls::CallOutcome;
 use crate::leases::{Barrier, LeaseContext, millis};
@@ -94,12 +94,18 @@ impl Locks {
             cx.note_request();
         }
         let lease_ms = millis(cx.lease());
+        let is_drained = matches!(request, Request::WantDrained { .. });
         match request {
-            Request::Want { from, wants } => {
+            Request::Want { from, wants } | Request::WantDrained { from, wants } => {
                 if let Some(refusal) = self.refuses_new(&wants, cx) {
                     return Response::Refused(refusal);
                 }
-                let stands = wants.into_iter().map(|want| self.on_want(&from, want, cx));
+                let stands = wants.into_iter().map(|want| {
+                    let name = want.name.clone();
+                    let stand = self.on_want((&from, is_drained), want, cx);
+                    self.table().move_if_drained(&name, cx.now);
+                    stand
+                });
                 Response::Stand {
                     lease_ms,
                     stands: stands.collect(),
@@ -108,7 +114,7 @@ impl Locks {
             Request::Resume { from, wants } => {
                 let is_allowed = cx.voter_before(RESUME_SINCE).is_none();
                 let stand = |want: Want| match want.token.filter(|_| is_allowed) {
-                    Some(token) => self.on_claim(&from, token, want, cx),
+                    Some(token) => self.on_claim((&from, false), token, want, cx),
                     None => Stand::Lost(LostCause::Leaving),
                 };
                 Response::Stand {
@@ -132,7 +138,29 @@ impl Locks {
             Request::Take { name, token } => self.on_take(&name, token),
             Request::Waiters { name } => self.table().waiters(&name, cx),
             Request::List { name, after } => self.on_list(name.as_ref(), after.as_ref(), cx),
+            Request::Explain { name } => {
+                let listed = self.on_list(Some(&name), None, cx);
+                let table = self.table();
+                let past = table.past.get(&name).into_iter().flatten();
+                table.explain(&listed, past.map(|past| (&name, past.token)))
+            }
+            Request::Fail {
+                name,
+                token,
+                failure,
+            } => self.table().fail(&name, token, failure),
+            Request::Move {
+                name,
+                token,
+                to,
+                timeout_ms,
+            } => {
+                let (table, timeout) = (self.table(), Duration::from_millis(timeout_ms.into()));
+                table.move_lock((&name, token), to.as_ref(), timeout, cx.now)
+            }
             Request::Offer { .. }
+            | Request::Moving { .. }
+            | Request::WatchExplained { .. }
             | Request::Published { .. }
             | Request::HandOver { .. }
             | Request::Watch { .. } => {
@@ -158,10 +186,10 @@ impl Locks {
             .expect("an active coordinator has a table")
     }
 
-    fn on_want(&mut self, from: &Requester, want: Want, cx: &mut LeaseContext<'_>) -> Stand {
-        let name = want.name.clone();
+    fn on_want(&mut self, sender: Sender<'_>, want: Want, cx: &mut LeaseContext<'_>) -> Stand {
+        let (from, name) = (sender.0, want.name.clone());
         if let Some(token) = want.token {
-            return self.on_claim(from, token, want, cx);
+            return self.on_claim(sender, token, want, cx);
         }
         let table = self.table();
         if !table.locks.contains_key(&name) && table.locks.len() >= limits::LOCKS {
@@ -185,7 +213,8 @@ impl Locks {
         }
         let place = want.place.unwrap_or_else(|| table.next_place());
         let lock = table.locks.entry(name.clone()).or_default();
-        lock.waiting.insert(place, Waiter::new(from, want, cx.now));
+        lock.waiting
+            .insert(place, Waiter::new(sender, want, cx.now));
         if let Some(token) = self.grant_next(&name, Some(place), cx) {
             return Stand::Held(token);
         }
@@ -203,11 +232,12 @@ impl Locks {
     /// table, or if this coordinator is new and an earlier one may have granted the lock.
     fn on_claim(
         &mut self,
-        from: &Requester,
+        sender: Sender<'_>,
         token: Token,
         want: Want,
         cx: &mut LeaseContext<'_>,
     ) -> Stand {
+        let from = sender.0;
         let ends = cx.claim_expiry(want.left_ms);
         let table = self.table();
         let name = want.name.clone();
@@ -238,16 +268,16 @@ impl Locks {
         let held = Duration::from_millis(want.held_ms).max(known.unwrap_or_default());
         let lock = table.locks.entry(name.clone()).or_default();
         lock.is_known = true;
+        let earlier = lock.holder.take().filter(|_| is_same);
+        let is_new = earlier.as_ref().is_none_or(|earlier| earlier.is_offered);
+        let (release_by, ending) = earlier.map_or((None, None), |of| (of.release_by, of.ending));
         lock.holder = Some(Holder {
-            by: Waiter::new(from, want, cx.now),
-            token,
-            since: cx.now,
             before: held,
-            expires: ends,
-            is_offered: false,
-            is_taken: false,
+            release_by,
+            ending,
+            ..Holder::new(Waiter::new(sender, want, cx.now), token, ends, cx.now)
         });
-        if !is_same {
+        if is_new {
             table.note(&name, token, &from.name, true);
         }
         self.timers.set(Timer::Ends(name), ends);
@@ -255,7 +285,7 @@ impl Locks {
         Stand::Held(token)
     }
 
-    /// Grants a free lock to the first waiter. If that waiter is the requester, whose queue
+    /// Grants a free lock to the next waiter. If that waiter is the requester, whose queue
     /// position is `asks`, it acquires the lock immediately and its token is returned. Any other
     /// waiter is sent an offer.
     fn grant_next(
@@ -284,6 +314,7 @@ impl Locks {
             self.timers.set(Timer::Ends(name.clone()), free_from);
             return None;
         }
+        let place = table.next_waiter(name, cx.now)?;
         let Some(token) = table.tenure.token() else {
             // This epoch's tokens are exhausted, so the voters must commit a new epoch.
             cx.emit(crate::agreement::Input::NewEpoch);
@@ -291,19 +322,14 @@ impl Locks {
             return None;
         };
         let lock = table.locks.get_mut(name)?;
-        let (place, by) = lock.waiting.pop_first()?;
+        let by = lock.waiting.remove(&place)?;
         let is_asking = asks == Some(place);
         let expires = cx.now + if is_asking { lease } else { OFFER_TIMEOUT };
         let (to, request) = (by.requester.name.clone(), by.request);
-        lock.is_known = true;
+        (lock.is_known, lock.successor) = (true, None);
         lock.holder = Some(Holder {
-            by,
-            token,
-            since: cx.now,
-            before: Duration::ZERO,
-            expires,
             is_offered: !is_asking,
-            is_taken: false,
+            ..Holder::new(by, token, expires, cx.now)
         });
         self.timers.set(Timer::Ends(name.clone()), expires);
         if is_asking {
@@ -358,8 +384,9 @@ impl Locks {
         let mut begun = Vec::new();
         let locks = self.table().locks.iter_mut();
         let held = locks.filter_map(|(name, lock)| Some((name, lock.holder.as_mut()?)));
-        let mut renewed = Vec::new();
+        let (mut renewed, mut moving) = (Vec::new(), Vec::new());
         for (name, holder) in held.filter(|(_, holder)| holder.by.requester == *from) {
+            holder.is_taken |= holder.release_by.is_some_and(|at| at <= cx.now);
             if holder.is_taken {
                 lost.entry(holder.token)
                     .and_modify(|cause| *cause = LostCause::Taken);
@@ -368,6 +395,7 @@ impl Locks {
                 holder.expires = holder.expires.max(expires);
                 holder.by.heard = cx.now;
                 renewed.push((name.clone(), holder.expires));
+                moving.extend(holder.release_by.map(|_| (name.clone(), holder.token)));
                 if std::mem::replace(&mut holder.is_offered, false) {
                     holder.since = cx.now;
                     begun.push((name.clone(), holder.token));
@@ -376,6 +404,11 @@ impl Locks {
         }
         for (name, expires) in renewed {
             self.timers.set(Timer::Ends(name), expires);
+        }
+        // Repeated with each renewal, because the member may have restarted.
+        for (name, token) in moving {
+            let (to, moving) = (&from.name, Request::Moving { name, token });
+            self.call(Purpose::Notification, to, &moving, RESPONSE_TIMEOUT, cx);
         }
         for (name, token) in begun {
             self.table().note(&name, token, &from.name, true);

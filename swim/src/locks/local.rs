@@ -11,7 +11,7 @@ use super::{
     SINCE, Timer, Token,
 };
 use crate::calls::CallOutcome;
-use crate::effect::Urgency;
+use crate::effect::{ToMembership, Urgency};
 use crate::history::Epoch;
 use crate::leases::{Lease, LeaseContext, RENEW_AGAIN, millis};
 use crate::limits;
@@ -32,6 +32,8 @@ pub(super) struct Local {
     freed: BTreeMap<LockId, Freed>,
     /// Whether a `Want` or `Resume` request is in flight.
     is_asking: bool,
+    /// Whether this member's locks should move away, and its waiters be passed over.
+    is_drained: bool,
 }
 
 impl Local {
@@ -112,9 +114,13 @@ impl Locks {
 
     /// Releases a lock or cancels a request, because the program closed it or exited.
     pub(crate) fn free(&mut self, id: LockId, cx: &mut LeaseContext<'_>) {
-        if let Some(wanted) = self.forget(id)
-            && wanted.is_sent
-        {
+        let Some(wanted) = self.forget(id) else {
+            return;
+        };
+        if let Stage::Held(hold) = &wanted.stage {
+            cx.emit(ToMembership::Holds(hold.token, false));
+        }
+        if wanted.is_sent {
             let freed = Freed {
                 name: wanted.name,
                 request: wanted.request,
@@ -133,6 +139,34 @@ impl Locks {
         if let Some(held) = held.next() {
             held.value = value.to_owned();
         }
+    }
+
+    pub(super) fn note_move(&mut self, name: &Name, token: Token) {
+        let mut wanted = self.local.wanted.values_mut();
+        if let Some(held) = wanted.find(|held| held.name == *name && held.token() == Some(token)) {
+            held.is_moving = true;
+        }
+    }
+
+    pub(crate) fn is_moving(&self, id: LockId) -> bool {
+        self.local.wanted.get(&id).is_some_and(|of| of.is_moving)
+    }
+
+    pub(crate) fn is_drained(&self) -> bool {
+        self.local.is_drained
+    }
+
+    pub(crate) fn set_drained(&mut self, is_drained: bool, cx: &mut LeaseContext<'_>) {
+        if std::mem::replace(&mut self.local.is_drained, is_drained) != is_drained {
+            let wanted = self.local.wanted.values_mut();
+            wanted.for_each(|wanted| wanted.is_known = false);
+            self.send_requests(cx);
+        }
+    }
+
+    /// Whether the requests to the present coordinator say that this member's locks are drained.
+    fn reports_drain(&self, cx: &LeaseContext<'_>) -> bool {
+        self.local.is_drained && cx.member_before_failures().is_none()
     }
 
     fn forget(&mut self, id: LockId) -> Option<LocalRequest> {
@@ -199,10 +233,12 @@ impl Locks {
         let wants = ids.iter().map(|id| self.want_of(*id, cx)).collect();
         let from = cx.requester(&mut self.session);
         self.local.is_asking = true;
-        let sent = Sent::Wants(ids, cx.now);
-        let request = match resumes {
-            true => Request::Resume { from, wants },
-            false => Request::Want { from, wants },
+        let is_drained = !resumes && self.reports_drain(cx);
+        let sent = Sent::Wants(ids, cx.now, is_drained);
+        let request = match (resumes, is_drained) {
+            (true, _) => Request::Resume { from, wants },
+            (false, true) => Request::WantDrained { from, wants },
+            (false, false) => Request::Want { from, wants },
         };
         self.send_to_coordinator(sent, &request, cx);
     }
@@ -304,11 +340,15 @@ impl Locks {
         cx: &mut LeaseContext<'_>,
     ) {
         match (sent, response) {
-            (Sent::Wants(ids, asked), Ok(Response::Stand { lease_ms, stands })) => {
+            (Sent::Wants(ids, asked, was_drained), Ok(Response::Stand { lease_ms, stands })) => {
                 self.local.is_asking = false;
                 let lease = Lease::new(asked, lease_ms);
                 for (id, stand) in ids.into_iter().zip(stands) {
                     self.on_status(id, stand, lease, cx);
+                    let is_current = was_drained == self.reports_drain(cx);
+                    if let Some(wanted) = self.local.wanted.get_mut(&id) {
+                        wanted.is_known &= is_current;
+                    }
                 }
                 self.send_requests(cx);
             }
@@ -319,7 +359,7 @@ impl Locks {
             (Sent::Free(id), Ok(Response::Done | Response::Refused(Refusal::Free))) => {
                 self.local.freed.remove(&id);
             }
-            (Sent::Wants(ids, _), response) => {
+            (Sent::Wants(ids, ..), response) => {
                 self.local.is_asking = false;
                 self.refuse_old(&ids, response, cx);
                 self.notify_no_coordinator(&ids);
@@ -461,6 +501,9 @@ impl Locks {
             },
             Stage::Waits { .. } | Stage::Offered(_) => (cx.now, lease),
         };
+        if !matches!(&wanted.stage, Stage::Held(hold) if hold.resumes_in.is_none()) {
+            cx.emit(ToMembership::Holds(token, true));
+        }
         let until = lease.until();
         wanted.stage = Stage::Held(Hold {
             token,
@@ -547,6 +590,7 @@ impl Locks {
             false => LostCause::Unread,
         };
         let cause = cause.unwrap_or(own);
+        cx.emit(ToMembership::Holds(hold.token, false));
         self.timers.cancel(&Timer::Lost(id));
         wanted.stage = Stage::Lost;
         self.news.push_back(LockNews::Lost { lock: id, cause });

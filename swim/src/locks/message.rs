@@ -3,10 +3,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{LockHolder, LockWaiter, LostCause, PastHolder, Token};
+use super::{LockEnding, LockHolder, LockWaiter, LostCause, PastHolder, Token};
 use crate::bounded::at_most;
 pub(super) use crate::feature::{decode, encode};
 use crate::history::Epoch;
+use crate::leases::Failure;
 pub(super) use crate::leases::Requester;
 use crate::limits;
 use crate::members::Name;
@@ -74,6 +75,31 @@ pub(super) enum Request {
     },
     /// Lists the first waiters of a lock. Requires protocol 5.
     Waiters { name: Name },
+    /// `Want`, from a member whose locks are drained. This and the following require protocol 6.
+    WantDrained {
+        from: Requester,
+        #[serde(deserialize_with = "at_most::<{ WANTS }, _, _>")]
+        wants: Vec<Want>,
+    },
+    /// Says why the holder is about to give up its lock.
+    Fail {
+        name: Name,
+        token: Token,
+        failure: Failure,
+    },
+    /// Asks the holder to release its lock for a waiter, and revokes it after the timeout.
+    Move {
+        name: Name,
+        token: Token,
+        to: Option<Name>,
+        timeout_ms: u32,
+    },
+    /// From the coordinator to the holder's member: the lock is being moved.
+    Moving { name: Name, token: Token },
+    /// `List` of one lock, with an `Explained` response.
+    Explain { name: Name },
+    /// `Watch`, with an `Explained` response.
+    WatchExplained { since: Option<(Epoch, u64)> },
 }
 
 impl Request {
@@ -81,6 +107,7 @@ impl Request {
     pub(super) fn requester(&self) -> Option<&Requester> {
         match self {
             Request::Want { from, .. }
+            | Request::WantDrained { from, .. }
             | Request::Resume { from, .. }
             | Request::Renew { from, .. }
             | Request::Free { from, .. } => Some(from),
@@ -91,6 +118,11 @@ impl Request {
             | Request::List { .. }
             | Request::Waiters { .. }
             | Request::HandOver { .. }
+            | Request::Fail { .. }
+            | Request::Move { .. }
+            | Request::Moving { .. }
+            | Request::Explain { .. }
+            | Request::WatchExplained { .. }
             | Request::Watch { .. } => None,
         }
     }
@@ -177,7 +209,16 @@ pub(super) enum Response {
         #[serde(deserialize_with = "at_most::<{ limits::LISTED_WAITERS }, _, _>")]
         waiters: Vec<LockWaiter>,
     },
+    /// Another encoded response, and what ended the earlier holders that it names.
+    Explained {
+        #[serde(deserialize_with = "at_most::<{ ENDINGS }, _, _>")]
+        endings: Vec<(Token, LockEnding)>,
+        response: Vec<u8>,
+    },
 }
+
+/// Maximum number of endings in one response.
+pub(super) const ENDINGS: usize = 64;
 
 /// Why a request was refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

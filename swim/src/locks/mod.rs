@@ -7,12 +7,14 @@
 //! increase, because each one includes the epoch, which the voters commit.
 
 mod coordinator;
+mod endings;
 mod listing;
 mod local;
 mod message;
 mod operations;
 mod request;
 mod resume;
+mod succession;
 mod table;
 mod watch;
 
@@ -37,6 +39,7 @@ use crate::members::{Instance, Name};
 use crate::stats::Stats;
 use crate::time::Time;
 use crate::timers::Timers;
+use endings::Endings;
 use local::Local;
 use message::{Request, Response};
 use operations::Operation;
@@ -45,6 +48,7 @@ use table::{Inherited, Table};
 use watch::Watching;
 
 pub use crate::token::Token;
+pub use endings::LockEnding;
 pub use resume::{InvalidLockSecret, LockSecret};
 #[cfg(test)]
 pub(crate) use tests::samples;
@@ -231,7 +235,7 @@ pub struct PastHolder {
     pub cause: LostCause,
 }
 
-/// Identifies a list, publish or revoke operation. A node never reuses a ticket. See the example of
+/// Identifies an operation on a lock. A node never reuses a ticket. See the example of
 /// [`Node::list_locks`](crate::Node::list_locks).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LockTicket(pub u64);
@@ -353,6 +357,7 @@ pub(crate) struct Locks {
     /// The locks that the previous coordinator handed over.
     inherited: Option<Inherited>,
     watching: Watching,
+    endings: Endings,
     operations: BTreeMap<LockTicket, Operation>,
     timers: Timers<Timer>,
     pending_calls: BTreeMap<Ticket, Purpose>,
@@ -388,6 +393,7 @@ impl Feature for Locks {
             CallOutcome::Answered { body, .. } => message::decode::<Response>(body),
             CallOutcome::Told | CallOutcome::NotDone(_) | CallOutcome::Unknown(_) => None,
         };
+        let response = response.and_then(|response| self.endings.take_from(response));
         let (response, cx) = (response.ok_or(outcome), &mut LeaseContext::new(cx));
         match purpose {
             Purpose::Local(sent) => self.on_response(sent, response, cx),
@@ -469,6 +475,10 @@ impl Locks {
         self.waiters.pop_front()
     }
 
+    pub(crate) fn ending(&self, token: Token) -> Option<&LockEnding> {
+        self.endings.get(token)
+    }
+
     /// Handles a request from a member. Returns the response, or `None` if it is deferred.
     fn on_message(
         &mut self,
@@ -490,7 +500,14 @@ impl Locks {
                 self.note_value(&name, token, &value.0);
                 Response::Done
             }
-            Some(Request::Watch { since }) => return self.on_watch(offer, since, cx),
+            Some(Request::Moving { name, token }) => {
+                self.note_move(&name, token);
+                Response::Done
+            }
+            Some(Request::Watch { since }) => return self.on_watch((offer, false), since, cx),
+            Some(Request::WatchExplained { since }) => {
+                return self.on_watch((offer, true), since, cx);
+            }
             Some(request) => self.on_request(request, cx),
             None => Response::Refused(message::Refusal::NotLeading),
         };

@@ -1,5 +1,5 @@
-//! Lock operations other than acquiring: listing locks, publishing a holder's value, and revoking a
-//! lock.
+//! Lock operations other than acquiring: listing locks, publishing a holder's value or failure, and
+//! revoking or moving a lock.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::{
     Timer, Token,
 };
 use crate::calls::{CallOutcome, NotDone};
-use crate::leases::{COORDINATOR_TIMEOUT, LeaseContext};
+use crate::leases::{COORDINATOR_TIMEOUT, Failure, LeaseContext, millis};
 use crate::limits;
 use crate::members::Name;
 use crate::time::Time;
@@ -56,6 +56,40 @@ impl Locks {
         self.ask(Request::Take { name, token }, cx)
     }
 
+    pub(crate) fn fail(
+        &mut self,
+        (name, token): (Name, Token),
+        failure: Failure,
+        cx: &mut LeaseContext<'_>,
+    ) -> LockTicket {
+        self.ask(
+            Request::Fail {
+                name,
+                token,
+                failure,
+            },
+            cx,
+        )
+    }
+
+    pub(crate) fn move_lock(
+        &mut self,
+        (name, token): (Name, Token),
+        (to, timeout): (Option<Name>, Duration),
+        cx: &mut LeaseContext<'_>,
+    ) -> LockTicket {
+        let timeout_ms = millis(timeout);
+        self.ask(
+            Request::Move {
+                name,
+                token,
+                to,
+                timeout_ms,
+            },
+            cx,
+        )
+    }
+
     fn ask(&mut self, request: Request, cx: &mut LeaseContext<'_>) -> LockTicket {
         let ticket = LockTicket(self.next());
         let operation = Operation {
@@ -75,7 +109,18 @@ impl Locks {
         if let Some(me) = cx.too_old_for(SINCE) {
             return self.answer(ticket, Err(LockError::TooOld(me)));
         }
-        let request = operation.request.clone();
+        let request = match (operation.request.clone(), cx.member_before_failures()) {
+            (Request::Fail { .. } | Request::Move { .. }, Some(old)) => {
+                return self.answer(ticket, Err(LockError::TooOld(old)));
+            }
+            (
+                Request::List {
+                    name: Some(name), ..
+                },
+                None,
+            ) => Request::Explain { name },
+            (request, _) => request,
+        };
         match &cx.leader.clone() {
             Some((to, ..)) => self.call(
                 Purpose::Operation(ticket),
@@ -116,9 +161,16 @@ impl Locks {
             return;
         };
         let name = match &operation.request {
-            Request::Publish { name, .. } | Request::Take { name, .. } => Some(name.clone()),
+            Request::Publish { name, .. }
+            | Request::Take { name, .. }
+            | Request::Fail { name, .. }
+            | Request::Move { name, .. } => Some(name.clone()),
             Request::List { name, .. } => name.clone(),
             Request::Want { .. }
+            | Request::WantDrained { .. }
+            | Request::Moving { .. }
+            | Request::Explain { .. }
+            | Request::WatchExplained { .. }
             | Request::Resume { .. }
             | Request::Renew { .. }
             | Request::Waiters { .. }
@@ -158,6 +210,7 @@ impl Locks {
                 Response::Refused(Refusal::NotLeading | Refusal::Gone)
                 | Response::Stand { .. }
                 | Response::Renewed { .. }
+                | Response::Explained { .. }
                 | Response::Changed { .. },
             )
             | Err(_) => return self.retry_operation(ticket, cx),

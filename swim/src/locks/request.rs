@@ -27,6 +27,8 @@ pub(super) struct LocalRequest {
     pub(super) told: Reported,
     /// Whether its timeout has passed, so that it waits only for the coordinator's first response.
     pub(super) is_late: bool,
+    /// Whether the coordinator has asked the holder to release the lock.
+    pub(super) is_moving: bool,
 }
 
 /// The last status that was reported to a waiting program.
@@ -81,6 +83,7 @@ impl LocalRequest {
             told: Reported::Nothing,
             // A program that does not wait gets the first answer, whatever it is.
             is_late: new.timeout == Some(Duration::ZERO),
+            is_moving: false,
         }
     }
 
@@ -126,7 +129,8 @@ pub(super) struct Freed {
 /// A request in flight to the coordinator, with the time when it was sent.
 #[derive(Clone, Debug)]
 pub(super) enum Sent {
-    Wants(Vec<LockId>, Time),
+    /// And whether it said that this member's locks are drained.
+    Wants(Vec<LockId>, Time, bool),
     Renewal(BTreeSet<Token>, Time),
     Free(LockId),
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::local::REMIND;
 use super::message::{Change, Held, PAST, Value, Want};
 use super::watch::Watchers;
-use super::{LostCause, Token};
+use super::{LockEnding, LostCause, Token};
 use crate::history::Epoch;
 use crate::leases::{Leading, Requester, Tenure};
 use crate::members::Name;
@@ -50,6 +50,8 @@ pub(super) struct Lock {
     /// Whether this coordinator has known a holder of the lock. If so, no earlier lease can be
     /// outstanding.
     pub(super) is_known: bool,
+    /// The queue position of the waiter to which it is being moved.
+    pub(super) successor: Option<u64>,
 }
 
 impl Lock {
@@ -72,9 +74,26 @@ pub(super) struct Holder {
     /// It has been offered the lock, and has not yet confirmed with a renewal.
     pub(super) is_offered: bool,
     pub(super) is_taken: bool,
+    /// When it is revoked, if it is being moved.
+    pub(super) release_by: Option<Time>,
+    pub(super) ending: Option<LockEnding>,
 }
 
 impl Holder {
+    pub(super) fn new(by: Waiter, token: Token, expires: Time, now: Time) -> Holder {
+        Holder {
+            by,
+            token,
+            since: now,
+            before: Duration::ZERO,
+            expires,
+            is_offered: false,
+            is_taken: false,
+            release_by: None,
+            ending: None,
+        }
+    }
+
     /// How long it has held the lock.
     pub(super) fn held(&self, now: Time) -> Duration {
         self.before + now.since(self.since)
@@ -88,6 +107,8 @@ pub(super) struct Waiter {
     pub(super) app: Option<Name>,
     pub(super) value: Value,
     pub(super) heard: Time,
+    /// Whether its member's locks are drained.
+    pub(super) is_drained: bool,
 }
 
 #[derive(Debug)]
@@ -97,6 +118,7 @@ pub(super) struct Past {
     pub(super) held: Duration,
     pub(super) until: Time,
     pub(super) cause: LostCause,
+    pub(super) ending: Option<LockEnding>,
 }
 
 /// The locks that were held when the previous coordinator resigned.
@@ -106,14 +128,18 @@ pub(super) struct Inherited {
     pub(super) held: Vec<Held>,
 }
 
+/// The member that sent a request, and whether its locks are drained.
+pub(super) type Sender<'a> = (&'a Requester, bool);
+
 impl Waiter {
-    pub(super) fn new(requester: &Requester, want: Want, now: Time) -> Waiter {
+    pub(super) fn new((requester, is_drained): Sender<'_>, want: Want, now: Time) -> Waiter {
         Waiter {
             requester: requester.clone(),
             request: want.request,
             app: want.app,
             value: want.value,
             heard: now,
+            is_drained,
         }
     }
 
@@ -204,6 +230,7 @@ impl Table {
             } else {
                 cause
             },
+            ending: holder.ending,
         });
         past.truncate(PAST);
         if self.past.len() > PAST_LOCKS {
@@ -222,21 +249,16 @@ impl Table {
             let lock = self.locks.entry(held.name.clone()).or_default();
             lock.is_known = true;
             // If the holder has already reported, its own information is more accurate.
-            lock.holder.get_or_insert(Holder {
-                by: Waiter {
-                    requester: held.by,
-                    request: held.request,
-                    app: None,
-                    value: Value::default(),
-                    heard: now,
-                },
-                token: held.token,
-                since: now,
-                before: Duration::ZERO,
-                expires: self.tenure.known_from,
-                is_offered: false,
-                is_taken: false,
-            });
+            let by = Waiter {
+                requester: held.by,
+                request: held.request,
+                app: None,
+                value: Value::default(),
+                heard: now,
+                is_drained: false,
+            };
+            let holder = Holder::new(by, held.token, self.tenure.known_from, now);
+            lock.holder.get_or_insert(holder);
         }
         self.tenure.known_from = self.settled_from;
         names

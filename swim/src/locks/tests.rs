@@ -4,8 +4,9 @@ use super::message::{
     Change, Held, Listed, Refusal, Request, Requester, Response, Stand, Value, WANTS, Want, decode,
     encode,
 };
-use super::{LockHolder, LockWaiter, LostCause, PastHolder, Token};
+use super::{LockEnding, LockHolder, LockWaiter, LostCause, PastHolder, Token};
 use crate::history::Epoch;
+use crate::leases::{Failure, FailureKind};
 use crate::limits;
 use crate::members::{Instance, Name};
 
@@ -101,7 +102,32 @@ fn request_after(request: &Request) -> Option<Request> {
         Request::Resume { .. } => Request::Waiters {
             name: name("broker"),
         },
-        Request::Waiters { .. } => return None,
+        Request::Waiters { .. } => {
+            let Request::Want { from, wants } = wants(1) else {
+                unreachable!("that is what it returns");
+            };
+            Request::WantDrained { from, wants }
+        }
+        Request::WantDrained { .. } => Request::Fail {
+            name: lock,
+            token: TOKEN,
+            failure: Failure::new(FailureKind::CheckFailed, "HTTP 500"),
+        },
+        Request::Fail { .. } => Request::Move {
+            name: lock,
+            token: TOKEN,
+            to: Some(name("m1")),
+            timeout_ms: 30_000,
+        },
+        Request::Move { .. } => Request::Moving {
+            name: lock,
+            token: TOKEN,
+        },
+        Request::Moving { .. } => Request::Explain { name: lock },
+        Request::Explain { .. } => Request::WatchExplained {
+            since: Some((Epoch(1_767_225_601), 9)),
+        },
+        Request::WatchExplained { .. } => return None,
     })
 }
 
@@ -165,7 +191,17 @@ fn response_after(response: &Response) -> Option<Response> {
                 app: Some(name("rabbit")),
             }],
         },
-        Response::Waiters { .. } => return None,
+        Response::Waiters { .. } => Response::Explained {
+            endings: vec![
+                (TOKEN, LockEnding::Moved),
+                (
+                    TOKEN,
+                    LockEnding::Failed(Failure::new(FailureKind::Stalled, "10s")),
+                ),
+            ],
+            response: encode(&Response::Done),
+        },
+        Response::Explained { .. } => return None,
     })
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::message::{self, Change, Refusal, Request, Response};
+use super::table::Table;
 use super::{LockChange, LockNews, Locks, Purpose, RETRY, Timer, Token};
 use crate::calls::{CallOutcome, OfferId};
 use crate::history::Epoch;
@@ -12,7 +13,10 @@ use crate::members::{Instance, Name};
 
 /// On the coordinator: the pending long polls, each with the last change that it has seen.
 #[derive(Debug, Default)]
-pub(super) struct Watchers(Vec<(OfferId, Option<u64>)>);
+pub(super) struct Watchers(Vec<(Poll, Option<u64>)>);
+
+/// A long poll, and whether it has asked for the endings.
+type Poll = (OfferId, bool);
 
 /// The watching member's copy of the held locks.
 #[derive(Debug, Default)]
@@ -55,7 +59,10 @@ impl Locks {
         self.watching.asked = cx.leader.clone();
         if let Some((to, _, epoch)) = &cx.leader.clone() {
             let since = self.watching.seen;
-            let watch = Request::Watch { since };
+            let watch = match cx.member_before_failures() {
+                Some(_) => Request::Watch { since },
+                None => Request::WatchExplained { since },
+            };
             self.call(Purpose::Watch(*epoch), to, &watch, POLL_TIMEOUT, cx);
         }
     }
@@ -123,7 +130,7 @@ impl Locks {
     /// Registers a member's long poll for the changes after `since`.
     pub(super) fn on_watch(
         &mut self,
-        offer: OfferId,
+        poll: Poll,
         since: Option<(Epoch, u64)>,
         cx: &mut LeaseContext<'_>,
     ) -> Option<Vec<u8>> {
@@ -132,7 +139,7 @@ impl Locks {
             Err(refusal) => return Some(message::encode(&Response::Refused(refusal))),
         };
         let since = since.filter(|(epoch, _)| *epoch == table.epoch());
-        table.watchers.0.push((offer, since.map(|(_, seen)| seen)));
+        table.watchers.0.push((poll, since.map(|(_, seen)| seen)));
         self.notify_watchers(cx);
         None
     }
@@ -147,8 +154,8 @@ impl Locks {
             .into_iter()
             .partition(|(_, seen)| *seen != Some(last));
         table.watchers.0 = waiting;
-        let behind: Vec<(OfferId, Option<u64>)> = behind;
-        for (offer, seen) in behind {
+        let behind: Vec<(Poll, Option<u64>)> = behind;
+        for ((offer, is_explained), seen) in behind {
             let missed = seen.map(|seen| usize::try_from(last - seen).unwrap_or(usize::MAX));
             let missed = missed.filter(|missed| *missed <= table.changes.len());
             let changes = match missed {
@@ -159,33 +166,45 @@ impl Locks {
                 None => table.all_held(),
             };
             let whole = missed.is_none() && table.is_complete;
-            let body = encode_changes((table.epoch(), last), whole, changes);
+            let body = table.encode_changes((whole, changes), is_explained);
             cx.respond(offer, body);
         }
     }
 
     /// Refuses the pending long polls because this member is no longer the coordinator.
     pub(super) fn dismiss_watchers(&mut self, watchers: Watchers, cx: &mut LeaseContext<'_>) {
-        for (offer, _) in watchers.0 {
+        for ((offer, _), _) in watchers.0 {
             let body = message::encode(&Response::Refused(Refusal::NotLeading));
             cx.respond(offer, body);
         }
     }
 }
 
-/// Encodes a response with as many of the changes as fit into a call.
-fn encode_changes(at: (Epoch, u64), mut whole: bool, mut changes: Vec<Change>) -> Vec<u8> {
-    loop {
-        let changed = Response::Changed {
-            at,
-            whole,
-            changes: changes.clone(),
-        };
-        let body = message::encode(&changed);
-        if body.len() <= limits::CALL_BYTES {
-            return body;
+impl Table {
+    /// Encodes a response with as many of the changes as fit into a call.
+    fn encode_changes(
+        &self,
+        (mut whole, mut changes): (bool, Vec<Change>),
+        mut is_explained: bool,
+    ) -> Vec<u8> {
+        loop {
+            let mut response = Response::Changed {
+                at: (self.epoch(), self.last_change),
+                whole,
+                changes: changes.clone(),
+            };
+            if is_explained {
+                let ended = changes.iter().filter(|change| !change.is_held);
+                response = self.explain(&response, ended.map(|of| (&of.name, of.token)));
+            }
+            let body = message::encode(&response);
+            if body.len() <= limits::CALL_BYTES {
+                return body;
+            }
+            if !std::mem::take(&mut is_explained) {
+                changes.truncate(changes.len() / 2);
+                whole = false;
+            }
         }
-        changes.truncate(changes.len() / 2);
-        whole = false;
     }
 }

@@ -35,6 +35,8 @@ pub enum EndpointState {
     Draining,
     /// Its member is being drained.
     MemberDraining,
+    /// It belongs to a [lock](Service::lock) that its program no longer holds.
+    NotHolder,
 }
 
 /// The state of one slot of a manifest.
@@ -48,7 +50,7 @@ pub(crate) enum SlotState {
 }
 
 /// The character of each state. An unknown one counts as a failed check.
-const CODES: [(u8, SlotState); 9] = [
+const CODES: [(u8, SlotState); 10] = [
     (b'p', SlotState::Up(EndpointState::Passing)),
     (b'w', SlotState::Up(EndpointState::Warning)),
     (b's', SlotState::Up(EndpointState::Starting)),
@@ -56,6 +58,7 @@ const CODES: [(u8, SlotState); 9] = [
     (b'r', SlotState::Up(EndpointState::ReportedFailing)),
     (b'd', SlotState::Up(EndpointState::Draining)),
     (b'm', SlotState::Up(EndpointState::MemberDraining)),
+    (b'n', SlotState::Up(EndpointState::NotHolder)),
     (b'-', SlotState::Ended),
     (b'l', SlotState::Leaving),
 ];
@@ -103,6 +106,7 @@ impl EndpointState {
             | EndpointState::CheckFailed
             | EndpointState::ReportedFailing
             | EndpointState::Draining
+            | EndpointState::NotHolder
             | EndpointState::MemberDraining => AppHealth::Failing,
         }
     }
@@ -122,7 +126,13 @@ impl EndpointState {
             EndpointState::ReportedFailing => "reported-failing",
             EndpointState::Draining => "draining",
             EndpointState::MemberDraining => "member-draining",
+            EndpointState::NotHolder => "not-holder",
         }
+    }
+
+    /// Whether it may only be that its agent has just restarted, and does not know better yet.
+    pub(crate) fn is_provisional(self) -> bool {
+        matches!(self, EndpointState::Starting | EndpointState::NotHolder)
     }
 
     /// The state of an app that reports this health.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::apps::{AppError, check_name};
 use crate::limits;
+use crate::token::Token;
 
 /// The definition of one endpoint of a service; see the example of
 /// [`Node::attach_service`](crate::Node::attach_service).
@@ -67,6 +68,12 @@ pub enum ServiceError {
 }
 
 impl Service {
+    /// The metadata key with the name of the lock that an endpoint belongs to.
+    pub const LOCK_KEY: &str = "muster_lock";
+
+    /// The metadata key with the fencing token for that lock.
+    pub const TOKEN_KEY: &str = "muster_token";
+
     /// A service at the member's address, without tags or metadata.
     pub fn new(name: impl Into<String>, port: u16) -> Service {
         Service {
@@ -76,6 +83,13 @@ impl Service {
             tags: Vec::new(),
             meta: BTreeMap::new(),
         }
+    }
+
+    /// The lock that the endpoint belongs to, and its token. It is listed only while a program on
+    /// its member holds that lock, and no endpoint of the service has a later token for it.
+    pub fn lock(&self) -> Option<(&str, Token)> {
+        let token = self.meta.get(Service::TOKEN_KEY)?.parse().ok()?;
+        Some((self.meta.get(Service::LOCK_KEY)?, Token(token)))
     }
 
     /// Checks the fields and their limits.

@@ -19,6 +19,7 @@ use crate::members::{
     AppChange, AppError, AppHealth, Apps, Attachment, Ending, Instance, MANIFESTS_SINCE, MemberId,
     Name, Record, ServiceError,
 };
+use crate::token::Token;
 
 /// A member with apps, before a change of the view.
 #[derive(Clone, Copy, Debug)]
@@ -126,6 +127,12 @@ impl Membership {
     pub(crate) fn set_grace(&mut self, grace: Duration, cx: &mut Context<'_>) {
         self.local_apps.grace = grace;
         self.republish_apps(self.local_apps.clone(), cx);
+    }
+
+    pub(super) fn set_held(&mut self, token: Token, is_held: bool, cx: &mut Context<'_>) {
+        if self.local_apps.set_held(token, is_held) {
+            self.republish_apps(self.local_apps.clone(), cx);
+        }
     }
 
     pub(super) fn unlist_permanently(&mut self, cx: &mut Context<'_>) {

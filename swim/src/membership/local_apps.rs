@@ -1,5 +1,6 @@
 //! This member's apps and services, and how they are divided between its record and its manifest.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use crate::members::{
     Manifest, Service, ServiceError, Slot, SlotState, Summary, check_note,
 };
 use crate::time::Time;
+use crate::token::Token;
 
 /// An app that is a service; see the example of
 /// [`Node::attach_service`](crate::Node::attach_service).
@@ -41,6 +43,8 @@ pub(super) struct LocalApps {
     pub(super) is_draining: bool,
     pub(super) is_leaving: bool,
     pub(super) grace: Duration,
+    /// The tokens of the locks that local programs hold.
+    held: Arc<BTreeSet<Token>>,
 }
 
 #[derive(Clone, Debug)]
@@ -65,8 +69,10 @@ impl Registration {
 }
 
 impl LocalEndpoint {
-    /// The worse of the check's result and the app's own report, unless it is drained.
-    fn state(&self, is_member_draining: bool) -> (EndpointState, &str) {
+    /// The worse of the check's result and the app's own report, unless it is drained or has lost
+    /// its lock.
+    fn state(&self, apps: &LocalApps) -> (EndpointState, &str) {
+        let lock = self.service.lock();
         let (reported, note) = &self.reported;
         let check = self
             .check
@@ -74,7 +80,10 @@ impl LocalEndpoint {
             .filter(|_| *reported != AppHealth::Failing);
         match check.map(|check| (check.health, &*check.note)) {
             _ if self.is_draining => (EndpointState::Draining, "draining"),
-            _ if is_member_draining => (EndpointState::MemberDraining, "draining"),
+            _ if apps.is_draining => (EndpointState::MemberDraining, "draining"),
+            _ if lock.is_some_and(|(_, token)| !apps.held.contains(&token)) => {
+                (EndpointState::NotHolder, "its lock is not held")
+            }
             Some((None, _)) => (EndpointState::Starting, "starting"),
             Some((Some(AppHealth::Failing), note)) => (EndpointState::CheckFailed, note),
             Some((Some(AppHealth::Warning), note)) => (EndpointState::Warning, note),
@@ -183,6 +192,18 @@ impl LocalApps {
         Ok(())
     }
 
+    /// Returns whether an endpoint belongs to that lock.
+    pub(super) fn set_held(&mut self, token: Token, is_held: bool) -> bool {
+        match is_held {
+            true => Arc::make_mut(&mut self.held).insert(token),
+            false => Arc::make_mut(&mut self.held).remove(&token),
+        };
+        let mut locks = self
+            .running_endpoints()
+            .filter_map(|(_, of)| of.service.lock());
+        locks.any(|(_, of)| of == token)
+    }
+
     pub(super) fn end(
         &mut self,
         name: &str,
@@ -218,7 +239,7 @@ impl LocalApps {
     /// Updates the health of the services' apps, and returns what to publish besides the apps.
     pub(super) fn render(&mut self) -> Option<(Manifest, Summary)> {
         let shown = self.running_endpoints().map(|(app, endpoint)| {
-            let (state, note) = endpoint.state(self.is_draining);
+            let (state, note) = endpoint.state(self);
             (Arc::clone(app), state.health(), Arc::<str>::from(note))
         });
         for (app, health, note) in shown.collect::<Vec<_>>() {
@@ -251,9 +272,7 @@ impl LocalApps {
         let state = match (app.map(|app| &app.state), endpoint) {
             (Some(AppState::Down(_)) | None, _) => SlotState::Ended,
             (Some(AppState::Up { .. }), Some(_)) if self.is_leaving => SlotState::Leaving,
-            (Some(AppState::Up { .. }), Some(endpoint)) => {
-                SlotState::Up(endpoint.state(self.is_draining).0)
-            }
+            (Some(AppState::Up { .. }), Some(endpoint)) => SlotState::Up(endpoint.state(self).0),
             (Some(AppState::Up { health, .. }), None) => {
                 SlotState::Up(EndpointState::reported(*health))
             }

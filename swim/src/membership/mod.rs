@@ -116,6 +116,7 @@ impl Membership {
             ToMembership::Supersede(instance) => self.supersede(instance, cx),
             ToMembership::NameTaken(addr, instance) => self.on_name_taken(addr, instance, cx),
             ToMembership::Leave => self.leave(cx),
+            ToMembership::Holds(token, is_held) => self.set_held(token, is_held, cx),
             ToMembership::Retire => self.unlist_permanently(cx),
             ToMembership::UnrecordedApps(name, instance, apps) => {
                 self.set_unrecorded_apps(name, instance, &apps, cx)

@@ -7,12 +7,13 @@ use crate::call_outcome::{Binding, OfferId};
 use crate::calls::{self, CallError, CallId, CallNews, Calls, ConsumerId, NewCall, OfferError};
 use crate::feature::{self, Feature};
 use crate::latency::{Latency, LatencyRow, LatencyTicket};
-use crate::leases::LeaseContext;
+use crate::leases::{Failure, LeaseContext};
 use crate::ledgers::{
     LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, Ledgers, NewLedger,
 };
 use crate::locks::{
-    LockAnswer, LockError, LockId, LockNews, LockSecret, LockTicket, LockWaiter, Locks, NewLock,
+    LockAnswer, LockEnding, LockError, LockId, LockNews, LockSecret, LockTicket, LockWaiter, Locks,
+    NewLock,
 };
 use crate::members::{AppError, AppHealth, Attachment, Name, ServiceError};
 use crate::membership::{CheckResult, Registration};
@@ -511,6 +512,68 @@ impl Node {
         self.on_leases(now, |locks: &mut Locks, cx| locks.take(name, token, cx))
     }
 
+    /// Records why the holder with this token is about to give up its lock. For ten minutes, the
+    /// waiters on its member then yield to all others. It requires a coordinator of release 0.4.
+    pub fn fail_lock(
+        &mut self,
+        name: Name,
+        token: Token,
+        failure: Failure,
+        now: Time,
+    ) -> LockTicket {
+        self.on_leases(now, |locks: &mut Locks, cx| {
+            locks.fail((name, token), failure, cx)
+        })
+    }
+
+    /// Asks the holder with this token to release its lock, and revokes it after `timeout`. The
+    /// next holder is a waiter on `to`, or by default preferably on another member.
+    ///
+    /// It fails with [`LockError::Stale`] also if there is no such waiter, and requires a
+    /// coordinator of release 0.4.
+    pub fn move_lock(
+        &mut self,
+        (name, token): (Name, Token),
+        to: Option<Name>,
+        timeout: Duration,
+        now: Time,
+    ) -> LockTicket {
+        self.on_leases(now, |locks: &mut Locks, cx| {
+            locks.move_lock((name, token), (to, timeout), cx)
+        })
+    }
+
+    /// Whether the program should release this lock, because it is [moved](Node::move_lock).
+    pub fn is_lock_moving(&self, lock: LockId) -> bool {
+        self.features.get::<Locks>().is_moving(lock)
+    }
+
+    /// The failure or move that ended the holder with this token. It is known for the holders that
+    /// a recent [change](LockNews::Changed), or the listing of a single lock, has named.
+    pub fn lock_ending(&self, token: Token) -> Option<&LockEnding> {
+        self.features.get::<Locks>().ending(token)
+    }
+
+    /// [Drains](Node::set_draining) this member. Until that is undone, its locks also move to the
+    /// waiters on other members, and its own waiters are passed over. A coordinator of a release
+    /// before 0.4 ignores that.
+    pub fn drain_locks(&mut self, now: Time) {
+        self.set_draining(true, now);
+        self.run_feature(|locks: &mut Locks, cx| {
+            locks.set_drained(true, &mut LeaseContext::new(cx))
+        });
+    }
+
+    /// Whether this member's locks are [drained](Node::drain_locks).
+    pub fn is_draining_locks(&self) -> bool {
+        self.features.get::<Locks>().is_drained()
+    }
+
+    /// This member or the coordinator, if it is too old for failures, moves and drained locks.
+    pub fn member_without_moves(&mut self, now: Time) -> Option<Name> {
+        self.on_leases(now, |_: &mut Locks, cx| cx.member_before_failures())
+    }
+
     /// The next answer to a list, publish or revoke request. See the example of
     /// [`Node::list_locks`].
     #[must_use]
@@ -624,6 +687,19 @@ impl Node {
         })
     }
 
+    /// Like [`release_shards`](Node::release_shards), for shards whose work has failed. A shard
+    /// that keeps failing goes to another worker, unless the coordinator's release is before 0.4.
+    pub fn fail_shards(
+        &mut self,
+        worker: WorkerId,
+        failed: Vec<(u32, Token, Failure)>,
+        now: Time,
+    ) -> Result<(), ShardError> {
+        self.on_leases(now, |shards: &mut Shards, cx| {
+            shards.fail(worker, failed, cx)
+        })
+    }
+
     /// Revokes all shards of a worker, which gets no more. See the example of [`Node::join_group`].
     pub fn leave_group(&mut self, worker: WorkerId, now: Time) -> Result<(), ShardError> {
         self.on_leases(now, |shards: &mut Shards, cx| shards.leave(worker, cx))
@@ -679,7 +755,14 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn query_shards(&mut self, query: ShardQuery, now: Time) -> ShardTicket {
-        self.on_leases(now, |shards: &mut Shards, cx| shards.query(query, cx))
+        self.on_leases(now, |shards: &mut Shards, cx| {
+            shards.query(query, false, cx)
+        })
+    }
+
+    /// Like [`query_shards`](Node::query_shards), but also asks which shards are failing.
+    pub fn inspect_shards(&mut self, query: ShardQuery, now: Time) -> ShardTicket {
+        self.on_leases(now, |shards: &mut Shards, cx| shards.query(query, true, cx))
     }
 
     /// The next answer to a query. See the example of [`Node::query_shards`].
@@ -858,6 +941,11 @@ impl Node {
         self.run_feature(|shards: &mut Shards, cx| {
             shards.set_drained(is_draining, &mut LeaseContext::new(cx));
         });
+        if !is_draining {
+            self.run_feature(|of: &mut Locks, cx| {
+                of.set_drained(false, &mut LeaseContext::new(cx))
+            });
+        }
     }
 
     /// Whether this member is being drained.

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use super::endpoint::Endpoint;
 use super::published::{Published, is_over};
+use crate::agreement::LockTiming;
 use crate::effect::ToMembership;
 use crate::feature::Context;
 use crate::limits;
-use crate::members::{EndpointState, Manifest, Name};
+use crate::members::{Manifest, Name};
 use crate::time::Time;
 use crate::timers::Timers;
 
@@ -61,7 +62,7 @@ impl Entry {
     }
 
     fn retain(&mut self, endpoint: Endpoint, until: Time) {
-        if endpoint.state != EndpointState::Starting && self.retained.len() < limits::MEMBER_APPS {
+        if !endpoint.state.is_provisional() && self.retained.len() < limits::MEMBER_APPS {
             let endpoint = Endpoint {
                 is_retained: true,
                 is_unreachable: false,
@@ -102,9 +103,10 @@ impl Entry {
                 self.retained.retain(|app, _| !known.supersedes(app));
                 match known.grace(was_avoided, cx) {
                     Some(Duration::ZERO) => self.retained.clear(),
-                    Some(grace) => known
-                        .endpoints(None)
-                        .for_each(|endpoint| self.retain(endpoint, cx.now + grace)),
+                    Some(grace) => known.endpoints(None).for_each(|endpoint| {
+                        let limit = endpoint.service.lock().map(|_| time_to_resume(cx));
+                        self.retain(endpoint, cx.now + grace.min(limit.unwrap_or(grace)));
+                    }),
                     None => {}
                 }
                 offered = offered.or(known.manifest);
@@ -128,6 +130,12 @@ impl Entry {
             .take_if(|published| published.record.tags.summary().is_none());
         self.drop_superseded();
     }
+}
+
+/// How long a lock's holder keeps working without its agent.
+fn time_to_resume(cx: &Context<'_>) -> Duration {
+    let timing = LockTiming::of(cx.config);
+    timing.usual() - timing.grace_within(timing.usual())
 }
 
 impl Catalog {

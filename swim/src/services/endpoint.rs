@@ -1,9 +1,11 @@
 //! The endpoints of a service, as clients see them.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use crate::members::{EndpointState, Name, Service, Tags};
+use crate::token::Token;
 
 /// One app of a service on one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,6 +72,7 @@ impl Endpoint {
 impl Listing {
     /// With a quorum, only the voters unlist a member's endpoints. Without one, a hint has to do.
     pub(super) fn new(mut endpoints: Vec<Endpoint>, has_quorum: bool) -> Listing {
+        mark_former_holders(&mut endpoints);
         let ready = || {
             endpoints
                 .iter()
@@ -89,6 +92,21 @@ impl Listing {
         Listing {
             endpoints,
             is_stale,
+        }
+    }
+}
+
+/// A later token proves that the lock has passed on, whatever its former holder last published.
+fn mark_former_holders(endpoints: &mut [Endpoint]) {
+    let mut latest: BTreeMap<String, Token> = BTreeMap::new();
+    for (lock, token) in endpoints.iter().filter_map(|of| of.service.lock()) {
+        let known = latest.entry(lock.to_owned()).or_insert(token);
+        *known = token.max(*known);
+    }
+    for endpoint in endpoints {
+        let lock = endpoint.service.lock();
+        if lock.is_some_and(|(lock, token)| token < latest[lock]) {
+            endpoint.state = EndpointState::NotHolder;
         }
     }
 }

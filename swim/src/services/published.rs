@@ -8,9 +8,7 @@ use crate::agreement::Quorum;
 use crate::feature::Context;
 use crate::history::{Evidence, Finding, Reason, Verdict};
 use crate::limits;
-use crate::members::{
-    AppState, Apps, EndpointState, Manifest, Record, SlotState, Statement, Status,
-};
+use crate::members::{AppState, Apps, Manifest, Record, SlotState, Statement, Status};
 use crate::state::Silence;
 
 #[derive(Debug)]
@@ -137,8 +135,8 @@ impl Published {
             .flat_map(|manifest| &manifest.contents.slots);
         slots.zip(&self.states).any(|(slot, state)| {
             let is_app = slot.as_ref().is_some_and(|slot| &*slot.app == app);
-            *state == SlotState::Leaving
-                || is_app && *state != SlotState::Up(EndpointState::Starting)
+            let is_provisional = matches!(state, SlotState::Up(state) if state.is_provisional());
+            *state == SlotState::Leaving || is_app && !is_provisional
         })
     }
 

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::message::{Report, Request, Reservation, Response, Room, Status, Version};
+use super::message::{Failed, Report, Request, Reservation, Response, Room, Status, Version};
+use super::spread::Extras;
 use super::table::{IDLE_KEPT, Table};
 use super::{SINCE, ShardCause, Shards, Timer, WorkerId, notify};
 use crate::agreement::Input as ToReplica;
@@ -21,6 +22,10 @@ const IN_USE: Duration = Duration::from_secs(15);
 
 /// How long the previous coordinator's reservations are kept for groups that have not reported.
 const INHERITED_KEPT: Duration = Duration::from_secs(60);
+
+/// How long after a change the groups are spread over the members. Workers that start together
+/// have all joined by then, so their shards move only once.
+const SPREAD_DELAY: Duration = Duration::from_secs(2);
 
 /// The workers that have a new assignment, by member.
 type Changed = BTreeMap<Name, Vec<WorkerId>>;
@@ -65,7 +70,7 @@ impl Shards {
         &mut self,
         (from, epoch): (&Requester, Epoch),
         closed: &[(WorkerId, ShardCause)],
-        reports: &[Report],
+        (reports, failures): (&[Report], Vec<Failed>),
         cx: &mut LeaseContext<'_>,
     ) -> Option<Response> {
         let table = self.active_table(cx)?;
@@ -78,6 +83,14 @@ impl Shards {
             let session = table.session(&from.name, *id);
             if session.is_some_and(|session| session.process <= from.session) {
                 table.remove(&from.name, *id, *cause, cx.now);
+            }
+        }
+        for Failed { id, shards } in failures {
+            if let Some((group, serial)) = table.find(&from.name, id) {
+                group.fail(serial, shards, cx.now);
+                table
+                    .unplanned
+                    .insert(table.members[&from.name][&id].0.clone());
             }
         }
         let apply = |report| apply_report(table, from, report, cx);
@@ -146,6 +159,8 @@ impl Shards {
             table.unplanned.insert(group.clone());
         } else if table.tenure.accepts_claims(cx.now) {
             next = Some(table.tenure.known_from);
+        } else if timer == Timer::Spread {
+            table.spread();
         } else if !std::mem::replace(&mut table.is_complete, true) {
             // The watchers learn which groups no longer exist.
             table.last_change += 1;
@@ -170,6 +185,13 @@ impl Shards {
             return changed;
         };
         self.inherited.retain(|(at, _)| now < *at + INHERITED_KEPT);
+        if table.unplanned.is_empty() {
+            return changed;
+        }
+        if table.groups.len() > 1 && !self.timers.is_set(&Timer::Spread) {
+            self.timers.set(Timer::Spread, now + SPREAD_DELAY);
+        }
+        let mut extras = Extras::of(table.groups.values());
         while let Some(name) = table.unplanned.pop_first() {
             let Some(group) = table.groups.get_mut(&name) else {
                 continue;
@@ -186,7 +208,10 @@ impl Shards {
                 }
             }
             group.expire_reservations(now);
-            let orders = group.next_orders(now);
+            group.review_failures(now);
+            extras.subtract(group);
+            let orders = group.next_orders(&extras, now);
+            extras.add(group);
             let mut retry = None;
             if !orders.is_empty() {
                 if let Some(version) = table.tenure.token() {

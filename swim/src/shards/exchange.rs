@@ -1,6 +1,6 @@
 //! A member's exchange with the coordinator: reports when something has changed, and renewals.
 
-use super::message::{Report, Request, Response, Room, Status, Version};
+use super::message::{Failed, Report, Request, Response, Room, Status, Version};
 use super::{Purpose, ShardCause, ShardError, Shards, Timer, WorkerId};
 use crate::calls::CallOutcome;
 use crate::effect::Urgency;
@@ -36,7 +36,7 @@ impl Shards {
         let closed: Vec<_> = closed.map(|(id, (cause, _))| (*id, *cause)).collect();
         let mut room = Room::after(256);
         room.fits(&closed);
-        let reports = self.take_reports(room, cx.now);
+        let (reports, failures) = self.take_reports(room, cx.now);
         if reports.is_empty() && closed.is_empty() {
             return;
         }
@@ -45,11 +45,21 @@ impl Shards {
             closed: closed.iter().map(|(id, _)| *id).collect(),
             at: cx.now,
         };
-        let request = Request::Report {
-            from: cx.requester(&mut self.session),
-            epoch,
-            closed,
-            reports,
+        let from = cx.requester(&mut self.session);
+        let request = match failures.is_empty() || cx.member_before_failures().is_some() {
+            true => Request::Report {
+                from,
+                epoch,
+                closed,
+                reports,
+            },
+            false => Request::ReportFailures {
+                from,
+                epoch,
+                closed,
+                reports,
+                failures,
+            },
         };
         self.local.is_reporting = true;
         let ticket =
@@ -58,7 +68,7 @@ impl Shards {
     }
 
     /// As many reports as fit, those with the least time left first.
-    fn take_reports(&mut self, mut room: Room, now: Time) -> Vec<Report> {
+    fn take_reports(&mut self, mut room: Room, now: Time) -> (Vec<Report>, Vec<Failed>) {
         let workers = self.local.workers.iter_mut();
         let mut stale: Vec<_> = workers
             .filter(|(_, worker)| worker.link.is_stale && worker.is_alive())
@@ -66,16 +76,18 @@ impl Shards {
             .filter(|(_, worker)| worker.until.is_none_or(|until| now < until))
             .collect();
         stale.sort_by_key(|(_, worker)| (worker.until.is_none(), worker.until));
-        let mut reports = Vec::new();
+        let (mut reports, mut failures) = (Vec::new(), Vec::new());
         for (id, worker) in stale {
             let report = worker.report(*id, self.local.is_drained, now);
-            if !room.fits(&report) {
+            let failed = worker.failed(*id);
+            if !room.fits(&(&report, &failed)) {
                 break;
             }
             (worker.link.is_sent, worker.link.is_stale) = (true, false);
             reports.push(report);
+            failures.extend(failed);
         }
-        reports
+        (reports, failures)
     }
 
     /// Starts over if there is a new coordinator, or this member has merged into another cluster.

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use super::crash_loops::CrashLoops;
 use super::message::{Owned, Report, Reservation, Spec, Status, Version};
+use super::planner::Quota;
+use super::trouble::{Probation, Trouble};
 use super::{ShardCause, ShardOwner, WaitReason, WorkerId};
-use crate::leases::{Requester, millis};
+use crate::leases::{Failure, Requester, millis};
 use crate::members::{Instance, Name};
 use crate::time::Time;
 use crate::token::Token;
@@ -40,6 +42,7 @@ pub(super) struct Slot {
     pub(super) change: Option<u64>,
     /// Most recent first.
     pub(super) past: Vec<Past>,
+    pub(super) trouble: Option<Box<Trouble>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,6 +93,9 @@ pub(super) struct Session {
     pub(super) joined: Option<Time>,
     /// Until then it takes no shards from other workers.
     pub(super) held_back_until: Time,
+    pub(super) probation: Option<Probation>,
+    /// Its part of the last plan.
+    pub(super) quota: Option<Quota>,
     pub(super) is_leaving: bool,
     pub(super) is_drained: bool,
     /// Why it is not eligible, as of the last plan.
@@ -151,6 +157,7 @@ impl Group {
             before: Duration::ZERO,
             change: None,
             past: Vec::new(),
+            trouble: None,
         };
         Group {
             slots: vec![slot; count as usize],
@@ -210,6 +217,8 @@ impl Group {
             heard: now,
             joined: report.shards.is_empty().then_some(now),
             held_back_until: now,
+            probation: None,
+            quota: None,
             is_leaving: false,
             is_drained: false,
             waiting: None,
@@ -259,6 +268,29 @@ impl Group {
             }
         }
         state(&self.sessions[&serial]) != before
+    }
+
+    /// Takes back the shards whose work has failed, unless that was done already.
+    pub(super) fn fail(&mut self, serial: Serial, failed: Vec<(u32, Token, Failure)>, now: Time) {
+        let mut last_detail = String::new();
+        for (shard, token, mut failure) in failed {
+            // The failures beyond the first few of a report have no detail of their own.
+            match failure.detail.is_empty() {
+                true => failure.detail.clone_from(&last_detail),
+                false => last_detail.clone_from(&failure.detail),
+            }
+            let slot = self.slots.get_mut(shard as usize);
+            let Some(slot) = slot.filter(|of| of.holder.owner() == Some((serial, token))) else {
+                continue;
+            };
+            let session = &self.sessions[&serial];
+            let (worker, run) = (
+                (serial, Arc::clone(&session.identity)),
+                now.since(slot.since),
+            );
+            Trouble::record(&mut slot.trouble, worker, (failure, run), now);
+            self.release(shard, ShardCause::Released, session.is_leaving, now);
+        }
     }
 
     /// Removes a worker that has stopped, or whose lease has expired.

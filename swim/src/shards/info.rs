@@ -1,9 +1,12 @@
 //! Queries about shards, and their results. The order of variants and fields is the wire format.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::{ShardCause, WaitReason};
 use crate::calls::Target;
+use crate::leases::{Failure, FailureKind};
 use crate::members::Name;
 use crate::token::Token;
 
@@ -55,6 +58,10 @@ pub struct GroupTotals {
     pub reserved: u32,
     /// The other shards.
     pub unowned: u32,
+    /// The shards in any of these states whose work has failed, and not yet worked again. Only
+    /// [`Node::inspect_shards`](crate::Node::inspect_shards) asks for it.
+    #[serde(skip)]
+    pub failing: u32,
 }
 
 /// The workers and shards of a group; see the example of
@@ -72,6 +79,29 @@ pub struct GroupTable {
     pub workers: Vec<WorkerInfo>,
     /// How far back the coordinator's records go, in milliseconds.
     pub known_ms: u64,
+    /// Those of the shards whose work has failed, and not yet worked again. Only
+    /// [`Node::inspect_shards`](crate::Node::inspect_shards) asks for them.
+    #[serde(skip)]
+    pub failing: Vec<FailingShard>,
+}
+
+/// A shard whose work has failed; see the example of
+/// [`Node::query_shards`](crate::Node::query_shards).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FailingShard {
+    /// Its number.
+    pub shard: u32,
+    /// The number of failures in a row, on any worker.
+    pub failures: u32,
+    /// The last of them.
+    pub failure: Failure,
+    /// The worker on which that was.
+    pub worker: Name,
+    /// That worker's member.
+    pub member: Name,
+    /// How many milliseconds ago that was.
+    pub age_ms: u64,
 }
 
 /// A worker in a [`GroupTable`]; see the example of
@@ -174,6 +204,8 @@ pub struct ShardStats {
     pub acquired: u64,
     /// How many times a worker has lost all its shards.
     pub workers_lost: u64,
+    /// How many failures the workers have reported, by group and kind.
+    pub failures: BTreeMap<(Name, FailureKind), u64>,
     /// On the coordinator, the totals of all groups.
     pub groups: Vec<GroupTotals>,
 }

@@ -6,8 +6,10 @@ use super::group::{Group, Holder, Past, Session, Slot};
 use super::message::{Response, Room};
 use super::table::Table;
 use super::{
-    GroupTable, GroupTotals, PastOwner, ShardAnswer, ShardInfo, ShardQuery, ShardState, WorkerInfo,
+    FailingShard, GroupTable, GroupTotals, PastOwner, ShardAnswer, ShardInfo, ShardQuery,
+    ShardState, WorkerInfo,
 };
+use crate::members::Name;
 use crate::time::Time;
 
 /// The workers that can reach a new coordinator have reported to it after this long.
@@ -24,6 +26,7 @@ impl Table {
                 moving: 0,
                 reserved: 0,
                 unowned: 0,
+                failing: 0,
             };
             for slot in &group.slots {
                 *match slot.holder {
@@ -32,10 +35,42 @@ impl Table {
                     Holder::Reserved { .. } => &mut totals.reserved,
                     Holder::Free | Holder::Unknown => &mut totals.unowned,
                 } += 1;
+                totals.failing += u32::from(slot.trouble.is_some());
             }
             totals
         });
         totals.collect()
+    }
+
+    pub(super) fn failing_totals(&self) -> Response {
+        let totals = self.totals().into_iter();
+        Response::FailingTotals(totals.map(|of| (of.name, of.failing)).collect())
+    }
+
+    pub(super) fn list_failing(
+        &self,
+        name: &Name,
+        (first, last): (u32, u32),
+        now: Time,
+    ) -> Response {
+        let slots = self.groups.get(name).into_iter().flat_map(|of| &of.slots);
+        let slots = (0..=last).zip(slots).skip(first as usize);
+        let rows = slots.filter_map(|(shard, slot)| {
+            let trouble = slot.trouble.as_ref()?;
+            let (failure, identity, at) = &trouble.last;
+            Some(FailingShard {
+                shard,
+                failures: trouble.count,
+                failure: failure.clone(),
+                worker: identity.worker.clone(),
+                member: identity.member.clone(),
+                age_ms: ms(now.since(*at)),
+            })
+        });
+        let (mut room, mut rows) = (Room::after(16), rows.peekable());
+        let shards = std::iter::from_fn(|| rows.next_if(|row| room.fits(row))).collect();
+        let next = rows.next().map(|row| row.shard);
+        Response::Failing { shards, next }
     }
 
     /// Answers a query. A table starts at row `from`.
@@ -61,6 +96,7 @@ impl Table {
             shards: Vec::new(),
             workers: Vec::new(),
             known_ms: ms(self.tenure.age(now)),
+            failing: Vec::new(),
         };
         let mut next = None;
         match query {

@@ -9,7 +9,7 @@ use super::{
     WorkerSecret, WorkerUpdate,
 };
 use crate::history::Epoch;
-use crate::leases::{Lease, LeaseContext, RESPONSE_TIMEOUT};
+use crate::leases::{Failure, FailureKind, Lease, LeaseContext, RESPONSE_TIMEOUT};
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
@@ -108,6 +108,31 @@ impl Shards {
         self.revoke(id, Vec::new(), cx.now);
         self.send_reports(cx);
         Ok(())
+    }
+
+    /// Releases shards whose work has failed.
+    pub(crate) fn fail(
+        &mut self,
+        id: WorkerId,
+        failed: Vec<(u32, Token, Failure)>,
+        cx: &mut LeaseContext<'_>,
+    ) -> Result<(), ShardError> {
+        let worker = self.local.workers.get_mut(&id);
+        let worker = worker.ok_or(ShardError::NoSuchWorker)?;
+        let shards: Vec<_> = failed.iter().map(|of| (of.0, of.1)).collect();
+        let owned = |of: &(u32, Token, Failure)| worker.shards.get(&of.0).map(|hold| hold.token);
+        let new = failed.into_iter().filter(|of| owned(of) == Some(of.1));
+        let new: Vec<_> = new.collect();
+        worker.release(&shards)?;
+        for (shard, token, failure) in new {
+            let key = (worker.spec.group.clone(), failure.kind);
+            let has_room = self.failures.len() < limits::GROUPS * FailureKind::ALL.len();
+            if has_room || self.failures.contains_key(&key) {
+                *self.failures.entry(key).or_default() += 1;
+            }
+            worker.failures.insert(shard, (token, failure));
+        }
+        self.release(id, &[], cx)
     }
 
     /// Revokes all shards of a worker. That needs no coordinator.

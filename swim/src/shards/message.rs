@@ -3,11 +3,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{ShardAnswer, ShardCause, ShardLimit, ShardOwner, ShardQuery, WaitReason, WorkerId};
+use super::{
+    FailingShard, ShardAnswer, ShardCause, ShardLimit, ShardOwner, ShardQuery, WaitReason, WorkerId,
+};
 use crate::bounded::at_most;
 use crate::feature::encode;
 use crate::history::Epoch;
-use crate::leases::Requester;
+use crate::leases::{Failure, Requester};
 use crate::limits;
 use crate::members::Name;
 use crate::token::Token;
@@ -47,7 +49,35 @@ pub(super) enum Request {
     InUse,
     /// From a resigning coordinator to its successor: the shards that are in a grace period.
     HandOver { reservations: Vec<Reservation> },
+    /// `Report`, with the shards that the workers released because their work failed. This and the
+    /// following require protocol 6.
+    ReportFailures {
+        from: Requester,
+        epoch: Epoch,
+        #[serde(deserialize_with = "at_most::<{ limits::MEMBER_WORKERS }, _, _>")]
+        closed: Vec<(WorkerId, ShardCause)>,
+        #[serde(deserialize_with = "at_most::<{ limits::MEMBER_WORKERS }, _, _>")]
+        reports: Vec<Report>,
+        #[serde(deserialize_with = "at_most::<{ limits::MEMBER_WORKERS }, _, _>")]
+        failures: Vec<Failed>,
+    },
+    /// Lists the failing shards of a group, from the first of these numbers to the last.
+    Failing { group: Name, shards: (u32, u32) },
+    /// Counts the failing shards of each group.
+    FailingTotals,
 }
+
+/// The shards that one worker has released because their work failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Failed {
+    pub(super) id: WorkerId,
+    /// Each takes at most 13 bytes and its detail. Only the first [`DETAILS`] have one.
+    #[serde(deserialize_with = "at_most::<{ SHARDS }, _, _>")]
+    pub(super) shards: Vec<(u32, Token, Failure)>,
+}
+
+/// As many details as fit into a call beside the largest report.
+pub(super) const DETAILS: usize = 8;
 
 /// Orders the assignments of a worker. Versions are drawn from the same sequence as tokens, so a
 /// worker has seen a grant exactly if its version is at least the grant's token.
@@ -137,6 +167,13 @@ pub(super) enum Response {
         groups: Option<Vec<(Name, u32)>>,
         changes: Vec<Change>,
     },
+    /// One page of failing shards, and the shard at which the next one starts.
+    Failing {
+        #[serde(deserialize_with = "at_most::<{ SHARDS }, _, _>")]
+        shards: Vec<FailingShard>,
+        next: Option<u32>,
+    },
+    FailingTotals(Vec<(Name, u32)>),
 }
 
 /// The coordinator's reply to one [`Report`].

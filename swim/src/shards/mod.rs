@@ -17,7 +17,9 @@ mod planner;
 mod queries;
 mod rebalance;
 mod resume;
+mod spread;
 mod table;
+mod trouble;
 mod types;
 mod watch;
 mod worker;
@@ -35,7 +37,7 @@ use crate::calls::{CallOutcome, OfferId};
 use crate::effect::{Change, Topic};
 use crate::feature::{Context, Feature, decode, encode};
 use crate::history::Epoch;
-use crate::leases::{LeaseContext, RELEASE_TIME, RESPONSE_TIMEOUT};
+use crate::leases::{FailureKind, LeaseContext, RELEASE_TIME, RESPONSE_TIMEOUT};
 use crate::members::{Instance, Name};
 use crate::time::Time;
 use crate::timers::Timers;
@@ -47,8 +49,8 @@ use table::Table;
 use watch::Watching;
 
 pub use info::{
-    GroupTable, GroupTotals, PastOwner, ShardAnswer, ShardChange, ShardInfo, ShardOwner,
-    ShardQuery, ShardState, ShardStats, ShardTicket, WorkerInfo,
+    FailingShard, GroupTable, GroupTotals, PastOwner, ShardAnswer, ShardChange, ShardInfo,
+    ShardOwner, ShardQuery, ShardState, ShardStats, ShardTicket, WorkerInfo,
 };
 pub use resume::WorkerSecret;
 #[cfg(test)]
@@ -79,6 +81,8 @@ pub(crate) struct Shards {
     answers: VecDeque<(ShardTicket, Result<ShardAnswer, ShardError>)>,
     acquired: u64,
     workers_lost: u64,
+    /// How many failures the local workers have reported, by group and kind.
+    failures: BTreeMap<(Name, FailureKind), u64>,
 }
 
 /// The purpose of an outgoing call, which determines how its outcome is handled.
@@ -117,6 +121,8 @@ enum Timer {
     Plan(Name),
     /// On a new coordinator: all earlier leases have expired.
     Known,
+    /// On the coordinator: the groups may be spread unevenly over the members.
+    Spread,
 }
 
 impl Feature for Shards {
@@ -141,7 +147,19 @@ impl Feature for Shards {
                 epoch,
                 closed,
                 reports,
-            }) => self.on_report((&from, epoch), &closed, &reports, cx),
+            }) => self.on_report((&from, epoch), &closed, (&reports, Vec::new()), cx),
+            Some(Request::ReportFailures {
+                from,
+                epoch,
+                closed,
+                reports,
+                failures,
+            }) => self.on_report((&from, epoch), &closed, (&reports, failures), cx),
+            Some(Request::Failing { group, shards }) => {
+                let table = self.active_table(cx);
+                table.map(|table| table.list_failing(&group, shards, cx.now))
+            }
+            Some(Request::FailingTotals) => self.active_table(cx).map(|of| of.failing_totals()),
             Some(Request::Renew { from, workers }) => self.on_renew(&from, workers, cx),
             Some(Request::Changed { workers }) => {
                 self.on_changed(&workers, cx);
@@ -251,11 +269,17 @@ impl Shards {
 
     pub(crate) fn stats(&self) -> ShardStats {
         let workers = self.local.workers.values().filter(|of| !of.is_over());
+        // A counter that begins at zero shows its first increase.
+        let groups = workers.clone().map(|worker| &worker.spec.group);
+        let keys = groups.flat_map(|of| FailureKind::ALL.iter().map(|kind| (of.clone(), *kind)));
+        let mut failures: BTreeMap<_, _> = keys.map(|key| (key, 0)).collect();
+        failures.extend(self.failures.clone());
         ShardStats {
             workers: workers.clone().count(),
             owned: workers.map(|worker| worker.shards.len()).sum(),
             acquired: self.acquired,
             workers_lost: self.workers_lost,
+            failures,
             groups: self.table.as_ref().map(Table::totals).unwrap_or_default(),
         }
     }
@@ -272,7 +296,9 @@ impl Shards {
                 }
                 Timer::Query(ticket) => self.send_query(ticket, cx),
                 Timer::Watch => self.poll_changes(cx),
-                Timer::Expire(_) | Timer::Plan(_) | Timer::Known => self.on_table_timer(timer, cx),
+                Timer::Expire(_) | Timer::Plan(_) | Timer::Known | Timer::Spread => {
+                    self.on_table_timer(timer, cx)
+                }
             }
         }
         self.settle(cx);

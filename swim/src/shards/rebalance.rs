@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use super::group::{Group, Holder, Serial};
 use super::message::Version;
+use super::planner::Quota;
+use super::spread::Extras;
 use super::{ShardCause, WaitReason, planner};
 use crate::members::Name;
 use crate::time::Time;
@@ -24,19 +26,39 @@ pub(super) struct Order {
 struct Load {
     /// The shards that it keeps so far, with their tokens.
     kept: Vec<(Token, u32)>,
-    /// The shards that were reserved for its name.
+    /// The shards that were reserved for its name, or that it tries again.
     returning: Vec<u32>,
     /// The number of shards that a leaving worker of the same name has yet to release.
     inherited: usize,
+    /// The number of shards that were displaced from it. They count as its own, so that their
+    /// moves cause no others.
+    displaced: usize,
+    /// Whether it is on probation, and already has its trial.
+    is_on_trial: bool,
+}
+
+/// The input to the planner.
+#[derive(Default)]
+struct Census {
+    loads: BTreeMap<Serial, Load>,
+    free: Vec<u32>,
+    moving: usize,
+    /// The displaced shards that are due for their next worker.
+    displaced: Vec<u32>,
 }
 
 impl Group {
-    /// What should change now.
-    pub(super) fn next_orders(&self, now: Time) -> Orders {
+    /// What should change now. `extras` are those of the other groups.
+    pub(super) fn next_orders(&mut self, extras: &Extras, now: Time) -> Orders {
         let waiting = self.ineligible(now);
         let mut orders = Orders::new();
         if !self.has_unknown() {
-            self.plan_moves(&waiting, &mut orders, now);
+            let census = self.census(&waiting, &mut orders, now);
+            self.place_displaced(&census, &mut orders);
+            let quotas = self.plan_moves(census, extras, &mut orders, now);
+            for (serial, session) in &mut self.sessions {
+                session.quota = quotas.get(serial).copied();
+            }
         }
         for (serial, session) in &self.sessions {
             let waiting = waiting.get(serial).copied();
@@ -85,7 +107,8 @@ impl Group {
             Holder::Unknown | Holder::Free | Holder::Owned { .. } => None,
         });
         let held_back = self.sessions.values().map(|of| of.held_back_until);
-        reserved.chain(held_back).filter(|at| *at > now).min()
+        let times = reserved.chain(held_back).chain(self.review_times());
+        times.filter(|at| *at > now).min()
     }
 
     /// The workers that must not own shards.
@@ -110,7 +133,7 @@ impl Group {
                 matches!(holder, Holder::Reserved { worker, .. }
                     if *worker == session.identity.worker)
             };
-            now < session.held_back_until
+            (now < session.held_back_until || session.probation.is_some_and(|of| now < of.until))
                 && session.shards.is_empty()
                 && !self.slots.iter().any(|slot| is_expected(&slot.holder))
         };
@@ -122,7 +145,13 @@ impl Group {
         waiting
     }
 
-    fn plan_moves(&self, waiting: &BTreeMap<Serial, WaitReason>, orders: &mut Orders, now: Time) {
+    /// Counts the shards of the eligible workers, and revokes those of the others.
+    fn census(
+        &self,
+        waiting: &BTreeMap<Serial, WaitReason>,
+        orders: &mut Orders,
+        now: Time,
+    ) -> Census {
         let eligible = self.sessions.iter();
         let eligible = eligible.filter(|(serial, _)| !waiting.contains_key(serial));
         let mut loads: BTreeMap<Serial, Load> = BTreeMap::new();
@@ -131,20 +160,54 @@ impl Group {
             loads.insert(*serial, Load::default());
             by_name.insert(&session.identity.worker, *serial);
         }
-        let (mut free, mut moving) = (Vec::new(), 0);
+        let (mut free, mut moving, mut due) = (Vec::new(), 0, Vec::new());
         for (shard, slot) in (0..).zip(&self.slots) {
-            match &slot.holder {
-                Holder::Reserved { worker, until } if now < *until => {
+            let displaced = slot.trouble.as_ref().filter(|of| of.is_displaced());
+            let owner = slot.holder.owner().map(|(serial, _)| serial);
+            if let Some(serial) = displaced.map(|trouble| trouble.home).or(owner)
+                && let Some(load) = loads.get_mut(&serial)
+            {
+                load.displaced += usize::from(displaced.is_some());
+                let probation = self.sessions[&serial].probation;
+                load.is_on_trial |= probation.is_some_and(|of| of.is_trial(slot));
+            }
+            match (&slot.holder, displaced) {
+                (Holder::Reserved { worker, until }, _) if now < *until => {
                     if let Some(load) = by_name.get(worker).and_then(|of| loads.get_mut(of)) {
-                        load.returning.push(shard);
+                        match displaced {
+                            Some(_) => due.push(shard),
+                            None => load.returning.push(shard),
+                        }
                     }
                 }
-                Holder::Free | Holder::Reserved { .. } => free.push(shard),
-                Holder::Owned {
-                    serial,
-                    token,
-                    revoked,
-                } => {
+                (Holder::Free | Holder::Reserved { .. }, Some(trouble)) => {
+                    due.extend((trouble.retry_at <= now).then_some(shard));
+                }
+                (Holder::Free | Holder::Reserved { .. }, None) => {
+                    let again = slot.trouble.as_ref().and_then(|of| of.stays_with());
+                    match again.and_then(|serial| loads.get_mut(&serial)) {
+                        Some(load) => load.returning.push(shard),
+                        None => free.push(shard),
+                    }
+                }
+                (
+                    Holder::Owned {
+                        serial, revoked, ..
+                    },
+                    Some(_),
+                ) => {
+                    if revoked.is_none() && !loads.contains_key(serial) {
+                        orders.entry(*serial).or_default().revoke.push(shard);
+                    }
+                }
+                (
+                    Holder::Owned {
+                        serial,
+                        token,
+                        revoked,
+                    },
+                    None,
+                ) => {
                     if let Some(load) = loads.get_mut(serial).filter(|_| revoked.is_none()) {
                         load.kept.push((*token, shard));
                         continue;
@@ -160,14 +223,66 @@ impl Group {
                         load.inherited += 1;
                     }
                 }
-                Holder::Unknown => {}
+                (Holder::Unknown, _) => {}
             }
         }
-        let size = |load: &Load| load.kept.len() + load.returning.len() + load.inherited;
-        let sizes: Vec<usize> = loads.values().map(size).collect();
-        let steps = planner::plan(&sizes, free.len(), moving);
-        let mut free = free.into_iter();
-        for ((serial, mut load), step) in loads.into_iter().zip(steps) {
+        Census {
+            loads,
+            free,
+            moving,
+            displaced: due,
+        }
+    }
+
+    /// Grants each displaced shard to the worker on which it is most likely to work.
+    fn place_displaced(&self, census: &Census, orders: &mut Orders) {
+        let mut placed: BTreeMap<Serial, usize> = BTreeMap::new();
+        for shard in &census.displaced {
+            let Some(trouble) = &self.slots[*shard as usize].trouble else {
+                continue;
+            };
+            let rank = |(serial, load): &(&Serial, &Load)| {
+                let session = &self.sessions[*serial];
+                let has_only_failures = load.displaced > 0 && load.kept.is_empty();
+                (
+                    trouble.stays_with() != Some(**serial),
+                    trouble.rounds_on(**serial),
+                    session.probation.is_some() || has_only_failures,
+                    session.shards.len() + placed.get(*serial).unwrap_or(&0),
+                )
+            };
+            if let Some((serial, _)) = census.loads.iter().min_by_key(rank) {
+                *placed.entry(*serial).or_default() += 1;
+                orders.entry(*serial).or_default().grant.push(*shard);
+            }
+        }
+    }
+
+    /// Evens out the loads, and returns the workers' quotas.
+    fn plan_moves(
+        &self,
+        census: Census,
+        extras: &Extras,
+        orders: &mut Orders,
+        now: Time,
+    ) -> BTreeMap<Serial, Quota> {
+        let worker = |(serial, of): (&Serial, &Load)| {
+            let session = &self.sessions[serial];
+            let load = of.kept.len() + of.returning.len() + of.inherited + of.displaced;
+            let is_trying = of.is_on_trial || !of.returning.is_empty();
+            let trial = |until: Time| usize::from(until <= now && !is_trying);
+            planner::Worker {
+                load,
+                limit: session.probation.map(|of| load + trial(of.until)),
+                quota: session.quota,
+                extras: extras.on(&session.identity.member),
+            }
+        };
+        let workers: Vec<planner::Worker> = census.loads.iter().map(worker).collect();
+        let steps = planner::plan(&workers, census.free.len(), census.moving);
+        let (mut free, mut quotas) = (census.free.into_iter(), BTreeMap::new());
+        for ((serial, mut load), step) in census.loads.into_iter().zip(steps) {
+            quotas.extend(step.quota.map(|quota| (serial, quota)));
             load.returning.extend(free.by_ref().take(step.grant));
             // The newest go first. In a rolling deploy, a restarted worker thus gets its shards
             // back, and they are not passed from one worker that is about to stop to the next.
@@ -177,9 +292,10 @@ impl Group {
             load.kept.truncate(step.revoke);
             if !load.returning.is_empty() || !load.kept.is_empty() {
                 let order = orders.entry(serial).or_default();
-                order.grant = load.returning;
+                order.grant.append(&mut load.returning);
                 order.revoke = load.kept.into_iter().map(|(_, shard)| shard).collect();
             }
         }
+        quotas
     }
 }

@@ -1,15 +1,15 @@
 //! The encoding of shard messages, and the rejection of invalid ones.
 
 use super::message::{
-    Change, MAX_AGE_SECONDS, Owned, Report, Request, Reservation, Response, Spec, Status,
+    Change, Failed, MAX_AGE_SECONDS, Owned, Report, Request, Reservation, Response, Spec, Status,
 };
 use super::{
-    GroupTable, GroupTotals, PastOwner, ShardAnswer, ShardCause, ShardInfo, ShardLimit, ShardOwner,
-    ShardQuery, ShardState, WaitReason, WorkerId, WorkerInfo,
+    FailingShard, GroupTable, GroupTotals, PastOwner, ShardAnswer, ShardCause, ShardInfo,
+    ShardLimit, ShardOwner, ShardQuery, ShardState, WaitReason, WorkerId, WorkerInfo,
 };
 use crate::feature::{decode, encode};
 use crate::history::Epoch;
-use crate::leases::Requester;
+use crate::leases::{Failure, FailureKind, Requester};
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::token::Token;
@@ -100,6 +100,27 @@ fn requests() -> Vec<(&'static str, Request)> {
         ),
         ("in-use", Request::InUse),
         (
+            "report-failures",
+            Request::ReportFailures {
+                from: requester(),
+                epoch: EPOCH,
+                closed: Vec::new(),
+                reports: vec![report(ID, TOKEN, Vec::new())],
+                failures: vec![Failed {
+                    id: ID,
+                    shards: vec![(1, TOKEN, Failure::new(FailureKind::Error, "no database"))],
+                }],
+            },
+        ),
+        (
+            "failing",
+            Request::Failing {
+                group: name("orders"),
+                shards: (3, 15),
+            },
+        ),
+        ("failing-totals", Request::FailingTotals),
+        (
             "handover",
             Request::HandOver {
                 reservations: vec![reservation],
@@ -139,6 +160,7 @@ fn table(owner: &ShardOwner) -> GroupTable {
             shards: 2,
         }],
         known_ms: 90_000,
+        failing: Vec::new(),
     }
 }
 
@@ -169,6 +191,7 @@ fn responses() -> Vec<(&'static str, Response)> {
         moving: 4,
         reserved: 3,
         unowned: 1,
+        failing: 0,
     };
     let listed = |answer| Response::Listed {
         answer,
@@ -187,6 +210,24 @@ fn responses() -> Vec<(&'static str, Response)> {
         ),
         ("listed-groups", listed(ShardAnswer::Groups(vec![totals]))),
         ("listed-table", listed(ShardAnswer::Table(table(&owner)))),
+        (
+            "failing",
+            Response::Failing {
+                shards: vec![FailingShard {
+                    shard: 3,
+                    failures: 2,
+                    failure: Failure::new(FailureKind::Stalled, "10s"),
+                    worker: name("w1"),
+                    member: name("m3"),
+                    age_ms: 300,
+                }],
+                next: Some(4),
+            },
+        ),
+        (
+            "failing-totals",
+            Response::FailingTotals(vec![(name("orders"), 2)]),
+        ),
         ("no-such-group", Response::NoSuchGroup),
         ("no-such-shard", Response::NoSuchShard { count: 16 }),
         (

@@ -111,7 +111,7 @@ pub enum WaitReason {
     Recovering,
     /// Another live worker has the same name.
     NameInUse,
-    /// Its predecessors exited several times soon after they joined.
+    /// Its predecessors exited several times soon after they joined, or its shards failed on it.
     CrashLoop,
     /// Its member is being drained.
     Drained,

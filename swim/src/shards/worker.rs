@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::message::{MAX_AGE_SECONDS, Owned, Report, Spec, Version};
+use super::message::{DETAILS, Failed, MAX_AGE_SECONDS, Owned, Report, Spec, Version};
 use super::{NewWorker, ShardError, WaitReason, WorkerId};
-use crate::leases::millis;
+use crate::leases::{Failure, millis};
 use crate::members::Name;
 use crate::time::Time;
 use crate::token::Token;
@@ -20,6 +20,8 @@ pub(super) struct Worker {
     pub(super) shards: BTreeMap<u32, Hold>,
     /// The token with which it last released each shard, so that a release can be repeated.
     released: BTreeMap<u32, Token>,
+    /// Why it has released shards that the coordinator still lists as its own.
+    pub(super) failures: BTreeMap<u32, (Token, Failure)>,
     /// When its lease expires, if it has one.
     pub(super) until: Option<Time>,
     /// The length of the lease that the program was last sent.
@@ -94,6 +96,7 @@ impl Worker {
             version: Token(0),
             shards: BTreeMap::new(),
             released: BTreeMap::new(),
+            failures: BTreeMap::new(),
             until: None,
             length: Duration::ZERO,
             link: Link {
@@ -146,10 +149,23 @@ impl Worker {
         }
     }
 
+    pub(super) fn failed(&self, id: WorkerId) -> Option<Failed> {
+        let shards = self.failures.iter().enumerate();
+        let shards = shards.map(|(at, (shard, (token, failure)))| {
+            let detail = if at < DETAILS { &*failure.detail } else { "" };
+            (*shard, *token, Failure::new(failure.kind, detail))
+        });
+        let shards: Vec<_> = shards.collect();
+        (!shards.is_empty()).then_some(Failed { id, shards })
+    }
+
     /// Takes the new shards of an assignment, and returns them.
     pub(super) fn acquire(&mut self, assigned: &[Owned], now: Time) -> Vec<(u32, Token)> {
-        let mut acquired = Vec::new();
+        let (mut acquired, mut failures) = (Vec::new(), std::mem::take(&mut self.failures));
         for owned in assigned {
+            let failure = failures.remove_entry(&owned.shard);
+            self.failures
+                .extend(failure.filter(|(_, (token, _))| *token == owned.token));
             // It may have released a shard since it reported, and must not get it back.
             let is_new = owned.token > self.version;
             if is_new && !owned.is_revoked && self.stage == Stage::Working {

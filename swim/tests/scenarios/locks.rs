@@ -14,6 +14,7 @@ mod clones;
 mod outages;
 pub(crate) mod programs;
 mod resume;
+mod succession;
 mod tokens;
 
 fn leads() -> Name {

@@ -15,6 +15,7 @@ mod failures;
 mod observers;
 mod releases;
 mod scale;
+mod trouble;
 pub(crate) mod workers;
 
 const GROUP: &str = "orders";

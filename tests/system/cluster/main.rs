@@ -9,6 +9,7 @@ mod coordinator;
 mod crash;
 mod curl;
 mod doctor;
+mod floating_ip;
 mod formation;
 mod harness;
 mod hostile;

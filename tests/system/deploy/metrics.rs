@@ -53,6 +53,8 @@ fn prometheus_scrapes_every_metric_of_the_page() {
     let mut worker = UnixStream::connect(agents[0].socket()).expect("the agent listens");
     let join = b"POST /v1/shards/orders?count=1 HTTP/1.1\r\nHost: muster\r\n\r\n";
     worker.write_all(join).expect("the agent reads");
+    // A worker stays in its group for as long as it reads.
+    std::thread::spawn(move || std::io::copy(&mut worker, &mut std::io::sink()));
     let prometheus = Prometheus::start(&agents);
     // A histogram appears under suffixed names, and a single agent has no round trips to measure.
     let expected: Vec<String> = documented()

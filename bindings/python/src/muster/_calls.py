@@ -88,6 +88,11 @@ class Lines:
         """Queues the release of one of a worker's shards. ``next_now`` sends it."""
         _lib.call_for_status(_lib.lib.muster_lines_release_shard, self._handle, number, token)
 
+    def fail_shard(self, number: int, token: int, detail: str) -> None:
+        """Like ``release_shard``, for a shard whose work has failed."""
+        text = _lib.c_string(detail.replace("\0", " ").encode("utf-8", "replace").decode())
+        _lib.call_for_status(_lib.lib.muster_lines_fail_shard, self._handle, number, token, text)
+
     def leave_shards(self) -> None:
         """Queues a worker's request to leave its group. ``next_now`` sends it."""
         if self._handle is not None:
@@ -120,6 +125,23 @@ class LeaseLines(Lines):
         """The seconds until the lease counts as lost, with the renewals that are still unread."""
         handle = self._handle
         return 0.0 if handle is None else int(_lib.lib.muster_lines_lease_left_us(handle)) / 1e6
+
+    def expect_progress(self, milliseconds: int) -> None:
+        """Gives up the lock unless this is called again in time."""
+        handle = self._handle
+        if handle is not None:
+            _lib.lib.muster_lines_expect_progress(handle, milliseconds)
+
+    def expect_shard_progress(self, number: int, token: int, milliseconds: int) -> None:
+        """Gives up the shard unless this is called again in time."""
+        handle = self._handle
+        if handle is not None:
+            _lib.lib.muster_lines_expect_shard_progress(handle, number, token, milliseconds, _lib.ffi.NULL)
+
+    def is_shard_active(self, number: int, token: int) -> bool:
+        """Whether work on the shard may continue, with the lines that are still unread."""
+        handle = self._handle
+        return handle is not None and bool(_lib.lib.muster_lines_shard_is_active(handle, number, token))
 
     def stop_renewing(self) -> None:
         """Lets the lease expire, while the request stays open."""

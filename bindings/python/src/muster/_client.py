@@ -295,20 +295,22 @@ class Client(Closing):
         timeout: Optional[float] = None,
         value: str = "",
         app: Optional[str] = None,
+        progress_timeout: Optional[float] = None,
     ) -> Lock:
         """Waits for a cluster-wide lock, including across agent restarts, and returns it.
 
         The lock also excludes other threads of this process. After ``timeout`` seconds this raises
         ``Refused`` (``lock-held``). With 0 or less, it does so immediately if the lock is held.
         ``value`` is published by the holder, and is typically its address. ``app`` names the
-        holder's app, for information only.
+        holder's app, for information only. With ``progress_timeout``, the lock is lost
+        (``stalled``) unless ``lock.progress()`` is called at least that often, in seconds.
 
         >>> client = Client(SOCKET)
         >>> with client.lock("scheduler", value="10.0.0.1:80") as lock:
         ...     client.held_lock("scheduler").token == lock.token, lock.lost.wait(0.1)
         (True, False)
         """
-        return Lock(name, Lease(self._handle, name, timeout, value, app, self._waits))
+        return Lock(name, Lease(self._handle, name, timeout, value, app, self._waits, progress_timeout))
 
     def locks(self, *, timeout: Optional[float] = LONG_PATIENCE) -> List[model.LockInfo]:
         """Lists the locks that have a holder or waiters."""
@@ -353,10 +355,13 @@ class Client(Closing):
         grace: Optional[float] = None,
         release_timeout: Optional[float] = None,
         answers: Optional[Mapping[str, Handler]] = None,
+        progress_timeout: Optional[float] = None,
     ) -> None:
         """Joins a group of ``count`` shards, and runs ``work(shard)`` in a thread for each shard
         that this worker owns. ``work`` must return soon after ``shard.stop`` is set. Returning
         releases the shard. If it returns or raises earlier, its next run for that shard is delayed.
+        A shard whose work keeps raising goes to another worker. With ``progress_timeout``, so does
+        one whose work does not call ``shard.progress()`` at least that often, in seconds.
 
         Blocks until the client is closed or Ctrl-C is pressed. It then stops the work, waits for
         it, and leaves the group. It survives agent restarts, and joins again after a lost lease.
@@ -373,8 +378,9 @@ class Client(Closing):
         """
         path = _questions.join_shards(group, count, worker, grace, release_timeout)
         check = self._waits.checker(indefinite=True)
+        timeouts = release_timeout, progress_timeout
         with contextlib.suppress(Closed):
-            with Worker(self._handle, group, path, work, answers or {}, check, release_timeout) as running:
+            with Worker(self._handle, group, path, work, answers or {}, check, *timeouts) as running:
                 with self._waits.waking(running.leave):
                     check()
                     running.wait()
@@ -389,6 +395,7 @@ class Client(Closing):
         grace: Optional[float] = None,
         release_timeout: Optional[float] = None,
         answers: Optional[Mapping[str, Handler]] = None,
+        progress_timeout: Optional[float] = None,
     ) -> Worker:
         """Like ``run_shards``, but returns as soon as the agent has accepted the worker, which then
         runs in the background. Closing the result leaves the group gracefully.
@@ -404,7 +411,7 @@ class Client(Closing):
         """
         path = _questions.join_shards(group, count, worker, grace, release_timeout)
         check = self._waits.checker(indefinite=True)
-        return Worker(self._handle, group, path, work, answers or {}, check, release_timeout)
+        return Worker(self._handle, group, path, work, answers or {}, check, release_timeout, progress_timeout)
 
     def shard_groups(self, *, timeout: Optional[float] = LONG_PATIENCE) -> List[model.ShardGroup]:
         """Lists the shard groups, with their totals."""

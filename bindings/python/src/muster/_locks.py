@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 import threading
 import time
 import weakref
-from typing import Any, Callable, Generator, Mapping, Optional, Tuple
+from typing import Any, Callable, Generator, Mapping, Optional, Protocol, Tuple
 
 from . import _lib, _questions, model
 from ._calls import LeaseLines, wait
 from ._waiting import PATIENCE, Closing, Deadline, Waits
-from .errors import Broken, MusterError, NoAgent, Refused, WrongUse
+from .errors import Broken, MusterError, NoAgent, Refused, UsageError, WrongUse
 
 #: The fraction of a lease in which the holder stops, if an agent before release 0.4 names no grace.
 SHUTDOWN_FRACTION = 1 / 3
@@ -35,6 +36,21 @@ def refusal(line: model.Json, problems: Mapping[str, Tuple[str, int]]) -> Refuse
     """The exception for a `refused` line."""
     problem, status = problems.get(line["reason"], (line["reason"], 0))
     return Refused(f"the agent rejected the request: {line['detail']}", problem, status)
+
+
+def progress_milliseconds(timeout: Optional[float]) -> Optional[int]:
+    """Validates a ``progress_timeout``."""
+    if timeout is not None and (isinstance(timeout, str) or not 0 < timeout < math.inf):
+        raise UsageError(f"progress_timeout is {timeout!r}: pass a positive number of seconds, or None")
+    return None if timeout is None else math.ceil(min(timeout, 1e9) * 1000)
+
+
+class Losable(Protocol):
+    """A lock, or a shard."""
+
+    @property
+    def reason(self) -> Optional[str]:
+        """Why it was lost, or None if it has not been."""
 
 
 class Expiry:
@@ -95,7 +111,9 @@ class Expiry:
     def let_expire(self) -> None:
         """Ends the renewals, so that work that ignores the loss cannot keep the lease."""
         self.lose("not-renewed")
-        self.lines.stop_renewing()
+        # A holder may take its time to stop, and the coordinator limits that.
+        if self._reason != "moved":
+            self.lines.stop_renewing()
 
 
 class Lease(Expiry):
@@ -109,8 +127,10 @@ class Lease(Expiry):
         value: str,
         app: Optional[str],
         waits: Waits,
+        progress_timeout: Optional[float] = None,
     ) -> None:
         super().__init__()
+        self._progress_ms = progress_milliseconds(progress_timeout)
         self._waits = waits
         self._client, self._wanted = client, (name, value, app)
         #: `_patience` limits the wait for the lock. `deadline` is later, and limits the wait for
@@ -156,6 +176,7 @@ class Lease(Expiry):
                     self.lines.end()
                     self._send_request()
                 elif self.token:
+                    self.note_progress()
                     return True
         except (NoAgent, Broken, Refused) as error:
             if not self._is_restarting(error):
@@ -184,10 +205,17 @@ class Lease(Expiry):
         if state == "held":
             self._renew(line)
             self.token = line["token"]
+            if line.get("reason") == "moving":
+                self.lose("moved")
         elif state == "lost":
             self.lose(line["reason"])
         elif state == "refused":
             raise refusal(line, REFUSED)
+
+    def note_progress(self) -> None:
+        """Restarts the deadline for progress, if there is one."""
+        if self._progress_ms is not None:
+            self.lines.expect_progress(self._progress_ms)
 
     def close(self) -> None:
         """Releases the lock."""
@@ -225,12 +253,16 @@ class Held:
         suspended."""
         return self.reason is None
 
+    def progress(self) -> None:
+        """Reports that the work is making progress. Only needed with a ``progress_timeout``."""
+        self._lease.note_progress()
+
 
 class Lost(threading.Event):
     """An event that also checks the lease, so that it is set as soon as a suspended process
     resumes."""
 
-    def __init__(self, lease: Expiry) -> None:
+    def __init__(self, lease: Losable) -> None:
         super().__init__()
         self._lease = lease
 

@@ -67,11 +67,13 @@ class Session(Expiry):
         elif state == "refused":
             raise refusal(line, PROBLEMS)
 
-    def release(self, number: int) -> None:
+    def release(self, number: int, failure: Optional[str] = None) -> None:
         """Releases a shard whose work has ended. After a loss, ``close`` does that instead."""
         is_valid = self.reason is None
         token = self.owned.pop(number)
-        if is_valid:
+        if is_valid and failure is not None:
+            self.lines.fail_shard(number, token, failure)
+        elif is_valid:
             self.lines.release_shard(number, token)
 
     @property
@@ -85,6 +87,25 @@ class Session(Expiry):
         """Gives up all shards. Their work must have ended."""
         self.lose("closed")
         self.lines.end()
+
+
+class Ownership:
+    """One grant of a shard, with its deadline for progress. Any thread may use it."""
+
+    def __init__(self, session: Session, number: int, token: int, progress_ms: Optional[int]) -> None:
+        self._session, self._shard, self._progress_ms = session, (number, token), progress_ms
+
+    @property
+    def reason(self) -> Optional[str]:
+        """Why the work must stop. The library gives up a stalled shard without needing the GIL."""
+        if self._progress_ms is None or self._session.lines.is_shard_active(*self._shard):
+            return self._session.reason
+        return self._session.reason or "revoked"
+
+    def note_progress(self) -> None:
+        """Restarts the deadline for progress, if there is one."""
+        if self._progress_ms is not None:
+            self._session.lines.expect_shard_progress(*self._shard, self._progress_ms)
 
 
 def tokens_of(line: model.Json) -> Dict[int, int]:

@@ -8,7 +8,7 @@ from types import TracebackType
 from typing import Any, Awaitable, Callable, Coroutine, Mapping, Optional, Set, Type
 
 from . import _lib, _questions
-from ._shard_session import Session
+from ._shard_session import Ownership
 from ._shards import BaseWorker, OwnedShard, Slot, failure_answer
 from ._tasks import Call, Lost, any_readable
 from .errors import MusterError, UsageError, WrongUse
@@ -37,11 +37,12 @@ class Worker(BaseWorker[Shard, Call]):
         answers: Mapping[str, Handler],
         check: Callable[[], None],
         release_timeout: Optional[float] = None,
+        progress_timeout: Optional[float] = None,
     ) -> None:
         for function in work, *answers.values():
             if not callable(function):
                 raise UsageError(f"{function!r} is not callable: pass a coroutine function")
-        super().__init__(client, group, path, answers, Call, release_timeout)
+        super().__init__(client, group, path, answers, Call, release_timeout, progress_timeout)
         self._work, self._check = work, check
         self._runner: Optional[asyncio.Task[None]] = None
         self._tasks: Set[asyncio.Task[None]] = set()
@@ -113,9 +114,9 @@ class Worker(BaseWorker[Shard, Call]):
         for task in self._tasks:
             task.cancel()
 
-    def _new_shard(self, number: int, token: int, session: Session) -> Shard:
-        shard = Shard(self.group, number, token)
-        shard.stop = Lost(session)
+    def _new_shard(self, number: int, token: int, ownership: Ownership) -> Shard:
+        shard = Shard(self.group, number, token, ownership)
+        shard.stop = Lost(ownership)
         return shard
 
     def _start_work(self, slot: Slot[Shard]) -> None:

@@ -10,7 +10,7 @@ from typing import Any, Callable, Mapping, Optional
 from . import _lib, _questions
 from ._calls import Call
 from ._locks import Lost
-from ._shard_session import Session
+from ._shard_session import Ownership
 from ._shards import BaseWorker, OwnedShard, Slot, failure_answer
 from ._waiting import Closing, Deadline
 from .errors import MusterError, UsageError, WrongUse
@@ -47,6 +47,7 @@ class Worker(BaseWorker[Shard, Call], Closing):
         answers: Mapping[str, Handler],
         check: Callable[[], None],
         release_timeout: Optional[float] = None,
+        progress_timeout: Optional[float] = None,
     ) -> None:
         for function in work, *answers.values():
             if not callable(function) or inspect.iscoroutinefunction(function):
@@ -55,7 +56,7 @@ class Worker(BaseWorker[Shard, Call], Closing):
                     "coroutine functions"
                 )
         check()
-        super().__init__(client, group, path, answers, Call, release_timeout)
+        super().__init__(client, group, path, answers, Call, release_timeout, progress_timeout)
         self._work = work
         self._accepted, self._done = threading.Event(), threading.Event()
         self._local = threading.local()
@@ -105,9 +106,9 @@ class Worker(BaseWorker[Shard, Call], Closing):
             self._done.set()
             self._accepted.set()
 
-    def _new_shard(self, number: int, token: int, session: Session) -> Shard:
-        shard = Shard(self.group, number, token)
-        shard.stop = Lost(session)
+    def _new_shard(self, number: int, token: int, ownership: Ownership) -> Shard:
+        shard = Shard(self.group, number, token, ownership)
+        shard.stop = Lost(ownership)
         return shard
 
     def _start_work(self, slot: Slot[Shard]) -> None:

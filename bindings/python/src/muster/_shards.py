@@ -11,8 +11,8 @@ from typing import Any, Callable, Dict, Generic, List, Mapping, Optional, Tuple,
 
 from . import _questions, model
 from ._calls import MAX_CONCURRENT, Offer, Offers
-from ._locks import RESTART_PROBLEMS
-from ._shard_session import Session, log, tokens_of
+from ._locks import RESTART_PROBLEMS, progress_milliseconds
+from ._shard_session import Ownership, Session, log, tokens_of
 from ._waiting import RETRY_DELAY, Bell, Deadline
 from .errors import Broken, MusterError, NoAgent, Refused, UsageError, WrongUse
 
@@ -66,13 +66,18 @@ class OwnedShard:
 
     stop: Any
 
-    def __init__(self, group: str, number: int, token: int) -> None:
-        self.group = group
+    def __init__(self, group: str, number: int, token: int, ownership: Optional[Ownership] = None) -> None:
+        self.group, self._ownership = group, ownership
         #: From 0 to one less than the group's count.
         self.number = number
         #: The fencing token, which is larger than that of every earlier owner. Send it with each
         #: write, and have the database reject older tokens.
         self.token = token
+
+    def progress(self) -> None:
+        """Reports that the work is making progress. Only needed with a ``progress_timeout``."""
+        if self._ownership is not None:
+            self._ownership.note_progress()
 
     def __repr__(self) -> str:
         return f"<shard {self.group}/{self.number} with token {self.token}>"
@@ -104,6 +109,8 @@ class Slot(Generic[ShardT]):
         self.users = 0
         #: Whether the work has ended or will never start. No call is accepted from then on.
         self.is_finished = False
+        #: The exception with which the work has ended.
+        self.failure: Optional[str] = None
 
 
 class BaseWorker(Generic[ShardT, CallT]):
@@ -118,8 +125,10 @@ class BaseWorker(Generic[ShardT, CallT]):
         answers: Mapping[str, Callable[[ShardT, CallT], Any]],
         call_type: Type[CallT],
         release_timeout: Optional[float],
+        progress_timeout: Optional[float],
     ) -> None:
         self.group = group
+        self._progress_ms = progress_milliseconds(progress_timeout)
         self._release_timeout = RELEASE_TIMEOUT if release_timeout is None else release_timeout
         #: After a loss, when work that is still running counts as hung.
         self._stuck = Deadline(None)
@@ -157,7 +166,7 @@ class BaseWorker(Generic[ShardT, CallT]):
         self._wants_to_leave = True
         self._bell.ring()
 
-    def _new_shard(self, number: int, token: int, session: Session) -> ShardT:
+    def _new_shard(self, number: int, token: int, ownership: Ownership) -> ShardT:
         raise NotImplementedError
 
     def _start_work(self, slot: Slot[ShardT]) -> None:
@@ -242,14 +251,18 @@ class BaseWorker(Generic[ShardT, CallT]):
             self._name = session.worker
         elif line["state"] == "acquired":
             for number, token in tokens_of(line).items():
-                if number not in self._slots:
-                    slot = Slot(self._new_shard(number, token, session))
+                # A shard whose work has stalled can come back while that work still runs.
+                if number not in self._slots or self._slots[number].shard.token != token:
+                    ownership = Ownership(session, number, token, self._progress_ms)
+                    slot = Slot(self._new_shard(number, token, ownership))
                     self._slots[number] = self._unstarted[number] = slot
                     if self._is_leaving:
                         self._stop(session, slot)
         elif line["state"] == "revoke":
             for number, token in tokens_of(line).items():
                 if session.owned.get(number) == token:
+                    if line.get("reason") == "stalled":
+                        log.error("giving up %s: %s", self._slots[number].shard, line.get("detail"))
                     self._stop(session, self._slots[number])
 
     def _on_error(self, session: Session, error: Exception) -> None:
@@ -300,7 +313,7 @@ class BaseWorker(Generic[ShardT, CallT]):
     def _release_if_idle(self, session: Session, slot: Slot[ShardT]) -> None:
         if slot.is_finished and not slot.users:
             del self._slots[slot.shard.number]
-            session.release(slot.shard.number)
+            session.release(slot.shard.number, slot.failure)
 
     def _collect(self, session: Session) -> None:
         while self._ended:
@@ -318,6 +331,7 @@ class BaseWorker(Generic[ShardT, CallT]):
         shard, slot.is_finished = slot.shard, True
         if not shard.stop.is_set():
             shard.stop.set()
+            slot.failure = None if error is None else failure_answer(error).decode()
             backoff = self._backoffs.setdefault(shard.number, Backoff(MAX_WORK_DELAY))
             log.log(
                 logging.WARNING if error is None else logging.ERROR,
@@ -343,6 +357,7 @@ class BaseWorker(Generic[ShardT, CallT]):
                 del self._unstarted[number]
                 slot.started = time.monotonic()
                 slot.users += 1
+                slot.shard.progress()
                 self._start_work(slot)
 
     def _receive_calls(self, session: Session) -> None:

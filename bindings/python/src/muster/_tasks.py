@@ -9,7 +9,7 @@ from typing import Any, Callable, Literal, Optional, Sequence, TypeVar
 
 from . import _lib, _questions
 from ._calls import Lines, Offer
-from ._locks import Expiry
+from ._locks import Losable
 from ._questions import Question
 from ._waiting import PATIENCE, RETRY_DELAY, Deadline, uninterrupted
 from .errors import Refused
@@ -138,7 +138,7 @@ async def in_thread(call: Callable[[], T]) -> T:
 class Lost(asyncio.Event):
     """An event that also checks the lease, so that it is set as soon as a suspended process resumes."""
 
-    def __init__(self, lease: Expiry) -> None:
+    def __init__(self, lease: Losable) -> None:
         super().__init__()
         self._lease = lease
 

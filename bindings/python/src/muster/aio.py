@@ -186,6 +186,7 @@ class Client:
         timeout: Optional[float] = None,
         value: str = "",
         app: Optional[str] = None,
+        progress_timeout: Optional[float] = None,
     ) -> AsyncGenerator["Lock", None]:
         """Waits for a lock, and holds it during the ``async with`` block. See
         ``muster.Client.lock``.
@@ -199,7 +200,7 @@ class Client:
         >>> asyncio.run(main())
         ('scheduler', True)
         """
-        lease = Lease(self._handle, name, timeout, value, app, self._waits)
+        lease = Lease(self._handle, name, timeout, value, app, self._waits, progress_timeout)
         with contextlib.closing(lease):
             with lease.waiting() as check:
                 while not lease.is_acquired():
@@ -255,6 +256,7 @@ class Client:
         grace: Optional[float] = None,
         release_timeout: Optional[float] = None,
         answers: Optional[Mapping[str, Handler]] = None,
+        progress_timeout: Optional[float] = None,
     ) -> None:
         """Joins a shard group, and runs ``work(shard)`` in a task for each shard that this worker
         owns. See ``muster.Client.run_shards``. ``work`` and the handlers are coroutine functions.
@@ -265,8 +267,9 @@ class Client:
         """
         path = _questions.join_shards(group, count, worker, grace, release_timeout)
         check = self._waits.checker(indefinite=True)
+        timeouts = release_timeout, progress_timeout
         with contextlib.suppress(Closed):
-            async with Worker(self._handle, group, path, work, answers or {}, check, release_timeout) as running:
+            async with Worker(self._handle, group, path, work, answers or {}, check, *timeouts) as running:
                 with self._waits.waking(running.leave):
                     check()
                     await running.wait()
@@ -281,6 +284,7 @@ class Client:
         grace: Optional[float] = None,
         release_timeout: Optional[float] = None,
         answers: Optional[Mapping[str, Handler]] = None,
+        progress_timeout: Optional[float] = None,
     ) -> Worker:
         """Like ``run_shards``, but runs in the background during an ``async with`` block.
 
@@ -297,7 +301,7 @@ class Client:
         """
         path = _questions.join_shards(group, count, worker, grace, release_timeout)
         check = self._waits.checker(indefinite=True)
-        return Worker(self._handle, group, path, work, answers or {}, check, release_timeout)
+        return Worker(self._handle, group, path, work, answers or {}, check, release_timeout, progress_timeout)
 
     async def shard_groups(
         self, *, timeout: Optional[float] = LONG_PATIENCE

@@ -430,8 +430,11 @@ class PastLock:
     token: int
     since: datetime
     until: datetime
-    #: ``freed``, ``not-renewed`` or ``taken-away``.
+    #: ``freed``, ``not-renewed``, ``taken-away``, ``moved``, or the failure that it reported:
+    #: ``error``, ``check-failed`` or ``stalled``.
     reason: str
+    #: How it failed, if it did.
+    detail: Optional[str] = None
 
 
 @dataclass(frozen=True)
@@ -456,6 +459,7 @@ class LockInfo:
 def lock_of(raw: Json) -> LockInfo:
     """Parses a lock."""
     holder, since = raw["holder"], raw["since"]
+    details = {one["token"]: one["detail"] for one in raw.get("failures", [])}
     return LockInfo(
         name=raw["name"],
         holder=holder and LockHolder(holder["member"], holder["instance"], holder["app"]),
@@ -463,15 +467,15 @@ def lock_of(raw: Json) -> LockInfo:
         since=since and time_of(since),
         value=raw["value"],
         waiting=raw["waiting"],
-        past=tuple(map(past_lock_of, raw.get("past", []))),
+        past=tuple(past_lock_of(one, details.get(one["token"])) for one in raw.get("past", [])),
         known_since=time_of(raw["known_since"]),
     )
 
 
-def past_lock_of(raw: Json) -> PastLock:
+def past_lock_of(raw: Json, detail: Optional[str] = None) -> PastLock:
     """Parses an earlier holder of a lock."""
     since, until = time_of(raw["since"]), time_of(raw["until"])
-    return PastLock(raw["member"], raw["token"], since, until, raw["reason"])
+    return PastLock(raw["member"], raw["token"], since, until, raw["reason"], detail)
 
 
 def locks_of(raw: Json) -> List[LockInfo]:
@@ -513,7 +517,7 @@ class Endpoint:
     zone: Optional[str]
     health: Health
     #: ``passing``, ``warning``, ``starting``, ``check-failed``, ``reported-failing``, ``draining``,
-    #: ``member-draining`` or ``member-unreachable``. More values may be added.
+    #: ``member-draining``, ``member-unreachable`` or ``not-holder``. More values may be added.
     reason: str
     #: The details from the check or from the app, which may be empty.
     note: str
@@ -610,6 +614,8 @@ class ShardGroup:
     reserved: int
     #: The number of other shards without a known owner.
     unowned: int
+    #: The number of shards in any state whose work has failed, and not yet worked again.
+    failing: int = 0
 
 
 @dataclass(frozen=True)
@@ -655,6 +661,21 @@ class ShardInfo:
 
 
 @dataclass(frozen=True)
+class FailingShard:
+    """A shard whose work has failed, and not yet worked again."""
+
+    shard: int
+    #: The number of its failures in a row, on any worker. The other fields describe the last.
+    failures: int
+    worker: str
+    member: str
+    time: datetime
+    #: ``error``, ``check-failed`` or ``stalled``.
+    reason: str
+    detail: str
+
+
+@dataclass(frozen=True)
 class ShardTable:
     """The workers of a group, sorted by name, and its shards, in order."""
 
@@ -664,6 +685,7 @@ class ShardTable:
     shards: Tuple[ShardInfo, ...]
     #: When the coordinator's records begin. Earlier owners are not listed.
     known_since: datetime
+    failing: Tuple[FailingShard, ...] = ()
 
     def __iter__(self) -> Iterator[ShardInfo]:
         return iter(self.shards)
@@ -675,7 +697,7 @@ class ShardTable:
 def shard_groups_of(raw: Json) -> List[ShardGroup]:
     """Parses the list of shard groups."""
     names = [one.name for one in fields(ShardGroup)]
-    return [ShardGroup(*(group[name] for name in names)) for group in raw["groups"]]
+    return [ShardGroup(*(group[name] for name in names if name in group)) for group in raw["groups"]]
 
 
 def shard_table_of(raw: Json) -> ShardTable:
@@ -685,7 +707,14 @@ def shard_table_of(raw: Json) -> ShardTable:
         for one in raw["workers"]
     )
     shards = tuple(map(shard_info_of, raw["shards"]))
-    return ShardTable(raw["name"], raw["count"], workers, shards, time_of(raw["known_since"]))
+    failing = tuple(map(failing_shard_of, raw.get("failing", [])))
+    return ShardTable(raw["name"], raw["count"], workers, shards, time_of(raw["known_since"]), failing)
+
+
+def failing_shard_of(raw: Json) -> FailingShard:
+    """Parses the last failure of a shard."""
+    place = raw["worker"], raw["member"]
+    return FailingShard(raw["shard"], raw["failures"], *place, time_of(raw["time"]), raw["reason"], raw["detail"])
 
 
 def only_shard_of(raw: Json) -> ShardInfo:

@@ -49,3 +49,8 @@ pub fn drain(app: Option<&str>, is_draining: bool) -> Question<'static, ()> {
     let method = if is_draining { "PUT" } else { "DELETE" };
     Question::new(method, format!("{owner}/drain"), ignore_body)
 }
+
+/// `PUT /v1/drain?locks=true`.
+pub fn drain_locks() -> Question<'static, ()> {
+    Question::new("PUT", "/v1/drain?locks=true".to_owned(), ignore_body)
+}

@@ -117,7 +117,7 @@ pub struct Details {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(extend("enum" = HEALTHS)))]
     pub health: Option<Word>,
-    /// The app's health note, if it has one.
+    /// The app's health note, if it has one, or how the lock's holder failed (`lock-free`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
     /// The app's exit status (`app-down` with cause `exited`).
@@ -129,7 +129,8 @@ pub struct Details {
     pub signal: Option<Word>,
     /// The cause of the event. For `member-unreachable` it is `timeout`, `told`, `superseded`,
     /// `goodbye` or `verdict`. For `member-dead` it is `convicted`, `replaced` or `unknown`. For
-    /// `self-removed` it is `verdict` or `name-taken`. For `app-down` it is how the app ended.
+    /// `self-removed` it is `verdict` or `name-taken`. For `app-down` it is how the app ended. For
+    /// `lock-free` it is `moved`, or the holder's failure: `error`, `check-failed` or `stalled`.
     ///
     /// [`ENDINGS`](super::ENDINGS) has the values for `app-down`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -42,7 +42,9 @@ pub struct LockLine {
     /// The duration of the lease after each renewal, in milliseconds (`held`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_ms: Option<u64>,
-    /// Why the lock was lost or refused (`lost`, `refused`). More values may be added.
+    /// Why the lock was lost or refused (`lost`, `refused`), that it should be released because it
+    /// is `moving` (`held`), or that this member is `drained` (`waiting`). More values may be
+    /// added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(extend("enum" = schema::LOCK_REASONS)))]
     pub reason: Option<Word>,
@@ -126,9 +128,10 @@ pub struct PastLock {
     /// renewal.
     #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub until: String,
-    /// Why the holder no longer has the lock: `freed`, `not-renewed` or `taken-away`. More values
-    /// may be added.
-    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["freed", "not-renewed", "taken-away"])))]
+    /// Why the holder no longer has the lock: `freed`, `not-renewed`, `taken-away` or `moved`, or
+    /// the failure that it reported: `error`, `check-failed` or `stalled`. More values may be
+    /// added.
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["freed", "not-renewed", "taken-away", "moved", "error", "check-failed", "stalled"])))]
     pub reason: Word,
 }
 
@@ -139,6 +142,7 @@ pub struct PastLock {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Locks {
     /// The locks that have a holder or waiters, sorted by name.
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<super::LockReport>"))]
     pub locks: Vec<Lock>,
 }
 

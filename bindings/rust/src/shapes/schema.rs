@@ -77,8 +77,13 @@ pub(super) const CALL_REASONS: [&str; 14] = [
     "no-coordinator",
 ];
 
-/// The reasons why a lock was lost or refused.
-pub(super) const LOCK_REASONS: [&str; 11] = [
+/// The ways in which work can fail.
+pub(super) const FAILURES: [&str; 3] = ["error", "check-failed", "stalled"];
+
+/// The reasons in the lines of a lock request.
+pub(super) const LOCK_REASONS: [&str; 13] = [
+    "moving",
+    "drained",
     "freed",
     "not-read",
     "not-renewed",
@@ -127,6 +132,8 @@ pub(super) fn causes() -> Vec<&'static str> {
         "name-taken",
     ];
     causes.extend(ENDINGS);
+    causes.extend(FAILURES);
+    causes.push("moved");
     causes
 }
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "schema")]
 use super::schema;
-use super::{Event, Word};
+use super::{Event, FailingShard, Word};
 
 /// The types of the events about shards. A stream gets them only if it names them in `types`.
 pub const SHARD_EVENT_TYPES: [&str; 2] = ["shard-owned", "shard-free"];
@@ -149,6 +149,9 @@ pub struct ShardGroup {
     pub reserved: u32,
     /// The number of other shards without a known owner.
     pub unowned: u32,
+    /// The number of shards in any state that are failing. Absent before release 0.4.
+    #[serde(default)]
+    pub failing: u32,
 }
 
 /// The workers and shards of a group.
@@ -175,6 +178,9 @@ pub struct ShardTable {
     /// When the coordinator's records begin. Nothing is known about earlier owners. RFC 3339.
     #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub known_since: String,
+    /// Those of the shards that are failing, in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failing: Vec<FailingShard>,
 }
 
 /// A worker of a shard group.

@@ -1,14 +1,15 @@
 //! Shards for the duration of their work.
 
 use std::collections::HashMap;
+use std::fmt;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use super::ShardHandle;
-use crate::shapes::ShardToken;
+use crate::shapes::{Failure, ShardToken};
 use crate::waiting::Wakeup;
 
 /// A shard that this worker owns. [`Client::run_shards`](crate::Client::run_shards) passes it to
@@ -21,6 +22,7 @@ pub struct OwnedShard {
     /// Orders a stop before or after the start of a wait.
     waiting: Mutex<()>,
     stopped: Condvar,
+    failure: OnceLock<Failure>,
 }
 
 impl OwnedShard {
@@ -31,6 +33,7 @@ impl OwnedShard {
             is_stopped: AtomicBool::new(false),
             waiting: Mutex::default(),
             stopped: Condvar::new(),
+            failure: OnceLock::new(),
         }
     }
 
@@ -66,6 +69,17 @@ impl OwnedShard {
         self.should_stop()
     }
 
+    /// Records why the work is about to return. A shard that keeps failing goes to another worker.
+    /// A panic counts as a failure too.
+    pub fn fail(&self, error: impl fmt::Display) {
+        let _ = self.failure.set(Failure::error(error.to_string()));
+    }
+
+    /// Sets the deadline for the next call. See [`ShardHandle::expect_progress`].
+    pub fn expect_progress(&self, limit: Duration) {
+        self.handle.expect_progress(self.shard, limit);
+    }
+
     pub(super) fn has_lease(&self) -> bool {
         self.handle.has_lease()
     }
@@ -80,7 +94,10 @@ impl OwnedShard {
 impl Drop for OwnedShard {
     /// The work function and the running call handlers share this value, so they have all ended.
     fn drop(&mut self) {
-        self.handle.release(&[self.shard]);
+        match self.failure.take() {
+            Some(failure) => self.handle.fail(self.shard, failure),
+            None => self.handle.release(&[self.shard]),
+        }
     }
 }
 
@@ -111,7 +128,15 @@ impl WorkingShards {
 
     /// Records that a shard's work has ended. No more calls start, and running ones should stop.
     pub(super) fn remove(&self, shard: &OwnedShard) {
-        self.shards().remove(&shard.number());
+        let mut shards = self.shards();
+        // Work that has stalled may end after the shard has come back.
+        if shards
+            .get(&shard.number())
+            .is_some_and(|known| std::ptr::eq(known.as_ptr(), shard))
+        {
+            shards.remove(&shard.number());
+        }
+        drop(shards);
         shard.stop();
     }
 

@@ -221,8 +221,12 @@ impl<'a> ShardRunner<'a> {
         let mut backoff = self.backoffs().get(&number).copied().unwrap_or_default();
         if !shard.wait_for_stop(backoff.delay) {
             let begun = Instant::now();
-            // The panic hook has reported a panic. It then counts as a return.
-            let _ = catch_unwind(AssertUnwindSafe(|| work(shard)));
+            let panic = catch_unwind(AssertUnwindSafe(|| work(shard))).err();
+            if let Some(panic) = panic.filter(|_| !shard.should_stop()) {
+                let text = panic.downcast_ref::<String>().map(String::as_str);
+                let text = text.or(panic.downcast_ref::<&str>().copied());
+                shard.fail(format_args!("panic: {}", text.unwrap_or("no message")));
+            }
             match shard.should_stop() {
                 true => backoff = Backoff::default(),
                 false => backoff.record(begun.elapsed()),

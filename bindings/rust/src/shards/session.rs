@@ -24,14 +24,18 @@ use crate::clock;
 use crate::error::Error;
 use crate::http::Request;
 use crate::pending::Pending;
+use crate::progress::Progress;
 use crate::question::JSON;
 use crate::resume::system;
-use crate::shapes::{ShardLine, ShardToken, ShardTokens};
+use crate::shapes::{FailedShard, FailedShards, Failure, ShardLine, ShardToken, ShardTokens};
 use crate::uri::query;
 use crate::waiting::Wakeup;
 
 /// The delay before a failed release or leave request is repeated, in seconds.
 const RETRY_SECONDS: f64 = 0.05;
+
+/// The most failures in one request.
+const FAILURES: usize = 256;
 
 /// Releases a worker's shards or leaves its group, from any thread or task. No method blocks: the
 /// requests are sent while the worker's lines are read, and repeated if the agent restarts. In a
@@ -51,13 +55,18 @@ struct State {
     owned: BTreeMap<u32, Owned>,
     /// Shards that are no longer in `owned`, and whose release is still to be sent.
     released: Vec<ShardToken>,
+    /// The same for shards whose work has failed.
+    failed: Vec<FailedShard>,
     is_leaving: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Owned {
     token: u64,
     is_revoked: bool,
+    progress: Option<Progress>,
+    /// Set once it has missed that deadline, with the time at which it is released in any case.
+    stall: Option<(Failure, f64)>,
 }
 
 impl ShardHandle {
@@ -66,12 +75,23 @@ impl ShardHandle {
     pub fn release(&self, shards: &[ShardToken]) {
         self.update(|state| {
             for shard in shards {
-                if state.find(shard).is_some() {
-                    state.owned.remove(&shard.shard);
-                    state.released.push(*shard);
-                }
+                state.release(*shard, None);
             }
         });
+    }
+
+    /// Like [`release`](ShardHandle::release), for a shard whose work has failed. One that keeps
+    /// failing goes to another worker.
+    pub fn fail(&self, shard: ShardToken, failure: Failure) {
+        self.update(|state| state.release(shard, Some(failure)));
+    }
+
+    /// Revokes the shard unless this is called again within `limit`. Its `revoke` line then has the
+    /// reason `stalled`. The shard counts as failed, and is released after the termination grace
+    /// even if its work still runs. A pause of the whole process counts as at most half a second.
+    pub fn expect_progress(&self, shard: ShardToken, limit: Duration) {
+        let progress = Some(Progress::within(limit));
+        self.read(|state| state.find(&shard).map(|owned| owned.progress = progress));
     }
 
     /// Starts to leave the group. All shards are revoked, and a `left` line follows the last
@@ -131,6 +151,17 @@ impl State {
         owned.filter(|owned| owned.token == shard.token)
     }
 
+    fn release(&mut self, shard: ShardToken, failure: Option<Failure>) {
+        let Some(stall) = self.find(&shard).map(|owned| owned.stall.take()) else {
+            return;
+        };
+        self.owned.remove(&shard.shard);
+        match stall.map(|(failure, _)| failure).or(failure) {
+            Some(failure) => self.failed.push(FailedShard { shard, failure }),
+            None => self.released.push(shard),
+        }
+    }
+
     fn tokens(&self) -> Vec<ShardToken> {
         let owned = self.owned.iter();
         owned
@@ -149,6 +180,8 @@ pub(crate) fn is_final(line: &ShardLine) -> bool {
 enum Purpose {
     Leave,
     Release(Vec<ShardToken>),
+    /// It is repeated as a plain release, which an agent before release 0.4 also accepts.
+    Fail(Vec<ShardToken>),
     /// The release of the shards in `Session::omitted`.
     RepeatRelease,
 }
@@ -248,10 +281,14 @@ impl Session {
             "acquired" => line.shards.retain(|shard| {
                 let is_known = state.find(shard).is_some()
                     || state.released.contains(shard)
+                    || state.failed.iter().any(|failed| failed.shard == *shard)
                     || self.omitted.contains(shard);
                 if !is_known {
-                    let (token, is_revoked) = (shard.token, false);
-                    state.owned.insert(shard.shard, Owned { token, is_revoked });
+                    let owned = Owned {
+                        token: shard.token,
+                        ..Owned::default()
+                    };
+                    state.owned.insert(shard.shard, owned);
                 }
                 !is_known
             }),
@@ -261,6 +298,45 @@ impl Session {
             }),
             _ => {}
         }
+    }
+
+    /// Returns a `revoke` line for a shard that has just missed its deadline for progress, and
+    /// releases those that missed it `grace` seconds ago.
+    pub(crate) fn check_progress(&mut self, now: f64, grace: f64) -> Option<Vec<u8>> {
+        let mut state = self.handle.state();
+        let (is_leaving, mut hung) = (state.is_leaving, Vec::new());
+        for (&shard, owned) in &mut state.owned {
+            let shard = ShardToken {
+                shard,
+                token: owned.token,
+            };
+            hung.extend(
+                owned
+                    .stall
+                    .as_ref()
+                    .filter(|(_, at)| *at <= now)
+                    .map(|_| shard),
+            );
+            let progress = owned
+                .progress
+                .as_mut()
+                .filter(|_| !owned.is_revoked && !is_leaving);
+            if let Some(failure) = progress.and_then(|progress| progress.check(now)) {
+                let line = ShardLine {
+                    state: "revoke".into(),
+                    shards: vec![shard],
+                    deadline: Some(now + grace),
+                    reason: Some(failure.reason.clone()),
+                    detail: Some(failure.detail.clone()),
+                    ..ShardLine::default()
+                };
+                (owned.is_revoked, owned.stall) = (true, Some((failure, now + grace)));
+                return serde_json::to_vec(&line).ok();
+            }
+        }
+        hung.into_iter()
+            .for_each(|shard| state.release(shard, None));
+        None
     }
 
     /// Adds the owned shards to a resume request. Unconfirmed requests are repeated after it.
@@ -276,6 +352,8 @@ impl Session {
         self.retry_at = None;
         let mut state = self.handle.state();
         self.omitted.append(&mut state.released);
+        self.omitted
+            .extend(state.failed.drain(..).map(|of| of.shard));
         with_shards(request, state.tokens())
     }
 
@@ -342,6 +420,13 @@ impl Session {
             let request = with_shards(post("release"), self.omitted.clone());
             return Some((Purpose::RepeatRelease, request));
         }
+        if !state.failed.is_empty() {
+            let count = state.failed.len().min(FAILURES);
+            let shards: Vec<FailedShard> = state.failed.drain(..count).collect();
+            let purpose = Purpose::Fail(shards.iter().map(|of| of.shard).collect());
+            let body = serde_json::to_vec(&FailedShards { shards }).expect("it has no map");
+            return Some((purpose, post("fail").with_body(JSON, body)));
+        }
         let shards = Some(take(&mut state.released)).filter(|shards| !shards.is_empty())?;
         let request = with_shards(post("release"), shards.clone());
         Some((Purpose::Release(shards), request))
@@ -367,14 +452,14 @@ impl Session {
             purpose if !is_done => self.retry(purpose),
             Purpose::Leave => self.is_leave_confirmed = true,
             Purpose::RepeatRelease => self.omitted.clear(),
-            Purpose::Release(_) => {}
+            Purpose::Release(_) | Purpose::Fail(_) => {}
         }
         Ok(())
     }
 
     fn retry(&mut self, purpose: Purpose) {
         self.retry_at = Some(clock::now() + RETRY_SECONDS);
-        if let Purpose::Release(shards) = purpose {
+        if let Purpose::Release(shards) | Purpose::Fail(shards) = purpose {
             self.handle.state().released.extend(shards);
         }
     }

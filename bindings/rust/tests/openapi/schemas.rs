@@ -33,6 +33,8 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
             shapes::Join,
             shapes::Recover,
             shapes::ShardTokens,
+            shapes::Failure,
+            shapes::FailedShards,
             shapes::AnswerLine
         ]
     );
@@ -45,7 +47,7 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
             shapes::Reset, shapes::Rings, shapes::Services, shapes::StatusReport<Stats>,
             shapes::WrittenLedger, ResumableAppLine, ResumableLockLine, shapes::ShardEvent,
             shapes::ShardGroups, shapes::ShardLine, shapes::ShardTable, shapes::Rtt,
-            shapes::LockWaiters, shapes::AnswerReceipt,
+            shapes::LockWaiters, shapes::LockReport, shapes::AnswerReceipt,
         ]
     );
     requests.into_iter().chain(responses).collect()

@@ -135,6 +135,29 @@ impl Handle {
         Ok(list.recv().await.map_err(|_| CommandError::Stopping)??)
     }
 
+    /// Starts an operation that [`LockCommand`] lacks, and waits for its result.
+    pub(crate) async fn operate_on_lock(
+        &self,
+        start: impl FnOnce(&mut Node, Time) -> LockTicket + 'static,
+    ) -> Result<(), CommandError> {
+        let (answer, result) = bounded(1);
+        let ask = move |handle: &Handle, now| {
+            handle.check_running()?;
+            let ticket = handle.change(|node| start(node, now));
+            handle.feature::<Locks>().operations.insert(ticket, answer);
+            Ok(())
+        };
+        self.run_in_loop(ask).await?;
+        let outcome = result.recv().await.map_err(|_| CommandError::Stopping)?;
+        outcome.map(drop)
+    }
+
+    /// This member or the coordinator, if it is too old to move locks.
+    pub(crate) async fn member_without_moves(&self) -> Result<Option<Name>, CommandError> {
+        let ask = |handle: &Handle, now| Ok(handle.change(|node| node.member_without_moves(now)));
+        self.run_in_loop(ask).await
+    }
+
     /// Requests a lock that stays held while the agent restarts.
     pub(crate) async fn lock_resumably(
         &self,

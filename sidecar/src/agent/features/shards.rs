@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_swim::{
-    Name, NewWorker, Node, ShardAnswer, ShardError, ShardQuery, ShardTicket, Time, Token, WorkerId,
-    WorkerSecret, WorkerUpdate,
+    Failure, Name, NewWorker, Node, ShardAnswer, ShardError, ShardQuery, ShardTicket, Time, Token,
+    WorkerId, WorkerSecret, WorkerUpdate,
 };
 use smol::channel::{Receiver, Sender, bounded, unbounded};
 
@@ -153,6 +153,25 @@ impl Handle {
         .await
     }
 
+    /// Releases shards whose work has failed.
+    pub(crate) async fn fail_shards(
+        &self,
+        group: Name,
+        id: WorkerId,
+        failed: Vec<(u32, Token, Failure)>,
+    ) -> Result<()> {
+        self.run_shard_job(move |handle, now| {
+            handle.check_group(&group, id)?;
+            let (count, first) = (failed.len(), failed.first().cloned());
+            handle.change(|node| node.fail_shards(id, failed, now))?;
+            if let Some((shard, _, failure)) = first {
+                report::shards_failed(&group, (shard, count), &failure);
+            }
+            Ok(())
+        })
+        .await
+    }
+
     /// Revokes all shards of a worker.
     pub(crate) async fn leave_group(&self, group: Name, id: WorkerId) -> Result<()> {
         self.run_shard_job(move |handle, now| {
@@ -171,10 +190,24 @@ impl Handle {
 
     /// Sends a query to the coordinator, and waits for the answer.
     pub(crate) async fn query_shards(&self, query: ShardQuery) -> Result<ShardAnswer> {
+        self.ask_coordinator(|node, now| node.query_shards(query, now))
+            .await
+    }
+
+    /// The same, including which shards are failing.
+    pub(crate) async fn inspect_shards(&self, query: ShardQuery) -> Result<ShardAnswer> {
+        self.ask_coordinator(|node, now| node.inspect_shards(query, now))
+            .await
+    }
+
+    async fn ask_coordinator(
+        &self,
+        ask: impl FnOnce(&mut Node, Time) -> ShardTicket + 'static,
+    ) -> Result<ShardAnswer> {
         let (sender, answer) = bounded(1);
         self.run_shard_job(move |handle, now| {
             handle.check_running()?;
-            let ticket = handle.change(|node| node.query_shards(query, now));
+            let ticket = handle.change(|node| ask(node, now));
             handle.feature::<Shards>().queries.insert(ticket, sender);
             Ok(())
         })

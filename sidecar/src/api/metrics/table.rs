@@ -198,6 +198,11 @@ static TABLE: &[Metric] = &[
         group_shards
     ),
     metric!(
+        Gauge "muster_shard_group_failing_shards"
+        "Shards of each group whose work has failed, and not yet worked again; only the coordinator reports it",
+        |s| each("group", s.shards.groups.iter().map(|of| (of.name.as_str(), of.failing.into())))
+    ),
+    metric!(
         Gauge "muster_services_synchronized"
         "1 once this agent has the cluster's endpoints and answers queries about them",
         |s| whole(flag(s.directory.snapshot().refusal(false).is_none()))
@@ -266,6 +271,11 @@ static TABLE: &[Metric] = &[
         Counter "muster_shard_workers_lost"
         "Times that a worker on this member lost its lease, and with it all its shards",
         |s| whole(s.shards.workers_lost)
+    ),
+    metric!(
+        Counter "muster_shard_failures"
+        "Failures of the work on shards that the workers on this member have reported, by group and reason",
+        shard_failures
     ),
     metric!(
         Counter "muster_events"
@@ -436,6 +446,21 @@ fn group_shards(snapshot: &Snapshot) -> Samples {
             (labels, f64::from(shards))
         })
     });
+    Samples::Labeled(samples.collect())
+}
+
+fn shard_failures(snapshot: &Snapshot) -> Samples {
+    let samples = snapshot
+        .shards
+        .failures
+        .iter()
+        .map(|((group, kind), count)| {
+            let labels = vec![
+                ("group", group.to_string()),
+                ("reason", kind.as_str().to_owned()),
+            ];
+            (labels, *count as f64)
+        });
     Samples::Labeled(samples.collect())
 }
 

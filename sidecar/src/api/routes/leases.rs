@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use hyper::HeaderMap;
 use hyper::http::request::Parts;
+use muster_client::shapes;
+use muster_swim::{Failure, FailureKind};
 
 use super::context::{Context, Result};
 use crate::agent::Resumption;
@@ -78,6 +80,16 @@ impl Context {
         let left = (seconds - clock.now()).clamp(0.0, LONGEST_LEASE_SECONDS);
         let until = now + Duration::from_secs_f64(left);
         Ok(Some(Resumption::Now { secret, until }))
+    }
+}
+
+pub(super) fn failure(given: &shapes::Failure) -> Result<Failure> {
+    let mut kinds = FailureKind::ALL.iter();
+    match kinds.find(|kind| kind.as_str() == given.reason) {
+        Some(kind) => Ok(Failure::new(*kind, &given.detail)),
+        None => Err(Problem::invalid(
+            "`reason` must be error, check-failed or stalled",
+        )),
     }
 }
 

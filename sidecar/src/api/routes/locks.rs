@@ -4,18 +4,26 @@ use std::time::Duration;
 
 use hyper::body::{Body, Bytes};
 use hyper::http::request::Parts;
-use hyper::{Response, StatusCode};
+use hyper::{HeaderMap, Response, StatusCode};
 use muster_client::shapes::{LockWaiter, LockWaiters};
-use muster_swim::{LockAnswer, LockError, LockInfo, LockNews, NewLock, Target, Token, limits};
+use muster_swim::{
+    LockAnswer, LockError, LockInfo, LockNews, NewLock, Node, Target, Token, limits,
+};
 
 use super::calls::{lines, name, number};
 use super::context::{Context, Result, empty, json, unknown_parameter};
-use super::leases::ResumeParameters;
+use super::leases::{ResumeParameters, failure};
 use crate::agent::{Command, CommandError, LockCommand, Outcome, Watching};
 use crate::api::lock_body::LockBody;
-use crate::api::problem::Problem;
+use crate::api::problem::{Kind, Problem};
 use crate::api::stream::ResponseBody;
 use crate::shapes;
+
+/// The default and the longest time that a holder gets to release a lock that is moved.
+const MOVE_TIMEOUT: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(3600));
+
+/// The size limit of a failure. Its detail can be a whole stack trace, which is then shortened.
+const FAILURE_BYTES: usize = 256 * 1024;
 
 impl Context {
     /// Requests a lock, and streams one line for each change of state. An immediate refusal is
@@ -55,6 +63,12 @@ impl Context {
             }
         };
         let first = match locking.news().recv().await {
+            Ok(LockNews::Refused {
+                error: LockError::Unsure(_),
+                ..
+            }) if self.handle.read(Node::is_draining_locks) => {
+                return Err(Problem::new(Kind::LockHeld, shapes::DRAINED));
+            }
             Ok(LockNews::Refused { error, .. }) => return Err(CommandError::Lock(error).into()),
             Ok(first) => first,
             Err(_) => return Err(CommandError::Stopping.into()),
@@ -98,7 +112,83 @@ impl Context {
         let lock = locks
             .first()
             .expect("a lock that is requested by name is always listed");
-        json(StatusCode::OK, &shapes::lock(lock, self.handle.clock()))
+        let report = self
+            .handle
+            .read(|node| shapes::lock_report(lock, node, self.handle.clock()));
+        json(StatusCode::OK, &report)
+    }
+
+    /// Records why the holder is about to release its lock.
+    pub(super) async fn fail_lock<B>(
+        &self,
+        of: &str,
+        query: &[(String, String)],
+        headers: &HeaderMap,
+        body: B,
+    ) -> Result<Response<ResponseBody>>
+    where
+        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
+    {
+        let (name, token) = (name("lock name", of)?, required_token(query)?);
+        let example = r#"{"reason":"error","detail":"no database"}"#;
+        let failure = failure(&self.document(headers, body, FAILURE_BYTES, example).await?)?;
+        self.require_moves().await?;
+        let fail = move |node: &mut Node, now| node.fail_lock(name, token, failure, now);
+        self.handle.operate_on_lock(fail).await?;
+        Ok(empty(StatusCode::NO_CONTENT))
+    }
+
+    /// Begins to move a lock to one of its waiters.
+    pub(super) async fn move_lock(
+        &self,
+        of: &str,
+        query: &[(String, String)],
+    ) -> Result<Response<ResponseBody>> {
+        let (of, mut to, mut timeout) = (name("lock name", of)?, None, MOVE_TIMEOUT.0);
+        for (key, value) in query {
+            match key.as_str() {
+                "to" => to = Some(name("member name", value)?),
+                "timeout" => timeout = move_timeout(value)?,
+                _ => return Err(unknown_parameter(key, "to, timeout")),
+            }
+        }
+        self.require_moves().await?;
+        let list = async || self.list_locks(LockCommand::List(Some(of.clone()))).await;
+        let token_of = |locks: &[LockInfo]| Some(locks.first()?.holder.as_ref()?.token);
+        let before = list().await?;
+        let token =
+            token_of(&before).ok_or_else(|| CommandError::Lock(LockError::Free(of.clone())))?;
+        let (held, target) = ((of.clone(), token), to.clone());
+        let start = move |node: &mut Node, now| node.move_lock(held, target, timeout, now);
+        match self.handle.operate_on_lock(start).await {
+            Ok(()) => json(
+                StatusCode::ACCEPTED,
+                &shapes::lock(&before[0], self.handle.clock()),
+            ),
+            Err(CommandError::Lock(LockError::Stale(_)))
+                if token_of(&list().await?) == Some(token) =>
+            {
+                let place = to.map_or(String::new(), |to| format!(" on {to}"));
+                let detail = format!(
+                    "lock {of:?} has no waiter{place} that could take it, so it was not moved; \
+                     start a standby, or undo its member's drain"
+                );
+                Err(Problem::new(Kind::NoWaiter, detail))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Refuses a request that this member or the coordinator is too old for.
+    pub(super) async fn require_moves(&self) -> Result<()> {
+        let Some(old) = self.handle.member_without_moves().await? else {
+            return Ok(());
+        };
+        let detail = format!(
+            "{old} runs an earlier release that can neither move locks nor record failures: \
+             upgrade all voters to release 0.4 first"
+        );
+        Err(Problem::new(Kind::EarlierRelease, detail))
     }
 
     pub(super) async fn lock_waiters(&self, of: &str) -> Result<Response<ResponseBody>> {
@@ -123,10 +213,7 @@ impl Context {
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
         let name = name("lock name", of)?;
-        let Some(token) = token(query)? else {
-            let detail = "`token` is required; use the fencing token from the lock's `held` line";
-            return Err(Problem::invalid(detail));
-        };
+        let token = required_token(query)?;
         let value = self.read(body, limits::LOCK_VALUE_BYTES).await?;
         let value = String::from_utf8(value.into())
             .map_err(|_| Problem::invalid("a lock's value must be valid UTF-8"))?;
@@ -174,6 +261,22 @@ fn token(query: &[(String, String)]) -> Result<Option<Token>> {
         }
     }
     Ok(token)
+}
+
+fn required_token(query: &[(String, String)]) -> Result<Token> {
+    let detail = "`token` is required; use the fencing token from the lock's `held` line";
+    token(query)?.ok_or_else(|| Problem::invalid(detail))
+}
+
+fn move_timeout(text: &str) -> Result<Duration> {
+    let given = humantime::parse_duration(text).ok();
+    given
+        .filter(|given| *given <= MOVE_TIMEOUT.1)
+        .ok_or_else(|| {
+            Problem::invalid(format!(
+                "`timeout` must be a duration of up to 1h, such as 30s, not {text:?}"
+            ))
+        })
 }
 
 fn timeout(text: &str) -> Result<Duration> {

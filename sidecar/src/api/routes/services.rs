@@ -13,6 +13,7 @@ use smol::future::or;
 
 use super::context::{Context, Result, empty, unknown_parameter, whole};
 use super::waiting::{duration, switch};
+use crate::agent::Drain;
 use crate::api::problem::{Kind, Problem};
 use crate::api::stream::ResponseBody;
 use crate::directory::{ServiceEntry, Snapshot, endpoint_hash, has_tags};
@@ -105,8 +106,23 @@ impl Context {
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
-    pub(super) async fn drain_member(&self, is_draining: bool) -> Result<Response<ResponseBody>> {
-        self.handle.drain_member(is_draining).await?;
+    pub(super) async fn drain_member(
+        &self,
+        is_draining: bool,
+        query: &[(String, String)],
+    ) -> Result<Response<ResponseBody>> {
+        let mut drain = if is_draining { Drain::On } else { Drain::Off };
+        for (key, value) in query {
+            match key.as_str() {
+                "locks" if switch(key, value)? => drain = Drain::WithLocks,
+                "locks" => {}
+                _ => return Err(unknown_parameter(key, "locks")),
+            }
+        }
+        if drain == Drain::WithLocks {
+            self.require_moves().await?;
+        }
+        self.handle.drain_member(drain).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 

@@ -5,14 +5,14 @@ use std::time::Duration;
 use hyper::body::{Body, Bytes};
 use hyper::http::request::Parts;
 use hyper::{HeaderMap, Response, StatusCode};
-use muster_client::shapes::ShardTokens;
+use muster_client::shapes::{FailedShard, FailedShards, ShardTokens};
 use muster_swim::{
     Name, NewWorker, ShardAnswer, ShardError, ShardQuery, Token, WorkerId, WorkerUpdate, limits,
 };
 
 use super::calls::{lines, name, number};
 use super::context::{Context, Result, empty, json, unknown_parameter};
-use super::leases::ResumeParameters;
+use super::leases::{ResumeParameters, failure};
 use crate::agent::{CommandError, Resumption};
 use crate::api::problem::Problem;
 use crate::api::stream::ResponseBody;
@@ -78,6 +78,28 @@ impl Context {
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
+    /// Releases shards whose work has failed.
+    pub(super) async fn fail_shards<B>(
+        &self,
+        group: &str,
+        query: &[(String, String)],
+        headers: &HeaderMap,
+        body: B,
+    ) -> Result<Response<ResponseBody>>
+    where
+        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
+    {
+        let (group, worker) = (group_name(group)?, required_session(query)?);
+        let example =
+            r#"{"shards":[{"shard":3,"token":17,"reason":"error","detail":"no database"}]}"#;
+        let given: FailedShards = self.document(headers, body, SHARDS_BYTES, example).await?;
+        let convert =
+            |of: &FailedShard| Ok((of.shard.shard, Token(of.shard.token), failure(&of.failure)?));
+        let failed = given.shards.iter().map(convert).collect::<Result<_>>()?;
+        self.handle.fail_shards(group, worker, failed).await?;
+        Ok(empty(StatusCode::NO_CONTENT))
+    }
+
     /// Revokes all shards of a worker.
     pub(super) async fn leave_group(
         &self,
@@ -117,7 +139,7 @@ impl Context {
     }
 
     async fn show_shards(&self, query: ShardQuery) -> Result<Response<ResponseBody>> {
-        match self.handle.query_shards(query).await? {
+        match self.handle.inspect_shards(query).await? {
             ShardAnswer::Groups(groups) => json(StatusCode::OK, &shapes::shard_groups(&groups)),
             ShardAnswer::Table(table) => {
                 let table = shapes::shard_table(&table, self.handle.clock());

@@ -228,6 +228,7 @@ fn status(
     let mut report = shapes::StatusReport::from(status);
     report.fault_tolerance = Some(node.fault_tolerance(clock.now()) as u64);
     report.draining = node.is_draining();
+    report.draining_locks = node.is_draining_locks();
     report.outage_tolerance_ms = u64::try_from(node.settings().outage_tolerance.as_millis()).ok();
     report
         .tolerance_warnings

@@ -90,6 +90,8 @@ fn the_server_serves_the_description() {
 /// tests in `shapes` validate the documents of the first two.
 const AGREED: [&str; 3] = ["/v1/coordinator", "/v1/members/{name}/evidence", "/readyz"];
 
+const JSON: &str = "Content-Type: application/json\r\n";
+
 /// Exercises the lock routes on a member that is its own coordinator.
 fn try_locks() {
     let world = World::deciding(10);
@@ -107,6 +109,19 @@ fn try_locks() {
         get(path, "/v1/locks/broker/waiters").await;
         let value = format!("/v1/locks/broker/value?token={}", line["token"]);
         ask(path, "PUT", &value, "", b"there").await;
+        let mut standby = Connection::open(path).await;
+        standby.ask("POST", "/v1/locks/broker", "", b"").await;
+        standby.read_head().await;
+        ask(path, "POST", "/v1/locks/broker/move", "", b"").await;
+        let failure = format!("/v1/locks/broker/failure?token={}", line["token"]);
+        ask(
+            path,
+            "PUT",
+            &failure,
+            JSON,
+            br#"{"reason":"error","detail":"no disk"}"#,
+        )
+        .await;
         ask(path, "DELETE", "/v1/locks/broker", "", b"").await;
     });
 }
@@ -117,6 +132,8 @@ fn try_shards() {
     world.run(async |_| {
         let mut worker = Worker::join(&world, "orders?count=2").await;
         let shards = worker.shards("acquired").await;
+        let fail = format!("/v1/shards/orders/fail?session={}", worker.session);
+        ask(&world.path, "POST", &fail, JSON, br#"{"shards":[]}"#).await;
         get(&world.path, "/v1/shards").await;
         get(&world.path, "/v1/shards/orders").await;
         worker.leave().await;
@@ -160,7 +177,6 @@ fn every_operation_answers_as_described() {
     try_locks();
     try_shards();
     try_services();
-    const JSON: &str = "Content-Type: application/json\r\n";
     let world = World::new(100);
     world.add_peer(&[("zone", "east")]);
     let path = &world.path;

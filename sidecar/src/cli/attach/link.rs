@@ -16,7 +16,7 @@ const RETRY_FIRST: Duration = Duration::from_millis(50);
 const RETRY_LAST: Duration = Duration::from_secs(1);
 
 /// An app, and its attachment while the agent is running.
-pub(super) struct Link {
+pub(in crate::cli) struct Link {
     client: AsyncClient,
     app: String,
     registration: Registration,
@@ -30,40 +30,41 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) fn new(
+    /// Without `held`, the first call of [`Link::keep`] attaches the app.
+    pub(in crate::cli) fn new(
         client: AsyncClient,
         app: String,
         registration: Registration,
-        held: AsyncAttached,
+        held: Option<AsyncAttached>,
     ) -> Link {
         Link {
             client,
             app,
             registration,
-            held: Some(held),
+            held,
             state: AttachmentState::Attached,
-            pause: RETRY_FIRST,
+            pause: Duration::ZERO,
             refused: None,
         }
     }
 
-    pub(super) fn client(&self) -> &AsyncClient {
+    pub(in crate::cli) fn client(&self) -> &AsyncClient {
         &self.client
     }
 
-    pub(super) fn app(&self) -> &str {
+    pub(in crate::cli) fn app(&self) -> &str {
         &self.app
     }
 
     /// The number of the current attachment, if there is one.
-    pub(super) fn attachment(&self) -> Option<u64> {
+    pub(in crate::cli) fn attachment(&self) -> Option<u64> {
         let held = self.held.as_ref().filter(|held| is_attached(held.state()));
         held.map(AsyncAttached::attachment)
     }
 
     /// Waits until the attachment changes, or makes one attempt to reattach. Call it in a loop. The
     /// future is cancel-safe.
-    pub(super) async fn keep(&mut self) {
+    pub(in crate::cli) async fn keep(&mut self) {
         match &mut self.held {
             Some(held) => {
                 let state = held.changed(self.state).await;
@@ -71,7 +72,7 @@ impl Link {
             }
             None => {
                 Timer::after(self.pause).await;
-                self.pause = (self.pause * 2).min(RETRY_LAST);
+                self.pause = (self.pause * 2).clamp(RETRY_FIRST, RETRY_LAST);
                 self.try_again().await;
             }
         }

@@ -10,17 +10,19 @@ mod service_args;
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 use std::time::{Duration, Instant};
+use std::{env, fs};
 
 use clap::Args;
 use humantime::parse_duration;
 use muster_client::shapes::Registration;
 use muster_client::{AsyncClient, Error};
-use muster_swim::App;
+use muster_swim::{App, Service};
 use rustix::process::Signal;
 use smol::Timer;
 use smol::future::or;
 
-use self::link::Link;
+pub(super) use self::link::Link;
+pub(super) use self::service_args::EndpointArgs;
 use self::service_args::ServiceArgs;
 use super::output::notice;
 use super::retry::retry_transient;
@@ -28,6 +30,10 @@ use super::supervisor::{End, Program, Role, Signals, Supervised};
 use super::{Failure, messages};
 use crate::service::dns_warning;
 use crate::shapes;
+
+/// The variable with which `muster lock` makes the endpoints under it belong to its lock. A nested
+/// `muster shard` replaces `MUSTER_TOKEN`, but not this.
+pub(super) const LOCK_TOKEN: &str = "MUSTER_LOCK_TOKEN";
 
 /// The exit status when `attach` itself failed, as with `timeout` and `env`.
 const OWN_FAILURE: u8 = 125;
@@ -115,7 +121,13 @@ async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure>
                 args.wait,
             ));
             let mut link = link.await.map_err(Failure::Signalled)??;
-            let status = supervise(&program, &mut link, &mut signals, args.service.drain).await;
+            let status = supervise(
+                &program,
+                &mut link,
+                &mut signals,
+                args.service.endpoint.drain,
+            )
+            .await;
             (link.client().clone(), status)
         }
         // An app that never started is not announced.
@@ -147,15 +159,29 @@ async fn connect(
     }
     let attach = async || {
         let client = AsyncClient::find(socket)?;
+        let mut registration = registration.clone();
+        if let Some((name, token)) = enclosing_lock(&client).filter(|_| registration.port.is_some())
+        {
+            bind_to_lock(&mut registration, (&name, token));
+        }
         let held = client.attach_service(app, &registration).await?;
-        Ok(Link::new(
-            client,
-            app.to_owned(),
-            registration.clone(),
-            held,
-        ))
+        Ok(Link::new(client, app.to_owned(), registration, Some(held)))
     };
     retry_transient(wait, attach).await
+}
+
+/// The lock and token of the `muster lock` that this process runs under, if it uses this agent.
+fn enclosing_lock(client: &AsyncClient) -> Option<(String, u64)> {
+    let theirs = fs::canonicalize(env::var_os("MUSTER_SOCKET")?).ok()?;
+    let token = env::var(LOCK_TOKEN).ok()?.parse().ok()?;
+    let is_same_agent = fs::canonicalize(client.socket()).is_ok_and(|ours| ours == theirs);
+    is_same_agent.then_some((env::var("MUSTER_LOCK").ok()?, token))
+}
+
+pub(super) fn bind_to_lock(registration: &mut Registration, (name, token): (&str, u64)) {
+    let meta = &mut registration.meta;
+    meta.insert(Service::LOCK_KEY.to_owned(), name.to_owned());
+    meta.insert(Service::TOKEN_KEY.to_owned(), token.to_string());
 }
 
 /// Runs the command to its end and keeps it attached meanwhile.
@@ -198,7 +224,7 @@ async fn supervise(
 
 /// Unlists the endpoint, and gives its clients time to notice. A restarting agent gets as long
 /// again to come back.
-async fn drain(client: &AsyncClient, app: &str, time: Duration) {
+pub(super) async fn drain(client: &AsyncClient, app: &str, time: Duration) {
     let (client, since) = (client.clone().with_patience(REPORT_TIMEOUT), Instant::now());
     while let Err(error) = client.drain(Some(app), true).await {
         if since.elapsed() >= time {
@@ -209,7 +235,7 @@ async fn drain(client: &AsyncClient, app: &str, time: Duration) {
     Timer::after(time).await;
 }
 
-async fn report_end(link: &Link, end: End) {
+pub(super) async fn report_end(link: &Link, end: End) {
     let client = link.client();
     let Some(attachment) = link.attachment() else {
         let socket = client.socket().display();

@@ -9,18 +9,18 @@ use muster_client::shapes::{Check, Registration};
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Service")]
-pub(super) struct ServiceArgs {
-    /// Publish the app as an endpoint of a service, on this port
+pub(in crate::cli) struct EndpointArgs {
+    /// Publish the command as an endpoint of a service, on this port
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
-    port: Option<u16>,
+    pub(in crate::cli) port: Option<u16>,
 
-    /// Name of the service [default: the name of the app]
+    /// Name of the service [default: the name of the app or the lock]
     #[arg(long, value_name = "NAME", requires = "port")]
     service: Option<String>,
 
     /// IP address that clients connect to [default: the member's]
     #[arg(long, value_name = "IP", requires = "port")]
-    address: Option<IpAddr>,
+    pub(in crate::cli) address: Option<IpAddr>,
 
     /// A tag of the endpoint; can be repeated
     #[arg(long, value_name = "TAG", requires = "port")]
@@ -29,6 +29,17 @@ pub(super) struct ServiceArgs {
     /// Metadata of the endpoint; can be repeated
     #[arg(long, value_name = "KEY=VALUE", requires = "port", value_parser = pair)]
     meta: Vec<(String, String)>,
+
+    /// On TERM, unlist the endpoint and wait this long before forwarding the signal
+    #[arg(long, value_name = "DURATION", requires = "port", value_parser = parse_duration)]
+    pub(in crate::cli) drain: Option<Duration>,
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Service")]
+pub(super) struct ServiceArgs {
+    #[command(flatten)]
+    pub(super) endpoint: EndpointArgs,
 
     /// Health check: http:/PATH, http://IP:PORT/PATH, tcp, tcp:PORT or none [default: tcp]
     #[arg(long, value_name = "CHECK", requires = "port")]
@@ -49,18 +60,21 @@ pub(super) struct ServiceArgs {
     /// Successes in a row that list it [default: 1]
     #[arg(long, value_name = "N", requires = "port")]
     check_successes: Option<u16>,
-
-    /// On TERM, unlist the endpoint and wait this long before forwarding the signal
-    #[arg(long, value_name = "DURATION", requires = "port", value_parser = parse_duration)]
-    pub(super) drain: Option<Duration>,
 }
 
-impl ServiceArgs {
-    pub(super) fn registration(&self) -> Registration {
+impl EndpointArgs {
+    pub(in crate::cli) fn registration(&self) -> Registration {
         let mut registration = self.port.map(Registration::new).unwrap_or_default();
         (registration.service, registration.address) = (self.service.clone(), self.address);
         (registration.tags, registration.meta) =
             (self.tag.clone(), self.meta.iter().cloned().collect());
+        registration
+    }
+}
+
+impl ServiceArgs {
+    pub(super) fn registration(&self) -> Registration {
+        let mut registration = self.endpoint.registration();
         let written = |duration: Option<Duration>| {
             duration.map(|duration| format_duration(duration).to_string())
         };
@@ -68,7 +82,7 @@ impl ServiceArgs {
         (check.interval, check.timeout) =
             (written(self.check_interval), written(self.check_timeout));
         (check.failures, check.successes) = (self.check_failures, self.check_successes);
-        registration.check = self.port.map(|_| check);
+        registration.check = registration.port.map(|_| check);
         registration
     }
 }

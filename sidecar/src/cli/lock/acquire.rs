@@ -7,6 +7,7 @@ use muster_client::{AsyncClient, AsyncLockLines, Error, WantedLock};
 use smol::Timer;
 
 use super::LockArgs;
+use crate::cli::health::manager;
 use crate::cli::messages;
 use crate::cli::output::notice;
 use crate::cli::retry::{AGENT_START, RETRY_INTERVAL, is_transient};
@@ -65,12 +66,16 @@ pub(super) async fn wait_for(
     socket: Option<&Path>,
     args: &LockArgs,
     since: Instant,
+    notifies_manager: bool,
 ) -> Result<Acquired, NotAcquired> {
     let timeout = args.timeout.or(args.min_hold.map(|_| Duration::ZERO));
     let left = || timeout.map(|all| all.saturating_sub(since.elapsed()));
     // If every host skipped a job because none knew of another holder, it would not run at all.
     let needs_answer = || args.min_hold.is_some() && since.elapsed() < UNDECIDED;
-    let mut waiting = Waiting::default();
+    let mut waiting = Waiting {
+        notifies_manager,
+        ..Waiting::default()
+    };
     loop {
         match waiting.attempt(socket, args, left()).await {
             Ok(acquired) => return Ok(acquired),
@@ -101,12 +106,16 @@ pub(super) async fn wait_for(
 struct Waiting {
     has_seen_agent: bool,
     last_report: String,
+    notifies_manager: bool,
 }
 
 impl Waiting {
     fn report(&mut self, what: String) {
         if self.last_report != what {
             notice!("{what}");
+            if self.notifies_manager {
+                manager::stand_by(&what);
+            }
             self.last_report = what;
         }
     }
@@ -157,6 +166,12 @@ impl Waiting {
 fn describe_wait(name: &str, line: &LockLine) -> String {
     let name = printable(name);
     match (&line.holder, line.ahead) {
+        _ if line.reason.as_deref() == Some("drained") => {
+            format!(
+                "waiting for {name}: {}",
+                line.detail.as_deref().unwrap_or_default()
+            )
+        }
         (Some(holder), _) => format!("waiting for {name}, which is held on {}", printable(holder)),
         (None, Some(_)) => format!(
             "waiting for {name}: the coordinator is new, and needs a few seconds to learn whether \

@@ -1,27 +1,30 @@
 //! `muster lock`: runs a command while holding a lock.
 
 mod acquire;
+mod endpoint;
+mod hold;
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use humantime::parse_duration;
-use muster_client::AsyncLockLines;
-use rustix::process::Signal;
+use muster_client::AsyncClient;
 use smol::Timer;
-use smol::future::{or, pending};
+use smol::future::or;
 
-use self::acquire::{Acquired, NotAcquired};
+use self::acquire::NotAcquired;
+use self::endpoint::Endpoint;
+use super::Failure;
+use super::attach::EndpointArgs;
+use super::health::{Health, HealthArgs, manager};
 use super::output::notice;
-use super::supervisor::{Lease, Outcome, Process, Program, Role, SharedLease, Signals, Supervised};
-use super::table::printable;
-use super::{Failure, messages};
-
-/// The exit status when the lock was lost and the command would otherwise report success.
-const LOST: u8 = 123;
+use super::retry::RETRY_INTERVAL;
+use super::supervisor::{Program, Signals};
+use crate::agent::local_or_loopback;
 
 /// The exit status when the lock was not acquired in time.
 const TIMED_OUT: u8 = 124;
@@ -40,7 +43,12 @@ agent's termination_grace is left, and KILL before the lease expires, even if `m
 is killed or suspended. Processes that the command leaves running are terminated before the lock is
 released.
 
+With --check or --watchdog, a command that fails or hangs is stopped in the same way, and the lock
+goes to a healthy waiter. With --port, the holder is the only endpoint of a service.
+
 Examples:
+  muster lock db --port 5432 --check 'exec:pg_isready -q' -- ./db
+  muster lock scheduler --watchdog 10s -- ./scheduler
   muster lock broker -- ./broker --port 5672
   muster lock migration --timeout 0s -- ./migrate     fail if the lock is held
   muster lock report --min-hold 30s -- ./report       in the crontab of every host
@@ -50,8 +58,9 @@ Examples:
   muster explain --lock broker                        show earlier holders
 
 Exit status: that of the command, or 128 plus the number of the signal that killed it. Otherwise 123
-if the lock was lost and the command exited with 0, 124 if the lock was not acquired in time, 125 if
-the request failed, 126 if the command cannot be run, 127 if it was not found.";
+if the lock was lost, moved or given up and the command exited with 0, 124 if the lock was not
+acquired in time, 125 if the request failed, 126 if the command cannot be run, 127 if it was not
+found.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -80,25 +89,64 @@ pub(super) struct LockArgs {
     /// The command and its arguments
     #[arg(last = true, required = true, value_name = "CMD")]
     command: Vec<OsString>,
+
+    #[command(flatten)]
+    health: HealthArgs,
+
+    #[command(flatten)]
+    endpoint: EndpointArgs,
+}
+
+/// What runs under the lock.
+struct Job<'a> {
+    args: &'a LockArgs,
+    program: Program,
+    health: Health,
+    endpoint: Option<Endpoint>,
+}
+
+impl Job<'_> {
+    /// Where clients would connect, as far as that is on this host.
+    async fn checked_address(&self, client: &AsyncClient) -> IpAddr {
+        if self.endpoint.is_none() || !self.args.health.has_check() {
+            return Ipv4Addr::LOCALHOST.into();
+        }
+        if let Some(address) = self.args.endpoint.address {
+            return address;
+        }
+        loop {
+            match client.status().await {
+                Ok(status) => return local_or_loopback(status.addr.ip()),
+                Err(_) => Timer::after(RETRY_INTERVAL).await,
+            };
+        }
+    }
 }
 
 pub(super) fn run(socket: Option<&Path>, args: &LockArgs) -> Result<(), Failure> {
-    let program = Program::find(&args.command)?;
-    let mut signals = Signals::install().map_err(|error| program.unsupervised(&error))?;
-    smol::block_on(async {
+    let job = Job {
+        args,
+        health: args.health.parse(args.endpoint.port)?,
+        endpoint: Endpoint::of(args).map_err(|why| not_started(NotAcquired::Refused(why)))?,
+        program: Program::find(&args.command)?,
+    };
+    let mut signals = Signals::install().map_err(|error| job.program.unsupervised(&error))?;
+    let has_watchdog = job.health.has_watchdog();
+    let work = async {
         let since = Instant::now();
         loop {
-            let acquired = signals.unless_terminated(acquire::wait_for(socket, args, since));
-            let acquired = acquired.await.map_err(Failure::Signalled)?;
-            let mut lock = acquired.map_err(not_started)?;
-            let status = hold(&mut lock, args, &program, &mut signals).await;
+            let acquired = acquire::wait_for(socket, args, since, has_watchdog);
+            let acquired = signals.unless_terminated(acquired).await;
+            let mut lock = acquired.map_err(Failure::Signalled)?.map_err(not_started)?;
+            let status = hold::hold(&mut lock, &job, &mut signals).await;
             // Closing would not do: a daemon may have inherited the descriptor.
             lock.lines.get_mut().release();
             if let Some(status) = status? {
                 return Failure::unless_zero(status);
             }
         }
-    })
+    };
+    smol::block_on(or(work, manager::feed_watchdog(has_watchdog)))
 }
 
 fn not_started(failure: NotAcquired) -> Failure {
@@ -108,92 +156,4 @@ fn not_started(failure: NotAcquired) -> Failure {
     };
     notice!("the command was not started: {why}");
     Failure::Ended(status)
-}
-
-/// Runs the command and returns the exit status; `None` if the lease ran out before it started.
-async fn hold(
-    lock: &mut Acquired,
-    args: &LockArgs,
-    program: &Program,
-    signals: &mut Signals,
-) -> Result<Option<u8>, Failure> {
-    let token = lock.held.token.unwrap_or_default().to_string();
-    let variables = [
-        ("MUSTER_SOCKET", lock.client.socket().as_os_str()),
-        ("MUSTER_LOCK", OsStr::new(&args.name)),
-        ("MUSTER_TOKEN", OsStr::new(&token)),
-    ];
-    let lease = Lease::of_lock(&lock.held, lock.lines.get_mut());
-    let lease = SharedLease::new(lease, lock.lines.get_mut().connection());
-    let lease = lease.map_err(|error| program.unsupervised(&error))?;
-    lock.lines.get_mut().on_reconnect(lease.connection_keeper());
-    let role = Role::Locked {
-        lease: &lease,
-        keep_daemons: args.keep_daemons,
-    };
-    let Some(command) = Supervised::start(program, &variables, role).await? else {
-        return Ok(None);
-    };
-    let started = Instant::now();
-    let name = printable(&args.name);
-    let mut is_lost = false;
-    let renewals = async {
-        let why = until_lost(&mut lock.lines, |renewed| lease.renew(renewed)).await;
-        is_lost = true;
-        command.abort();
-        notice!("the lock {name} is lost: {why}; stopping the command");
-        pending().await
-    };
-    let outcome = or(command.wait(Some(signals)), renewals).await;
-    report(&outcome, &name, is_lost);
-    if outcome.was_interrupted {
-        return Err(Failure::Signalled(Signal::INT));
-    }
-    let left = args.min_hold.unwrap_or_default();
-    let left = left.saturating_sub(started.elapsed());
-    if !(left.is_zero() || is_lost || outcome.was_aborted || outcome.was_asked_to_stop) {
-        let lost = async {
-            let why = until_lost(&mut lock.lines, |_| ()).await;
-            notice!("the command finished, but the lock {name} was lost during --min-hold: {why}");
-        };
-        let held = or(lost, async {
-            Timer::after(left).await;
-        });
-        if signals.unless_terminated(held).await == Err(Signal::INT) {
-            return Err(Failure::Signalled(Signal::INT));
-        }
-    }
-    Ok(Some(match outcome.end.code() {
-        0 if outcome.was_aborted => LOST,
-        status => status,
-    }))
-}
-
-/// Reads the lock's lines, which is what keeps it renewed, and returns why it was lost.
-async fn until_lost(lines: &mut AsyncLockLines, mut renewed: impl FnMut(Lease)) -> String {
-    loop {
-        match lines.next().await {
-            Ok(Some(line)) if line.state == "held" => {
-                renewed(Lease::of_lock(&line, lines.get_mut()))
-            }
-            Ok(line) => return line.and_then(|line| line.detail).unwrap_or_default(),
-            Err(error) => return messages::describe(&error),
-        }
-    }
-}
-
-fn report(outcome: &Outcome, name: &str, is_lost: bool) {
-    if outcome.was_aborted && !is_lost {
-        notice!(
-            "the lock {name} is lost: it was not renewed in time, because the agent or this process \
-             was paused or a majority of the voters is unreachable; the command was stopped"
-        );
-    }
-    if !outcome.terminated.is_empty() {
-        notice!(
-            "terminated {}, which the command left running; use --keep-daemons if it is meant to \
-             start a daemon",
-            Process::listed(&outcome.terminated)
-        );
-    }
 }

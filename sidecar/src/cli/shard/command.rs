@@ -1,21 +1,24 @@
-//! Keeps the command of one shard running until it is ordered to stop.
+//! Keeps the command of one shard running until it fails or is ordered to stop.
 
 use std::ffi::OsStr;
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use humantime::format_duration;
-use muster_client::shapes::ShardToken;
+use muster_client::shapes::{Failure, ShardToken};
 use rustix::process::Signal;
 use smol::Timer;
 use smol::channel::Receiver;
 use smol::future::{or, pending};
-use smol::lock::Semaphore;
+use smol::lock::{Semaphore, SemaphoreGuard};
 
 use super::Worker;
 use super::backoff::Backoff;
+use crate::cli::health::{Monitor, Subject};
 use crate::cli::output::notice;
 use crate::cli::supervisor::{End, Outcome, Problem, Process, Role, SharedLease, Supervised};
+use crate::cli::table::printable;
 use crate::clock::since_boot;
 use crate::shapes::signal_name;
 
@@ -36,6 +39,15 @@ pub(super) enum Instruction {
     Forward(Signal),
 }
 
+/// How one run of a command ended.
+enum Run {
+    /// It was ordered to stop.
+    Stopped,
+    /// It should simply run again. The text says what happened.
+    Ended(String),
+    Failed(Failure),
+}
+
 /// Starts and supervises the commands of one session.
 pub(super) struct Launcher<'a> {
     worker: &'a Worker<'a>,
@@ -54,56 +66,74 @@ impl<'a> Launcher<'a> {
         }
     }
 
-    /// Runs the command, and restarts it whenever it exits. Returns after an instruction to stop,
-    /// when none of its processes is left.
+    /// Runs the command, and restarts it whenever it exits with status 0. Returns after a failure
+    /// or an instruction to stop, when none of its processes is left.
     pub(super) async fn keep_running(
         &self,
         shard: ShardToken,
         session: &str,
         instructions: &Receiver<Instruction>,
-    ) {
+    ) -> Option<Failure> {
         let name = format!("{}/{}", self.worker.group, shard.shard);
-        let (mut backoff, mut delay) = (Backoff::up_to(MAX_RESTART_DELAY), Duration::ZERO);
         loop {
             let stopped = async {
                 while let Ok(Instruction::Forward(_)) = instructions.recv().await {}
                 None
             };
+            let due = self
+                .worker
+                .restarts
+                .borrow()
+                .get(&shard.shard)
+                .map(|(_, at)| *at);
             let turn = async {
-                Timer::after(delay).await;
+                Timer::at(due.unwrap_or_else(Instant::now)).await;
                 Some(self.starts.acquire().await)
             };
-            let Some(permit) = or(stopped, turn).await else {
-                return;
-            };
-            let started = self.start(shard, session).await;
-            drop(permit);
+            let permit = or(stopped, turn).await?;
             let since = Instant::now();
-            let event = match started {
-                Ok(Some(command)) => match supervise(&command, &name, instructions).await {
-                    // It restarts only if a late renewal saves the lease.
-                    Some(outcome) if outcome.was_aborted => {
-                        notice!("shard {name}: stopped the command, because the lease was ending");
-                        delay = backoff.after_run_of(since.elapsed());
-                        continue;
-                    }
-                    Some(outcome) => describe(&outcome),
-                    None => return,
-                },
-                Ok(None) => "the lease was nearly over before the command started".to_owned(),
-                Err(problem) => problem.to_string(),
-            };
-            delay = backoff.after_run_of(since.elapsed());
-            let pause = format_duration(delay);
-            notice!("shard {name}: {event}; restarting it in {pause}");
+            let run = self
+                .run((shard, &name), session, instructions, permit)
+                .await;
+            let pause = || format_duration(self.back_off(shard.shard, since.elapsed()));
+            match run.unwrap_or_else(|problem| Run::Failed(Failure::error(problem.to_string()))) {
+                Run::Stopped => return None,
+                Run::Ended(event) => notice!("shard {name}: {event}; restarting it in {}", pause()),
+                Run::Failed(failure) => {
+                    let (event, pause) = (printable(&failure.detail), pause());
+                    notice!("shard {name}: {event}; restarting it in {pause}, unless it moves");
+                    return Some(failure);
+                }
+            }
         }
     }
 
-    async fn start(&self, shard: ShardToken, session: &str) -> Result<Option<Supervised>, Problem> {
-        let args = self.worker.args;
+    /// Delays the shard's next run on this worker, and returns the delay.
+    fn back_off(&self, shard: u32, run: Duration) -> Duration {
+        let mut restarts = self.worker.restarts.borrow_mut();
+        let first = (Backoff::up_to(MAX_RESTART_DELAY), Instant::now());
+        let (backoff, due) = restarts.entry(shard).or_insert(first);
+        let delay = backoff.after_run_of(run);
+        *due = Instant::now() + delay;
+        delay
+    }
+
+    async fn run(
+        &self,
+        (shard, name): (ShardToken, &str),
+        session: &str,
+        instructions: &Receiver<Instruction>,
+        permit: SemaphoreGuard<'_>,
+    ) -> Result<Run, Problem> {
+        let (args, program) = (self.worker.args, &self.worker.program);
+        let monitor = self
+            .worker
+            .health
+            .monitor()
+            .map_err(|error| program.unsupervised(&error))?;
         let (number, token) = (shard.shard.to_string(), shard.token.to_string());
-        let count = args.count.to_string();
-        let variables = [
+        let (count, watchdog) = (args.count.to_string(), monitor.variables());
+        let own = [
             ("MUSTER_SOCKET", self.socket.as_os_str()),
             ("MUSTER_SHARD", OsStr::new(&number)),
             ("MUSTER_TOKEN", OsStr::new(&token)),
@@ -111,18 +141,26 @@ impl<'a> Launcher<'a> {
             ("MUSTER_SHARD_COUNT", OsStr::new(&count)),
             ("MUSTER_SHARD_SESSION", OsStr::new(session)),
         ];
+        let watchdog = watchdog.iter().map(|(name, value)| (*name, &**value));
+        let variables: Vec<_> = own.into_iter().chain(watchdog).collect();
         let role = Role::Shard { lease: self.lease };
-        Supervised::start(&self.worker.program, &variables, role).await
+        let started = Supervised::start(program, &variables, role).await?;
+        drop(permit);
+        Ok(match started {
+            Some(command) => supervise(&command, name, instructions, (&monitor, &own)).await,
+            None => Run::Ended("the lease was nearly over before the command started".to_owned()),
+        })
     }
 }
 
-/// Waits until all processes of the command have exited. Returns `None` if it was ordered to stop.
+/// Waits until all processes of the command have exited.
 async fn supervise(
     command: &Supervised,
     name: &str,
     instructions: &Receiver<Instruction>,
-) -> Option<Outcome> {
-    let (mut is_stopping, mut deadline) = (false, Duration::MAX);
+    (monitor, variables): (&Monitor<'_>, &[(&str, &OsStr)]),
+) -> Run {
+    let (mut is_stopping, mut deadline, mut failure) = (false, Duration::MAX, None);
     let obey = async {
         while let Ok(instruction) = instructions.recv().await {
             match instruction {
@@ -139,12 +177,33 @@ async fn supervise(
         }
         pending().await
     };
-    let outcome = or(obey, command.wait(None)).await;
+    let health = async {
+        let subject = Subject {
+            address: Ipv4Addr::LOCALHOST.into(),
+            variables,
+            is_stopping: &|| command.is_stopping(),
+            on_passing: &|| (),
+            speaks_for_unit: false,
+        };
+        failure = Some(monitor.until_failed(&subject).await);
+        command.terminate_as_failed();
+        pending().await
+    };
+    let outcome = or(or(obey, command.wait(None)), health).await;
     let was_killed = outcome.end == End::KILLED || !outcome.terminated.is_empty();
     if was_killed && since_boot() >= deadline {
         notice!("shard {name}: the command did not stop in time after TERM, and was killed");
     }
-    (!is_stopping).then_some(outcome)
+    match failure.filter(|_| outcome.was_aborted) {
+        Some(failure) => Run::Failed(failure),
+        None if is_stopping => Run::Stopped,
+        // It restarts only if a late renewal saves the lease.
+        None if outcome.was_aborted => {
+            Run::Ended("stopped the command, because the lease was ending".to_owned())
+        }
+        None if outcome.end == End::Exited(0) => Run::Ended(describe(&outcome)),
+        None => Run::Failed(Failure::error(describe(&outcome))),
+    }
 }
 
 fn describe(outcome: &Outcome) -> String {

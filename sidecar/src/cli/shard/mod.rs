@@ -4,13 +4,14 @@ mod backoff;
 mod command;
 mod session;
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use humantime::{format_duration, parse_duration};
 use muster_client::{AsyncClient, AsyncShardLines, Error, WantedShards};
 use muster_swim::limits::{GROUP_SHARDS, RELEASE_TIMEOUT, SHARD_GRACE};
 use rustix::process::Signal;
@@ -20,10 +21,12 @@ use smol::future::or;
 
 use self::backoff::Backoff;
 use self::session::Ending;
+use super::health::{Health, HealthArgs, manager};
 use super::output::notice;
 use super::retry::{AGENT_START, RETRY_INTERVAL, is_restarting};
 use super::supervisor::{Program, Signals, raise_file_limit};
 use super::table::printable;
+use super::values::duration_within;
 use super::{Failure, messages};
 
 /// The exit status when the worker cannot join its group.
@@ -37,13 +40,14 @@ Joins the group as a worker, and runs one instance of the command for each shard
 shards are spread evenly over all workers. The command's environment has MUSTER_SHARD (from 0),
 MUSTER_SHARD_GROUP, MUSTER_SHARD_COUNT, MUSTER_SHARD_SESSION, MUSTER_SOCKET and the fencing token
 MUSTER_TOKEN, which your storage should check. Its standard input is /dev/null. A command that exits
-is restarted after a delay, which doubles from 100 ms to 30 s while it keeps failing.
+is restarted after a delay, which doubles from 100 ms to 30 s. A shard goes to another worker if its
+command fails three times in a row, or if --check or --watchdog stops it.
 
 When a shard moves, its command gets TERM, and so do the processes that it leaves running. All of
 them get KILL shortly before --release-timeout. The shard is released when the last one has exited.
 If the lease cannot be renewed, all commands are stopped as under `muster lock`, even if `muster
-shard` itself is killed or suspended, and the worker joins again. A restart of the agent that takes
-less than 1.5 s, or 0.5 s with the preset `fast`, moves no shard.
+shard` itself is killed or suspended, and the worker joins again. An outage, or a restart of the
+agent, that is shorter than the agent's outage_tolerance moves no shard.
 
 TERM and INT stop all commands and leave the group; a second signal kills the commands. HUP, USR1
 and USR2 are forwarded to every command.
@@ -87,13 +91,9 @@ pub(super) struct ShardArgs {
     /// The command and its arguments
     #[arg(last = true, required = true, value_name = "CMD")]
     command: Vec<OsString>,
-}
 
-fn duration_within(text: &str, (min, max): (Duration, Duration)) -> Result<Duration, String> {
-    let duration = parse_duration(text).map_err(|error| error.to_string())?;
-    let range = || format!("{} to {}", format_duration(min), format_duration(max));
-    let valid = Some(duration).filter(|duration| (min..=max).contains(duration));
-    valid.ok_or_else(|| format!("the valid range is {}", range()))
+    #[command(flatten)]
+    health: HealthArgs,
 }
 
 /// What a signal asks of the worker.
@@ -110,12 +110,16 @@ struct Worker<'a> {
     socket: Option<&'a Path>,
     args: &'a ShardArgs,
     program: Program,
+    health: Health,
+    /// The back-off of each shard whose command has ended by itself, and when it may run again.
+    restarts: RefCell<BTreeMap<u32, (Backoff, Instant)>>,
     requests: Receiver<Request>,
     /// The group's name, for messages.
     group: String,
 }
 
 pub(super) fn run(socket: Option<&Path>, args: &ShardArgs) -> Result<(), Failure> {
+    let health = args.health.parse(None)?;
     let program = Program::find(&args.command)?;
     let signals = Signals::install().map_err(|error| program.unsupervised(&error))?;
     raise_file_limit();
@@ -124,10 +128,17 @@ pub(super) fn run(socket: Option<&Path>, args: &ShardArgs) -> Result<(), Failure
         socket,
         args,
         program,
+        health,
+        restarts: RefCell::default(),
         requests,
         group: printable(&args.group),
     };
-    smol::block_on(or(handle_signals(signals, sender), worker.run()))
+    let has_watchdog = worker.health.has_watchdog();
+    if has_watchdog {
+        manager::stand_by(&format!("working on shards of {}", worker.group));
+    }
+    let work = or(worker.run(), manager::feed_watchdog(has_watchdog));
+    smol::block_on(or(handle_signals(signals, sender), work))
 }
 
 /// Returns only for a signal that terminates this process. The guards then stop the commands.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use muster_client::shapes::{ShardLine, ShardToken};
+use muster_client::shapes::{self, ShardLine, ShardToken};
 use muster_client::{AsyncClient, AsyncShardLines, Error};
 use smol::channel::{Receiver, Sender, unbounded};
 use smol::future::{or, pending, yield_now};
@@ -26,6 +26,9 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The reasons of a `refused` line that another attempt would not change.
 const FATAL_REASONS: [&str; 3] = ["shard-count", "full", "earlier-release"];
 
+/// A shard, and the failure of its command if that is why it has stopped.
+type Stopped = (ShardToken, Option<shapes::Failure>);
+
 /// How a session ended.
 pub(super) enum Ending {
     /// The worker was asked to stop.
@@ -40,7 +43,7 @@ enum Event {
     Line(Result<Option<ShardLine>, Error>),
     Request(Request),
     /// No process of this shard is left.
-    Stopped(ShardToken),
+    Stopped(Stopped),
     LeaveTimedOut,
 }
 
@@ -89,7 +92,7 @@ struct Session<'a, 'e> {
     id: Option<String>,
     /// The shards that may have running processes.
     commands: BTreeMap<ShardToken, Sender<Instruction>>,
-    stopped: (Sender<ShardToken>, Receiver<ShardToken>),
+    stopped: (Sender<Stopped>, Receiver<Stopped>),
     is_leaving: bool,
     /// When to stop waiting for the `left` line.
     give_up_at: Option<Instant>,
@@ -119,9 +122,12 @@ impl Session<'_, '_> {
                 Event::Line(Ok(None)) => self.lose("the agent closed the request"),
                 Event::Line(Err(error)) => self.lose(&messages::describe(&error)),
                 Event::Request(request) => self.on_request(request),
-                Event::Stopped(shard) => {
+                Event::Stopped((shard, failure)) => {
                     self.commands.remove(&shard);
-                    self.lines.handle().release(&[shard]);
+                    match failure {
+                        Some(failure) => self.lines.handle().fail(shard, failure),
+                        None => self.lines.handle().release(&[shard]),
+                    }
                 }
                 Event::LeaveTimedOut => {
                     notice!("the agent did not confirm the leave request; closing the connection");
@@ -207,8 +213,8 @@ impl Session<'_, '_> {
         let (launcher, stopped) = (self.launcher, self.stopped.0.clone());
         let session = self.id.clone().unwrap_or_default();
         let task = async move {
-            launcher.keep_running(shard, &session, &instructions).await;
-            let _ = stopped.try_send(shard);
+            let failure = launcher.keep_running(shard, &session, &instructions).await;
+            let _ = stopped.try_send((shard, failure));
         };
         self.executor.spawn(task).detach();
     }

@@ -58,6 +58,8 @@ pub(super) enum Order {
     /// Stop the command gracefully, and kill what is left at this time.
     StopBy(Duration),
     Abort,
+    /// Like `Abort`, and kill what is left at this time.
+    AbortBy(Duration),
     /// The wrapper received this signal.
     Signal {
         signal: i32,

@@ -119,7 +119,12 @@ fn spawn(
 ) -> Result<Pid, Report> {
     let mut command = Command::new(&start.file);
     command.args(&start.arguments).stdin(stdin).stdout(stdout);
-    command.envs(start.variables.iter().cloned());
+    for (name, value) in &start.variables {
+        match value.is_empty() {
+            true => command.env_remove(name),
+            false => command.env(name, value),
+        };
+    }
     let inherited = SignalState {
         ignored: start.ignored_signals,
         blocked: start.blocked_signals,
@@ -285,6 +290,10 @@ impl Guard {
                 Received::Message(Order::Reconnected) => self.abort(),
                 Received::Message(Order::StopBy(kill_at)) => self.stop_by(kill_at),
                 Received::Message(Order::Abort) => self.abort(),
+                Received::Message(Order::AbortBy(kill_at)) => {
+                    self.abort();
+                    self.kill_at = self.kill_at.map(|at| at.min(kill_at));
+                }
                 Received::Message(Order::Signal {
                     signal,
                     sent_to_group,

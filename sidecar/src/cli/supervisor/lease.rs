@@ -40,8 +40,13 @@ impl Lease {
         }
     }
 
+    /// The time that a command gets to stop.
+    pub(super) fn grace(&self) -> Duration {
+        self.until.saturating_sub(self.stop_at)
+    }
+
     fn kill_margin(&self) -> Duration {
-        (self.until.saturating_sub(self.stop_at) / 16 * 3).min(KILL_MARGIN)
+        (self.grace() / 16 * 3).min(KILL_MARGIN)
     }
 
     /// Whether the command should have been asked to stop by now.

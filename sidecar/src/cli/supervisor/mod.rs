@@ -74,6 +74,11 @@ pub(super) fn run_helper() -> Option<io::Result<()>> {
     }
 }
 
+/// Whether this process has started that one, directly or not.
+pub(super) fn is_descendant(pid: Pid) -> bool {
+    descendants::list(&[]).iter().any(|of| of.pid() == pid)
+}
+
 /// What a command runs for, which decides what happens to its processes.
 pub(super) enum Role<'a> {
     /// It runs under a lock, and none of its processes may outlive that.
@@ -117,12 +122,13 @@ pub(super) struct Supervised {
     lease: Option<SharedLease>,
     /// The deadline of a graceful stop.
     stop_by: Cell<Option<Duration>>,
+    is_stopping: Cell<bool>,
     is_job: bool,
 }
 
 impl Supervised {
-    /// Starts the command with these additional variables. Returns `None` if the lease was too
-    /// close to its end by then.
+    /// Starts the command with these additional variables, where an empty value removes one.
+    /// Returns `None` if the lease was too close to its end by then.
     pub(super) async fn start(
         program: &Program,
         variables: &[(&str, &OsStr)],
@@ -211,6 +217,7 @@ impl Supervised {
             helpers: Cell::new(Some((guard, witness))),
             lease: lease.cloned(),
             stop_by: Cell::new(None),
+            is_stopping: Cell::new(false),
             is_job: policy == Policy::Job,
         })))
     }
@@ -220,6 +227,7 @@ impl Supervised {
     pub(super) fn stop_by(&self, kill_at: Duration) {
         let kill_at = self.stop_by.get().map_or(kill_at, |at| at.min(kill_at));
         self.stop_by.set(Some(kill_at));
+        self.is_stopping.set(true);
         self.channel.send(&Order::StopBy(kill_at));
     }
 
@@ -234,7 +242,22 @@ impl Supervised {
     /// Terminates the command and its descendants: TERM now and KILL before the lease ends, or KILL
     /// now if there is no lease.
     pub(super) fn abort(&self) {
+        self.is_stopping.set(true);
         self.channel.send(&Order::Abort);
+    }
+
+    /// Terminates the command and its descendants while the lease is still renewed: TERM now, and
+    /// KILL after the termination grace.
+    pub(super) fn terminate_as_failed(&self) {
+        let grace = self.lease.as_ref().map(|lease| lease.get().grace());
+        self.is_stopping.set(true);
+        self.channel
+            .send(&Order::AbortBy(since_boot() + grace.unwrap_or_default()));
+    }
+
+    /// Whether the command has been asked to stop, by a signal or by the wrapper.
+    pub(super) fn is_stopping(&self) -> bool {
+        self.is_stopping.get()
     }
 
     /// Waits until the command has exited, and under a lease its descendants too. Forwards
@@ -260,6 +283,8 @@ impl Supervised {
             loop {
                 let signal = signals.next().await;
                 was_asked_to_stop |= [Signal::TERM, Signal::INT].contains(&signal);
+                self.is_stopping
+                    .set(self.is_stopping() || was_asked_to_stop);
                 let sent_to_group = witness.received(signal).await;
                 got_group_interrupt |= sent_to_group && signal == Signal::INT;
                 Timer::after(BROADCAST).await;

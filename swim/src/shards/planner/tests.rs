@@ -3,7 +3,20 @@
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
-use super::plan;
+use super::{Step, Worker};
+
+fn worker(load: usize, limit: Option<usize>) -> Worker {
+    Worker {
+        load,
+        limit,
+        ..Worker::default()
+    }
+}
+
+fn plan(loads: &[usize], free: usize, moving: usize) -> Vec<Step> {
+    let workers: Vec<Worker> = loads.iter().map(|load| worker(*load, None)).collect();
+    super::plan(&workers, free, moving)
+}
 
 /// The least number of shards that must be taken from their owners, by trying every even table.
 fn least_revocations(loads: &[usize], total: usize) -> usize {
@@ -56,4 +69,19 @@ proptest! {
 #[test]
 fn nothing_is_planned_without_workers() {
     assert_eq!(plan(&[], 5, 3), []);
+}
+
+#[test]
+fn a_limit_holds_unless_shards_would_have_no_worker() {
+    let grants = |workers: &[Worker]| -> Vec<usize> {
+        super::plan(workers, 9, 0)
+            .iter()
+            .map(|step| step.grant)
+            .collect()
+    };
+    assert_eq!(
+        grants(&[worker(0, Some(1)), worker(0, None), worker(0, None)]),
+        [1, 4, 4]
+    );
+    assert_eq!(grants(&[worker(0, Some(0)), worker(1, Some(1))]), [5, 4]);
 }

@@ -56,7 +56,8 @@ impl Coordinator {
     /// The version and the shards of the assignment, unless the worker has lost.
     fn report(&mut self, report: Report) -> Option<(Token, Vec<Owned>)> {
         let from = (&requester(), self.epoch);
-        let response = self.run(|shards, cx| shards.on_report(from, &[], &[report], cx));
+        let response =
+            self.run(|shards, cx| shards.on_report(from, &[], (&[report], Vec::new()), cx));
         let Some(Response::Reported { mut statuses, .. }) = response else {
             panic!("{response:?}");
         };
@@ -107,7 +108,12 @@ fn a_claim_is_accepted_once_and_only_while_earlier_leases_may_be_valid() {
     let claim = |id, shard| report(id, TOKEN, vec![owned(shard, TOKEN)]);
     let mut coordinator = Coordinator::new(Duration::from_secs(1));
     let meant_for_earlier = |shards: &mut Shards, cx: &mut LeaseContext<'_>| {
-        shards.on_report((&requester(), EPOCH), &[], &[claim(ID, 0)], cx)
+        shards.on_report(
+            (&requester(), EPOCH),
+            &[],
+            (&[claim(ID, 0)], Vec::new()),
+            cx,
+        )
     };
     assert_eq!(coordinator.run(meant_for_earlier), None);
     let (_, shards) = coordinator.report(claim(ID, 0)).unwrap();
@@ -117,7 +123,7 @@ fn a_claim_is_accepted_once_and_only_while_earlier_leases_may_be_valid() {
         (&requester(), coordinator.epoch),
         [(ID, ShardCause::Closed)],
     );
-    coordinator.run(|shards, cx| shards.on_report(from, &closed, &[], cx));
+    coordinator.run(|shards, cx| shards.on_report(from, &closed, (&[], Vec::new()), cx));
     assert_eq!(coordinator.report(claim(ID, 0)), None, "it arrived late");
     assert_eq!(coordinator.report(claim(WorkerId(2), 2)), None);
     coordinator.now = coordinator.known_from;

@@ -1,7 +1,10 @@
 //! Commands for locks, issued on behalf of a node's local programs.
 
+use std::time::Duration;
+
 use super::Cluster;
 use crate::history::Lineage;
+use crate::leases::Failure;
 use crate::locks::{
     LockAnswer, LockError, LockId, LockNews, LockSecret, LockTicket, NewLock, Token,
 };
@@ -68,6 +71,33 @@ impl Cluster {
     /// Revokes a lock from its holder.
     pub fn take_lock(&mut self, pid: Pid, name: Name, token: Option<Token>) -> LockTicket {
         self.command(pid, |node, now| node.take_lock(name, token, now))
+    }
+
+    /// Reports why a holder is about to give up its lock.
+    pub fn fail_lock(
+        &mut self,
+        pid: Pid,
+        name: Name,
+        token: Token,
+        failure: Failure,
+    ) -> LockTicket {
+        self.command(pid, |node, now| node.fail_lock(name, token, failure, now))
+    }
+
+    /// Moves a lock to a waiter.
+    pub fn move_lock(
+        &mut self,
+        pid: Pid,
+        held: (Name, Token),
+        to: Option<Name>,
+        timeout: Duration,
+    ) -> LockTicket {
+        self.command(pid, |node, now| node.move_lock(held, to, timeout, now))
+    }
+
+    /// Drains a member with its locks.
+    pub fn drain_locks(&mut self, pid: Pid) {
+        self.command(pid, crate::Node::drain_locks);
     }
 
     /// Publishes a value on behalf of a lock's holder.

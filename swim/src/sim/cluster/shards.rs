@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::Cluster;
 use crate::calls::ConsumerId;
 use crate::history::Lineage;
+use crate::leases::Failure;
 use crate::members::Name;
 use crate::shards::{
     NewWorker, ShardAnswer, ShardChange, ShardError, ShardQuery, ShardTicket, WorkerId,
@@ -54,6 +55,16 @@ impl Cluster {
         self.command(pid, |node, now| node.release_shards(worker, shards, now))
     }
 
+    /// Releases shards whose work has failed.
+    pub fn fail_shards(
+        &mut self,
+        pid: Pid,
+        worker: WorkerId,
+        failed: Vec<(u32, Token, Failure)>,
+    ) -> Result<(), ShardError> {
+        self.command(pid, |node, now| node.fail_shards(worker, failed, now))
+    }
+
     /// Has all shards of a worker revoked.
     pub fn leave_group(&mut self, pid: Pid, worker: WorkerId) -> Result<(), ShardError> {
         self.command(pid, |node, now| node.leave_group(worker, now))
@@ -79,9 +90,9 @@ impl Cluster {
         self.command(pid, |node, now| node.watch_shards(is_wanted, now));
     }
 
-    /// Asks the coordinator about groups or shards.
+    /// Asks the coordinator about groups or shards, and their failures.
     pub fn query_shards(&mut self, pid: Pid, query: ShardQuery) -> ShardTicket {
-        self.command(pid, |node, now| node.query_shards(query, now))
+        self.command(pid, |node, now| node.inspect_shards(query, now))
     }
 
     /// Takes the result of a query, if it has arrived.

@@ -196,6 +196,33 @@ impl Table {
     }
 }
 
+/// Describes each shard that could move to a worker on a host with at least two shards fewer. The
+/// groups must have no more shards than workers.
+pub(crate) fn spread_faults(groups: &[Table], host: impl Fn(u64) -> u64) -> Vec<String> {
+    let mut loads: BTreeMap<u64, usize> = BTreeMap::new();
+    for (worker, shards) in groups.iter().flat_map(|group| &group.workers) {
+        *loads.entry(host(*worker)).or_default() += shards.len();
+    }
+    let mut faults: Vec<String> = groups.iter().flat_map(Table::faults).collect();
+    for (number, group) in groups.iter().enumerate() {
+        let of = |is_idle: bool| {
+            let workers = group
+                .workers
+                .iter()
+                .filter(move |(_, of)| of.is_empty() == is_idle);
+            workers.map(|(worker, _)| loads[&host(*worker)])
+        };
+        if of(false)
+            .max()
+            .zip(of(true).min())
+            .is_some_and(|(from, to)| from > to + 1)
+        {
+            faults.push(format!("group {number} could improve {loads:?}"));
+        }
+    }
+    faults
+}
+
 #[test]
 fn the_checker_finds_each_kind_of_fault_in_a_table() {
     let table = |workers: &[&[(u32, u64)]]| Table {
@@ -218,6 +245,8 @@ fn the_checker_finds_each_kind_of_fault_in_a_table() {
         paused.needless_moves(&even),
         ["1 shards moved, where 0 had to"]
     );
+    let first_has_all = table(&[&[(0, 1), (1, 1), (2, 1), (3, 1)], &[]]);
+    assert_eq!(spread_faults(&[first_has_all], |worker| worker).len(), 2);
     let joined = table(&[&[(0, 1), (1, 1)], &[(2, 1)], &[(3, 2)]]);
     assert_eq!(joined.needless_moves(&even), [] as [String; 0]);
 }

@@ -15,9 +15,10 @@ pub(crate) struct Programs {
     dice: Dice,
     /// A separate generator, so that drawing nonces does not change the other draws.
     nonces: Dice,
+    moves: Dice,
     resumed: usize,
     most: usize,
-    /// Whether programs are occasionally suspended.
+    /// Whether programs are occasionally suspended, and their locks moved.
     may_pause: bool,
     running: BTreeMap<(Pid, LockId), Program>,
     last: u64,
@@ -48,6 +49,7 @@ impl Programs {
         Programs {
             dice: Dice::of_topic(seed, "locks"),
             nonces: Dice::of_topic(seed, "resume"),
+            moves: Dice::of_topic(seed, "lock moves"),
             resumed: 0,
             most,
             may_pause,
@@ -160,6 +162,10 @@ impl Programs {
                         }
                         if up {
                             cluster.note_lock_read(pid, id);
+                        }
+                        if up && self.may_pause && self.moves.chance(0.02) {
+                            let timeout = ms(self.moves.number(0..1_000) as u64);
+                            cluster.move_lock(pid, (program.lock.clone(), token), None, timeout);
                         }
                         let until = cluster.world_time(pid, until);
                         let known = program.resumes.take().map(|(secret, _)| secret);

@@ -3,11 +3,13 @@
 //! Each behaves as badly as is allowed: it works on its shards until the last moment of its lease,
 //! even if its agent is gone. It resumes when the agent restarts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use muster_swim::sim::{Cluster, Condition, Pid};
-use muster_swim::{NewWorker, Time, Token, WaitReason, WorkerId, WorkerSecret, WorkerUpdate};
+use muster_swim::{
+    Failure, FailureKind, NewWorker, Time, Token, WaitReason, WorkerId, WorkerSecret, WorkerUpdate,
+};
 
 use crate::locks::checker::{Histories, Note, Table};
 use crate::support::ms;
@@ -28,6 +30,9 @@ pub(crate) struct Worker {
     pub(crate) owned: BTreeMap<u32, Ownership>,
     /// How long it takes to stop working on a revoked shard.
     pub(crate) slowness: Duration,
+    /// The shards whose work fails on it, a moment after the start.
+    pub(crate) broken: BTreeSet<u32>,
+    pub(crate) failures: usize,
     /// Whether it is suspended, and reads nothing.
     pub(crate) is_paused: bool,
     pub(crate) waiting: Option<WaitReason>,
@@ -112,6 +117,8 @@ impl Workers {
             new,
             owned: BTreeMap::new(),
             slowness: Duration::ZERO,
+            broken: BTreeSet::new(),
+            failures: 0,
             is_paused: false,
             waiting: None,
             until: Time::ZERO,
@@ -217,6 +224,21 @@ impl Workers {
         } else if runs(cluster, pid) {
             if worker.is_leaving {
                 cluster.leave_group(pid, id).expect("it is connected");
+            }
+            let has_failed = |(shard, of): &(&u32, &Ownership)| {
+                worker.broken.contains(shard) && of.since + ms(50) <= now
+            };
+            let failure = Failure::new(FailureKind::Error, "no database");
+            let failed = worker.owned.iter().filter(has_failed);
+            let failed: Vec<_> = failed
+                .map(|(shard, of)| (*shard, of.token, failure.clone()))
+                .collect();
+            for (shard, ..) in &failed {
+                worker.stop(*shard, Note::Over, &mut self.histories, now);
+                worker.failures += 1;
+            }
+            if !failed.is_empty() {
+                cluster.fail_shards(pid, id, failed).expect("it owned them");
             }
             if !worker.released.is_empty() {
                 let released = std::mem::take(&mut worker.released);

@@ -10,7 +10,7 @@ use crate::support::*;
 
 const GROUPS: [(&str, u32); 2] = [("few", 3), ("many", 20)];
 
-/// Workers that start, leave, die, stall and release at random.
+/// Workers that start, leave, die, stall, fail and release at random.
 pub(super) struct Churn {
     dice: Dice,
     workers: Workers,
@@ -54,6 +54,9 @@ impl Churn {
             let worker = &mut workers.all[number];
             worker.is_paused ^= dice.chance(if worker.is_paused { 0.03 } else { 0.002 });
             worker.is_leaving |= dice.chance(0.005);
+            if dice.chance(0.004) {
+                worker.broken = (0..dice.number(0..4) as u32).collect();
+            }
             if let Some(owned) = worker
                 .owned
                 .values_mut()
@@ -75,6 +78,13 @@ impl Churn {
         let workers = &mut self.workers;
         for worker in &mut workers.all {
             (worker.is_paused, worker.slowness) = (false, ms(0));
+        }
+        // A worker on probation would be held back for minutes.
+        for number in workers.live() {
+            workers.all[number].broken.clear();
+            if workers.all[number].failures > 0 {
+                workers.kill(cluster, number);
+            }
         }
         workers.run(cluster, secs(45), ms(100));
         // Otherwise a later phase brings back the quorum, or resolves a conflict of histories.

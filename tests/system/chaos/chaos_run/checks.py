@@ -77,7 +77,7 @@ def check_holders(history: list[Entry]) -> Iterator[Violation]:
         if (old := latest.get(new.resource)) and new.first < old.last and not is_split:
             detail = f"{new.resource}: {old} and {new} overlap for {min(old.last, new.last) - new.first:.2f} s"
             yield Violation(new.first, "one holder", detail)
-        # `muster shard` restarts a command with the same token.
+        # `muster shard` restarts a command with the same token, and long work records several tenures.
         if (top := highest.get(new.resource)) and not is_split and (new.token, new.host) != (top.token, top.host):
             if new.token <= top.token:
                 yield Violation(new.first, "tokens increase", f"{new.resource}: {new} follows {top}")

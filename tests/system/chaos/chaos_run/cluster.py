@@ -14,7 +14,7 @@ from typing import Any
 from testbed.network import Host, Process, kill_group, output_of
 from testbed.report import Failure, wait_for
 
-from .history import Recorder
+from .history import Recorder, Sabotage
 
 HERE = Path(__file__).parent
 RESOURCES = ["muster lock", "library lock", *(f"{kind} shard {n}" for kind in ("muster", "library") for n in range(3))]
@@ -26,6 +26,7 @@ class Machine:
         self.host, self.cluster, self.name = host, cluster, host.name
         self.socket, self.disk = host.folder / "muster.sock", host.folder / "disk"
         self.record = Recorder(cluster.history, host.name)
+        self.sabotage = Sabotage(cluster.history, host.name)
         self.programs: list[Process] = []
         self.agent: Process | None = None
         self.port = 0
@@ -60,8 +61,8 @@ class Machine:
         library = [sys.executable, str(HERE / "program.py"), *known, str(self.socket), str(self.port)]
         self.programs = [
             self.host.start("program", *library, *self.cluster.names),
-            self.host.start("lock", *forever, "lock", "wrapped", "--", *job, "5"),
-            self.host.start("shard", *forever, "shard", "wrapped", "--count=3", "--", *job, "inf"),
+            self.host.start("lock", *forever, "lock", "wrapped", "--watchdog=3s", "--", *job, "5"),
+            self.host.start("shard", *forever, "shard", "wrapped", "--count=3", "--watchdog=3s", "--", *job, "inf"),
         ]
 
     def signal_programs(self, number: int) -> None:

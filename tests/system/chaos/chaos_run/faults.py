@@ -13,7 +13,7 @@ from testbed.report import Failure, wait_for
 from testbed.schedule import pause
 
 from .checks import having
-from .cluster import Cluster, Machine
+from .cluster import RESOURCES, Cluster, Machine
 from .history import Reader
 
 Victims = list[Machine]
@@ -81,6 +81,28 @@ def suspend(agent: bool, programs: bool) -> Callable[[Scene, Victims], None]:
                     victim.signal_programs(number)
             if number == signal.SIGSTOP:
                 scene.pause()
+
+    return run
+
+
+def sabotage(hangs: bool) -> Callable[[Scene, Victims], None]:
+    """The work hangs or fails, while its processes keep running. Other hosts must take it over meanwhile."""
+
+    def run(scene: Scene, victims: Victims) -> None:
+        files = [victim.sabotage.hangs if hangs else victim.sabotage.fails for victim in victims]
+        for file in files:
+            file.touch()
+        known, others = len(scene.history.read()), {machine.name for machine in scene.others(victims)}
+
+        def is_taken_over() -> bool:
+            writes = having("write", scene.history.read()[known:])
+            return {one["resource"] for one in writes if one["host"] in others} >= set(RESOURCES)
+
+        try:
+            wait_for("other hosts to take over the work", is_taken_over, 90, 0.2)
+        finally:
+            for file in files:
+                file.unlink()
 
     return run
 
@@ -211,6 +233,8 @@ FAULTS = {
     "pause-agent": Fault(suspend(agent=True, programs=False), removes=True),
     "pause-programs": Fault(suspend(agent=False, programs=True), most=5),
     "pause-host": Fault(suspend(agent=True, programs=True), removes=True),
+    "hang-work": Fault(sabotage(hangs=True)),
+    "fail-work": Fault(sabotage(hangs=False)),
     "power-off": Fault(power_cycle(wipes=False)),
     "lose-disk": Fault(power_cycle(wipes=True)),
     "partition": Fault(partition(both_ways=True), removes=True),

@@ -36,3 +36,10 @@ class Reader:
         self.offset += len(text)
         self.entries += map(json.loads, text.splitlines())
         return self.entries
+
+
+class Sabotage:
+    """While one of these files exists, the work of a host hangs, or its shards fail."""
+
+    def __init__(self, history: Path, host: str) -> None:
+        self.hangs, self.fails = (history.with_name(f"{host}.{what}") for what in ("hangs", "fails"))

@@ -16,35 +16,42 @@ from collections.abc import Callable
 from pathlib import Path
 
 import muster
-from chaos_run.history import Recorder
+from chaos_run.history import Recorder, Sabotage
 from testbed.schedule import pause
 
 history, me, socket, port, *hosts = sys.argv[1:]
 record, numbers = Recorder(Path(history), me), itertools.count()
+sabotage = Sabotage(Path(history), me)
 
 
 def unique() -> str:
     return f"{port}.{next(numbers)}"
 
 
-def write_while(resource: str, token: int, is_held: Callable[[], bool], seconds: float) -> None:
+def write_while(resource: str, held: muster.Lock | muster.Shard, is_held: Callable[[], bool], seconds: float) -> None:
     """Each write has the time before its check, so a pause cannot move it out of the lease."""
     end, holder = time.monotonic() + seconds, unique()
     while (now := time.monotonic()) < end and is_held():
-        record("write", t=now, resource=resource, token=token, holder=holder)
+        record("write", t=now, resource=resource, token=held.token, holder=holder)
+        held.progress()
         pause(0.1)
+        while sabotage.hangs.exists():
+            pause(0.1)
 
 
 def lead(client: muster.Client) -> None:
-    with client.lock("library") as lock:
-        write_while("library lock", lock.token, lambda: lock.is_held, random.choice([0.3, 1, 6]))
+    with client.lock("library", progress_timeout=3) as lock:
+        write_while("library lock", lock, lambda: lock.is_held, random.choice([0.3, 1, 6]))
 
 
 def own_shards(client: muster.Client) -> None:
     def work(shard: muster.Shard) -> None:
-        write_while(f"library shard {shard.number}", shard.token, lambda: not shard.stop.is_set(), float("inf"))
+        while not shard.stop.is_set():
+            if sabotage.fails.exists():
+                raise ConnectionError("no database")
+            write_while(f"library shard {shard.number}", shard, lambda: not shard.stop.is_set(), 1)
 
-    client.run_shards("library", count=3, work=work)
+    client.run_shards("library", count=3, work=work, progress_timeout=3)
 
 
 def call(client: muster.Client) -> None:

@@ -116,7 +116,7 @@ def run(network: Network, repetitions: int) -> None:
         f"{WORKERS} Python workers and {SHARDS:,} shards, on {len(os.sched_getaffinity(0))} cores. Muster has an agent "
         f"on every host, default settings, and a `grace` of {GRACE} s in the last two rows. "
         f"ZooKeeper {version('zookeeper')} has three servers, without fsync. kazoo {version('python3-kazoo')} has a "
-        f"session timeout of {SESSION_TIMEOUT} s, which equals Muster's lease, and a `time_boundary` of "
+        f"session timeout of {SESSION_TIMEOUT} s, against Muster's lease of 3.8 s, and a `time_boundary` of "
         f"{TIME_BOUNDARY} s (the default is 30 s), or {DEPLOY_BOUNDARY} s in the last two rows to outlast a restart. "
         f"The failed host is not the coordinator or a ZooKeeper server. Times are medians of {repetitions} repetitions."
     )

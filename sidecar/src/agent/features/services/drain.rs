@@ -1,12 +1,36 @@
 //! The file that keeps a member drained across restarts of its agent.
 
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use muster_swim::{Node, Time};
 use smol::lock::{Mutex, MutexGuard};
 
 use super::ServiceFailure;
 use crate::agent::blocking;
+
+/// What the file contains if the locks are drained too. Earlier releases only see that it exists.
+const LOCKS: &[u8] = b"locks\n";
+
+/// A change of whether this member is drained.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Drain {
+    Off,
+    /// Endpoints and shards. Locks stay as they are.
+    On,
+    WithLocks,
+}
+
+impl Drain {
+    pub(super) fn apply(self, node: &mut Node, now: Time) {
+        match self {
+            Drain::Off => node.set_draining(false, now),
+            Drain::On => node.set_draining(true, now),
+            Drain::WithLocks => node.drain_locks(now),
+        }
+    }
+}
 
 pub(super) struct File {
     path: PathBuf,
@@ -21,40 +45,42 @@ impl File {
         }
     }
 
-    pub(super) fn exists(&self) -> bool {
-        self.path.exists()
+    pub(super) fn read(&self) -> Drain {
+        match fs::read(&self.path) {
+            Ok(text) if text == LOCKS => Drain::WithLocks,
+            _ if self.path.exists() => Drain::On,
+            _ => Drain::Off,
+        }
     }
 
     /// Creates or removes the file. The next change waits until the result is dropped.
-    pub(super) async fn store(
-        &self,
-        is_draining: bool,
-    ) -> Result<MutexGuard<'_, ()>, ServiceFailure> {
+    pub(super) async fn store(&self, drain: Drain) -> Result<MutexGuard<'_, ()>, ServiceFailure> {
         let (turn, path) = (self.turn.lock().await, self.path.clone());
-        let written = blocking::run(move || write(&path, is_draining)).await;
+        let written = blocking::run(move || write(&path, drain)).await;
         written
             .map(|()| turn)
             .map_err(|error| ServiceFailure::Storage(self.path.clone(), error))
     }
 }
 
-fn write(path: &Path, is_draining: bool) -> io::Result<()> {
-    let changed = match is_draining {
-        true => fs::File::create_new(path).and_then(|file| file.sync_all()),
-        false => fs::remove_file(path),
-    };
-    let unchanged = if is_draining {
-        io::ErrorKind::AlreadyExists
+fn write(path: &Path, drain: Drain) -> io::Result<()> {
+    if drain == Drain::Off {
+        let is_gone = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
+        fs::remove_file(path).or_else(|error| if is_gone(&error) { Ok(()) } else { Err(error) })?;
     } else {
-        io::ErrorKind::NotFound
-    };
-    changed.or_else(|error| {
-        if error.kind() == unchanged {
-            Ok(())
+        let mut options = fs::File::options();
+        let mut file = options
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(path)?;
+        file.write_all(if drain == Drain::WithLocks {
+            LOCKS
         } else {
-            Err(error)
-        }
-    })?;
+            b""
+        })?;
+        file.sync_all()?;
+    }
     let directory = path
         .parent()
         .filter(|parent| !parent.as_os_str().is_empty());

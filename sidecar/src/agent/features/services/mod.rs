@@ -6,7 +6,6 @@
 mod checks;
 mod configured;
 mod drain;
-mod exec;
 
 use std::io;
 use std::net::SocketAddr;
@@ -19,6 +18,7 @@ use muster_swim::{AppError, CatalogState, Name, Node, ServiceError, Time};
 use smol::Task;
 
 use self::configured::Configured;
+pub(crate) use self::drain::Drain;
 use super::apps::{AppSnapshot, attached, fit_note};
 use crate::agent::command::{Attached, CommandError};
 use crate::agent::handle::{Feature, Handle};
@@ -95,8 +95,8 @@ impl Handle {
         is_embedded: bool,
     ) {
         let drain_file = drain::File::new(drain_file);
-        let is_draining = drain_file.exists();
-        self.change_soon(move |node, now| node.set_draining(is_draining, now));
+        let drain = drain_file.read();
+        self.change_soon(move |node, now| drain.apply(node, now));
         let has_listener = settings.dns.is_some() || settings.consul_http.is_some();
         *self.feature() = Services {
             member_grace: has_listener.then_some(settings.restart_grace),
@@ -233,18 +233,18 @@ impl Handle {
     }
 
     /// Stores the state first, so that a restart cannot undo what was reported as done.
-    pub(crate) async fn drain_member(&self, is_draining: bool) -> Result<(), ServiceFailure> {
+    pub(crate) async fn drain_member(&self, drain: Drain) -> Result<(), ServiceFailure> {
         let file = self.feature::<Services>().drain_file.clone();
         let handle = self.clone();
         // A task of its own finishes even if the client disconnects.
         let task = self.spawn(async move {
             let _turn = match &file {
-                Some(file) => Some(file.store(is_draining).await?),
+                Some(file) => Some(file.store(drain).await?),
                 None => None,
             };
             handle
                 .change_service(move |node, now| {
-                    node.set_draining(is_draining, now);
+                    drain.apply(node, now);
                     Ok(())
                 })
                 .await
@@ -270,16 +270,10 @@ impl Handle {
     /// The address that a check connects to. The member's own may belong to a NAT gateway.
     fn checked_address(&self, spec: &ServiceSpec) -> IpAddr {
         let member = self.read(|node| node.identity().addr.ip());
-        match spec
-            .check
-            .address
-            .or(spec.service.address)
-            .unwrap_or(member)
-        {
-            address if address != member || is_local(address) => address,
-            IpAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
-            IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
-        }
+        let given = spec.check.address.or(spec.service.address);
+        given
+            .filter(|given| *given != member)
+            .unwrap_or_else(|| local_or_loopback(member))
     }
 
     async fn change_service(
@@ -305,6 +299,15 @@ impl<T> Drop for Detached<T> {
         if let Some(task) = self.0.take() {
             task.detach();
         }
+    }
+}
+
+/// Where to reach a server of this host that is published at its member's address.
+pub(crate) fn local_or_loopback(member: IpAddr) -> IpAddr {
+    match member {
+        address if is_local(address) => address,
+        IpAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
+        IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
     }
 }
 

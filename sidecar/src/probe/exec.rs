@@ -1,5 +1,6 @@
 //! Runs the command of an `exec` check, with limits on its time and its output.
 
+use std::ffi::OsStr;
 use std::io::{self, PipeReader, Read};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -10,7 +11,7 @@ use muster_swim::AppHealth;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 
-use super::checks::Finding;
+use super::Finding;
 
 /// A command that prints more is killed.
 const OUTPUT_BYTES: usize = 1024 * 1024;
@@ -49,15 +50,21 @@ impl Drop for KillOnDrop {
 }
 
 /// As for Nagios and Consul, exit status 0 passes, 1 warns, and any other fails.
-pub(super) async fn run(command: Vec<String>, timeout: Duration) -> Finding {
+pub(super) async fn run(
+    words: &[String],
+    variables: &[(&str, &OsStr)],
+    timeout: Duration,
+) -> Finding {
+    let (program, mut command) = (words[0].clone(), Command::new(&words[0]));
+    command.args(&words[1..]).envs(variables.iter().copied());
     let guard = KillOnDrop(Group::default());
     let group = guard.0.clone();
     // Starting a program blocks while its disk does.
-    let finished = smol::unblock(move || match start(&command) {
+    let finished = smol::unblock(move || match start(command) {
         Ok((child, output)) => finish(child, output, &group, timeout),
         Err(error) => (
             AppHealth::Failing,
-            format!("cannot run the check: {}: {error}", command[0]),
+            format!("cannot run the check: {program}: {error}"),
         ),
     });
     let hung = async {
@@ -67,10 +74,9 @@ pub(super) async fn run(command: Vec<String>, timeout: Duration) -> Finding {
     smol::future::or(finished, hung).await
 }
 
-fn start(command: &[String]) -> io::Result<(Child, PipeReader)> {
+fn start(mut command: Command) -> io::Result<(Child, PipeReader)> {
     let (output, writer) = io::pipe()?;
-    let child = Command::new(&command[0])
-        .args(&command[1..])
+    let child = command
         .env_remove("NOTIFY_SOCKET")
         .stdin(Stdio::null())
         .stdout(writer.try_clone()?)

@@ -1,0 +1,350 @@
+//! Locks and shards that follow the health of their commands, and planned moves.
+
+use std::os::unix::net::UnixDatagram;
+use std::process::Command;
+
+use rustix::process::Signal;
+use serde_json::Value;
+
+use crate::harness::{Agent, Running, TestDir, muster, output, program, signal, stdout, wait_for};
+
+/// Prints `runs`, and `stops` on TERM.
+const SERVER: &str = "trap 'echo stops; exit 0' TERM; echo runs; while :; do sleep 0.05; done";
+
+/// Two members.
+struct Pair {
+    agents: [Agent; 2],
+    dir: TestDir,
+}
+
+impl Pair {
+    fn new() -> Pair {
+        let dir = TestDir::new();
+        let first = Agent::start(&dir, "n1");
+        let status: Value = json(&mut first.ask(&["status", "--output", "json"]));
+        let second = Agent::start_with(
+            &dir,
+            "n2",
+            &["--join", status["addr"].as_str().expect("an address")],
+        );
+        let agents = [first, second];
+        Pair { agents, dir }
+    }
+
+    /// `muster` with the words of `line`, in which `_` is a space.
+    fn muster(&self, at: usize, line: &str) -> Command {
+        let mut command = muster(&[]);
+        command.args(line.split(' ').map(|word| word.replace('_', " ")));
+        command.env("MUSTER_SOCKET", &self.agents[at].socket);
+        command.current_dir(self.dir.path());
+        command
+    }
+
+    fn wrap(&self, at: usize, line: &str, script: &str) -> Running {
+        Running::start(self.muster(at, &format!("{line} -- sh -c")).arg(script))
+    }
+
+    fn leader(&self, at: usize, options: &str) -> Running {
+        let leader = self.wrap(at, &format!("lock db{options}"), SERVER);
+        prints(&leader, "runs");
+        leader
+    }
+
+    fn standby(&self, at: usize, options: &str) -> Running {
+        let standby = self.wrap(at, &format!("lock db{options}"), SERVER);
+        logs(&standby, "waiting for db");
+        standby
+    }
+
+    /// Waits until the output of a command contains `text`.
+    fn shows(&self, line: &str, text: &str) {
+        let printed =
+            || String::from_utf8_lossy(&output(&mut self.muster(0, line)).stdout).into_owned();
+        wait_for(text, printed, || printed().contains(text).then_some(()));
+    }
+
+    /// Waits until the second member lists the service `db` on these members.
+    fn lists(&self, expected: &[&str]) {
+        let client = muster_client::Client::at(&self.agents[1].socket);
+        let all = || format!("{:?}", client.service("db", &[("all", "true")]));
+        wait_for(&format!("{expected:?} to be listed"), all, || {
+            let listed = client.service("db", &[]).ok()?.endpoints;
+            assert!(listed.len() <= 1, "{listed:?}");
+            listed
+                .iter()
+                .map(|of| &of.member)
+                .eq(expected)
+                .then_some(())
+        });
+    }
+
+    fn touch(&self, name: &str) {
+        std::fs::write(self.dir.join(name), "").expect("it is written");
+    }
+}
+
+fn json(command: &mut Command) -> Value {
+    serde_json::from_str(&stdout(command)).expect("it prints JSON")
+}
+
+fn prints(running: &Running, text: &str) {
+    running.stdout.line(text, |line| line == text);
+}
+
+fn logs(running: &Running, text: &str) {
+    running.stderr.line(text, |line| line.contains(text));
+}
+
+fn assert_fails(command: &mut Command, status: i32, text: &str) {
+    let ended = output(command);
+    assert_eq!(ended.status.code(), Some(status), "{ended:?}");
+    assert!(
+        String::from_utf8_lossy(&ended.stderr).contains(text),
+        "{ended:?}"
+    );
+}
+
+#[test]
+fn a_leader_is_listed_once_its_check_passes_and_replaced_when_it_keeps_failing() {
+    let pair = Pair::new();
+    let options = |file| {
+        format!(
+            " --port 5432 --check exec:echo_>>checks;_cat_{file} --check-interval 100ms --check-failures 2"
+        )
+    };
+    let mut first = pair.leader(0, &options("one"));
+    let second = pair.standby(1, &options("two"));
+    let checks = || std::fs::read_to_string(pair.dir.join("checks")).unwrap_or_default();
+    wait_for("more failures than would stop it later", checks, || {
+        (checks().len() > 3).then_some(())
+    });
+    assert!(!stdout(&mut pair.muster(0, "members --output json")).contains("\"db\""));
+    let watch = muster_client::Client::at(&pair.agents[1].socket).watch(None, &["lock-free"]);
+    let mut events = watch.unwrap();
+    pair.touch("one");
+    pair.lists(&["n1"]);
+
+    pair.touch("two");
+    std::fs::remove_file(pair.dir.join("one")).unwrap();
+    assert_eq!(first.wait().code(), Some(123));
+    let why = "the check command failed 2 times in a row: exit status 1: cat: one: No such file";
+    logs(&first, why);
+    prints(&first, "stops");
+    prints(&second, "runs");
+    pair.lists(&["n2"]);
+    pair.shows(
+        "explain --lock db",
+        &format!("held on n1, until it failed: {why}"),
+    );
+    let muster_client::StreamData::Event(event) = events.next().unwrap().unwrap() else {
+        panic!("the stream has no gap");
+    };
+    assert_eq!(event.details.cause.as_deref(), Some("check-failed"));
+    assert!(event.details.note.unwrap().starts_with(why));
+}
+
+#[test]
+fn a_command_that_never_passes_and_ignores_term_is_killed() {
+    let pair = Pair::new();
+    let options = "lock db --check tcp:1 --start-timeout 500ms";
+    let mut leader = pair.wrap(0, options, "trap '' TERM; while :; do sleep 0.05; done");
+    assert_ne!(leader.wait().code(), Some(0));
+    logs(
+        &leader,
+        "the TCP check did not pass within 500ms of the start",
+    );
+    pair.shows("locks", "No locks are held");
+}
+
+#[test]
+fn a_command_that_is_stopping_is_not_checked() {
+    let pair = Pair::new();
+    let options = "lock db --check exec:touch_checked;_test_!_-e_stopping --check-interval 100ms --check-failures 2";
+    let script = "trap 'touch stopping; sleep 3; exit 7' TERM; while :; do sleep 0.05; done";
+    let mut leader = pair.wrap(0, options, script);
+    wait_for("a check", String::new, || {
+        pair.dir.path().join("checked").exists().then_some(())
+    });
+    signal(leader.pid(), Signal::TERM);
+    assert_eq!(leader.wait().code(), Some(7), "{}", leader.stderr.get());
+}
+
+#[test]
+fn the_watchdog_works_inside_a_unit_that_has_one_of_its_own() {
+    let pair = Pair::new();
+    let manager = UnixDatagram::bind(pair.dir.join("manager")).unwrap();
+    manager
+        .set_read_timeout(Some(std::time::Duration::from_secs(60)))
+        .unwrap();
+    let receives = |text: &str| loop {
+        let mut bytes = [0; 4096];
+        let count = manager.recv(&mut bytes).expect(text);
+        if String::from_utf8_lossy(&bytes[..count]).contains(text) {
+            break;
+        }
+    };
+    let mut other = pair.leader(1, "");
+    let script = "echo $WATCHDOG_USEC ${WATCHDOG_PID-unset}; systemd-notify --ready --status=serving; \
+        while [ ! -e hang ]; do systemd-notify WATCHDOG=1; done; exec sleep 600";
+    let mut unit = Command::new("sh");
+    unit.args([
+        "-c",
+        "WATCHDOG_PID=$$ exec \"$0\" lock db --watchdog 3s -- sh -c \"$1\"",
+    ]);
+    unit.arg(program()).arg(script).current_dir(pair.dir.path());
+    unit.env("MUSTER_SOCKET", &pair.agents[0].socket)
+        .env("WATCHDOG_USEC", "200000");
+    let mut unit = Running::start(unit.env("NOTIFY_SOCKET", pair.dir.join("manager")));
+    receives("READY=1\nSTATUS=waiting for db");
+    other.kill();
+    receives("STATUS=serving");
+    prints(&unit, "3000000 unset");
+    // Longer than the command's watchdog.
+    (0..40).for_each(|_| receives("WATCHDOG=1"));
+    assert!(!unit.stderr.get().contains("giving up"));
+    drop(manager);
+    pair.touch("hang");
+    assert_eq!(unit.wait().code(), Some(143));
+    pair.shows("explain --lock db", "until it failed: no WATCHDOG=1 for 3s");
+}
+
+#[test]
+fn values_that_make_no_sense_are_refused_without_an_agent() {
+    for (options, status, text) in [
+        ("--check tcp", 2, "names no port"),
+        ("--check exec:", 2, "a shell command"),
+        ("--check ping", 2, "a check must be"),
+        ("--check http://db.example/", 2, "IP address or localhost"),
+        ("--check tcp:1 --check-failures 0", 2, "1..=1000"),
+        ("--check tcp:1 --check-interval 0s", 2, "100ms to 1h"),
+        ("--check-timeout 1s", 2, "--check"),
+        ("--watchdog 0s", 2, "100ms to 1day"),
+        ("--start-timeout 1m", 2, "--watchdog"),
+        ("--port 80 --service a=b", 125, "not a valid service name"),
+    ] {
+        let mut command = muster(&["lock", "db", "--socket", "/nowhere"]);
+        assert_fails(
+            command.args(options.split(' ')).args(["--", "true"]),
+            status,
+            text,
+        );
+    }
+}
+
+#[test]
+fn an_app_under_a_lock_is_unlisted_when_the_lock_is_lost() {
+    let pair = Pair::new();
+    let attach = format!(
+        "{} attach --name db --port 5432 --check none -- sleep 600",
+        program().display()
+    );
+    // The app escapes from the guard, as one that runs as another user would.
+    let first = pair.wrap(0, "lock db", "env >variables; echo runs; exec sleep 600");
+    prints(&first, "runs");
+    let _app = Running::start(Command::new("sh").current_dir(pair.dir.path()).args([
+        "-c",
+        &format!("exec env $(grep ^MUSTER_ variables) {attach}"),
+    ]));
+    pair.lists(&["n1"]);
+    stdout(&mut pair.muster(0, "locks --take db"));
+    pair.lists(&[]);
+    pair.shows("services db", "not-holder");
+
+    let _daemon = pair.wrap(1, "lock restart --keep-daemons", &format!("exec {attach}"));
+    pair.lists(&["n2"]);
+    let service = json(&mut pair.muster(1, "services db --output json"));
+    assert!(!service.to_string().contains("restart"), "{service}");
+}
+
+#[test]
+fn a_move_stops_the_holder_gracefully_and_the_chosen_waiter_goes_next() {
+    let pair = Pair::new();
+    assert_fails(&mut pair.muster(0, "locks --move db"), 1, "is not held");
+    // It needs longer to stop than a lost lock would allow.
+    let script = "trap 'sleep 5; echo stops; exit 0' TERM; echo runs; while :; do sleep 0.05; done";
+    let mut first = pair.wrap(0, "lock db", script);
+    prints(&first, "runs");
+    assert_fails(&mut pair.muster(0, "locks --move db"), 1, "has no waiter");
+    let passed_over = pair.standby(0, "");
+    assert_fails(
+        &mut pair.muster(0, "locks --move db --to n2"),
+        1,
+        "no waiter on n2",
+    );
+    let chosen = pair.standby(1, "");
+    let moved = stdout(&mut pair.muster(0, "locks --move db --to n2"));
+    assert_eq!(moved, "Moved db from n1 to n2.\n");
+    assert_eq!(first.wait().code(), Some(123));
+    prints(&first, "stops");
+    prints(&chosen, "runs");
+    assert_eq!(passed_over.stdout.get(), "");
+    pair.shows("explain --lock db", "held on n1, until it was moved");
+}
+
+#[test]
+fn drained_locks_move_away_and_stay_away_over_a_restart() {
+    let mut pair = Pair::new();
+    let mut first = pair.leader(1, "");
+    let mut second = pair.standby(0, "");
+    let alone = pair.wrap(1, "lock alone", SERVER);
+    prints(&alone, "runs");
+    let said = stdout(&mut pair.muster(1, "drain --locks"));
+    assert!(said.starts_with("alone stays here"), "{said}");
+    assert_eq!(first.wait().code(), Some(123));
+    prints(&second, "runs");
+
+    let seed = json(&mut pair.muster(0, "status --output json"))["addr"].clone();
+    pair.agents[1].running.kill();
+    pair.agents[1] = Agent::start_with(&pair.dir, "n2", &["--join", seed.as_str().unwrap()]);
+    let third = pair.standby(1, "");
+    logs(&third, "this member is drained");
+    second.kill();
+    pair.shows("explain --lock db", "db is free; 1 waiting");
+    assert_fails(
+        &mut pair.muster(1, "lock db --timeout 0s -- true"),
+        124,
+        "drained",
+    );
+    stdout(&mut pair.muster(1, "drain --off"));
+    prints(&third, "runs");
+}
+
+#[test]
+fn shards_leave_a_worker_on_which_they_fail_or_hang() {
+    let pair = Pair::new();
+    for (group, options, script, why) in [
+        ("exits", "", "exit 3", "the command exited with status 3"),
+        (
+            "check",
+            " --check exec:false --start-timeout 300ms",
+            "exec sleep 600",
+            "the check command did not pass",
+        ),
+        (
+            "hangs",
+            " --watchdog 300ms",
+            "systemd-notify --ready; exec sleep 600",
+            "no WATCHDOG=1 for 300ms",
+        ),
+    ] {
+        let line = format!("shard {group} --count 2 --worker");
+        let broken = pair.wrap(0, &format!("{line} broken{options}"), script);
+        logs(&broken, why);
+        pair.shows(
+            &format!("shards {group}"),
+            &format!("on broken (n1): {why}"),
+        );
+        let healthy = pair.wrap(
+            1,
+            &format!("{line} healthy"),
+            "echo $MUSTER_SHARD; exec sleep 600",
+        );
+        prints(&healthy, "0");
+        prints(&healthy, "1");
+    }
+    let metrics = muster_client::Request::new("GET", "/metrics");
+    let metrics = muster_client::Client::at(&pair.agents[0].socket).request(&metrics);
+    let metrics = String::from_utf8_lossy(metrics.unwrap().body()).into_owned();
+    assert!(metrics.contains(r#"muster_shard_failures_total{group="hangs",reason="stalled"}"#));
+    assert!(metrics.contains(r#"muster_shard_group_failing_shards{group="hangs"}"#));
+}
