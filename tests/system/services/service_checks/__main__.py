@@ -12,13 +12,15 @@ from pathlib import Path
 from testbed.network import Network
 from testbed.report import Failure, check, failures, log
 
-from . import clients, fields, speed, story
+from . import clients, fields, records, servers, speed, story
 
 
 def main() -> int:
     parts: dict[str, Callable[[Network], None]] = {
         "clients": clients.run,
         "fields": fields.run,
+        "records": records.run,
+        "servers": servers.run,
         "story": story.run,
         "speed": lambda network: speed.run(network, options.repetitions),
     }

@@ -1,4 +1,7 @@
-"""An HTTP server: `backend.py NAME PORT`. It responds with its name, and to `/status/N` with that status."""
+"""An HTTP server: `backend.py NAME PORT`. It responds with its name, and to `/status/N` with that status.
+
+`PUT /status/N` also sets the status of `/healthz`.
+"""
 
 import contextlib
 import socketserver
@@ -6,6 +9,8 @@ import sys
 
 
 class Handler(socketserver.StreamRequestHandler):
+    health = "200"
+
     def handle(self) -> None:
         with contextlib.suppress(ConnectionError):
             request = self.rfile.readline().decode().split()
@@ -14,6 +19,10 @@ class Handler(socketserver.StreamRequestHandler):
             while self.rfile.readline().strip():
                 pass
             status = request[1].removeprefix("/status/") if request[1].startswith("/status/") else "200"
+            if request[0] == "PUT":
+                Handler.health = status
+            elif request[1] == "/healthz":
+                status = Handler.health
             name = sys.argv[1]
             head = f"HTTP/1.1 {status} Status\r\nConnection: close\r\nContent-Length: {len(name)}"
             self.wfile.write(f"{head}\r\n\r\n{name}".encode())

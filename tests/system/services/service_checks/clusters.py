@@ -43,6 +43,12 @@ class Endpoint:
         return [sys.executable, "-IS", str(Path(__file__).with_name("backend.py")), self.name, str(self.port)]
 
 
+def toml(value: object) -> str:
+    if isinstance(value, dict):
+        return "{ " + ", ".join(f"{key} = {toml(child)}" for key, child in value.items()) + " }"
+    return json.dumps(value)
+
+
 class Cluster(ABC):
     title: str
     domain: str
@@ -71,6 +77,10 @@ class Cluster(ABC):
 
     @abstractmethod
     def start_backend(self, endpoint: Endpoint) -> None: ...
+
+    @abstractmethod
+    def register(self, host: Host, services: list[dict[str, Any]]) -> None:
+        """Adds services that have the keys of Muster's configuration file, and starts no process for them."""
 
     @abstractmethod
     def drain_and_restart(self, endpoint: Endpoint) -> None: ...
@@ -105,6 +115,7 @@ class Cluster(ABC):
 
 class Muster(Cluster):
     title, domain = "Muster", "muster"
+    dns_port = DNS_PORT
 
     def command(self, host: Host, subcommand: str, *arguments: str) -> list[str]:
         return [MUSTER, subcommand, f"--socket={host.folder}/muster.sock", *arguments]
@@ -120,7 +131,7 @@ class Muster(Cluster):
             f"--key-file={host.write('keys', self.key)}",
             f"--data-dir={host.folder}/data",
             f"--http=0.0.0.0:{MUSTER_PORT}",
-            f"--dns=0.0.0.0:{DNS_PORT}",
+            f"--dns=0.0.0.0:{self.dns_port}",
             f"--consul-http=0.0.0.0:{CONSUL_PORT}",
             *(f"--join={seed.address}" for seed in self.seeds),
         ]
@@ -146,6 +157,12 @@ class Muster(Cluster):
         ]
         command = self.command(endpoint.host, "attach", *flags, "--", *endpoint.command())
         self.backends[endpoint.name] = endpoint.host.start(endpoint.app, *command)
+
+    def register(self, host: Host, services: list[dict[str, Any]]) -> None:
+        with (host.folder / "muster.toml").open("a") as file:
+            for service in services:
+                file.write("[[service]]\n" + "".join(f"{key} = {toml(value)}\n" for key, value in service.items()))
+        host.run(*self.command(host, "reload"))
 
     def drain_and_restart(self, endpoint: Endpoint) -> None:
         terminate(self.backends[endpoint.name])
@@ -217,6 +234,15 @@ class Consul(Cluster):
             "Check": {"HTTP": f"http://{endpoint.host.address}:{endpoint.port}{endpoint.check}", "Interval": "1s"},
         }
         self.put(endpoint.host, "register", service)
+
+    def register(self, host: Host, services: list[dict[str, Any]]) -> None:
+        """Supports the default check and `"none"`."""
+        for service in services:
+            body: dict[str, Any] = {key: service[key] for key in ("port", "address", "tags") if key in service}
+            body |= {"ID": service["name"], "Name": service.get("service", service["name"])}
+            if service.get("check") != "none":
+                body["Check"] = {"TCP": f"{host.address}:{service['port']}", "Interval": "1s"}
+            self.put(host, "register", body)
 
     def drain_and_restart(self, endpoint: Endpoint) -> None:
         self.put(endpoint.host, f"maintenance/{endpoint.app}?enable=true")

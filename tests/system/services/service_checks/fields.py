@@ -1,18 +1,18 @@
 """Registers the same services in Muster and in Consul, and compares every route of Consul's API that Muster serves."""
 
 import json
-import re
-from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import Any
 
 from testbed.network import Network
-from testbed.report import check, table, wait_for
+from testbed.report import Failure, check, wait_for
 
-from .clusters import DATACENTER, SYSTEMS, Cluster, Endpoint
-from .intended import INTENDED
+from . import intended
+from .clusters import DATACENTER, SYSTEMS, Cluster, Endpoint, Muster
+from .differences import report
 from .queries import CONSUL_PORT, request
 
+# The `Status` of a member in Serf.
+FAILED = 4
 ROUTES = [
     "agent/self",
     "status/leader",
@@ -44,110 +44,130 @@ ROUTES = [
     "health/state/passing",
     "health/state/warning",
     "health/state/critical",
+    "agent/members",
+    "agent/services",
+    "agent/service/web",
+    "agent/service/db",
+    "agent/service/unknown",
+    "agent/checks",
+    "agent/health/service/name/web",
+    "agent/health/service/name/db",
+    "agent/health/service/name/unknown",
+    "agent/health/service/name/web?format=text",
+    "agent/health/service/id/web",
+    "agent/health/service/id/web-busy",
+    "agent/health/service/id/db",
+    "agent/health/service/id/unknown",
+    "agent/health/service/id/web?format=text",
+    "status/peers",
+    "catalog/node-services/h2",
+    "catalog/node-services/unknown",
+    "catalog/connect/web",
+    "health/connect/web",
+    "health/node/h1",
+    "health/node/h2",
+    "health/node/unknown",
+    "health/checks/web",
+    "health/checks/db",
+    "health/checks/web?node-meta=rack:h1",
+    "health/checks/unknown",
+    "kv/fabio/config",
+    "kv/fabio/config?recurse&consistent",
+    "catalog/services?consistent",
+    "catalog/service/web?consistent",
+    "health/service/web?consistent",
+    "health/state/any?consistent",
+    "health/service/web?consistent&stale",
+    "health/service/web?dc=unknown",
+    "catalog/nodes?near=_agent",
+    "catalog/service/web?near=_agent",
+    "health/service/web?near=_agent",
+    "health/service/web?near=h1",
+    "health/checks/web?near=_agent",
+    "health/state/any?near=_agent",
 ]
 
-# The fields that identify an element of a list, whose order is not specified.
-IDENTITY = ["Node", "Service", "ServiceID", "CheckID"]
-ABSENT: Any = object()
+# Requested after h3 has died.
+ROUTES_WITH_DEAD_HOST = [
+    "agent/members",
+    "catalog/nodes",
+    "catalog/services",
+    "catalog/service/cache",
+    "health/node/h3",
+    "health/checks/cache",
+    "health/service/cache",
+    "health/service/cache?passing",
+    "health/service/web",
+    "health/service/web?passing",
+    "health/state/critical",
+]
 
 
-@dataclass(frozen=True)
-class Difference:
-    path: str
-    muster: Any
-    consul: Any
-
-    @property
-    def kind(self) -> str:
-        if self.muster is ABSENT:
-            return "missing"
-        if self.consul is ABSENT:
-            return "extra"
-        return "value" if type(self.muster) is type(self.consul) else "type"
-
-    def __str__(self) -> str:
-        muster, consul = ("nothing" if v is ABSENT else json.dumps(v)[:100] for v in (self.muster, self.consul))
-        return f"{self.path}: Muster has {muster}, Consul has {consul}"
-
-
-def identity(element: dict[str, Any]) -> str:
-    values = (element.get(key, "") for key in IDENTITY)
-    return ",".join(v.get("Node") or v["ID"] if isinstance(v, dict) else v for v in values if v)
-
-
-def children(value: Any) -> dict[str, Any] | None:
-    if isinstance(value, dict):
-        return {f".{key}": child for key, child in value.items()}
-    if isinstance(value, list) and all(isinstance(element, dict) for element in value):
-        keyed = {f"[{identity(element)}]": element for element in value}
-        # A list with duplicates is compared as a whole.
-        return keyed if len(keyed) == len(value) else None
-    return None
-
-
-def compare(path: str, muster: Any, consul: Any) -> Iterator[Difference | None]:
-    """Yields one item for each field: None if it is equal."""
-    ours, theirs = children(muster), children(consul)
-    if type(muster) is not type(consul):
-        yield Difference(path, muster, consul)
-    elif ours is not None and theirs is not None and (ours or theirs):
-        for key in sorted(ours | theirs):
-            yield from compare(path + key, ours.get(key, ABSENT), theirs.get(key, ABSENT))
-    else:
-        yield None if muster == consul else Difference(path, muster, consul)
+def fetch(cluster: Cluster, route: str) -> dict[str, Any]:
+    response = request(cluster.hosts[1].address, CONSUL_PORT, f"/v1/{route}")
+    # Consul chooses between these by the length of the body.
+    framing = ("Content-Length", "Transfer-Encoding")
+    headers = {name: "" if name == "Date" else v for name, v in response.headers.items() if name not in framing}
+    is_json = {name.lower(): value for name, value in headers.items()}.get("content-type") == "application/json"
+    body: Any = json.loads(response.text) if is_json and response.text else response.text
+    document = {"status": response.status, "headers": headers, "body": body}
+    if response.status == 200 and route.startswith("catalog/services"):
+        # Consul returns the union of the tags in random order.
+        document["body"] = {service: sorted(tags) for service, tags in body.items()}
+    if response.status == 200 and "near=" in route and isinstance(cluster, Muster):
+        # On one machine, Consul's order is noise: its coordinates often put another member before the agent itself.
+        wanted = route.partition("near=")[2].replace("_agent", cluster.hosts[1].name)
+        first = body[0]["Node"]["Node"] if route.startswith("health/service") else body[0]["Node"]
+        check(first == wanted, f"fields: {route} starts with {first}, not {wanted}")
+    return document
 
 
 def collect(cluster: Cluster) -> dict[str, Any]:
-    first, second = cluster.hosts
+    first, second, third = cluster.hosts
+    busy = Endpoint(second, "web-busy", port=8081)
     endpoints = [
         Endpoint(first, tags=["v1", "blue"], meta={"version": "1.2"}),
         Endpoint(second, tags=["v1"]),
-        Endpoint(second, "web-busy", port=8081, check="/status/429"),
+        busy,
         Endpoint(second, "db", "db", 5432, check="/status/500", address=second.address, tags=["primary"]),
+        Endpoint(third),
+        Endpoint(third, "cache", "cache", 6379),
     ]
     for endpoint in endpoints:
         cluster.start_backend(endpoint)
 
-    def is_settled() -> bool:
-        checks = [one for one in cluster.get(second, "health/state/any") if one["ServiceID"]]
-        return sorted(one["Status"] for one in checks) == ["critical", "passing", "passing", "warning"]
+    def states() -> list[str]:
+        return sorted(one["Status"] for one in cluster.get(second, "health/state/any") if one["ServiceID"])
 
-    wait_for(f"the results of {cluster.title}'s checks", is_settled)
+    # Muster lists a warning endpoint only if it has passed before.
+    wait_for(f"the results of {cluster.title}'s checks", lambda: states() == ["critical", *["passing"] * 5])
+    request(second.address, busy.port, "/status/429", "PUT")
+    wait_for(f"a warning in {cluster.title}", lambda: states() == ["critical", *["passing"] * 4, "warning"])
     # A new Muster cluster refuses to return an empty list until `restart_grace` has passed.
     wait_for("an empty list", lambda: cluster.get(second, "health/service/unknown") == [])
-    documents = {}
-    for route in ROUTES:
-        response = request(second.address, CONSUL_PORT, f"/v1/{route}")
-        headers = {k: v for k, v in response.headers.items() if re.match("x-consul-|x-cache|content-type", k)}
-        body: Any = response.json() if response.status == 200 else response.text
-        if route.startswith("catalog/services") and response.status == 200:
-            # Consul returns the union of the tags in random order.
-            body = {service: sorted(tags) for service, tags in body.items()}
-        documents[route] = {"status": response.status, "headers": headers, "body": body}
-    return documents
+    documents = {route: fetch(cluster, route) for route in ROUTES}
+    leader, peers = documents["status/leader"]["body"], documents["status/peers"]["body"]
+    check(leader in peers, f"fields: {cluster.title}'s leader {leader} is not among its peers {peers}")
+
+    def is_reported_dead() -> bool:
+        checks = cluster.get(second, "health/state/critical")
+        if not any(one["CheckID"] == "serfHealth" for one in checks):
+            return False
+        return any(member["Status"] == FAILED for member in cluster.get(second, "agent/members"))
+
+    third.switch_off()
+    try:
+        wait_for(f"{cluster.title} to report the dead host", is_reported_dead, 30, 0.2)
+    except Failure as failure:
+        check(False, f"fields: {failure}")
+    return documents | {f"{route} (h3 is dead)": fetch(cluster, route) for route in ROUTES_WITH_DEAD_HOST}
 
 
 def run(network: Network) -> None:
     documents = []
     for system in SYSTEMS:
-        with network.hosts(f"fields-{system.domain}", 2) as hosts:
+        with network.hosts(f"fields-{system.domain}", 3) as hosts:
             documents.append(collect(system(hosts)))
             hosts[1].write("responses.json", json.dumps(documents[-1], indent=2))
-    rows = []
-    counts = dict.fromkeys(INTENDED, 0)
-    for route in ROUTES:
-        results = list(compare(f"{route} ", documents[0][route], documents[1][route]))
-        differences = [result for result in results if result]
-        unexpected = 0
-        for difference in differences:
-            rule = next((rule for rule in INTENDED if rule.allows(difference.kind, difference.path)), None)
-            if rule:
-                counts[rule] += 1
-            else:
-                unexpected += 1
-                check(False, f"fields: {difference}")
-        rows.append([f"`{route}`", len(results) - len(differences), len(differences) - unexpected, unexpected])
-    note = "The status, the `X-Consul` headers and every field of the body, for the same four endpoints on two hosts."
-    table("Fields", note, ["Route", "Equal", "Intended differences", "Unexpected"], rows)
-    explained = [[rule.what, rule.why, count] for rule, count in counts.items()]
-    table("Intended differences", "Any other difference fails.", ["Difference", "Reason", "Fields"], explained)
+    note = "The status, the headers and every field of the body, for the same six endpoints on three hosts."
+    report("Fields", note, documents[0], documents[1], intended.HTTP)

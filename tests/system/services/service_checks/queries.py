@@ -14,6 +14,7 @@ NOERROR, NXDOMAIN = 0, 3
 @dataclass(frozen=True)
 class Response:
     status: int
+    # The names are spelled as the server sent them.
     headers: dict[str, str]
     text: str
 
@@ -28,8 +29,7 @@ def request(address: str, port: int, path: str, method: str = "GET", body: objec
     try:
         connection.request(method, path, None if body is None else json.dumps(body), {"Host": host} if host else {})
         response = connection.getresponse()
-        headers = {name.lower(): value for name, value in response.getheaders()}
-        return Response(response.status, headers, response.read().decode())
+        return Response(response.status, dict(response.getheaders()), response.read().decode())
     except http.client.HTTPException as error:
         raise OSError(f"invalid response to {path}: {error!r}") from error
     finally:
