@@ -20,6 +20,7 @@ def event(t, host="h1", **fields):
 
 EXECUTED = entry("execute", 1, call="c")
 SPLIT = entry("fault", 3, name="reinstall-alone", hosts=["h2"], voids=["one cluster"], began=1.5)
+KEPT = entry("write", 4, resource="lock", token=1, holder="restarted")
 STORED = entry("stored", 1, job="j", step=2)
 ENDED = entry("ended", 0, port=80)
 SEEN = entry("view", 1, epoch=7, view=3, up={"h1/1": 2})
@@ -29,6 +30,7 @@ CASES = [
     ("one holder", holds("h1", 1, 1, 3), holds("h2", 2, 4), holds("h2", 2, 2)),
     ("one holder", holds("h1", 1, 1, 5) + [SPLIT], holds("h2", 2, 2), holds("h2", 2, 4)),
     ("tokens increase", holds("h1", 9, 2) + [SPLIT], holds("h2", 10, 4), holds("h2", 8, 4)),
+    ("tokens increase", holds("h1", 1, 1) + holds("h2", 9, 2) + [SPLIT], [KEPT], [{**KEPT, "token": 2}]),
     ("tokens increase", holds("h1", 1, 1), holds("h2", 2, 2), holds("h2", 1, 2)),
     ("true outcomes", [entry("call", 2, call="c", outcome="not-done")], [], [EXECUTED]),
     ("true outcomes", [entry("call", 2, call="c", outcome="answered", answer="c")], [EXECUTED], []),

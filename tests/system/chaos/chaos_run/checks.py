@@ -30,6 +30,10 @@ class Tenure:
     first: float
     last: float
 
+    @property
+    def lease(self) -> tuple[str, str, int]:
+        return self.resource, self.host, self.token
+
     def __str__(self) -> str:
         return f"{self.host} with token {self.token}"
 
@@ -72,15 +76,19 @@ def check_holders(history: list[Entry]) -> Iterator[Violation]:
     faults = windows(history)
     latest: dict[str, Tenure] = {}
     highest: dict[str, Tenure] = {}
+    leases: set[tuple[str, str, int]] = set()
     for new in tenures(history):
         is_split = is_void("one cluster", faults, new.first, new.first)
         if (old := latest.get(new.resource)) and new.first < old.last and not is_split:
             detail = f"{new.resource}: {old} and {new} overlap for {min(old.last, new.last) - new.first:.2f} s"
             yield Violation(new.first, "one holder", detail)
-        # `muster shard` restarts a command with the same token, and long work records several tenures.
-        if (top := highest.get(new.resource)) and not is_split and (new.token, new.host) != (top.token, top.host):
-            if new.token <= top.token:
+        top = highest.get(new.resource)
+        if top and not is_split and new.token <= top.token:
+            # A lease has several tenures if its work is long or restarts, and a merge does not end it.
+            is_parallel = is_void("one cluster", faults, top.first, top.first) and new.lease in leases
+            if new.lease != top.lease and not is_parallel:
                 yield Violation(new.first, "tokens increase", f"{new.resource}: {new} follows {top}")
+        leases.add(new.lease)
         latest[new.resource] = max(old or new, new, key=lambda one: one.last)
         highest[new.resource] = max(top or new, new, key=lambda one: one.token)
 
