@@ -63,6 +63,8 @@ pub(crate) enum ToMembership {
     ReportChanges(Vec<VisibleState>),
     /// Tell a member that it has had a later instance than it knows: its clock was set back.
     NotifyLaterInstance(Name, Instance),
+    /// An operator has removed this member, so it is no longer expected back.
+    Dismiss(Name),
     /// Publish this voter id, unless this member is leaving already.
     SetVoter(VoterId),
     /// Publish this voter id as the last change before the leave message.

@@ -56,6 +56,8 @@ pub(crate) enum Output {
     Adopted(Box<Adopted>),
     /// Notify a voter that it once had a later instance number: its clock has been set back.
     LaterInstance { voter: Name, instance: Instance },
+    /// The removal that this member's operator asked for is committed.
+    Dismissed(Name),
     /// Announce this voter id, which is [`VoterId::NEVER`] while this member cannot vote.
     VoterId(VoterId),
     /// One more of the voters that take over from this member has learned of its appointment.

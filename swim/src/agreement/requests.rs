@@ -209,7 +209,12 @@ impl Replica {
             .filter(|(_, answer)| !waits(answer))
             .collect();
         for (ticket, answer) in ready {
-            self.requests.open.remove(&ticket);
+            if let Some(open) = self.requests.open.remove(&ticket)
+                && let (Question::Remove { name, .. }, Outcome::Removed(_)) =
+                    (open.question, &answer)
+            {
+                self.emit(Output::Dismissed(name));
+            }
             // Report this node's own view, which may be later than the one in the reply.
             let answer = match answer {
                 Outcome::Current(wanted) => Outcome::Current(view.max(wanted)),

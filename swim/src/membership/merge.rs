@@ -8,6 +8,7 @@ use super::{Context, Membership, Timer, notify_catalog, notify_coordinator, spre
 use crate::agreement::Input as ToReplica;
 use crate::effect::{Priority, ToDetection, ToGossip, ToParticipation, ToSync};
 use crate::event::UnreachableCause;
+use crate::history::Verdict;
 use crate::inbound;
 use crate::lifecycle::Lifecycle;
 use crate::limits;
@@ -193,6 +194,24 @@ impl Membership {
         spread(&name, priority, cx);
         self.report_change(id, before, cause, cx);
         self.prune_unrecorded_apps(id);
+    }
+
+    /// Spreads a leave message on behalf of a dead member. Its verdict stands, and it refutes the
+    /// message if it still runs.
+    pub(super) fn dismiss(&mut self, name: &Name, cx: &mut Context<'_>) {
+        let verdict = self
+            .info(name.as_str(), cx.agreed)
+            .and_then(|info| info.verdict);
+        let held = self
+            .table
+            .get(name.as_str())
+            .map(|member| &member.statement);
+        if let Some(held) = held.filter(|held| held.status == Status::Unreachable)
+            && verdict == Some(Verdict::Dead)
+        {
+            let (record, status) = (Arc::clone(&held.record), Status::Left);
+            self.merge(Statement { record, status }, None, cx);
+        }
     }
 
     /// A member has left the rings, on some of which this node had `watched` it.

@@ -108,6 +108,7 @@ impl Membership {
             ToMembership::NotifyLaterInstance(name, later) => {
                 self.notify_later_instance(&name, later, cx)
             }
+            ToMembership::Dismiss(name) => self.dismiss(&name, cx),
             ToMembership::SetVoter(_) if !self.stays(cx) => {}
             ToMembership::SetVoter(voter) | ToMembership::RestoreVoter(voter) => {
                 self.me.voter = voter;

@@ -10,13 +10,13 @@ use crate::agreement::{
 };
 use crate::config::{Config, ProtocolSettings};
 use crate::detection::ContactInfo;
-use crate::event::MemberInfo;
+use crate::event::{MemberInfo, State};
 use crate::history::{OpenCase, Roster, Standing};
 use crate::key_change::{KeyChange, KeyTicket};
 use crate::lifecycle::Lifecycle;
 use crate::links::LinkInfo;
 use crate::members::{
-    AppError, AppHealth, Apps, Attachment, Ending, Name, Profile, TagError, Tags,
+    AppError, AppHealth, Apps, Attachment, Ending, Name, Profile, Status, TagError, Tags,
 };
 use crate::participation::{Awaited, SeedError, SeedInfo};
 use crate::stats::Stats;
@@ -370,6 +370,24 @@ impl Node {
     /// Looks up a member by name. See the example of [`MemberInfo`].
     pub fn member(&self, name: &str) -> Option<MemberInfo> {
         self.membership.info(name, &self.replica)
+    }
+
+    /// Whether a member is unreachable or dead, and is expected back. It no longer is once it has
+    /// left, was [removed](Node::remove) by an operator, or is forgotten.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (node, _) = founder()?;
+    /// assert!(!node.is_missing("anna"));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn is_missing(&self, name: &str) -> bool {
+        let member = self.membership.table().get(name);
+        let member = member.filter(|member| member.statement.status != Status::Left);
+        member.is_some_and(|member| {
+            let state = self.membership.describe(member, &self.replica).state;
+            matches!(state, State::Unreachable | State::Dead)
+        })
     }
 
     /// The number of known members, including this node. See the example of

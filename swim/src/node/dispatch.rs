@@ -152,6 +152,7 @@ impl Node {
             Output::LaterInstance { voter, instance } => {
                 self.queue(ToMembership::NotifyLaterInstance(voter, instance))
             }
+            Output::Dismissed(name) => self.queue(ToMembership::Dismiss(name)),
             Output::VoterId(voter) => self.queue(ToMembership::SetVoter(voter)),
             Output::SuccessorInformed => self.queue(ToParticipation::ContinueLeaving),
             Output::Decides => {

@@ -6,6 +6,7 @@ use muster_swim::sim::{Cluster, Condition, Pid};
 use muster_swim::{Config, State, Stop};
 
 use crate::support::*;
+use crate::verdicts::agreed;
 
 fn leave_takes(cluster: &mut Cluster, pid: Pid) -> Duration {
     let since = cluster.now();
@@ -122,5 +123,32 @@ fn a_member_that_left_may_come_back() {
             Cluster::agrees,
         );
         cluster.check();
+    }
+}
+
+#[test]
+fn a_dead_member_is_missing_everywhere_until_an_operator_removes_it() {
+    for seed in seeds(0..10) {
+        let (mut cluster, mut pids) = agreed(seed, 8);
+        let victim = pids.remove(5);
+        let name = cluster.node(victim).identity().name;
+        let missed_by = |cluster: &Cluster| {
+            let misses = |pid: &&Pid| cluster.node(**pid).is_missing(name.as_str());
+            pids.iter().filter(misses).count()
+        };
+        let is_dead = |cluster: &Cluster| all_see_state(cluster, &pids, &[victim], State::Dead);
+        cluster.crash_host(victim);
+        must(&mut cluster, secs(30), "the verdict", is_dead);
+        cluster.run_for(secs(60));
+        assert_eq!(missed_by(&cluster), pids.len());
+        let since = cluster.now();
+        cluster.remove(pids[3], name.as_str(), false);
+        must(&mut cluster, secs(10), "nobody misses it", |cluster| {
+            missed_by(cluster) == 0
+        });
+        assert!(is_dead(&cluster));
+        for kind in ["member-dead", "member-left", "member-unreachable"] {
+            assert!(all_events(&cluster, kind, since).is_empty(), "{kind}");
+        }
     }
 }

@@ -200,6 +200,7 @@ impl Cluster {
                     self.set_instance(late.expect("one of the three"), instance.next());
                 }
                 Output::Send { .. }
+                | Output::Dismissed(_)
                 | Output::Ping { .. }
                 | Output::Save { .. }
                 | Output::Answered { .. }
