@@ -8,12 +8,12 @@ pub(crate) mod sample;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use muster_swim::{CatalogState, Endpoint, Listing, MemberInfo, Name, State, Tags};
+use muster_swim::{CatalogState, Endpoint, Listing, MemberInfo, Name, Node, State, Tags};
 use smol::channel::{Receiver, Sender, bounded};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -22,8 +22,13 @@ use xxhash_rust::xxh3::Xxh3;
 pub(crate) struct Directory {
     /// The channel is closed when the snapshot is replaced.
     current: Mutex<(Arc<Snapshot>, Sender<Infallible>)>,
+    /// Apart from the snapshot, because a change must not wake the blocking queries.
+    round_trips: Mutex<Arc<RoundTrips>>,
     pub(crate) counters: Counters,
 }
+
+/// The round-trip times that this member has measured.
+pub(crate) type RoundTrips = BTreeMap<Name, Duration>;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Snapshot {
@@ -32,6 +37,8 @@ pub(crate) struct Snapshot {
     services: BTreeMap<(String, String), Arc<ServiceEntry>>,
     /// Only if a listener needs them.
     pub(crate) members: Arc<BTreeMap<Name, MemberEntry>>,
+    /// The last endpoints of the members that are missing. Only monitoring shows them.
+    lost: Arc<BTreeMap<Name, Vec<Endpoint>>>,
     pub(crate) coordinator: Option<SocketAddr>,
     /// The index of the last change of any service. Indexes start at the instance number, so they
     /// grow across restarts.
@@ -42,7 +49,7 @@ pub(crate) struct Snapshot {
     replaced: Receiver<Infallible>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ServiceEntry {
     pub(crate) name: String,
     pub(crate) listing: Listing,
@@ -53,10 +60,21 @@ pub(crate) struct ServiceEntry {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct MemberEntry {
-    pub(crate) address: IpAddr,
+    pub(crate) addr: SocketAddr,
     pub(crate) tags: Tags,
+    pub(crate) presence: Presence,
+    pub(crate) is_voter: bool,
     /// Set once it has left or died. Its name resolves until then, in case it is restarting.
-    pub(crate) expires: Option<Instant>,
+    expires: Option<Instant>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Presence {
+    Up,
+    /// It is unreachable or dead, and expected back.
+    Missing,
+    /// It has left, or an operator has removed it.
+    Gone,
 }
 
 /// Counts events of one kind.
@@ -97,6 +115,7 @@ impl Directory {
             state: CatalogState::Synchronizing,
             services: BTreeMap::new(),
             members: Arc::default(),
+            lost: Arc::default(),
             coordinator: None,
             index: first_index,
             unknown_index: first_index,
@@ -105,12 +124,19 @@ impl Directory {
         };
         Directory {
             current: Mutex::new((Arc::new(snapshot), sender)),
+            round_trips: Mutex::default(),
             counters: Counters::default(),
         }
     }
 
     pub(crate) fn snapshot(&self) -> Arc<Snapshot> {
         Arc::clone(&self.lock().0)
+    }
+
+    pub(crate) fn round_trips(&self) -> MutexGuard<'_, Arc<RoundTrips>> {
+        self.round_trips
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits for a snapshot that `accepts` is true of.
@@ -165,29 +191,91 @@ impl Snapshot {
         self.services.insert(key, Arc::new(entry));
     }
 
-    /// Whether [`Snapshot::set_member`] would change anything.
-    pub(crate) fn differs_from(&self, member: &MemberInfo) -> bool {
-        match self.members.get(&member.name) {
-            Some(known) if has_ended(member) => known.expires.is_none(),
-            Some(known) => {
-                (known.address, &known.tags, known.expires)
-                    != (member.addr.ip(), &member.tags, None)
+    /// Call this before [`Snapshot::set_service`]. It keeps the endpoints that vanish from the
+    /// service because their member is missing.
+    pub(crate) fn keep_lost(&mut self, name: &str, listing: Option<&Listing>, node: &Node) {
+        let key = (name.to_ascii_lowercase(), name.to_owned());
+        let before = self
+            .services
+            .get(&key)
+            .map_or(&[][..], |entry| &entry.listing.endpoints);
+        let after = listing.map_or(&[][..], |listing| &listing.endpoints);
+        let stays = |old: &Endpoint| {
+            let order = |new: &Endpoint| (&new.member, &new.app).cmp(&(&old.member, &old.app));
+            after.binary_search_by(order).is_ok()
+        };
+        for old in before.iter().filter(|old| !stays(old)) {
+            if node.is_missing(old.member.as_str()) {
+                let mut lost = old.clone();
+                (lost.is_listed, lost.is_unreachable, lost.is_retained) = (false, true, false);
+                let kept = Arc::make_mut(&mut self.lost)
+                    .entry(old.member.clone())
+                    .or_default();
+                kept.retain(|earlier| earlier.app != lost.app);
+                kept.push(lost);
             }
-            None => !has_ended(member),
         }
     }
 
-    pub(crate) fn set_member(&mut self, member: &MemberInfo, grace: Duration) {
-        let (members, now) = (Arc::make_mut(&mut self.members), Instant::now());
-        let entry = MemberEntry {
-            address: member.addr.ip(),
-            tags: member.tags.clone(),
-            expires: has_ended(member).then(|| now + grace),
-        };
-        if entry.expires.is_some() {
-            members.retain(|_, entry| entry.resolves(now));
+    /// The members that have lost endpoints.
+    pub(crate) fn losers(&self) -> impl Iterator<Item = &Name> {
+        self.lost.keys()
+    }
+
+    pub(crate) fn lost(&self) -> impl Iterator<Item = &Endpoint> {
+        self.lost.values().flatten()
+    }
+
+    /// Drops the lost endpoints of a member that is no longer missing.
+    pub(crate) fn drop_lost(&mut self, member: &Name) {
+        for endpoint in Arc::make_mut(&mut self.lost)
+            .remove(member)
+            .unwrap_or_default()
+        {
+            let name = &endpoint.service.name;
+            self.index += 1;
+            match self
+                .services
+                .get_mut(&(name.to_ascii_lowercase(), name.clone()))
+            {
+                Some(entry) => Arc::make_mut(entry).index = self.index,
+                None => self.unknown_index = self.index,
+            }
         }
-        members.insert(member.name.clone(), entry);
+    }
+
+    /// The entry that a member should have, or `None` if it has that. Its name resolves for `grace`
+    /// after its end.
+    pub(crate) fn changed_member(
+        &self,
+        member: &MemberInfo,
+        node: &Node,
+        grace: Duration,
+    ) -> Option<MemberEntry> {
+        let (known, now) = (self.members.get(&member.name), Instant::now());
+        let has_ended = matches!(member.state, State::Left | State::Dead);
+        let expires = known.map_or(now, |known| known.expires.unwrap_or(now + grace));
+        let entry = MemberEntry {
+            addr: member.addr,
+            tags: member.tags.clone(),
+            presence: match (node.is_missing(member.name.as_str()), has_ended) {
+                (true, _) => Presence::Missing,
+                (false, true) => Presence::Gone,
+                (false, false) => Presence::Up,
+            },
+            is_voter: member.voter,
+            expires: has_ended.then_some(expires),
+        };
+        (known != Some(&entry)).then_some(entry)
+    }
+
+    /// Sets a member's entry, or forgets it.
+    pub(crate) fn set_member(&mut self, name: Name, entry: Option<MemberEntry>) {
+        let members = Arc::make_mut(&mut self.members);
+        match entry {
+            Some(entry) => members.insert(name, entry),
+            None => members.remove(&name),
+        };
         self.members_index += 1;
     }
 
@@ -257,8 +345,4 @@ pub(crate) fn endpoint_hash(endpoint: &Endpoint, salt: &str) -> u64 {
 /// 48 bits that change with the address, so that a cached address never belongs to a new ID.
 fn endpoint_id(endpoint: &Endpoint) -> u64 {
     endpoint_hash(endpoint, &endpoint.address().ip().to_string()) >> 16
-}
-
-fn has_ended(member: &MemberInfo) -> bool {
-    matches!(member.state, State::Left | State::Dead)
 }

@@ -17,7 +17,7 @@ use crate::api::Consul;
 use crate::clock::Clock;
 use crate::directory::{Directory, sample};
 use crate::dns::{Responder, Transport, Zone};
-use crate::service::{Origin, Probe, ServiceSpec};
+use crate::service::{HttpProbe, Origin, Probe, ServiceSpec};
 use crate::settings::{Flags, Problem, Settings, SettingsError};
 use crate::{api, cli};
 
@@ -45,6 +45,7 @@ fn dns_query(query: &[u8], transport: Transport, directory: &Arc<Directory>) {
         domain: "muster".to_owned(),
         cluster: "prod".to_owned(),
         ttl: 0,
+        server: [127, 0, 0, 1].into(),
     };
     let responder = Responder {
         zone,
@@ -54,7 +55,7 @@ fn dns_query(query: &[u8], transport: Transport, directory: &Arc<Directory>) {
         return;
     };
     assert_eq!(response[..2], query[..2], "the ID is echoed");
-    assert!(transport == Transport::Tcp || response.len() <= 1232);
+    assert!(transport == Transport::Tcp || response.len() <= 65_507);
     assert_eq!(responder.respond(&response, transport), None);
     let message = domain::base::Message::from_octets(response).expect("a header");
     assert!(message.iter().all(|record| record.is_ok()));
@@ -69,12 +70,15 @@ fn consul_request(target: &[u8], directory: &Arc<Directory>) {
     };
     let consul = Consul {
         identity: sample::identity(),
+        confirmations: smol::channel::bounded(1).0,
         hosts: Vec::new(),
         directory: Arc::clone(directory),
     };
     // A blocking query has no response yet.
     let response = block_on(poll_once(consul.respond(&request.into_parts().0)));
-    if let Some(response) = response.filter(|response| response.status().is_success()) {
+    if let Some(response) = response.filter(|response| {
+        response.status().is_success() && response.headers()["content-type"] == "application/json"
+    }) {
         let Ok(body) = block_on(response.into_body().collect());
         serde_json::from_slice::<serde_json::Value>(&body.to_bytes()).expect("valid JSON");
     }
@@ -85,7 +89,7 @@ fn registration(body: &[u8]) {
     match ServiceSpec::parse("web", &fields, Origin::Api) {
         Ok(Some(spec)) => {
             assert!(spec.pid_file.is_none() && !matches!(spec.check.probe, Some(Probe::Exec(_))));
-            if let Some(Probe::Http(path)) = &spec.check.probe {
+            if let Some(Probe::Http(HttpProbe { path, .. })) = &spec.check.probe {
                 assert!(path.bytes().all(|byte| byte.is_ascii_graphic()), "{path:?}");
             }
         }

@@ -3,7 +3,7 @@
 
 readonly DEPLOY_PACKAGES=(ip:iproute2 curl:curl prometheus:prometheus haproxy:haproxy nginx:nginx-light
     dig:bind9-dnsutils dnsmasq:dnsmasq-base mount:mount systemd-analyze:systemd python3:python3)
-readonly UNIT_PACKAGES=(python3:python3 nginx:nginx-light redis-server:redis-server curl:curl)
+readonly UNIT_PACKAGES=(python3:python3 nginx:nginx-light redis-server:redis-server curl:curl openssl:openssl)
 readonly FFI_PACKAGES=(g++:g++ clang:clang pkg-config:pkg-config cmake:cmake curl:curl nm:binutils)
 readonly BINDINGS_PACKAGES=(redis-server:redis-server pg_ctlcluster:postgresql curl:curl jq:jq node:nodejs npm:npm python3:python3
     ip:iproute2 nsenter:util-linux)

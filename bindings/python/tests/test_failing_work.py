@@ -88,7 +88,7 @@ def test_a_moved_lock_is_renewed_until_its_holder_has_stopped(sidecar: Sidecar) 
     standby.result().close()
 
 
-@pytest.mark.parametrize("seconds", [0, -1, float("nan"), "10"])
+@pytest.mark.parametrize("seconds", [0, -1, float("nan"), "10", True])
 def test_a_deadline_that_makes_no_sense_is_refused(sidecar: Sidecar, seconds: Any) -> None:
     with pytest.raises(muster.UsageError, match="progress_timeout"):
         sidecar.client().lock("db", progress_timeout=seconds)

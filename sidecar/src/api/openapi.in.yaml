@@ -929,7 +929,7 @@ paths:
           schema: *name
         timeout:
           description: When the lock is revoked from a holder that has not released it, up to `1h`. The default is `30s`.
-          schema: *duration
+          schema: { type: string, pattern: '^([0-9]{1,6}ms|[0-9]{1,3}s|[1-5]?[0-9]m|1h)$' }
       responses:
         202:
           description: The move has begun. The response is the lock as it was.

@@ -17,6 +17,7 @@ mod doctor;
 mod drain;
 mod explain;
 mod health;
+mod http_check;
 mod join;
 mod keys;
 mod ledger;

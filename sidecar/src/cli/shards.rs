@@ -156,6 +156,16 @@ fn table_lines(group: &ShardTable, style: Style) -> Vec<String> {
     };
     lines.extend(unsettled.into_iter().map(line));
     lines.extend(failure_lines(&group.failing, SystemTime::now()));
+    let held_back = group
+        .workers
+        .iter()
+        .filter(|worker| &*worker.state == "crash-loop");
+    lines.extend(held_back.map(|worker| {
+        printable(&format!(
+            "Held back: {} ({}), because it or its work kept failing; its log has the reason",
+            worker.name, worker.member
+        ))
+    }));
     lines
 }
 

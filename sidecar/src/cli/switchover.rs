@@ -46,6 +46,12 @@ pub(super) async fn move_lock(
             Ok(lock) if lock.past.first().map(|past| past.token) > before.token => {
                 return Ok((before, lock));
             }
+            Ok(lock) if lock.token.is_none() && lock.waiting == 0 && !lock.past.is_empty() => {
+                return Err(Failure::Message(format!(
+                    "{shown} is free, because its waiter went away while the holder stopped; start \
+                     a candidate again"
+                )));
+            }
             Ok(_) if is_late => {
                 return Err(Failure::Message(format!(
                     "{shown} has no new holder after {}; see `muster explain --lock`",

@@ -48,7 +48,9 @@ impl Sockets {
         });
         let dns = self.dns.map(|listener| {
             tracing::info!(addr = %listener.addr, domain = settings.dns_domain, "dns-started");
+            let bound = Some(listener.addr.ip()).filter(|ip| !ip.is_unspecified());
             let zone = Zone {
+                server: bound.unwrap_or_else(|| handle.read(|node| node.identity().addr.ip())),
                 domain: settings.dns_domain.clone(),
                 cluster: settings.cluster.to_string(),
                 ttl: u32::try_from(settings.dns_ttl.as_secs()).unwrap_or(u32::MAX),
@@ -59,6 +61,7 @@ impl Sockets {
             tracing::info!(addr = %listener.addr(), "consul-http-started");
             let consul = Consul {
                 identity: handle.read(|node| node.identity()),
+                confirmations: handle.confirm_views(),
                 hosts: settings.http_hosts.clone(),
                 directory: Arc::clone(handle.directory()),
             };

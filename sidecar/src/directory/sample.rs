@@ -50,7 +50,8 @@ pub(crate) fn directory(services: &[(&str, u32)]) -> Arc<Directory> {
     let directory = Directory::new(1);
     directory.update(|snapshot| {
         snapshot.state = CatalogState::Complete;
-        snapshot.set_member(&member, Duration::ZERO);
+        let entry = snapshot.changed_member(&member, &node, Duration::ZERO);
+        snapshot.set_member(member.name.clone(), entry);
         for (name, count) in services {
             let mut listing = model.clone();
             listing.endpoints = (0..=*count).map(|number| endpoint(name, number)).collect();

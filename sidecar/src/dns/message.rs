@@ -6,13 +6,17 @@ use std::sync::Arc;
 use domain::base::iana::{Class, Opcode, OptRcode, Rcode, Rtype};
 use domain::base::message_builder::{PushError, StaticCompressor};
 use domain::base::{Header, Message, MessageBuilder, Name, Question, Serial, ToName, Ttl};
-use domain::rdata::{A, Aaaa, AllRecordData, Soa, Srv};
+use domain::rdata::{A, Aaaa, AllRecordData, Ns, Ptr, Soa, Srv, Txt};
+use muster_swim::Tags;
 
-use super::zone::{Found, ID_DIGITS, Zone};
+use super::zone::{Found, ID_DIGITS, SERVER, Zone};
 use crate::directory::Directory;
 
-/// The size of a UDP response without EDNS, and the most with it (DNS Flag Day 2020).
+/// The size of a UDP response without EDNS, and the most that a datagram holds.
 const UDP_BYTES: u16 = 512;
+const DATAGRAM_BYTES: u16 = 65_507;
+
+/// The size of the queries that this server asks for (DNS Flag Day 2020).
 const EDNS_BYTES: u16 = 1232;
 
 /// The size of an OPT record without options.
@@ -38,29 +42,27 @@ struct Query {
     header: Header,
     /// `None` unless there is exactly one valid question.
     question: Option<Question<OwnedName>>,
-    /// The version and the UDP size, if the query uses EDNS.
-    edns: Option<(u8, u16)>,
+    edns: Option<Edns>,
+}
+
+#[derive(Clone, Copy)]
+struct Edns {
+    version: u8,
+    /// The largest datagram that the client accepts.
+    bytes: u16,
+    /// The DO bit, which a response repeats (RFC 3225).
+    is_dnssec_ok: bool,
 }
 
 #[derive(Default)]
 struct Reply {
+    is_authoritative: bool,
     /// The records of the queried name.
     answers: Vec<Data>,
-    /// The addresses of the SRV targets.
+    /// The addresses of the targets of SRV and NS records.
     additional: Vec<(OwnedName, Data)>,
     /// Set for a negative answer.
     soa: Option<Data>,
-}
-
-/// How much of a reply is written.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Extent {
-    Whole,
-    WithoutAdditional,
-    /// As many answers as fit.
-    Subset,
-    /// No records, and the flag that makes the client use TCP.
-    Truncated,
 }
 
 impl Responder {
@@ -68,22 +70,8 @@ impl Responder {
     pub(crate) fn respond(&self, input: &[u8], transport: Transport) -> Option<Vec<u8>> {
         let query = Query::parse(input)?;
         let (rcode, reply) = self.reply(&query);
-        let counters = &self.directory.counters;
-        counters.dns[usize::from(rcode.to_int())].increment();
-        let (limit, last_resort, counter) = match (transport, query.edns) {
-            (Transport::Tcp, _) => (u16::MAX, Extent::Subset, &counters.dns_subsets),
-            (Transport::Udp, edns) => {
-                let size = edns.map_or(UDP_BYTES, |(_, size)| size.clamp(UDP_BYTES, EDNS_BYTES));
-                (size, Extent::Truncated, &counters.dns_truncated)
-            }
-        };
-        let write = |extent| self.write(&query, (rcode, &reply), extent, limit).ok();
-        write(Extent::Whole)
-            .or_else(|| write(Extent::WithoutAdditional))
-            .or_else(|| {
-                counter.increment();
-                write(last_resort)
-            })
+        self.directory.counters.dns[usize::from(rcode.to_int())].increment();
+        self.write(&query, (rcode, &reply), transport).ok()
     }
 
     fn reply(&self, query: &Query) -> (Rcode, Reply) {
@@ -111,27 +99,52 @@ impl Responder {
             &snapshot,
         );
         let is_empty = found == Found::Unknown || found == Found::Service(Vec::new());
+        let asks_for = |wanted| kind == wanted || kind == Rtype::ANY;
         let (mut rcode, mut reply) = (Rcode::NOERROR, Reply::default());
+        reply.is_authoritative = true;
         match found {
             Found::Outside => return refused(Rcode::REFUSED),
+            // A resolver that cannot prime the zone avoids its server for a while.
+            Found::Apex => {
+                reply
+                    .answers
+                    .extend(asks_for(Rtype::SOA).then(|| self.soa()));
+                if asks_for(Rtype::NS) {
+                    reply.answers.push(Ns::new(self.server()).into());
+                    reply
+                        .additional
+                        .push((self.server(), address(self.zone.server)));
+                }
+            }
+            Found::Fixed(address) => reply.answers = addresses(vec![address], kind),
             _ if snapshot.refusal(is_empty).is_some() => return refused(Rcode::SERVFAIL),
             Found::Unknown => rcode = Rcode::NXDOMAIN,
-            Found::Apex if kind == Rtype::SOA => reply.answers.push(self.soa()),
-            Found::Apex | Found::Branch => {}
-            Found::Host(address) => reply.answers = addresses(vec![address], kind),
-            Found::Service(endpoints) if kind == Rtype::SRV => reply = self.locations(endpoints),
+            Found::Branch => {}
+            Found::Host(address, tags) => {
+                reply.answers = addresses(vec![address], kind);
+                reply
+                    .answers
+                    .extend(texts(&tags).take_while(|_| asks_for(Rtype::TXT)));
+            }
+            Found::Service(endpoints) if kind == Rtype::SRV => self.locate(endpoints, &mut reply),
             Found::Service(endpoints) => {
                 reply.answers =
                     addresses(endpoints.iter().map(|(_, addr)| addr.ip()).collect(), kind);
             }
+            // This zone's SOA does not belong into an answer about another.
+            Found::Reverse(prefix) => {
+                let name = Name::from_chars(prefix.chars().chain(self.zone.domain.chars()));
+                let name = name.ok().filter(|_| asks_for(Rtype::PTR));
+                reply.answers.extend(name.map(|name| Ptr::new(name).into()));
+                return (rcode, reply);
+            }
         }
-        fastrand::shuffle(&mut reply.answers);
         reply.soa = reply.answers.is_empty().then(|| self.soa());
         (rcode, reply)
     }
 
-    fn locations(&self, endpoints: Vec<(u64, SocketAddr)>) -> Reply {
-        let mut reply = Reply::default();
+    fn locate(&self, mut endpoints: Vec<(u64, SocketAddr)>, reply: &mut Reply) {
+        fastrand::shuffle(&mut endpoints);
         for (id, addr) in endpoints {
             let target = self.name(&format!("{id:0ID_DIGITS$x}.endpoint."));
             reply
@@ -139,14 +152,17 @@ impl Responder {
                 .push(Srv::new(1, 1, addr.port(), target.clone()).into());
             reply.additional.push((target, address(addr.ip())));
         }
-        reply
+    }
+
+    fn server(&self) -> OwnedName {
+        self.name(&format!("{SERVER}."))
     }
 
     fn soa(&self) -> Data {
         let [refresh, retry, expire, minimum] =
             [3600, 600, 86_400, self.zone.ttl].map(Ttl::from_secs);
         Soa::new(
-            self.name(""),
+            self.server(),
             self.name("hostmaster."),
             Serial(1),
             refresh,
@@ -163,14 +179,24 @@ impl Responder {
         name.expect("the settings limit the domain's length")
     }
 
-    /// Fails if the response would be longer than `limit`.
+    /// Writes as many whole records as fit.
     fn write(
         &self,
         query: &Query,
         (rcode, reply): (Rcode, &Reply),
-        extent: Extent,
-        limit: u16,
+        transport: Transport,
     ) -> Result<Vec<u8>, PushError> {
+        let counters = &self.directory.counters;
+        let (limit, incomplete) = match (transport, query.edns) {
+            (Transport::Tcp, _) => (u16::MAX, &counters.dns_subsets),
+            (Transport::Udp, edns) => {
+                let size = edns.map_or(UDP_BYTES, |edns| edns.bytes);
+                (
+                    size.clamp(UDP_BYTES, DATAGRAM_BYTES),
+                    &counters.dns_truncated,
+                )
+            }
+        };
         let target = StaticCompressor::new(Vec::with_capacity(UDP_BYTES.into()));
         let mut message = MessageBuilder::from_target(target).expect("a vector has no limit");
         // The builder's limit is exclusive.
@@ -181,8 +207,8 @@ impl Responder {
         header.set_qr(true);
         header.set_opcode(query.header.opcode());
         header.set_rd(query.header.rd());
-        header.set_aa(!reply.answers.is_empty() || reply.soa.is_some());
-        header.set_tc(extent == Extent::Truncated);
+        header.set_cd(query.header.cd());
+        header.set_aa(reply.is_authoritative);
         header.set_rcode(rcode);
         let mut questions = message.question();
         query
@@ -190,31 +216,33 @@ impl Responder {
             .iter()
             .try_for_each(|question| questions.push(question))?;
         let (mut answers, ttl) = (questions.answer(), self.zone.ttl);
-        if let Some(question) = query
-            .question
-            .as_ref()
-            .filter(|_| extent != Extent::Truncated)
-        {
-            let pushed = reply
+        let mut is_whole = query.question.iter().all(|question| {
+            let mut records = reply
                 .answers
                 .iter()
-                .try_for_each(|data| answers.push((question.qname(), ttl, data)));
-            if extent != Extent::Subset {
-                pushed?;
-            }
-        }
+                .map(|data| (question.qname(), ttl, data));
+            records.all(|record| answers.push(record).is_ok())
+        });
         let mut authority = answers.authority();
-        if let Some(soa) = reply.soa.as_ref().filter(|_| extent != Extent::Truncated) {
-            authority.push((self.name(""), ttl, soa))?;
+        if let Some(soa) = &reply.soa {
+            is_whole &= authority.push((self.name(""), ttl, soa)).is_ok();
         }
         let mut additional = authority.additional();
-        for (name, data) in reply.additional.iter().filter(|_| extent == Extent::Whole) {
-            additional.push((name, ttl, data))?;
+        // A client can ask for the addresses that do not fit.
+        for (name, data) in reply.additional.iter().take_while(|_| is_whole) {
+            if additional.push((name, ttl, data)).is_err() {
+                break;
+            }
         }
-        if query.edns.is_some() {
+        if !is_whole {
+            incomplete.increment();
+            additional.header_mut().set_tc(transport == Transport::Udp);
+        }
+        if let Some(edns) = query.edns {
             additional.set_push_limit(limit);
             additional.opt(|opt| {
                 opt.set_udp_payload_size(EDNS_BYTES);
+                opt.set_dnssec_ok(edns.is_dnssec_ok);
                 if query.has_unknown_edns() {
                     opt.set_rcode(OptRcode::BADVERS);
                 }
@@ -236,24 +264,27 @@ impl Query {
             header: message.header(),
             question: question
                 .map(|asked| Question::new(asked.qname().to_name(), asked.qtype(), asked.qclass())),
-            edns: message
-                .opt()
-                .map(|opt| (opt.version(), opt.udp_payload_size())),
+            edns: message.opt().map(|opt| Edns {
+                version: opt.version(),
+                bytes: opt.udp_payload_size(),
+                is_dnssec_ok: opt.dnssec_ok(),
+            }),
         })
     }
 
     fn has_unknown_edns(&self) -> bool {
-        self.edns.is_some_and(|(version, _)| version > 0)
+        self.edns.is_some_and(|edns| edns.version > 0)
     }
 }
 
-/// The records of the queried type, without duplicates.
+/// The records of the queried type, shuffled and without duplicates.
 fn addresses(mut all: Vec<IpAddr>, kind: Rtype) -> Vec<Data> {
     all.retain(|ip| {
         kind == Rtype::ANY || kind == if ip.is_ipv4() { Rtype::A } else { Rtype::AAAA }
     });
     all.sort_unstable();
     all.dedup();
+    fastrand::shuffle(&mut all);
     all.into_iter().map(address).collect()
 }
 
@@ -262,4 +293,10 @@ fn address(ip: IpAddr) -> Data {
         IpAddr::V4(ip) => A::new(ip).into(),
         IpAddr::V6(ip) => Aaaa::new(ip).into(),
     }
+}
+
+/// One record `KEY=VALUE` for each tag (RFC 1464).
+fn texts(tags: &Tags) -> impl Iterator<Item = Data> {
+    let text = |(key, value)| Txt::build_from_slice(format!("{key}={value}").as_bytes()).ok();
+    tags.iter().filter_map(text).map(Data::Txt)
 }

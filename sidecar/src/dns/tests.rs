@@ -15,6 +15,7 @@ fn responder(services: &[(&str, u32)]) -> Responder {
         domain: "muster".to_owned(),
         cluster: "prod".to_owned(),
         ttl: 7,
+        server: [192, 0, 2, 53].into(),
     };
     Responder {
         zone,
@@ -81,7 +82,16 @@ fn answers(response: &Response) -> Vec<String> {
 #[test]
 fn every_form_of_a_name_gets_the_listed_endpoints_in_the_case_of_the_query() {
     let responder = responder(&[("Web", 2)]);
-    let forms: [(&str, &[&str]); 5] = [
+    let forms: [(&str, &[&str]); 11] = [
+        ("v1.2.web.service.prod.dc.muster", &["10.0.0.1"]),
+        (
+            "v1.2.web.service.default.ns.default.ap.prod.dc.muster",
+            &["10.0.0.1"],
+        ),
+        ("_web._tcp.muster", &["10.0.0.1", "10.0.0.2"]),
+        ("_web._tcp.prod.muster", &["10.0.0.1", "10.0.0.2"]),
+        ("db1.example.org.node.default.ap.muster", &["10.9.9.9"]),
+        ("C000020a.addr.prod.muster", &["192.0.2.10"]),
         ("web.service.muster", &["10.0.0.1", "10.0.0.2"]),
         ("wEB.Service.PROD.muster", &["10.0.0.1", "10.0.0.2"]),
         ("v1.2.web.service.muster", &["10.0.0.1"]),
@@ -127,6 +137,13 @@ fn only_unknown_names_get_nxdomain_and_negative_answers_have_an_soa() {
         ("example.org.node.muster", Rtype::A, Rcode::NOERROR),
         ("prod.muster", Rtype::A, Rcode::NOERROR),
         ("muster", Rtype::A, Rcode::NOERROR),
+        ("_tcp.muster", Rtype::A, Rcode::NOERROR),
+        ("dc.muster", Rtype::A, Rcode::NOERROR),
+        ("ns.default.ap.prod.dc.muster", Rtype::A, Rcode::NOERROR),
+        ("web.service.test.dc.muster", Rtype::A, Rcode::NXDOMAIN),
+        ("web.service.other.ns.muster", Rtype::A, Rcode::NXDOMAIN),
+        ("_wbe._tcp.muster", Rtype::SRV, Rcode::NXDOMAIN),
+        ("c00002.addr.muster", Rtype::A, Rcode::NXDOMAIN),
         ("wbe.service.muster", Rtype::A, Rcode::NXDOMAIN),
         ("db2.node.muster", Rtype::A, Rcode::NXDOMAIN),
         ("000000000000.endpoint.muster", Rtype::A, Rcode::NXDOMAIN),
@@ -148,15 +165,16 @@ fn only_unknown_names_get_nxdomain_and_negative_answers_have_an_soa() {
 }
 
 #[test]
-fn an_answer_that_does_not_fit_loses_its_additional_records_and_then_needs_tcp() {
+fn an_answer_has_as_many_whole_records_as_fit() {
     let responder = responder(&[("few", 4), ("some", 9), ("many", 100), ("huge", 2000)]);
     // The number of answers and of additional records, and the TC flag.
     let cases = [
         ("few", None, Transport::Udp, (4, 4, false)),
-        ("some", None, Transport::Udp, (9, 0, false)),
+        ("some", None, Transport::Udp, (9, 2, false)),
         ("some", Some(1232), Transport::Udp, (9, 10, false)),
-        ("many", None, Transport::Udp, (0, 0, true)),
-        ("many", Some(u16::MAX), Transport::Udp, (0, 1, true)),
+        ("many", None, Transport::Udp, (10, 0, true)),
+        ("many", Some(1232), Transport::Udp, (24, 1, true)),
+        ("many", Some(u16::MAX), Transport::Udp, (100, 101, false)),
         ("many", None, Transport::Tcp, (100, 100, false)),
     ];
     for (service, edns, transport, expected) in cases {
@@ -181,6 +199,54 @@ fn an_answer_that_does_not_fit_loses_its_additional_records_and_then_needs_tcp()
     );
     assert!((1000..2000).contains(&answers(&subset).len()));
     assert_eq!(counters.dns_subsets.get(), 1);
+}
+
+#[test]
+fn the_zone_names_its_server_even_before_the_agent_has_synchronized() {
+    let responder = responder(&[]);
+    responder
+        .directory
+        .update(|snapshot| snapshot.state = CatalogState::Synchronizing);
+    let servers = ask(&responder, "muster", Rtype::NS);
+    assert!(servers.header().aa());
+    assert_eq!(answers(&servers), ["muster 7 ns.muster."]);
+    assert_eq!(records(&servers, 2), ["ns.muster 7 192.0.2.53"]);
+    assert_eq!(
+        answers(&ask(&responder, "ns.muster", Rtype::A)),
+        records(&servers, 2)
+    );
+    let soa = answers(&ask(&responder, "muster", Rtype::SOA)).concat();
+    assert!(
+        soa.starts_with("muster 7 ns.muster. hostmaster.muster."),
+        "{soa}"
+    );
+}
+
+#[test]
+fn members_have_their_tags_and_known_addresses_have_names() {
+    let responder = responder(&[("web", 1)]);
+    let cases = [
+        ("db1.example.org.node.muster", Rtype::TXT, "\"zone=west\""),
+        (
+            "9.9.9.10.in-addr.arpa",
+            Rtype::PTR,
+            "db1.Example.org.node.muster.",
+        ),
+        ("1.0.0.10.in-addr.arpa", Rtype::PTR, "web.service.muster."),
+        (
+            "20010db8000000000000000000000001.addr.muster",
+            Rtype::AAAA,
+            "2001:db8::1",
+        ),
+    ];
+    for (name, kind, data) in cases {
+        assert_eq!(
+            answers(&ask(&responder, name, kind)),
+            [format!("{name} 7 {data}")]
+        );
+    }
+    let unknown = ask(&responder, "2.0.0.10.in-addr.arpa", Rtype::PTR);
+    assert_eq!(unknown.header().rcode(), Rcode::REFUSED);
 }
 
 #[test]

@@ -1,12 +1,17 @@
 //! What the names in the zone mean.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Instant;
+
+use muster_swim::Tags;
 
 use crate::directory::{Snapshot, has_tags};
 
-/// The labels directly below the domain.
-const KINDS: [&str; 3] = ["service", "node", "endpoint"];
+/// The labels that only have names below them.
+const BRANCHES: [&str; 7] = ["service", "node", "endpoint", "addr", "dc", "ns", "ap"];
+
+/// The label of the name server.
+pub(super) const SERVER: &str = "ns";
 
 /// The length of an endpoint's label.
 pub(super) const ID_DIGITS: usize = 12;
@@ -19,6 +24,8 @@ pub(crate) struct Zone {
     /// The cluster's name, which may precede the domain as a datacenter does in Consul.
     pub(crate) cluster: String,
     pub(crate) ttl: u32,
+    /// The address of this name server.
+    pub(crate) server: IpAddr,
 }
 
 /// The result of looking up a name.
@@ -31,36 +38,52 @@ pub(super) enum Found {
     Apex,
     /// It only has names below it.
     Branch,
-    Host(IpAddr),
+    /// An address that does not depend on the directory.
+    Fixed(IpAddr),
+    Host(IpAddr, Tags),
     /// The ID and address of each listed endpoint.
     Service(Vec<(u64, SocketAddr)>),
+    /// The name of an address, without the domain but with a final dot.
+    Reverse(String),
 }
 
 impl Zone {
     /// Looks up a name, given as its labels in lower case.
     pub(super) fn find(&self, labels: &[&str], snapshot: &Snapshot) -> Found {
-        let mut labels = labels;
+        let mut below = labels;
         for expected in self.domain.rsplit('.') {
-            match labels.split_last() {
-                Some((last, rest)) if *last == expected => labels = rest,
-                Some(_) | None => return Found::Outside,
+            match below.split_last() {
+                Some((last, rest)) if *last == expected => below = rest,
+                Some(_) | None => return reverse(labels, snapshot).unwrap_or(Found::Outside),
             }
         }
-        let labels = match labels {
-            [] => return Found::Apex,
-            [rest @ .., last]
-                if !KINDS.contains(last) && last.eq_ignore_ascii_case(&self.cluster) =>
-            {
-                rest
-            }
-            all => all,
-        };
+        match below {
+            [] => Found::Apex,
+            [SERVER] => Found::Fixed(self.server),
+            _ => self.find_below(below, snapshot),
+        }
+    }
+
+    /// Consul's labels for a datacenter, a namespace and a partition may precede the domain.
+    fn find_below(&self, labels: &[&str], snapshot: &Snapshot) -> Found {
+        let is_cluster = |label: &str| label.eq_ignore_ascii_case(&self.cluster);
         match labels {
             [] => Found::Branch,
-            [kind] if KINDS.contains(kind) => Found::Branch,
+            [label] if BRANCHES.contains(label) => Found::Branch,
             [name @ .., "service"] => service(name, snapshot),
             [name @ .., "node"] => member(&name.join("."), snapshot),
-            [id, "endpoint"] => endpoint(id, snapshot).map_or(Found::Unknown, Found::Host),
+            [id, "endpoint"] => endpoint(id, snapshot).map_or(Found::Unknown, |address| {
+                Found::Host(address, Tags::default())
+            }),
+            [digits, "addr"] => from_hex(digits).map_or(Found::Unknown, Found::Fixed),
+            [rest @ .., name, "dc"] if is_cluster(name) => self.find_below(rest, snapshot),
+            [rest @ .., "default", "ns" | "ap"] => self.find_below(rest, snapshot),
+            [rest @ .., name] if is_cluster(name) || *name == "default" => {
+                self.find_below(rest, snapshot)
+            }
+            [_] | [_, _] if labels.iter().all(|label| label.starts_with('_')) => {
+                service(labels, snapshot)
+            }
             _ => Found::Unknown,
         }
     }
@@ -113,7 +136,7 @@ fn member(name: &str, snapshot: &Snapshot) -> Found {
             .map(|at| known.split_at(at))
         {
             Some((_, end)) if !end.eq_ignore_ascii_case(name.as_bytes()) => {}
-            Some(([], _)) => return Found::Host(entry.address),
+            Some(([], _)) => return Found::Host(entry.addr.ip(), entry.tags.clone()),
             Some(([.., b'.'], _)) => found = Found::Branch,
             Some(_) | None => {}
         }
@@ -129,4 +152,36 @@ fn endpoint(label: &str, snapshot: &Snapshot) -> Option<IpAddr> {
         let at = entry.ids.iter().position(|known| *known == id)?;
         Some(entry.listing.endpoints[at].address().ip())
     })
+}
+
+fn from_hex(digits: &str) -> Option<IpAddr> {
+    let is_hex = digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let bits = u128::from_str_radix(digits, 16).ok().filter(|_| is_hex)?;
+    match digits.len() {
+        8 => Some(Ipv4Addr::from_bits(bits.try_into().ok()?).into()),
+        32 => Some(Ipv6Addr::from_bits(bits).into()),
+        _ => None,
+    }
+}
+
+/// The member that has the address which this name spells, or else a service that has it.
+fn reverse(labels: &[&str], snapshot: &Snapshot) -> Option<Found> {
+    let address: IpAddr = match labels {
+        [d, c, b, a, "in-addr", "arpa"] => IpAddr::V4(format!("{a}.{b}.{c}.{d}").parse().ok()?),
+        [digits @ .., "ip6", "arpa"] if digits.len() == 32 => {
+            from_hex(&digits.iter().rev().copied().collect::<String>())?
+        }
+        _ => return None,
+    };
+    let now = Instant::now();
+    let mut members = snapshot.members.iter();
+    let member = members.find(|(_, entry)| entry.addr.ip() == address && entry.resolves(now));
+    let name = member.map(|(name, _)| format!("{name}.node.")).or_else(|| {
+        let mut all = snapshot
+            .services()
+            .flat_map(|entry| &entry.listing.endpoints);
+        let endpoint = all.find(|endpoint| endpoint.service.address == Some(address))?;
+        Some(format!("{}.service.", endpoint.service.name))
+    });
+    name.map(Found::Reverse)
 }

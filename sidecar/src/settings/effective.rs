@@ -9,7 +9,7 @@ use toml::Value;
 use super::layer::Given;
 use super::table::Form;
 use super::{Place, Setting, Settings, TABLE};
-use crate::service::{Probe, ServiceSpec};
+use crate::service::{HttpProbe, Probe, ServiceSpec, Trust};
 
 /// One setting, or one tag.
 pub(crate) struct Effective {
@@ -102,6 +102,26 @@ impl Settings {
     }
 }
 
+fn http_fields(probe: &HttpProbe, target: Option<String>) -> Vec<(&'static str, Value)> {
+    let start = match (&probe.tls, target) {
+        (None, None) => String::new(),
+        (Some(_), None) => "https:".to_owned(),
+        (None, Some(target)) => format!("http://{target}"),
+        (Some(_), Some(target)) => format!("https://{target}"),
+    };
+    let mut fields = vec![("http", (start + &probe.path).into())];
+    if !probe.headers.is_empty() {
+        fields.push(("headers", probe.headers.clone().into()));
+    }
+    fields.extend(match &probe.tls {
+        None | Some(Trust::System) => None,
+        Some(Trust::Pem(text)) => Some(("ca", text.as_str().into())),
+        Some(Trust::File(path)) => Some(("ca_file", path.display().to_string().into())),
+        Some(Trust::Any) => Some(("insecure", true.into())),
+    });
+    fields
+}
+
 /// A definition with all of its defaults filled in.
 fn service_table(spec: &ServiceSpec) -> toml::Table {
     let ServiceSpec {
@@ -110,20 +130,18 @@ fn service_table(spec: &ServiceSpec) -> toml::Table {
         check,
         pid_file,
     } = spec;
-    let target = check.address.map(|ip| SocketAddr::new(ip, check.port));
-    let probe: (&str, Value) = match (&check.probe, target) {
-        (None, _) => ("tcp", false.into()),
-        (Some(Probe::Tcp), None) => ("tcp", true.into()),
-        (Some(Probe::Tcp), Some(target)) => ("tcp", target.to_string().into()),
-        (Some(Probe::Http(path)), None) => ("http", path.as_str().into()),
-        (Some(Probe::Http(path)), Some(target)) => {
-            ("http", format!("http://{target}{path}").into())
-        }
-        (Some(Probe::Exec(command)), _) => ("exec", command.clone().into()),
+    let target = check
+        .host
+        .as_ref()
+        .map(|host| format!("{host}:{}", check.port));
+    let probe: Vec<(&str, Value)> = match (&check.probe, target) {
+        (None, _) => vec![("tcp", false.into())],
+        (Some(Probe::Tcp), target) => vec![("tcp", target.map_or(true.into(), Value::from))],
+        (Some(Probe::Http(probe)), target) => http_fields(probe, target),
+        (Some(Probe::Exec(command)), _) => vec![("exec", command.clone().into())],
     };
     let duration = |time| humantime::format_duration(time).to_string().into();
     let check = [
-        probe,
         ("port", u32::from(check.port).into()),
         ("interval", duration(check.interval)),
         ("timeout", duration(check.timeout)),
@@ -143,7 +161,10 @@ fn service_table(spec: &ServiceSpec) -> toml::Table {
                 .as_ref()
                 .map(|path| path.display().to_string().into()),
         ),
-        ("check", Some(BTreeMap::from(check).into())),
+        (
+            "check",
+            Some(BTreeMap::from_iter(probe.into_iter().chain(check)).into()),
+        ),
     ];
     fields
         .into_iter()

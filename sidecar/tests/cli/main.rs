@@ -2,8 +2,10 @@
 
 mod attach;
 mod calls;
+mod checks;
 mod client;
 mod commands;
+mod consul;
 mod data_dir;
 mod dev;
 mod harness;

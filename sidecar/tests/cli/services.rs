@@ -1,4 +1,4 @@
-//! Services: registration, checks, draining, and the listeners for DNS and Consul's API.
+//! Services: registration, draining, and queries.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,6 +15,7 @@ use muster_client::{Attached, Client, Request};
 use rustix::process::Signal;
 use serde_json::Value;
 
+use crate::consul::consul;
 use crate::harness::{Agent, Running, TestDir, muster, output, signal, stdout, wait_for};
 
 /// Runs until it gets a signal or its parent exits.
@@ -23,18 +24,18 @@ const RUN_FOREVER: &str = "echo $$; while kill -0 $PPID 2>/dev/null; do sleep 0.
 const NO_GRACE: [&str; 2] = ["--restart-grace", "0s"];
 
 impl Agent {
-    fn service_client(&self) -> Client {
+    pub(crate) fn service_client(&self) -> Client {
         Client::at(&self.socket)
     }
 
-    fn status_field(&self, field: &str) -> String {
+    pub(crate) fn status_field(&self, field: &str) -> String {
         let status = stdout(&mut self.ask(&["status", "--output", "json"]));
         let status: Value = serde_json::from_str(&status).expect("valid JSON");
         status[field].as_str().expect("a string").to_owned()
     }
 
     /// Waits until the endpoints of all services read as expected: `APP REASON` for each.
-    fn wait_for_endpoints(&self, expected: &str) -> Vec<Endpoint> {
+    pub(crate) fn wait_for_endpoints(&self, expected: &str) -> Vec<Endpoint> {
         let all = || {
             let all = self.service_client().services(&[("all", "true")]).ok()?;
             Some(Vec::from_iter(
@@ -56,7 +57,7 @@ impl Agent {
         )
     }
 
-    fn register(&self, app: &str, service: &str, tags: &[&str]) -> Attached {
+    pub(crate) fn register(&self, app: &str, service: &str, tags: &[&str]) -> Attached {
         let mut registration = Registration::new(80);
         registration.service = Some(service.to_owned());
         registration.tags = tags.iter().map(|tag| (*tag).to_owned()).collect();
@@ -67,7 +68,7 @@ impl Agent {
     }
 
     /// The standard error of a command that must fail.
-    fn refusal(&self, arguments: &[&str]) -> String {
+    pub(crate) fn refusal(&self, arguments: &[&str]) -> String {
         let refused = output(muster(arguments).env("MUSTER_SOCKET", &self.socket));
         assert!(!refused.status.success(), "{refused:?}");
         String::from_utf8_lossy(&refused.stderr).into_owned()
@@ -75,7 +76,7 @@ impl Agent {
 }
 
 /// An HTTP server that answers with the stored status, or never if that is 0.
-fn backend() -> (String, Arc<AtomicU16>) {
+pub(crate) fn backend() -> (String, Arc<AtomicU16>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let port = listener.local_addr().expect("it is bound").port();
     let status = Arc::new(AtomicU16::new(503));
@@ -91,27 +92,6 @@ fn backend() -> (String, Arc<AtomicU16>) {
         }
     });
     (port.to_string(), status)
-}
-
-/// Returns the status, `X-Consul-Index` and the body.
-fn consul(addr: &str, request: &str) -> (u16, u64, String) {
-    let mut stream = TcpStream::connect(addr).expect("it listens");
-    write!(
-        stream,
-        "{request} HTTP/1.1\r\nHost: {addr}\r\nConnection: close\r\n\r\n"
-    )
-    .expect("it reads");
-    let mut response = String::new();
-    stream.read_to_string(&mut response).expect("a response");
-    let (head, body) = response.split_once("\r\n\r\n").expect("a head");
-    let index = head
-        .lines()
-        .find_map(|line| line.strip_prefix("x-consul-index: ")?.parse().ok());
-    (
-        head[9..12].parse().expect("a status"),
-        index.unwrap_or(0),
-        body.to_owned(),
-    )
 }
 
 fn wrap(agent: &Agent, flags: &[&str]) -> Running {
@@ -308,6 +288,8 @@ fn muster_settings_prints_services_that_load_again() {
             { name = "b", service = "a", port = 81, address = "::1", check = "http://[::1]:9/x?y" },
             { name = "c", port = 82, check = { exec = "a\nb", interval = "1.5s", failures = 3 } },
             { name = "d", port = 83, check = { tcp = "127.0.0.2:7" } },
+            { name = "f", port = 85, check = { http = "https:/", ca_file = "/a", headers = { A = 1 } } },
+            { name = "g", port = 86, check = { http = "https://localhost/", insecure = true } },
             { name = "e", port = 84, check = "none" },
         ]"#;
     let print = |text: &str, format: &str| {
@@ -344,8 +326,9 @@ fn exec_checks_are_bounded_and_their_output_stays_text() {
             .map(|name| stdout(&mut agent.ask(&["services", name])))
             .concat()
     };
-    agent
-        .wait_for_endpoints("a passing, b warning, c check-failed, d check-failed, e check-failed");
+    agent.wait_for_endpoints(
+        "a passing, b check-failed, c check-failed, d check-failed, e check-failed",
+    );
     let causes = [
         "exit status 1",
         "timed out",
@@ -400,6 +383,23 @@ fn a_client_cannot_register_commands_files_remote_checks_or_too_much() {
         ),
         (r#"{"port":80,"check":"http://192.0.2.1/"}"#, "this host"),
         (r#"{"port":80,"address":"192.0.2.1"}"#, "this host"),
+        (
+            r#"{"port":80,"check":{"http":"https:/","ca_file":"/a"}}"#,
+            "configuration file",
+        ),
+        (r#"{"port":80,"check":{"http":"https:/","ca":"/a"}}"#, "PEM"),
+        (
+            r#"{"port":80,"check":{"http":"/","insecure":true}}"#,
+            "needs an HTTPS check",
+        ),
+        (
+            r#"{"port":80,"check":{"http":"/","headers":{"A":"b\r\nC: d"}}}"#,
+            "one line",
+        ),
+        (
+            r#"{"port":80,"check":"http://localhost.example/"}"#,
+            "header Host",
+        ),
         (r#"{"tags":["v1"]}"#, "port is missing"),
         (&large, "2048"),
     ];
@@ -464,64 +464,6 @@ fn a_key_keeps_its_endpoint_when_another_one_goes_and_a_wait_ends_with_a_change(
     before.retain(|_, home| home != "c");
     let after = homes();
     assert!(before.iter().all(|(key, home)| after[key] == *home));
-}
-
-#[test]
-fn consuls_api_has_an_index_per_service_and_refuses_what_it_cannot_answer() {
-    let dir = TestDir::new();
-    let flags = ["--consul-http", "127.0.0.1:0", "--restart-grace", "0s"];
-    let agent = Agent::start_with(&dir, "n1", &flags);
-    let addr = agent.status_field("consul_http");
-    let _web = [
-        agent.register("a", "web", &["x", "y"]),
-        agent.register("b", "web", &["x"]),
-    ];
-    agent.wait_for_endpoints("a passing, b passing");
-    let get = |query: &str| consul(&addr, &format!("GET /v1/health/service/web?{query}"));
-    let statuses = |query: &str| -> Vec<Value> {
-        let entries: Vec<Value> = serde_json::from_str(&get(query).2).expect("a list");
-        entries
-            .iter()
-            .map(|entry| entry["Checks"][1]["Status"].clone())
-            .collect()
-    };
-    assert_eq!(statuses("tag=x&tag=y&stale&cached&dc=muster"), ["passing"]);
-
-    let (_, index, _) = get("");
-    let _db = agent.register("db", "db", &[]);
-    assert_eq!(get(&format!("index={index}&wait=50ms")).1, index);
-    thread::scope(|scope| {
-        let changed = scope.spawn(|| statuses(&format!("index={index}&wait=1m")));
-        agent
-            .service_client()
-            .drain(Some("b"), true)
-            .expect("it is a service");
-        assert_eq!(changed.join().expect("no panic"), ["passing", "critical"]);
-    });
-    assert_eq!(statuses("passing"), ["passing"]);
-
-    let refusals = [
-        ("GET /v1/kv/x", 501, "does not serve"),
-        ("PUT /v1/agent/service/register", 405, "read-only"),
-        ("GET /v1/catalog/services?consistent", 400, "consistent"),
-        ("GET /v1/catalog/services?filter=x", 400, "filter"),
-        ("GET /v1/catalog/services?dc=other", 400, "datacenter"),
-    ];
-    for (request, expected, hint) in refusals {
-        let (status, _, text) = consul(&addr, request);
-        assert!(
-            status == expected && text.contains(hint),
-            "{request}: {status} {text}"
-        );
-    }
-
-    let (_, index, _) = get("");
-    drop(agent);
-    let agent = Agent::start_with(&dir, "n1", &flags);
-    let addr = agent.status_field("consul_http");
-    let answered =
-        || Some(consul(&addr, "GET /v1/health/service/web")).filter(|answer| answer.0 == 200);
-    assert!(wait_for("an answer", String::new, answered).1 > index);
 }
 
 #[test]

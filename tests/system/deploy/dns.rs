@@ -66,7 +66,8 @@ fn dig_retries_a_large_answer_over_tcp() {
     site.add_endpoints(MANY);
     let all = format!("ANSWER: {MANY},");
     assert_response(&[WEB, "SRV"], &["Truncated, retrying", "(TCP)", &all]);
-    assert_response(&["+ignore", WEB, "SRV"], &[" tc", "ANSWER: 0,"]);
+    assert_response(&["+ignore", WEB, "SRV"], &[" tc", "ANSWER: 24,"]);
+    assert_response(&["+ignore", "+bufsize=8192", WEB, "SRV"], &["(UDP)", &all]);
     assert_response(&[WEB, "A"], &["(UDP)", &all]);
     assert_response(&["+noedns", WEB, "A"], &["(TCP)", &all]);
 }

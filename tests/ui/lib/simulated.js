@@ -160,7 +160,7 @@ class Simulation {
     const group = { name: "jobs", count: SHARDS };
     if (!name) {
       const counts = { workers: owners.length, owned: SHARDS, moving: 0, reserved: 0, unowned: 0 };
-      return ["ShardGroups", { groups: [{ ...group, ...counts }] }];
+      return ["ShardGroups", { groups: [{ ...group, ...counts, failing: 0 }] }];
     }
     const workers = owners.map(({ name }) => ({ name, member: name, state: "active", shards: 0 }));
     const shards = Array.from({ length: SHARDS }, (_, shard) => {

@@ -40,7 +40,7 @@ def refusal(line: model.Json, problems: Mapping[str, Tuple[str, int]]) -> Refuse
 
 def progress_milliseconds(timeout: Optional[float]) -> Optional[int]:
     """Validates a ``progress_timeout``."""
-    if timeout is not None and (isinstance(timeout, str) or not 0 < timeout < math.inf):
+    if timeout is not None and (isinstance(timeout, (str, bool)) or not 0 < timeout < math.inf):
         raise UsageError(f"progress_timeout is {timeout!r}: pass a positive number of seconds, or None")
     return None if timeout is None else math.ceil(min(timeout, 1e9) * 1000)
 

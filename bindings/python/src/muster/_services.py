@@ -116,6 +116,9 @@ def _check(check: object) -> object:
         timeout=_duration("check.timeout", check.timeout),
         failures=check.failures,
         successes=check.successes,
+        headers=dict(check.headers) if check.headers else None,
+        ca=check.ca,
+        insecure=check.insecure,
     )
 
 

@@ -488,7 +488,8 @@ class Check:
     """A health check, which the local agent runs. It connects only to addresses of its own host.
     Without ``http``, it checks that a TCP connection can be opened."""
 
-    #: A path or an ``http://`` URL to request. Status 2xx passes, 429 warns, and any other fails.
+    #: What to request: ``/PATH``, ``https:/PATH``, or a URL with an IP address or ``localhost``.
+    #: Status 2xx passes, 429 warns, and any other fails.
     http: Optional[str] = None
     #: The port to check, if it is not the service's.
     port: Optional[int] = None
@@ -500,6 +501,13 @@ class Check:
     failures: Optional[int] = None
     #: How many successes in a row make it pass. The default is 1.
     successes: Optional[int] = None
+    #: Headers of the request. ``Host`` is also the name that the server's certificate must have.
+    headers: Optional[Mapping[str, str]] = field(default=None, hash=False, repr=False)
+    #: Certificates in PEM format to trust instead of the system's: those of authorities, or the
+    #: server's own.
+    ca: Optional[str] = None
+    #: True to accept any certificate.
+    insecure: Optional[bool] = None
 
 
 @dataclass(frozen=True)

@@ -54,15 +54,27 @@ pub struct Registration {
 
 /// A health check, which the local agent runs. It connects only to addresses of its own host.
 ///
-/// It can be parsed from `http:/PATH`, `http://IP:PORT/PATH`, `tcp`, `tcp:PORT` or `none`.
+/// It can be parsed from `http:/PATH`, `http://IP:PORT/PATH`, the same with `https`, `tcp`,
+/// `tcp:PORT` or `none`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 #[non_exhaustive]
 pub struct Check {
-    /// A path or an `http://` URL to request. Status 2xx passes, 429 warns, and any other fails.
+    /// What to request: `/PATH`, `https:/PATH`, or a URL with an IP address or `localhost`. Status
+    /// 2xx passes, 429 warns, and any other fails.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<String>,
+    /// Headers of the request. `Host` is also the name that the server's certificate must have.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub headers: BTreeMap<String, String>,
+    /// Certificates in PEM format to trust instead of the system's: those of authorities, or the
+    /// server's own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca: Option<String>,
+    /// True to accept any certificate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub insecure: Option<bool>,
     /// True to check that a TCP connection can be opened. False, without `http`, for no check.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tcp: Option<bool>,
@@ -85,7 +97,9 @@ pub struct Check {
 
 /// The text is not the short form of a [`Check`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a check must be http:/PATH, http://IP:PORT/PATH, tcp, tcp:PORT or none")]
+#[error(
+    "a check must be http:/PATH, http://IP:PORT/PATH, the same with https, tcp, tcp:PORT or none"
+)]
 #[non_exhaustive]
 pub struct InvalidCheck;
 
@@ -172,6 +186,8 @@ impl FromStr for Check {
             }
             ("http", "") => check.http = Some("/".to_owned()),
             ("http", path) if path.starts_with('/') => check.http = Some(path.to_owned()),
+            ("https", "") => check.http = Some("https:/".to_owned()),
+            ("https", path) if path.starts_with('/') => check.http = Some(text.to_owned()),
             ("tcp", "") => check.tcp = Some(true),
             ("tcp", port) => {
                 (check.tcp, check.port) = (Some(true), Some(port.parse().or(Err(InvalidCheck))?));

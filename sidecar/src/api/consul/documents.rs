@@ -7,7 +7,7 @@ use muster_swim::{AppHealth, Endpoint, Identity, Name, Tags};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::directory::Snapshot;
+use crate::directory::{MemberEntry, Presence, Snapshot};
 use crate::shapes;
 
 /// A member.
@@ -15,6 +15,7 @@ pub(super) struct Node<'a> {
     pub(super) name: &'a Name,
     pub(super) address: IpAddr,
     pub(super) tags: &'a Tags,
+    pub(super) is_missing: bool,
     pub(super) datacenter: &'a str,
     pub(super) index: u64,
 }
@@ -40,6 +41,32 @@ impl Node<'_> {
         })
     }
 
+    pub(super) fn status(&self) -> &'static str {
+        if self.is_missing {
+            "critical"
+        } else {
+            "passing"
+        }
+    }
+
+    pub(super) fn check(&self) -> Value {
+        json!({
+            "Node": self.name.as_str(),
+            "CheckID": "serfHealth",
+            "Name": "Serf Health Status",
+            "Status": self.status(),
+            "Notes": "",
+            "Output": if self.is_missing { "The member is unreachable" } else { "The member is up" },
+            "ServiceID": "",
+            "ServiceName": "",
+            "ServiceTags": [],
+            "Type": "",
+            "Definition": {},
+            "CreateIndex": self.index,
+            "ModifyIndex": self.index,
+        })
+    }
+
     fn tagged_addresses(&self) -> BTreeMap<String, IpAddr> {
         let family = if self.address.is_ipv4() {
             "ipv4"
@@ -53,7 +80,7 @@ impl Node<'_> {
     }
 }
 
-impl Instance<'_> {
+impl<'a> Instance<'a> {
     pub(super) fn status(&self) -> &'static str {
         match shapes::endpoint_health(self.endpoint).0 {
             AppHealth::Passing => "passing",
@@ -90,27 +117,28 @@ impl Instance<'_> {
 
     /// An element of `health/service/NAME`.
     pub(super) fn health_entry(&self) -> Value {
-        let is_left_out = self.endpoint.is_unreachable && !self.endpoint.is_listed;
-        let (status, output) = match is_left_out {
-            true => ("critical", "The member is unreachable"),
-            false => ("passing", "The member is up"),
-        };
-        let of_node = json!({
-            "Node": self.endpoint.member.as_str(),
-            "CheckID": "serfHealth",
-            "Name": "Serf Health Status",
-            "Status": status,
-            "Notes": "",
-            "Output": output,
-            "ServiceID": "",
-            "ServiceName": "",
-            "ServiceTags": [],
-            "Type": "",
-            "Definition": {},
-            "CreateIndex": self.index,
-            "ModifyIndex": self.index,
-        });
-        json!({ "Node": self.node().document(), "Service": self.service(), "Checks": [of_node, self.check()] })
+        let node = self.node();
+        json!({ "Node": node.document(), "Service": self.service(), "Checks": [node.check(), self.check()] })
+    }
+
+    /// An element of `agent/health/service/name/NAME`.
+    pub(super) fn local_health(&self) -> Value {
+        json!({ "AggregatedStatus": self.status(), "Service": self.local_service(), "Checks": [self.check()] })
+    }
+
+    /// An element of `agent/services`.
+    pub(super) fn local_service(&self) -> Value {
+        let mut service = self.service();
+        if let Some(fields) = service.as_object_mut() {
+            fields.retain(|key, _| {
+                !["Proxy", "Connect", "CreateIndex", "ModifyIndex"].contains(&key.as_str())
+            });
+        }
+        service
+    }
+
+    pub(super) fn check_id(&self) -> String {
+        format!("service:{}", self.endpoint.app)
     }
 
     pub(super) fn service(&self) -> Value {
@@ -148,7 +176,7 @@ impl Instance<'_> {
         };
         json!({
             "Node": member.as_str(),
-            "CheckID": format!("service:{app}"),
+            "CheckID": self.check_id(),
             "Name": format!("Service '{}' check", service.name),
             "Status": self.status(),
             "Notes": "",
@@ -163,11 +191,12 @@ impl Instance<'_> {
         })
     }
 
-    fn node(&self) -> Node<'_> {
+    pub(super) fn node(&self) -> Node<'a> {
         Node {
             name: &self.endpoint.member,
             address: self.endpoint.member_address,
             tags: &self.endpoint.member_tags,
+            is_missing: self.endpoint.is_unreachable && !self.endpoint.is_listed,
             datacenter: self.datacenter,
             index: self.index,
         }
@@ -185,12 +214,8 @@ impl Instance<'_> {
 
 /// The response of `agent/self`.
 pub(super) fn agent(me: &Identity, snapshot: &Snapshot) -> Value {
-    let tags = meta(
-        snapshot
-            .members
-            .get(&me.name)
-            .map_or(&me.tags, |entry| &entry.tags),
-    );
+    let entry = snapshot.members.get(&me.name);
+    let tags = meta(entry.map_or(&me.tags, |entry| &entry.tags));
     json!({
         "Config": {
             "Datacenter": me.cluster.as_str(),
@@ -200,9 +225,27 @@ pub(super) fn agent(me: &Identity, snapshot: &Snapshot) -> Value {
             "Server": false,
             "Version": "1.7.0",
         },
-        "Member": { "Name": me.name.as_str(), "Addr": me.addr.ip(), "Port": me.addr.port(), "Tags": tags, "Status": 1 },
+        "Member": entry.map(|entry| member(&me.name, entry, me)),
         "Meta": tags,
     })
+}
+
+/// An element of `agent/members`. `consul members` prints some tags of Consul's own as columns.
+pub(super) fn member(name: &Name, entry: &MemberEntry, me: &Identity) -> Value {
+    let role = if entry.is_voter { "consul" } else { "node" };
+    let mut tags = BTreeMap::from([
+        ("build", "1.7.0:muster"),
+        ("dc", me.cluster.as_str()),
+        ("role", role),
+        ("vsn", "2"),
+    ]);
+    tags.extend(entry.tags.iter());
+    let status = match entry.presence {
+        Presence::Up => 1,
+        Presence::Gone => 3,
+        Presence::Missing => 4,
+    };
+    json!({ "Name": name.as_str(), "Addr": entry.addr.ip(), "Port": entry.addr.port(), "Tags": tags, "Status": status })
 }
 
 fn meta(tags: &Tags) -> BTreeMap<&str, &str> {

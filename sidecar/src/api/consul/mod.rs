@@ -1,7 +1,9 @@
 //! Consul's read API, for programs that discover services through it. It has a listener and a
 //! thread of its own.
 
+mod answers;
 mod documents;
+mod near;
 mod query;
 mod routes;
 
@@ -20,9 +22,11 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use muster_swim::Identity;
 use smol::Timer;
+use smol::channel::{Sender, bounded};
 use smol::future::or;
 use smol_hyper::rt::FuturesIo;
 
+use self::answers::Answers;
 use self::query::{Query, Refusal};
 use self::routes::Route;
 use super::http::{self, HttpListener};
@@ -44,6 +48,8 @@ const HEAD_BYTES: usize = 16 * 1024;
 pub(crate) struct Consul {
     /// The cluster's name is that of the datacenter.
     pub(crate) identity: Identity,
+    /// Takes a channel for the answer: whether the coordinator has confirmed the latest view.
+    pub(crate) confirmations: Sender<Sender<bool>>,
     pub(crate) hosts: Vec<String>,
     pub(crate) directory: Arc<Directory>,
 }
@@ -64,6 +70,8 @@ impl Consul {
             Ok::<_, Infallible>(self.respond(&request.into_parts().0).await)
         });
         let connection = http1::Builder::new()
+            // Some clients compare the names of headers with Go's spelling.
+            .title_case_headers(true)
             .timer(HeadTimer::default())
             .header_read_timeout(HEAD_TIMEOUT)
             .max_buf_size(HEAD_BYTES)
@@ -79,7 +87,7 @@ impl Consul {
             .unwrap_or_else(|Refusal(status, text)| {
                 with_body(
                     status,
-                    "text/plain; charset=utf-8",
+                    Some("text/plain; charset=utf-8"),
                     format!("{text}\n").into(),
                 )
             });
@@ -110,29 +118,71 @@ impl Consul {
                 .until(|snapshot| route.index(snapshot) != Some(known));
             or(changed, async { _ = Timer::after(query.wait).await }).await;
         }
+        if query.is_consistent && route.index(&self.directory.snapshot()).is_some() {
+            self.confirm_view().await?;
+        }
         let snapshot = self.directory.snapshot();
-        let document = route.answer(&query, &snapshot, &self.identity)?;
-        let mut response = with_body(StatusCode::OK, "application/json", document);
+        let round_trips = Arc::clone(&self.directory.round_trips());
+        let answers = Answers {
+            query: &query,
+            snapshot: &snapshot,
+            me: &self.identity,
+            round_trips: &round_trips,
+        };
+        let answer = answers.to(&route)?;
+        let mut response = with_body(answer.status, answer.media_type, answer.body);
+        if let Some((name, Ok(value))) = answer.header.map(|(name, value)| (name, value.try_into()))
+        {
+            response.headers_mut().insert(name, value);
+        }
         if let Some(index) = route.index(&snapshot) {
             let has_leader = if snapshot.coordinator.is_some() {
                 "true"
             } else {
                 "false"
             };
+            let consistency = if query.is_consistent {
+                "consistent"
+            } else {
+                "stale"
+            };
             let headers = response.headers_mut();
             headers.insert("x-consul-index", index.into());
-            headers.insert("x-consul-knownleader", HeaderValue::from_static(has_leader));
-            headers.insert("x-consul-lastcontact", HeaderValue::from_static("0"));
+            for (name, value) in [
+                ("x-consul-knownleader", has_leader),
+                ("x-consul-lastcontact", "0"),
+            ] {
+                headers.insert(name, HeaderValue::from_static(value));
+            }
+            if !matches!(route, Route::Store) {
+                headers.insert(
+                    "x-consul-effective-consistency",
+                    HeaderValue::from_static(consistency),
+                );
+            }
         }
         Ok(response)
     }
+
+    async fn confirm_view(&self) -> Result<(), Refusal> {
+        let (answer, answered) = bounded(1);
+        if self.confirmations.send(answer).await.is_ok() && answered.recv().await == Ok(true) {
+            return Ok(());
+        }
+        let text = "No cluster leader: the coordinator did not confirm the latest view; retry, or \
+                    omit `consistent` to read this agent's own view";
+        Err(Refusal(StatusCode::INTERNAL_SERVER_ERROR, text.to_owned()))
+    }
 }
 
-fn with_body(status: StatusCode, media_type: &'static str, body: Vec<u8>) -> Response<Full<Bytes>> {
+fn with_body(
+    status: StatusCode,
+    media_type: Option<&'static str>,
+    body: Vec<u8>,
+) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::from(body));
     *response.status_mut() = status;
-    response
-        .headers_mut()
-        .insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
+    let header = media_type.map(|media_type| (CONTENT_TYPE, HeaderValue::from_static(media_type)));
+    response.headers_mut().extend(header);
     response
 }

@@ -22,6 +22,10 @@ pub(super) struct Query {
     pub(super) index: Option<u64>,
     pub(super) wait: Duration,
     pub(super) is_passing: bool,
+    pub(super) is_consistent: bool,
+    pub(super) is_text: bool,
+    /// The member by whose distance the results are sorted, or `_agent`.
+    pub(super) near: Option<String>,
     tags: Vec<String>,
     node_meta: Vec<(String, String)>,
 }
@@ -39,17 +43,15 @@ impl Query {
             wait: WAIT,
             ..Query::default()
         };
+        let mut is_stale = false;
         for (key, value) in parameters(text).map_err(Refusal::invalid)? {
             let invalid = |advice: &str| Refusal::invalid(format!("{key}={value:?}: {advice}"));
             match (key.as_str(), value.as_str()) {
                 ("passing", "" | "1" | "true" | "True" | "t") => query.is_passing = true,
                 ("passing", "0" | "false" | "False" | "f") => query.is_passing = false,
                 ("passing", _) => return Err(invalid("use true or false")),
-                ("consistent", _) => {
-                    return Err(invalid(
-                        "Muster answers from its local copy; turn off consistent reads",
-                    ));
-                }
+                ("consistent", _) => query.is_consistent = true,
+                ("stale", _) => is_stale = true,
                 (_, "") | ("ns" | "partition", "default") => {}
                 ("index", index) => {
                     query.index = Some(index.parse().map_err(|_| invalid("use X-Consul-Index"))?)
@@ -63,6 +65,8 @@ impl Query {
                         wait.min(LONGEST_WAIT)
                     };
                 }
+                ("format", "text") => query.is_text = true,
+                ("near", _) => query.near = Some(value),
                 ("tag", _) => query.tags.push(value),
                 ("node-meta", pair) => {
                     let (key, value) = pair.split_once(':').unwrap_or((pair, ""));
@@ -86,7 +90,12 @@ impl Query {
                 _ => {}
             }
         }
-        Ok(query)
+        match is_stale && query.is_consistent {
+            true => Err(Refusal::invalid(
+                "stale contradicts consistent; remove one of them",
+            )),
+            false => Ok(query),
+        }
     }
 
     pub(super) fn selects_node(&self, tags: &Tags) -> bool {

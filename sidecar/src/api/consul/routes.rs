@@ -1,221 +1,110 @@
 //! The routes of Consul's API that are served.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use hyper::StatusCode;
-use muster_swim::{Endpoint, Identity, Name};
-use serde::Serialize;
-use serde_json::{Value, json};
 
-use super::documents::{self, Instance, Node};
-use super::query::{Query, Refusal};
+use super::query::Refusal;
 use crate::api::query::decode;
-use crate::directory::{ServiceEntry, Snapshot};
+use crate::directory::Snapshot;
 
 #[derive(Debug)]
 pub(super) enum Route {
-    AgentSelf,
+    Agent(AgentRoute),
     Leader,
+    Peers,
     Datacenters,
     Nodes,
     Services,
     Node(String),
+    NodeServices(String),
     CatalogService(String),
     HealthService(String),
+    HealthChecks(String),
+    HealthNode(String),
     HealthState(String),
+    /// The proxies of a service mesh, of which there are none.
+    Connect,
+    /// The key-value store, which is empty.
+    Store,
+}
+
+/// The routes about this member.
+#[derive(Debug)]
+pub(super) enum AgentRoute {
+    Itself,
+    Members,
+    Services,
+    Checks,
+    Service(String),
+    HealthById(String),
+    HealthByName(String),
 }
 
 impl Route {
     pub(super) fn parse(path: &str) -> Result<Route, Refusal> {
-        let segments: Vec<&str> = path.splitn(5, '/').collect();
-        let name = |text: &str| decode(text).map_err(Refusal::invalid);
+        let segments: Vec<&str> = path
+            .strip_prefix("/v1/")
+            .unwrap_or_default()
+            .splitn(3, '/')
+            .collect();
         Ok(match segments[..] {
-            ["", "v1", "agent", "self"] => Route::AgentSelf,
-            ["", "v1", "status", "leader"] => Route::Leader,
-            ["", "v1", "catalog", "datacenters"] => Route::Datacenters,
-            ["", "v1", "catalog", "nodes"] => Route::Nodes,
-            ["", "v1", "catalog", "services"] => Route::Services,
-            [
-                "",
-                "v1",
-                "catalog" | "health",
-                "node" | "service" | "state",
-                "",
-            ] => {
-                return Err(Refusal::invalid("the path lacks a name at its end"));
-            }
-            ["", "v1", "catalog", "node", node] => Route::Node(name(node)?),
-            ["", "v1", "catalog", "service", service] => Route::CatalogService(name(service)?),
-            ["", "v1", "health", "service", service] => Route::HealthService(name(service)?),
-            [
-                "",
-                "v1",
-                "health",
-                "state",
-                state @ ("any" | "passing" | "warning" | "critical"),
-            ] => Route::HealthState(state.to_owned()),
-            // Clients take 404 for an empty result on some routes.
-            _ => {
-                let text = format!(
-                    "this is Muster, which does not serve {path:?}; of Consul's API it has \
-                     agent/self, status/leader, catalog/datacenters, catalog/nodes, \
-                     catalog/services, catalog/node/NAME, catalog/service/NAME, \
-                     health/service/NAME and health/state/any, passing, warning or critical"
-                );
-                return Err(Refusal(StatusCode::NOT_IMPLEMENTED, text));
-            }
+            ["agent", "self"] => Route::Agent(AgentRoute::Itself),
+            ["agent", "members"] => Route::Agent(AgentRoute::Members),
+            ["agent", "services"] => Route::Agent(AgentRoute::Services),
+            ["agent", "checks"] => Route::Agent(AgentRoute::Checks),
+            ["agent", "service", id] => Route::Agent(AgentRoute::Service(name(id)?)),
+            ["agent", "health", rest] => match rest.splitn(3, '/').collect::<Vec<_>>()[..] {
+                ["service", "id", id] => Route::Agent(AgentRoute::HealthById(name(id)?)),
+                ["service", "name", of] => Route::Agent(AgentRoute::HealthByName(name(of)?)),
+                _ => return Err(not_served(path)),
+            },
+            ["status", "leader"] => Route::Leader,
+            ["status", "peers"] => Route::Peers,
+            ["catalog", "datacenters"] => Route::Datacenters,
+            ["catalog", "nodes"] => Route::Nodes,
+            ["catalog", "services"] => Route::Services,
+            ["catalog", "node", node] => Route::Node(name(node)?),
+            ["catalog", "node-services", node] => Route::NodeServices(name(node)?),
+            ["catalog", "service", service] => Route::CatalogService(name(service)?),
+            ["catalog" | "health", "connect", service] => name(service).map(|_| Route::Connect)?,
+            ["health", "service", service] => Route::HealthService(name(service)?),
+            ["health", "checks", service] => Route::HealthChecks(name(service)?),
+            ["health", "node", node] => Route::HealthNode(name(node)?),
+            ["health", "state", state] => Route::HealthState(name(state)?),
+            ["kv", _, ..] => Route::Store,
+            _ => return Err(not_served(path)),
         })
     }
 
     /// `None` if the route has no blocking queries.
     pub(super) fn index(&self, snapshot: &Snapshot) -> Option<u64> {
         match self {
-            Route::AgentSelf | Route::Leader | Route::Datacenters => None,
-            Route::Services | Route::HealthState(_) => Some(snapshot.index),
-            Route::Nodes | Route::Node(_) => Some(snapshot.index + snapshot.members_index),
-            Route::CatalogService(name) | Route::HealthService(name) => {
-                Some(snapshot.index_of(name))
-            }
-        }
-    }
-
-    pub(super) fn answer(
-        &self,
-        query: &Query,
-        snapshot: &Snapshot,
-        me: &Identity,
-    ) -> Result<Vec<u8>, Refusal> {
-        let datacenter = me.cluster.as_str();
-        let trust = |is_empty| match snapshot.refusal(is_empty) {
-            Some(why) => Err(Refusal(StatusCode::SERVICE_UNAVAILABLE, why.to_owned())),
-            None => Ok(()),
-        };
-        let entries: Vec<&ServiceEntry> = match self {
-            Route::AgentSelf | Route::Leader | Route::Datacenters => Vec::new(),
-            Route::CatalogService(name) | Route::HealthService(name) => {
-                snapshot.named(name).collect()
-            }
-            Route::Nodes | Route::Node(_) | Route::Services | Route::HealthState(_) => {
-                snapshot.services().collect()
-            }
-        };
-        let mut instances = Vec::new();
-        for entry in entries {
-            let selected = entry
-                .listing
-                .endpoints
-                .iter()
-                .filter(|endpoint| query.selects(endpoint));
-            instances.extend(selected.map(|endpoint| Instance {
-                endpoint,
-                datacenter,
-                index: entry.index,
-            }));
-        }
-        let has_none_listed = !instances.iter().any(|instance| instance.endpoint.is_listed);
-        let instances = instances.iter();
-        match self {
-            Route::AgentSelf => Ok(encode(&documents::agent(me, snapshot))),
-            Route::Leader => Ok(encode(
-                &snapshot
-                    .coordinator
-                    .map(|addr| addr.to_string())
-                    .unwrap_or_default(),
-            )),
-            Route::Datacenters => Ok(encode(&[datacenter])),
-            Route::Nodes => {
-                let nodes = nodes(snapshot, datacenter).into_values();
-                trust(false).map(|()| {
-                    array(
-                        nodes
-                            .filter(|node| query.selects_node(node.tags))
-                            .map(|node| node.document()),
-                    )
-                })
-            }
-            Route::Node(name) => {
-                let mut nodes = nodes(snapshot, datacenter).into_values();
-                let node = nodes.find(|node| node.name.as_str().eq_ignore_ascii_case(name));
-                let own = instances.filter(|one| {
-                    node.as_ref()
-                        .is_some_and(|node| *node.name == one.endpoint.member)
-                });
-                let services: BTreeMap<&str, Value> =
-                    own.map(|one| (&*one.endpoint.app, one.service())).collect();
-                trust(services.is_empty())?;
-                Ok(encode(&node.map(
-                    |node| json!({ "Node": node.document(), "Services": services }),
-                )))
-            }
-            Route::Services => {
-                let mut services: BTreeMap<&str, BTreeSet<&String>> = BTreeMap::new();
-                for Endpoint { service, .. } in instances.map(|instance| instance.endpoint) {
-                    services
-                        .entry(&service.name)
-                        .or_default()
-                        .extend(&service.tags);
-                }
-                trust(services.is_empty()).map(|()| encode(&services))
-            }
-            Route::CatalogService(_) => {
-                trust(has_none_listed).map(|()| array(instances.map(Instance::catalog_entry)))
-            }
-            Route::HealthService(_) => {
-                let selected =
-                    instances.filter(|one| !query.is_passing || one.status() == "passing");
-                trust(has_none_listed || selected.clone().next().is_none())?;
-                Ok(array(selected.map(Instance::health_entry)))
-            }
-            Route::HealthState(state) => {
-                let selected = instances.filter(|one| state == "any" || state == one.status());
-                trust(selected.clone().next().is_none())
-                    .map(|()| array(selected.map(Instance::check)))
-            }
+            Route::Agent(_) | Route::Leader | Route::Peers | Route::Datacenters => None,
+            Route::Connect | Route::Store => Some(1),
+            Route::Services => Some(snapshot.index),
+            Route::Nodes
+            | Route::Node(_)
+            | Route::NodeServices(_)
+            | Route::HealthNode(_)
+            | Route::HealthState(_) => Some(snapshot.index + snapshot.members_index),
+            Route::CatalogService(name)
+            | Route::HealthService(name)
+            | Route::HealthChecks(name) => Some(snapshot.index_of(name)),
         }
     }
 }
 
-/// The live members, and those whose endpoints are retained.
-fn nodes<'a>(snapshot: &'a Snapshot, datacenter: &'a str) -> BTreeMap<&'a Name, Node<'a>> {
-    let endpoints = snapshot
-        .services()
-        .flat_map(|entry| &entry.listing.endpoints);
-    let retained = endpoints.filter(|endpoint| endpoint.is_retained);
-    let retained = retained.map(|endpoint| {
-        (
-            &endpoint.member,
-            endpoint.member_address,
-            &endpoint.member_tags,
-        )
-    });
-    let live = snapshot
-        .members
-        .iter()
-        .filter(|(_, entry)| entry.expires.is_none());
-    let live = live.map(|(name, entry)| (name, entry.address, &entry.tags));
-    let node = |(name, address, tags)| Node {
-        name,
-        address,
-        tags,
-        datacenter,
-        index: snapshot.members_index,
-    };
-    retained
-        .chain(live)
-        .map(node)
-        .map(|node| (node.name, node))
-        .collect()
+fn name(text: &str) -> Result<String, Refusal> {
+    match text {
+        "" => Err(Refusal::invalid("the path lacks a name at its end")),
+        _ => decode(text).map_err(Refusal::invalid),
+    }
 }
 
-fn encode(document: &impl Serialize) -> Vec<u8> {
-    serde_json::to_vec(document).expect("all map keys are strings")
-}
-
-/// Encodes one element at a time, because a tree of values is many times larger than its text.
-fn array(elements: impl Iterator<Item = Value>) -> Vec<u8> {
-    let mut text = Vec::new();
-    let written =
-        serde::Serializer::collect_seq(&mut serde_json::Serializer::new(&mut text), elements);
-    written.expect("all map keys are strings");
-    text
+/// Not 404, which clients take for an empty result on some routes.
+fn not_served(path: &str) -> Refusal {
+    let text = format!(
+        "this is Muster, which does not serve {path:?}; of Consul's API it has the reads of \
+         /v1/catalog, /v1/health and /v1/status, and the members, services and checks of /v1/agent"
+    );
+    Refusal(StatusCode::NOT_IMPLEMENTED, text)
 }

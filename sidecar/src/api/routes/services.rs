@@ -83,7 +83,8 @@ impl Context {
         let size: usize = selection
             .entries(&snapshot)
             .map(|entry| entry.listing.endpoints.len())
-            .sum();
+            .sum::<usize>()
+            + selection.lost(&snapshot).count();
         let render = move || {
             selection
                 .render(&snapshot)
@@ -183,14 +184,24 @@ impl Selection {
     }
 
     fn entries<'a>(&'a self, snapshot: &'a Snapshot) -> impl Iterator<Item = &'a ServiceEntry> {
-        let is_named = |entry: &&ServiceEntry| {
-            self.names
-                .iter()
-                .any(|name| name.eq_ignore_ascii_case(&entry.name))
-        };
         snapshot
             .services()
-            .filter(move |entry| self.names.is_empty() || is_named(entry))
+            .filter(|entry| self.is_named(&entry.name))
+    }
+
+    /// The endpoints of dead members, which only Prometheus gets, so that it reports them as down.
+    fn lost<'a>(&'a self, snapshot: &'a Snapshot) -> impl Iterator<Item = &'a Endpoint> {
+        let is_wanted = self.form == Form::Prometheus && self.is_all;
+        let lost = snapshot.lost().take_while(move |_| is_wanted);
+        lost.filter(|endpoint| self.is_named(&endpoint.service.name))
+    }
+
+    fn is_named(&self, service: &str) -> bool {
+        self.names.is_empty()
+            || self
+                .names
+                .iter()
+                .any(|name| name.eq_ignore_ascii_case(service))
     }
 
     fn selects(&self, endpoint: &Endpoint) -> bool {
@@ -211,6 +222,7 @@ impl Selection {
             Form::Prometheus => {
                 let endpoints = entries.flat_map(|entry| &entry.listing.endpoints);
                 let groups = endpoints
+                    .chain(self.lost(snapshot))
                     .filter(|endpoint| self.selects(endpoint))
                     .map(target_group);
                 serde_json::to_vec(&groups.collect::<Vec<_>>())

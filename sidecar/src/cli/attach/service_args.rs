@@ -7,6 +7,8 @@ use clap::Args;
 use humantime::{format_duration, parse_duration};
 use muster_client::shapes::{Check, Registration};
 
+use crate::cli::http_check::HttpCheckArgs;
+
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Service")]
 pub(in crate::cli) struct EndpointArgs {
@@ -41,7 +43,7 @@ pub(super) struct ServiceArgs {
     #[command(flatten)]
     pub(super) endpoint: EndpointArgs,
 
-    /// Health check: http:/PATH, http://IP:PORT/PATH, tcp, tcp:PORT or none [default: tcp]
+    /// Health check: http:/PATH, https:/PATH, a URL, tcp, tcp:PORT or none [default: tcp]
     #[arg(long, value_name = "CHECK", requires = "port")]
     check: Option<Check>,
 
@@ -60,6 +62,9 @@ pub(super) struct ServiceArgs {
     /// Successes in a row that list it [default: 1]
     #[arg(long, value_name = "N", requires = "port")]
     check_successes: Option<u16>,
+
+    #[command(flatten)]
+    http: HttpCheckArgs,
 }
 
 impl EndpointArgs {
@@ -82,6 +87,7 @@ impl ServiceArgs {
         (check.interval, check.timeout) =
             (written(self.check_interval), written(self.check_timeout));
         (check.failures, check.successes) = (self.check_failures, self.check_successes);
+        self.http.apply(&mut check);
         registration.check = registration.port.map(|_| check);
         registration
     }

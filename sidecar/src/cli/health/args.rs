@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::Health;
 use crate::cli::Failure;
+use crate::cli::http_check::HttpCheckArgs;
 use crate::cli::output::notice;
 use crate::cli::values::duration_within;
 use crate::service::{Check, Origin, Probe};
@@ -22,14 +23,14 @@ const FAILURES: u32 = 5;
 const START_TIMEOUT: Duration = Duration::from_secs(300);
 
 const SYNTAX: &str =
-    "a check must be http:/PATH, http://IP:PORT/PATH, tcp, tcp:PORT, exec:COMMAND or none";
+    "a check must be http:/PATH, https:/PATH, a URL, tcp, tcp:PORT, exec:COMMAND or none";
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Health")]
 #[command(group = clap::ArgGroup::new("monitored").args(["check", "watchdog"]).multiple(true))]
 pub(in crate::cli) struct HealthArgs {
-    /// Stop the command if this keeps failing: http:/PATH, http://IP:PORT/PATH, tcp, tcp:PORT,
-    /// exec:COMMAND or none
+    /// Stop the command if this keeps failing: http:/PATH, https:/PATH, a URL, tcp, tcp:PORT,
+    /// exec:COMMAND or none. A TCP check does not detect a hang
     #[arg(long, value_name = "CHECK", value_parser = fields_of)]
     check: Option<Value>,
 
@@ -48,10 +49,13 @@ pub(in crate::cli) struct HealthArgs {
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1000))]
     check_failures: Option<u32>,
 
-    /// Successes in a row that end the command's start [default: 1]
+    /// Successes in a row after which the command counts as started [default: 1]
     #[arg(long, value_name = "N", requires = "check")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1000))]
     check_successes: Option<u32>,
+
+    #[command(flatten)]
+    http: HttpCheckArgs,
 
     /// Stop the command unless it sends WATCHDOG=1 this often, as described in sd_notify(3)
     #[arg(long, value_name = "DURATION")]
@@ -86,11 +90,17 @@ impl HealthArgs {
     }
 
     fn check(&self, fields: &Value, port: Option<u16>) -> Result<Check, String> {
-        let fields = fields.as_object().ok_or(SYNTAX)?;
-        let check = Check::parse(fields, port.unwrap_or_default(), Origin::File);
+        let mut http = shapes::Check::default();
+        self.http.apply(&mut http);
+        let all = [fields.clone(), json!(http)].into_iter();
+        let fields = all
+            .filter_map(|part| part.as_object().cloned())
+            .flatten()
+            .collect();
+        let check = Check::parse(&fields, port.unwrap_or_default(), Origin::File);
         let mut check = check.map_err(|error| error.text)?;
         if check.port == 0 && matches!(check.probe, Some(Probe::Tcp | Probe::Http(_))) {
-            return Err("it names no port; write tcp:PORT or http://127.0.0.1:PORT/PATH".into());
+            return Err("it names no port; write tcp:PORT or http://127.0.0.1:PORT/PATH, or add --port to `muster lock`".into());
         }
         check.interval = self.check_interval.unwrap_or(check.interval);
         check.timeout = self.check_timeout.unwrap_or(check.timeout);

@@ -11,8 +11,13 @@ use smol::future::{or, pending};
 
 use super::Subject;
 use super::countdown::Countdown;
+use crate::cli::output::notice;
+use crate::cli::table::printable;
 use crate::probe::{self, FIRST_PAUSE};
-use crate::service::{Check, Probe};
+use crate::service::{Check, Host, Probe};
+
+/// After this time, the user is told why the check has not passed yet.
+const QUIET_START: Duration = Duration::from_secs(5);
 
 pub(super) async fn until_failed(
     check: &Check,
@@ -21,7 +26,17 @@ pub(super) async fn until_failed(
 ) -> Failure {
     let last = RefCell::new("no result yet".to_owned());
     let too_late = async {
-        Countdown::new(start_timeout).expiry().await;
+        let (mut countdown, limit) = (
+            Countdown::new(start_timeout),
+            format_duration(start_timeout),
+        );
+        let report = async {
+            Timer::after(QUIET_START).await;
+            let why = printable(&last.borrow());
+            notice!("waiting up to {limit} for the first check to pass: {why}");
+            pending().await
+        };
+        or(countdown.expiry(), report).await;
         false
     };
     let how = if or(until_passing(check, subject, &last), too_late).await {
@@ -51,6 +66,7 @@ async fn until_passing(check: &Check, subject: &Subject<'_>, last: &RefCell<Stri
     while passes < check.thresholds.successes {
         Timer::after((since.elapsed() / 10).clamp(FIRST_PAUSE, check.interval)).await;
         passes = if run(check, subject, last).await {
+            last.replace(format!("only {} in a row passed", passes + 1));
             passes + 1
         } else {
             0
@@ -77,8 +93,8 @@ async fn run(check: &Check, subject: &Subject<'_>, last: &RefCell<String>) -> bo
     if (subject.is_stopping)() {
         return pending().await;
     }
-    let address = check.address.unwrap_or(subject.address);
-    let (health, note) = probe::run(check, address, subject.variables).await;
+    let host = check.host.clone().unwrap_or(Host::Ip(subject.address));
+    let (health, note) = probe::run(check, &host, subject.variables).await;
     // Most commands report any failure with status 1, which a service's check takes as a warning.
     let is_command = matches!(check.probe, Some(Probe::Exec(_)));
     let has_failed = health == AppHealth::Failing || health == AppHealth::Warning && is_command;

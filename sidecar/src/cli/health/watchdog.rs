@@ -68,6 +68,9 @@ pub(super) async fn until_failed(
                     return Failure::stalled("the command sent WATCHDOG=trigger");
                 }
                 ("WATCHDOG" | "READY", "1", _) => {
+                    if key == "WATCHDOG" && !has_started && subject.speaks_for_unit {
+                        manager::notify(std::iter::once("READY=1"));
+                    }
                     (countdown, has_started) = (Some(Countdown::new(period)), true);
                 }
                 ("WATCHDOG_USEC", _, Some(time)) if !time.is_zero() => {

@@ -25,6 +25,10 @@ use crate::shapes::signal_name;
 /// The longest delay before a command is restarted.
 const MAX_RESTART_DELAY: Duration = Duration::from_secs(30);
 
+/// The same after a failure. The coordinator adds pauses of its own, and cannot tell a delay here
+/// from the time that the work takes to fail.
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(3);
+
 /// How many commands may be starting at the same time. Starting hundreds together could starve the
 /// agent, and the renewals with it.
 const CONCURRENT_STARTS: usize = 4;
@@ -95,12 +99,15 @@ impl<'a> Launcher<'a> {
             let run = self
                 .run((shard, &name), session, instructions, permit)
                 .await;
-            let pause = || format_duration(self.back_off(shard.shard, since.elapsed()));
+            let pause = |most| format_duration(self.back_off(shard.shard, since.elapsed(), most));
             match run.unwrap_or_else(|problem| Run::Failed(Failure::error(problem.to_string()))) {
                 Run::Stopped => return None,
-                Run::Ended(event) => notice!("shard {name}: {event}; restarting it in {}", pause()),
+                Run::Ended(event) => notice!(
+                    "shard {name}: {event}; restarting it in {}",
+                    pause(MAX_RESTART_DELAY)
+                ),
                 Run::Failed(failure) => {
-                    let (event, pause) = (printable(&failure.detail), pause());
+                    let (event, pause) = (printable(&failure.detail), pause(MAX_RETRY_DELAY));
                     notice!("shard {name}: {event}; restarting it in {pause}, unless it moves");
                     return Some(failure);
                 }
@@ -109,11 +116,11 @@ impl<'a> Launcher<'a> {
     }
 
     /// Delays the shard's next run on this worker, and returns the delay.
-    fn back_off(&self, shard: u32, run: Duration) -> Duration {
+    fn back_off(&self, shard: u32, run: Duration, most: Duration) -> Duration {
         let mut restarts = self.worker.restarts.borrow_mut();
         let first = (Backoff::up_to(MAX_RESTART_DELAY), Instant::now());
         let (backoff, due) = restarts.entry(shard).or_insert(first);
-        let delay = backoff.after_run_of(run);
+        let delay = backoff.after_run_of(run).min(most);
         *due = Instant::now() + delay;
         delay
     }

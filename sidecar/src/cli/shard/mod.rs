@@ -40,7 +40,8 @@ Joins the group as a worker, and runs one instance of the command for each shard
 shards are spread evenly over all workers. The command's environment has MUSTER_SHARD (from 0),
 MUSTER_SHARD_GROUP, MUSTER_SHARD_COUNT, MUSTER_SHARD_SESSION, MUSTER_SOCKET and the fencing token
 MUSTER_TOKEN, which your storage should check. Its standard input is /dev/null. A command that exits
-is restarted after a delay, which doubles from 100 ms to 30 s. A shard goes to another worker if its
+is restarted after a delay, which doubles from 100 ms to 30 s, or to 3 s after a failure.
+A shard goes to another worker if its
 command fails three times in a row, or if --check or --watchdog stops it.
 
 When a shard moves, its command gets TERM, and so do the processes that it leaves running. All of

@@ -7,9 +7,9 @@ MEMBER = r"^agent/(self \.body\.Member|members .*\.body\[\w+\])\."
 
 HTTP = [
     Rule(
-        "The values of indexes",
+        "The values of indexes and hashes",
         "They are local to each agent, not positions in a Raft log.",
-        Match("value", r"\.(CreateIndex|ModifyIndex|X-Consul-Index)$"),
+        Match("value", r"\.(ContentHash|X-Consul-Contenthash|CreateIndex|ModifyIndex|X-Consul-Index)$"),
     ),
     Rule(
         "The values of node IDs",

@@ -2,88 +2,214 @@
 
 use std::future::poll_fn;
 use std::io::Read;
-use std::net::IpAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use muster_swim::{AppHealth, Attachment, CheckResult};
+use muster_swim::{AppHealth, Attachment, CatalogState, CheckResult, Node};
 use rustix::process::Pid;
-use smol::Timer;
-use smol::future::or;
+use smol::channel::{Receiver, Sender, bounded};
+use smol::future::{or, pending};
+use smol::{Task, Timer};
 
 use super::super::apps::fit_note;
 use crate::agent::blocking;
 use crate::agent::handle::Handle;
 use crate::agent::process_watch::ProcessWatch;
 use crate::probe::{self, FIRST_PAUSE, Finding};
-use crate::service::ServiceSpec;
+use crate::service::{Check, Host};
 
-/// Runs until the attachment ends. `address` is where to connect.
-pub(super) async fn run(
+/// What is checked, and how.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Plan {
+    pub(super) check: Check,
+    /// Where to connect.
+    pub(super) host: Host,
+    pub(super) pid_file: Option<PathBuf>,
+}
+
+/// The checks of an attachment, which run until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Checks {
+    plan: Plan,
+    changes: Sender<Plan>,
+    _task: Task<()>,
+}
+
+struct Checker {
     handle: Handle,
-    spec: ServiceSpec,
+    app: String,
     attachment: Attachment,
-    address: IpAddr,
-) {
-    let mut process: Option<ProcessWatch> = None;
-    let (mut starting_since, mut passes) = (Some(Instant::now()), 0);
-    let mut pause = Duration::ZERO;
-    loop {
-        let began = Instant::now();
-        let due = Timer::after(pause);
-        let check = async {
-            due.await;
-            Some(probe::run(&spec.check, address, &[]).await)
+    plan: Plan,
+    process: Option<ProcessWatch>,
+    /// When the last check began and ended. `None` if the next is due immediately.
+    last: Option<(Instant, Instant)>,
+    /// Set until the check has passed often enough to list the endpoint.
+    starting_since: Option<Instant>,
+    passes: u32,
+    has_passed: bool,
+}
+
+/// What ended a wait of the checker.
+enum Step {
+    Checked(Instant, AppHealth, CheckResult),
+    Watching(ProcessWatch),
+    Exited,
+    Changed(Plan),
+}
+
+impl Checks {
+    /// `None` if the agent runs no tasks.
+    pub(super) fn start(
+        handle: &Handle,
+        (app, attachment): (&str, Attachment),
+        plan: Plan,
+    ) -> Option<Checks> {
+        let (changes, changed) = bounded(1);
+        let checker = Checker {
+            handle: handle.clone(),
+            app: app.to_owned(),
+            attachment,
+            plan: plan.clone(),
+            process: None,
+            last: None,
+            starting_since: Some(Instant::now()),
+            passes: 0,
+            has_passed: false,
         };
-        let result = match (&mut process, &spec.pid_file) {
-            (Some(watch), _) => or(
-                async {
-                    poll_fn(|context| watch.poll_exit(context)).await;
-                    None
-                },
-                check,
-            )
-            .await
-            .map(result_of),
-            (None, None) => check.await.map(result_of),
-            (None, Some(path)) => {
-                Timer::after(pause).await;
-                match watch_process(path).await {
-                    Ok(watch) => {
-                        (process, pause) = (Some(watch), Duration::ZERO);
+        let _task = handle.spawn(checker.run(changed))?;
+        Some(Checks {
+            plan,
+            changes,
+            _task,
+        })
+    }
+
+    /// Keeps the results so far, and also the schedule unless something else is checked now.
+    pub(super) fn change(&mut self, plan: Plan) {
+        if plan != self.plan {
+            self.plan = plan.clone();
+            // This fails if the attachment has ended.
+            let _ = self.changes.force_send(plan);
+        }
+    }
+}
+
+impl Checker {
+    async fn run(mut self, changed: Receiver<Plan>) {
+        loop {
+            let change = async {
+                match changed.recv().await {
+                    Ok(plan) => Step::Changed(plan),
+                    Err(_) => pending().await,
+                }
+            };
+            match or(change, self.step()).await {
+                Step::Changed(plan) => self.follow(plan),
+                Step::Watching(watch) => (self.process, self.last) = (Some(watch), None),
+                // The file may already name a successor, as after an upgrade of nginx.
+                Step::Exited => {
+                    (self.process, self.last) = (None, None);
+                    self.starting_since = Some(Instant::now());
+                }
+                Step::Checked(began, health, result) => {
+                    self.last = Some((began, Instant::now()));
+                    let Some(result) = self.judge(health, result) else {
                         continue;
+                    };
+                    let (app, attachment) = (self.app.clone(), self.attachment);
+                    let report = move |node: &mut Node, now| {
+                        node.report_check(&app, attachment, &result, now)
+                    };
+                    if self.handle.change_service(report).await.is_err() {
+                        return;
                     }
-                    Err(why) => Some((
-                        AppHealth::Failing,
-                        CheckResult::Exited(fit_note(&why).into_owned()),
-                    )),
                 }
             }
-        };
-        let Some((health, result)) = result else {
-            // The file may already name a successor, as after an upgrade of nginx.
-            (process, pause, starting_since) = (None, Duration::ZERO, Some(Instant::now()));
-            continue;
-        };
-        let took = began.elapsed().saturating_sub(pause);
-        handle.directory().counters.checks[health as usize].increment();
-        let app = spec.app.clone();
-        let reported = handle
-            .change_service(move |node, now| node.report_check(&app, attachment, &result, now));
-        if reported.await.is_err() {
-            return;
         }
-        passes = if health == AppHealth::Failing {
-            0
-        } else {
-            passes + 1
+    }
+
+    async fn step(&mut self) -> Step {
+        let (due, plan) = (Timer::at(self.due()), &self.plan);
+        let unwatched = plan.pid_file.as_ref().filter(|_| self.process.is_none());
+        let check = async {
+            let began = due.await;
+            let (health, result) = match unwatched {
+                None => result_of(probe::run(&plan.check, &plan.host, &[]).await),
+                Some(path) => match watch_process(path).await {
+                    Ok(watch) => return Step::Watching(watch),
+                    Err(why) => (
+                        AppHealth::Failing,
+                        CheckResult::Exited(fit_note(&why).into_owned()),
+                    ),
+                },
+            };
+            Step::Checked(began, health, result)
         };
-        starting_since.take_if(|_| passes >= spec.check.thresholds.successes);
-        let interval = spec.check.interval;
-        let interval = starting_since.map_or(interval, |since| {
-            (since.elapsed() / 10).clamp(FIRST_PAUSE, interval)
-        });
-        pause = interval.saturating_sub(took).max(FIRST_PAUSE);
+        let Some(watch) = &mut self.process else {
+            return check.await;
+        };
+        let exit = async {
+            poll_fn(|context| watch.poll_exit(context)).await;
+            Step::Exited
+        };
+        or(exit, check).await
+    }
+
+    fn due(&self) -> Instant {
+        let interval = self.plan.check.interval;
+        let hurried = |since: Instant| (since.elapsed() / 10).clamp(FIRST_PAUSE, interval);
+        let interval: Duration = self.starting_since.map_or(interval, hurried);
+        let after =
+            |(began, ended): (Instant, Instant)| (began + interval).max(ended + FIRST_PAUSE);
+        self.last.map_or_else(Instant::now, after)
+    }
+
+    fn follow(&mut self, plan: Plan) {
+        let subject = |plan: &Plan| (plan.check.probe.clone(), plan.host.clone(), plan.check.port);
+        if plan.pid_file != self.plan.pid_file {
+            (self.process, self.last) = (None, None);
+        } else if subject(&plan) != subject(&self.plan) {
+            self.last = None;
+        }
+        self.plan = plan;
+    }
+
+    /// The result to report. A warning counts as a failure until the process has passed once.
+    fn judge(&mut self, health: AppHealth, mut result: CheckResult) -> Option<CheckResult> {
+        self.handle.directory().counters.checks[health as usize].increment();
+        if let CheckResult::Warned(note) = &result
+            && !self.has_passed
+            && !self.was_listed()?
+        {
+            result = CheckResult::Failed(note.clone());
+        }
+        let passes = matches!(result, CheckResult::Passed | CheckResult::Warned(_));
+        self.has_passed = passes || self.has_passed && !matches!(result, CheckResult::Exited(_));
+        self.passes = if passes {
+            self.passes.saturating_add(1)
+        } else {
+            0
+        };
+        if self.passes >= self.plan.check.thresholds.successes {
+            self.starting_since = None;
+        }
+        Some(result)
+    }
+
+    /// Whether the endpoint is retained from before a restart of the agent. `None` until the
+    /// other members have said so.
+    fn was_listed(&self) -> Option<bool> {
+        self.handle.read(|node| {
+            if node.catalog_state() == CatalogState::Synchronizing {
+                return None;
+            }
+            let service = node.registration(&self.app)?.service.name.clone();
+            let (me, endpoints) = (node.identity().name, node.service(&service)?.endpoints);
+            let mut own = endpoints
+                .iter()
+                .filter(|one| one.member == me && *one.app == *self.app);
+            Some(own.any(|one| one.is_retained && one.state.is_ready()))
+        })
     }
 }
 

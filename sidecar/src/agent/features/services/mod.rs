@@ -1,29 +1,31 @@
 //! This member's services, and the directory of all services.
 //!
-//! `checks` runs the health checks, `configured` keeps the services of the settings registered, and
-//! `drain` stores whether the member is drained.
+//! `checks` runs the health checks, `configured` keeps the services of the settings registered,
+//! `drain` stores whether the member is drained, and `members` copies the members to the directory.
 
 mod checks;
 mod configured;
 mod drain;
+mod members;
 
 use std::io;
-use std::net::SocketAddr;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use muster_swim::{AppError, CatalogState, Name, Node, ServiceError, Time};
+use muster_swim::{AppError, CatalogState, Node, ServiceError, Time};
 use smol::Task;
 
+use self::checks::{Checks, Plan};
 use self::configured::Configured;
 pub(crate) use self::drain::Drain;
+use self::members::Members;
 use super::apps::{AppSnapshot, attached, fit_note};
 use crate::agent::command::{Attached, CommandError};
 use crate::agent::handle::{Feature, Handle};
 use crate::agent::sockets::own_addresses;
-use crate::service::{Origin, Probe, ServiceSpec};
+use crate::service::{Host, Origin, Probe, ServiceSpec};
 use crate::settings::Settings;
 
 /// Why a request about a service failed.
@@ -46,7 +48,7 @@ pub(crate) enum ServiceFailure {
 #[derive(Debug)]
 pub(crate) struct Serving {
     pub(crate) attached: Attached,
-    pub(crate) checks: Option<Task<()>>,
+    pub(crate) checks: Option<Checks>,
 }
 
 /// The state of this feature.
@@ -54,11 +56,7 @@ pub(crate) struct Serving {
 struct Services {
     /// What the directory has.
     state: CatalogState,
-    coordinator: Option<SocketAddr>,
-    /// Set if the directory must have the members: how long their names resolve after they end.
-    member_grace: Option<Duration>,
-    /// The members that had an event since the directory was updated.
-    changed_members: Vec<Name>,
+    members: Members,
     /// Whether the endpoints end with the agent, as those of an embedding program do.
     is_embedded: bool,
     drain_file: Option<Arc<drain::File>>,
@@ -78,6 +76,7 @@ impl Feature for Services {
             handle.directory().update(|snapshot| {
                 snapshot.state = state;
                 for (listing, name) in changed {
+                    handle.read(|node| snapshot.keep_lost(&name, listing.as_ref(), node));
                     snapshot.set_service(name, listing);
                 }
             });
@@ -97,10 +96,8 @@ impl Handle {
         let drain_file = drain::File::new(drain_file);
         let drain = drain_file.read();
         self.change_soon(move |node, now| drain.apply(node, now));
-        let has_listener = settings.dns.is_some() || settings.consul_http.is_some();
         *self.feature() = Services {
-            member_grace: has_listener.then_some(settings.restart_grace),
-            changed_members: vec![settings.name.clone()],
+            members: Members::new(settings),
             is_embedded,
             drain_file: Some(Arc::new(drain_file)),
             configured: Some(Configured::start(self)),
@@ -127,7 +124,7 @@ impl Handle {
         } else {
             grace
         };
-        services.member_grace = services.member_grace.and(Some(grace));
+        services.members.set_grace(grace);
         self.change_soon(move |node, now| node.set_restart_grace(own_grace, now));
         self.change_soon(move |node, now| node.open_catalog(grace, now));
         if let Some(configured) = &mut services.configured {
@@ -147,37 +144,6 @@ impl Handle {
         }
     }
 
-    /// Notes that a member may have changed.
-    pub(in crate::agent) fn note_member(&self, name: &Name) {
-        let mut services = self.feature::<Services>();
-        if services.member_grace.is_some() {
-            services.changed_members.push(name.clone());
-        }
-    }
-
-    /// Updates the noted members and the coordinator in the directory.
-    pub(in crate::agent) fn publish_members(&self) {
-        let mut services = self.feature::<Services>();
-        let Some(grace) = services.member_grace else {
-            return;
-        };
-        // The coordinator's address can become known without an event.
-        let coordinator = self.read(|node| node.agreement(self.clock().now()).coordinator_addr);
-        if services.changed_members.is_empty() && coordinator == services.coordinator {
-            return;
-        }
-        services.coordinator = coordinator;
-        self.directory().update(|snapshot| {
-            snapshot.coordinator = coordinator;
-            for name in services.changed_members.drain(..) {
-                let member = self.read(|node| node.member(name.as_str()));
-                if let Some(member) = member.filter(|member| snapshot.differs_from(member)) {
-                    snapshot.set_member(&member, grace);
-                }
-            }
-        });
-    }
-
     /// Attaches a service, and starts its checks. `snapshot` is its state before a restart.
     pub(crate) async fn attach_service(
         &self,
@@ -185,7 +151,7 @@ impl Handle {
         origin: Origin,
         snapshot: Option<AppSnapshot>,
     ) -> Result<Serving, ServiceFailure> {
-        let address = self.checked_address(spec);
+        let address = self.checked_host(spec).addresses()[0];
         let connects = matches!(spec.check.probe, Some(Probe::Tcp | Probe::Http(_)));
         if origin == Origin::Api && connects && !is_local(address) {
             return Err(ServiceFailure::ForeignAddress(address));
@@ -206,8 +172,12 @@ impl Handle {
         if let Some(warning) = spec.dns_warning() {
             tracing::warn!(app = spec.app, warning, "service-not-in-dns");
         }
-        let checks = self.start_checks(spec, &attached);
-        Ok(Serving { attached, checks })
+        let mut serving = Serving {
+            attached,
+            checks: None,
+        };
+        self.apply_checks(spec, &mut serving);
+        Ok(serving)
     }
 
     /// Replaces the definition and the checks of a service.
@@ -219,7 +189,7 @@ impl Handle {
         let (app, registration) = (spec.app.clone(), spec.registration());
         self.change_service(move |node, now| node.update_service(&app, &registration, now))
             .await?;
-        serving.checks = self.start_checks(spec, &serving.attached);
+        self.apply_checks(spec, serving);
         Ok(())
     }
 
@@ -256,24 +226,30 @@ impl Handle {
         }
     }
 
-    fn start_checks(&self, spec: &ServiceSpec, attached: &Attached) -> Option<Task<()>> {
-        spec.registration().check?;
-        let address = self.checked_address(spec);
-        self.spawn(checks::run(
-            self.clone(),
-            spec.clone(),
-            attached.attachment(),
-            address,
-        ))
+    /// Starts, changes or ends the checks of a service.
+    fn apply_checks(&self, spec: &ServiceSpec, serving: &mut Serving) {
+        let plan = spec.registration().check.map(|_| Plan {
+            check: spec.check.clone(),
+            host: self.checked_host(spec),
+            pid_file: spec.pid_file.clone(),
+        });
+        let app = (spec.app.as_str(), serving.attached.attachment());
+        match (&mut serving.checks, plan) {
+            (Some(checks), Some(plan)) => checks.change(plan),
+            (checks, plan) => *checks = plan.and_then(|plan| Checks::start(self, app, plan)),
+        }
     }
 
-    /// The address that a check connects to. The member's own may belong to a NAT gateway.
-    fn checked_address(&self, spec: &ServiceSpec) -> IpAddr {
+    /// Where a check connects. The member's own address may belong to a NAT gateway.
+    fn checked_host(&self, spec: &ServiceSpec) -> Host {
         let member = self.read(|node| node.identity().addr.ip());
-        let given = spec.check.address.or(spec.service.address);
-        given
-            .filter(|given| *given != member)
-            .unwrap_or_else(|| local_or_loopback(member))
+        let given = spec
+            .check
+            .host
+            .clone()
+            .or(spec.service.address.map(Host::Ip));
+        let given = given.filter(|given| *given != Host::Ip(member));
+        given.unwrap_or_else(|| Host::Ip(local_or_loopback(member)))
     }
 
     async fn change_service(

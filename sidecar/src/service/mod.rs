@@ -1,34 +1,23 @@
 //! The definition of a service on this member, and its parser. Requests to the API and
 //! configuration files have the same fields.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+mod check;
+
+use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use hyper::Uri;
 use muster_client::shapes;
-use muster_swim::{App, Registration, Service, ServiceError, Thresholds};
+use muster_swim::{App, Registration, Service, ServiceError};
 use serde_json::{Map, Value};
+
+pub(crate) use self::check::{Check, Host, HttpProbe, Probe, Trust};
 
 /// The fields that make an app a service.
 pub(crate) const FIELDS: [&str; 7] = [
     "port", "service", "address", "tags", "meta", "check", "pid_file",
 ];
-
-const CHECK_FIELDS: [&str; 8] = [
-    "http",
-    "tcp",
-    "exec",
-    "port",
-    "interval",
-    "timeout",
-    "failures",
-    "successes",
-];
-
-/// The longest path or URL of an HTTP check.
-const URL_BYTES: usize = 2048;
 
 /// Where a definition comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,27 +34,6 @@ pub(crate) struct ServiceSpec {
     pub(crate) service: Service,
     pub(crate) check: Check,
     pub(crate) pid_file: Option<PathBuf>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Check {
-    /// `None` if the endpoint is not checked.
-    pub(crate) probe: Option<Probe>,
-    /// The address to check, if it is not the endpoint's.
-    pub(crate) address: Option<IpAddr>,
-    pub(crate) port: u16,
-    pub(crate) interval: Duration,
-    pub(crate) timeout: Duration,
-    pub(crate) thresholds: Thresholds,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Probe {
-    Tcp,
-    /// The path and query to request.
-    Http(String),
-    /// A program and its arguments.
-    Exec(Vec<String>),
 }
 
 /// An invalid field.
@@ -232,86 +200,6 @@ impl ServiceSpec {
     }
 }
 
-impl Check {
-    pub(crate) fn parse(
-        map: &Map<String, Value>,
-        port: u16,
-        origin: Origin,
-    ) -> Result<Check, FieldError> {
-        let fields = Fields {
-            map,
-            prefix: "check.",
-        };
-        if let Some(unknown) = map.keys().find(|key| !CHECK_FIELDS.contains(&key.as_str())) {
-            let text = format_args!("is unknown; a check has {}", CHECK_FIELDS.join(", "));
-            return Err(fields.error(&unknown.escape_debug().to_string(), text));
-        }
-        if fields.get("exec").is_some() && origin == Origin::Api {
-            return Err(fields.error(
-                "exec",
-                "is allowed only in configuration files; use http or tcp",
-            ));
-        }
-        let expected =
-            "a path such as \"/healthz\", or an http:// URL with an IP address or localhost";
-        let http = fields.read("http", expected, |value| url(value.as_str()?))?;
-        let tcp = fields.read("tcp", "true, false or \"IP:PORT\"", |value| {
-            match scalar(value)?.as_str() {
-                "true" => Some((true, None)),
-                "false" => Some((false, None)),
-                target => Some((
-                    true,
-                    Some(
-                        url(&format!("http://{target}"))?
-                            .1
-                            .filter(|_| target.contains(':'))?,
-                    ),
-                )),
-            }
-        })?;
-        let exec = fields.read(
-            "exec",
-            "a shell command, or a list of a program and its arguments",
-            command,
-        )?;
-        let (probe, target) = match (http, tcp, exec) {
-            (Some((path, target)), None | Some((false, _)), None) => {
-                (Some(Probe::Http(path)), target)
-            }
-            (None, None | Some((false, _)), Some(command)) => (Some(Probe::Exec(command)), None),
-            (None, Some((is_checked, target)), None) => (is_checked.then_some(Probe::Tcp), target),
-            (None, None, None) => (Some(Probe::Tcp), None),
-            _ => {
-                let text = "must have only one of http, tcp and exec";
-                return Err(Fields { map, prefix: "" }.error("check", text));
-            }
-        };
-        let threshold = |field| {
-            fields
-                .count(field, 1..=1000)
-                .map(|count| count.unwrap_or(1).into())
-        };
-        Ok(Check {
-            probe,
-            address: target.map(|target| target.ip()),
-            port: fields
-                .count("port", 1..=u16::MAX)?
-                .or(target.map(|target| target.port()))
-                .unwrap_or(port),
-            interval: fields
-                .duration("interval", ["100ms", "1h"])?
-                .unwrap_or(Duration::from_secs(1)),
-            timeout: fields
-                .duration("timeout", ["10ms", "5m"])?
-                .unwrap_or(Duration::from_secs(2)),
-            thresholds: Thresholds {
-                failures: threshold("failures")?,
-                successes: threshold("successes")?,
-            },
-        })
-    }
-}
-
 /// Set if DNS clients cannot ask for a service with this name.
 pub(crate) fn dns_warning(name: &str) -> Option<String> {
     (!is_dns_label(name)).then(|| {
@@ -343,41 +231,6 @@ fn ip(text: &str) -> Option<IpAddr> {
         .and_then(|rest| rest.strip_suffix(']'));
     let ip: IpAddr = bare.unwrap_or(text).parse().ok()?;
     Some(ip.to_canonical())
-}
-
-/// The path of an HTTP check, and its address if it is a whole URL.
-fn url(text: &str) -> Option<(String, Option<SocketAddr>)> {
-    let is_plain = text.len() <= URL_BYTES && text.bytes().all(|byte| byte.is_ascii_graphic());
-    let uri: Uri = is_plain.then(|| text.parse().ok())??;
-    let path = uri.query().map_or_else(
-        || uri.path().to_owned(),
-        |query| format!("{}?{query}", uri.path()),
-    );
-    let Some(authority) = uri.authority() else {
-        return path.starts_with('/').then_some((path, None));
-    };
-    let address = match authority.host() {
-        "localhost" => Ipv4Addr::LOCALHOST.into(),
-        host => ip(host)?,
-    };
-    let port = match authority.as_str().strip_prefix(authority.host())? {
-        "" => 80,
-        _ => authority.port_u16().filter(|port| *port != 0)?,
-    };
-    (uri.scheme_str() == Some("http")).then_some((path, Some(SocketAddr::new(address, port))))
-}
-
-fn command(value: &Value) -> Option<Vec<String>> {
-    let words: Vec<String> = match value.as_str() {
-        Some(line) if line.trim().is_empty() => return None,
-        Some(line) => ["/bin/sh", "-c", line].map(str::to_owned).into(),
-        None => value
-            .as_array()?
-            .iter()
-            .map(scalar)
-            .collect::<Option<_>>()?,
-    };
-    (!words.is_empty()).then_some(words)
 }
 
 fn field_of(error: &ServiceError) -> &'static str {

@@ -1,0 +1,286 @@
+//! How the agent's checks judge a server.
+
+use std::fs;
+use std::io::{BufRead, BufReader, ErrorKind, Write};
+use std::net::TcpListener;
+use std::process::Command;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::{Receiver, channel};
+use std::thread;
+
+use rustix::process::Signal;
+
+use crate::harness::{Agent, Running, TestDir, signal, stdout, wait_for};
+use crate::services::backend;
+
+/// Answers without waiting for the request, and passes that on. Returns its port.
+fn server(address: &str, response: String) -> (u16, Receiver<String>) {
+    let listener = TcpListener::bind((address, 0)).expect("a free port");
+    let port = listener.local_addr().expect("it is bound").port();
+    let (sender, requests) = channel();
+    thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let _ = stream.write_all(response.as_bytes());
+            let lines = BufReader::new(stream).lines().map_while(Result::ok);
+            let _ = sender.send(
+                lines
+                    .take_while(|line| !line.is_empty())
+                    .map(|line| line + "\n")
+                    .collect(),
+            );
+        }
+    });
+    (port, requests)
+}
+
+/// The settings for services named `s0`, `s1` and so on, each with a port and a check.
+fn services(dir: &TestDir, checks: &[(u16, String)]) -> String {
+    let table = |(n, (port, check))| {
+        format!("[[service]]\nname = 's{n}'\nport = {port}\ncheck = {{ {check} }}\n")
+    };
+    dir.script(
+        "muster.toml",
+        &checks
+            .iter()
+            .cloned()
+            .enumerate()
+            .map(table)
+            .collect::<String>(),
+    )
+}
+
+/// Starts an agent with these checks, and expects each to fail with its note, or to pass.
+fn assert_judged(dir: &TestDir, cases: &[(u16, String, Option<&str>)]) {
+    let checks: Vec<_> = cases
+        .iter()
+        .map(|(port, check, _)| (*port, check.clone()))
+        .collect();
+    let agent = Agent::start_with(dir, "n1", &["--config", &services(dir, &checks)]);
+    let state = |(n, (.., note)): (usize, &(u16, String, Option<&str>))| {
+        format!("s{n} {}", note.map_or("passing", |_| "check-failed"))
+    };
+    let states: Vec<String> = cases.iter().enumerate().map(state).collect();
+    for (endpoint, (_, check, note)) in agent
+        .wait_for_endpoints(&states.join(", "))
+        .iter()
+        .zip(cases)
+    {
+        assert!(
+            endpoint.note.starts_with(note.unwrap_or_default()),
+            "{check}: {endpoint:?}"
+        );
+    }
+}
+
+#[test]
+fn a_response_is_judged_as_curl_would() {
+    let padded = format!(
+        "HTTP/1.1 200 OK\r\n{}\r\n",
+        "Set-Cookie: a=b\r\n".repeat(300)
+    );
+    let incomplete = Some("incomplete HTTP response");
+    let responses = [
+        (
+            "HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\nHTTP/1.1 200 OK\r\n\r\n",
+            None,
+        ),
+        ("HTTP/1.0 200 OK\n", None),
+        (
+            "HTTP/1.1 200\r\nOdd Name: x\r\n folded\r\nContent-Length : 2\r\n\r\nok",
+            None,
+        ),
+        (&padded, None),
+        (
+            "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\ncut",
+            incomplete,
+        ),
+        (
+            "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n",
+            incomplete,
+        ),
+        ("SSH-2.0-OpenSSH\r\n", Some("no HTTP response")),
+    ];
+    let case = |(response, note): (&str, _)| {
+        (
+            server("127.0.0.1", response.to_owned()).0,
+            "http = '/', timeout = '1m'".to_owned(),
+            note,
+        )
+    };
+    assert_judged(&TestDir::new(), &responses.map(case));
+}
+
+#[test]
+fn a_request_has_the_host_of_its_url_and_reaches_either_loopback_address() {
+    for address in ["127.0.0.1", "::1"] {
+        let (port, requests) = server(address, "HTTP/1.1 204 No Content\r\n\r\n".to_owned());
+        let check =
+            format!("http = 'http://localhost:{port}/up?x', headers = {{ X-Token = 'a b' }}");
+        assert_judged(&TestDir::new(), &[(80, check, None)]);
+        let request = requests.recv().expect("a request");
+        let start = format!("GET /up?x HTTP/1.1\nHost: localhost:{port}\n");
+        assert!(
+            request.starts_with(&start) && request.contains("X-Token: a b\n"),
+            "{request}"
+        );
+    }
+}
+
+#[test]
+fn an_https_check_accepts_only_the_certificates_that_it_is_told_to() {
+    let dir = TestDir::new();
+    let openssl = |line: &str| {
+        let mut command = Command::new("openssl");
+        command.args(line.split(' ')).current_dir(dir.path());
+        command
+    };
+    let new = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
+    stdout(&mut openssl(&format!(
+        "{new} -subj /CN=own -keyout own.key -out own.pem"
+    )));
+    stdout(&mut openssl(&format!(
+        "{new} -subj /CN=db -keyout db.key -out db.pem -CA own.pem -CAkey own.key \
+         -addext subjectAltName=DNS:db.example -addext basicConstraints=CA:FALSE"
+    )));
+    let serve = |name: &str| {
+        let line = format!("s_server -www -accept 127.0.0.1:0 -cert {name}.pem -key {name}.key");
+        let server = Running::start(&mut openssl(&line));
+        let line = server
+            .stdout
+            .line("its address", |line| line.starts_with("ACCEPT"));
+        let port = line
+            .rsplit(':')
+            .next()
+            .and_then(|port| port.parse::<u16>().ok());
+        (port.expect("a port"), server)
+    };
+    let ((own, _own), (db, _db)) = (serve("own"), serve("db"));
+    let ca = format!("ca_file = '{}'", dir.join("own.pem"));
+    let check = |more: &str| format!("http = 'https:/', timeout = '1m', {more}");
+    let untrusted = Some("the certificate is not trusted");
+    let cases = [
+        (own, check("insecure = true"), None),
+        (own, check(&ca), None),
+        (
+            own,
+            check(&format!("ca_file = '{}'", dir.join("db.pem"))),
+            untrusted,
+        ),
+        (
+            db,
+            check(&format!("{ca}, headers = {{ Host = 'db.example:1' }}")),
+            None,
+        ),
+        (db, check(&ca), untrusted),
+        // The note depends on whether this machine has any certificates.
+        (db, check("headers = { Host = 'db.example' }"), Some("")),
+        (
+            db,
+            check("ca_file = '/missing'"),
+            Some("cannot read the CA file"),
+        ),
+    ];
+    assert_judged(&dir, &cases);
+
+    let agent = Agent::start(&dir, "n2");
+    let mut attach = agent.ask(&[
+        "attach",
+        "--name=db",
+        "--port",
+        &db.to_string(),
+        "--check=https:/",
+    ]);
+    attach.args([
+        "--check-header=Host: db.example",
+        "--check-ca",
+        &dir.join("own.pem"),
+        "--",
+        "cat",
+    ]);
+    let _attached = Running::start(&mut attach);
+    agent.wait_for_endpoints("db passing");
+}
+
+#[test]
+fn a_tcp_check_passes_although_the_server_never_gets_a_connection() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let port = listener.local_addr().expect("it is bound").port();
+    let check = || "tcp = true".to_owned();
+    assert_judged(
+        &TestDir::new(),
+        &[
+            (port, check(), None),
+            (1, check(), Some("connection refused")),
+        ],
+    );
+    listener.set_nonblocking(true).expect("it is a socket");
+    assert_eq!(
+        listener.accept().map(drop).map_err(|error| error.kind()),
+        Err(ErrorKind::WouldBlock)
+    );
+}
+
+#[test]
+fn a_warning_lists_an_endpoint_only_if_it_has_passed_even_before_a_restart_of_its_agent() {
+    let (dir, (port, status)) = (TestDir::new(), backend());
+    let check = (
+        port.parse().expect("a port"),
+        "http = '/', interval = '100ms'".to_owned(),
+    );
+    let first = Agent::start(&dir, "n1");
+    let (seed, config) = (first.status_field("addr"), services(&dir, &[check]));
+    let flags = [
+        "--join",
+        &seed,
+        "--non-voting",
+        "--restart-grace=5m",
+        "--config",
+        &config,
+    ];
+    status.store(429, Ordering::Relaxed);
+    let mut second = Agent::start_with(&dir, "n2", &flags);
+    assert_eq!(
+        first.wait_for_endpoints("s0 check-failed")[0].note,
+        "HTTP 429: GET /"
+    );
+    for (answer, state) in [(200, "s0 passing"), (429, "s0 warning")] {
+        status.store(answer, Ordering::Relaxed);
+        first.wait_for_endpoints(state);
+    }
+    signal(second.running.pid(), Signal::TERM);
+    second.running.wait();
+    let wait_until_retained_is = |expected| {
+        let retained = || first.wait_for_endpoints("s0 warning")[0].retained;
+        wait_for("the endpoint's agent", String::new, || {
+            (retained() == expected).then_some(())
+        });
+    };
+    wait_until_retained_is(true);
+    let _second = Agent::start_with(&dir, "n2", &flags);
+    wait_until_retained_is(false);
+}
+
+#[test]
+fn a_reload_does_not_run_a_check_ahead_of_its_interval() {
+    let dir = TestDir::new();
+    let define = |more: &str| {
+        let check = |name| format!("exec = 'echo >>{}', {more}", dir.join(name));
+        services(&dir, &[(80, check("runs"))])
+    };
+    let agent = Agent::start_with(&dir, "n1", &["--config", &define("interval = '1h'")]);
+    agent.wait_for_endpoints("s0 passing");
+    let config = define("interval = '50m', failures = 3");
+    let text = fs::read_to_string(&config).expect("it was just written");
+    // Once this has passed, a check that the reload started would have run too.
+    let witness = "[[service]]\nname = 't'\nport = 80\ncheck = { exec = 'true', successes = 5 }";
+    dir.script("muster.toml", &format!("{text}tags = ['v2']\n{witness}"));
+    stdout(&mut agent.ask(&["reload"]));
+    assert_eq!(
+        agent.wait_for_endpoints("s0 passing, t passing")[0].tags,
+        ["v2"]
+    );
+    assert_eq!(
+        fs::read_to_string(dir.join("runs")).expect("it has run"),
+        "\n"
+    );
+}
