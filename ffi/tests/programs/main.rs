@@ -4,6 +4,7 @@
 //! Run them with `tests/run ffi`, which installs the library and sets `MUSTER_PREFIX`.
 //! `tests/run valgrind` also sets `MUSTER_VALGRIND`.
 
+mod install;
 mod sidecar;
 
 use std::io::{BufRead, BufReader, Write};
