@@ -6,6 +6,7 @@ readonly DENY_VERSION=0.20.2
 readonly FUZZ_VERSION=0.13.2
 readonly DEB_VERSION=3.8.0
 readonly CONSUL_VERSION=1.7.3
+readonly HELM_VERSION=4.2.0
 readonly TOOLS="${MUSTER_TOOLS:-${XDG_CACHE_HOME:-$HOME/.cache}/muster-tools}"
 readonly TARGET="${CARGO_TARGET_DIR:-target}"
 readonly CLUSTER_PACKAGES=(ip:iproute2 arping:iputils-arping nft:nftables tcpdump:tcpdump curl:curl jq:jq)
@@ -77,15 +78,24 @@ need_python() {
         echo "$*" >"$folder/installed"
 }
 
-# `need_conda PROGRAM VERSION`: installs the package of that name into $TOOLS, and prints the directory of the program.
+# `need_conda PROGRAM VERSION [PACKAGE]`: installs the package, by default that of the same name, into $TOOLS, and prints
+# the directory of the program.
 need_conda() {
     local folder="$TOOLS/conda-$1-$2"
     if [ ! -x "$folder/bin/$1" ]; then
         command -v micromamba >/dev/null || die "micromamba is needed to install $1"
         echo "installing $1 $2 into $folder"
-        micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge "$1=$2" || exit
+        micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge "${3:-$1}=$2" || exit
     fi >&2
     echo "$folder/bin"
+}
+
+# Puts Helm on the PATH. Without micromamba, any installed Helm will do.
+need_helm() {
+    local folder
+    command -v micromamba >/dev/null || ! command -v helm >/dev/null || return 0
+    folder=$(need_conda helm "$HELM_VERSION" kubernetes-helm) &&
+        mkdir -p "$TOOLS/bin" && ln -sf "$(realpath "$folder/helm")" "$TOOLS/bin/helm"
 }
 
 # Installs what the scripts in tests/ui need: Chromium, and the npm packages of the lock file. Those are kept in $TOOLS,

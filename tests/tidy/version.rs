@@ -73,4 +73,9 @@ fn all_packages_have_this_version() {
     }
     let wheel = read("bindings/python/pyproject.toml");
     assert!(wheel.contains("\ndynamic = [\"version\"]"));
+    let chart = read("sidecar/deploy/helm/muster/Chart.yaml");
+    for field in ["version", "appVersion"] {
+        let wanted = format!("\n{field}: {VERSION}\n");
+        assert!(chart.contains(&wanted), "Chart.yaml has no {wanted:?}");
+    }
 }

@@ -4,7 +4,7 @@
 #   docker-compose -f sidecar/deploy/compose/compose.yaml up
 #
 # The apps here run `muster watch`; replace them with your own. An app must mount the volume. The socket has mode 0660,
-# so the app must run as the agent's user or group. Write access requires the agent's user, or an entry in `allow_users`.
+# so the app must be in the agent's group. Run it as a user other than 65532 and root, who may administer the cluster.
 #
 # Traffic is not encrypted in this example, so anything on the network `cluster` can join. For real use, create a key with
 # `muster keys generate`, and set MUSTER_KEY_FILE instead of MUSTER_PLAINTEXT. Mount the key's directory into each agent,
@@ -22,6 +22,8 @@ x-sidecar: &sidecar
     MUSTER_PLAINTEXT: send
     MUSTER_EXPECT: "3"
     MUSTER_DATA_DIR: /var/lib/muster/data
+    # This group may use locks, shards, apps, services, calls and ledgers, but not administer the agent or the cluster.
+    MUSTER_APP_GROUPS: "65532"
     MUSTER_HTTP: 0.0.0.0:7980
   networks: [cluster]
   read_only: true
@@ -34,6 +36,7 @@ x-sidecar: &sidecar
 x-app: &app
   image: ${MUSTER_IMAGE:-muster}
   command: [watch]
+  user: "1000:65532"
   network_mode: none
   read_only: true
   cap_drop: [ALL]

@@ -6,15 +6,21 @@
 #
 # Replace the Deployment `app` with your own. All traffic is encrypted with the key in this secret:
 #   muster keys generate keys && kubectl create secret generic muster-keys --from-file=keys
+#
+# Generated from the Helm chart by sidecar/deploy/helm/manifests.
+---
 apiVersion: v1
 kind: Service
 metadata:
   name: muster-nodes
-  labels: { app.kubernetes.io/name: muster-nodes }
+  labels:
+    app.kubernetes.io/name: muster-nodes
 spec:
   clusterIP: None
+  # This is the agents' seed. DNS must list every pod that may run one, including pods that are starting or terminating.
   publishNotReadyAddresses: true
-  selector: { app.kubernetes.io/name: muster-nodes }
+  selector:
+    app.kubernetes.io/name: muster-nodes
   ports:
     - { name: muster-udp, port: 7946, protocol: UDP }
     - { name: muster-tcp, port: 7946, protocol: TCP }
@@ -23,24 +29,31 @@ apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   name: muster-nodes
-  labels: { app.kubernetes.io/name: muster-nodes }
+  labels:
+    app.kubernetes.io/name: muster-nodes
 spec:
-  selector:
-    matchLabels: { app.kubernetes.io/name: muster-nodes }
   updateStrategy:
     # Update one node at a time: a voter can be replaced only while a majority of the voters is running.
     rollingUpdate: { maxUnavailable: 1 }
+  # Give a new pod time to join before the next one stops.
+  minReadySeconds: 5
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: muster-nodes
   template:
     metadata:
-      labels: { app.kubernetes.io/name: muster-nodes }
+      labels:
+        app.kubernetes.io/name: muster-nodes
       annotations:
-        prometheus.io/scrape: "true"
         prometheus.io/port: "7980"
+        prometheus.io/scrape: "true"
     spec:
       automountServiceAccountToken: false
+      # The variables of a Service named muster-… would look like settings to the agent.
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 15
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
-      terminationGracePeriodSeconds: 15
       tolerations:
         # Run on every node, including tainted ones.
         - { operator: Exists }
@@ -53,42 +66,51 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: muster
-          image: muster
+          image: "muster:latest"
           imagePullPolicy: IfNotPresent
           args: [agent]
           env:
-            - { name: MUSTER_CLUSTER, value: nodes }
+            - { name: MUSTER_CLUSTER, value: "nodes" }
             - name: MUSTER_NAME
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
+            # The primary address, IPv4 or IPv6. The agent listens on its default ports.
             - name: HOST_IP
               valueFrom: { fieldRef: { fieldPath: status.hostIP } }
-            # The node's primary address, IPv4 or IPv6. The ports are the defaults, 7946 and 7980.
             - { name: MUSTER_BIND, value: "$(HOST_IP)" }
+            - { name: MUSTER_HTTP, value: "$(HOST_IP)" }
             - { name: MUSTER_JOIN, value: "muster-nodes:7946" }
             - { name: MUSTER_KEY_FILE, value: /etc/muster/keys }
-            # The number of nodes needed to form the initial cluster: more than half of the nodes, and no more than their total.
+            # The number of agents needed to form a cluster: more than half of them, and no more than their total.
             - { name: MUSTER_EXPECT, value: "3" }
             - { name: MUSTER_DATA_DIR, value: /var/lib/muster/data }
             - { name: MUSTER_SOCKET_GROUP, value: "65532" }
-            # Locking and attaching need write access to the API.
-            - { name: MUSTER_ALLOW_GROUPS, value: "65532" }
-            - { name: MUSTER_HTTP, value: "$(HOST_IP)" }
-            - { name: MUSTER_LOG_FORMAT, value: json }
+            # This group may use locks, shards, apps, services, calls and ledgers, but not administer the agent or the cluster.
+            - { name: MUSTER_APP_GROUPS, value: "65532" }
+            - { name: MUSTER_LOG_FORMAT, value: "json" }
           ports:
             - { name: muster-udp, containerPort: 7946, hostPort: 7946, protocol: UDP }
             - { name: muster-tcp, containerPort: 7946, hostPort: 7946, protocol: TCP }
             - { name: muster-http, containerPort: 7980, hostPort: 7980, protocol: TCP }
+          # No probe depends on the quorum. Its loss would make all pods unready: they would leave their services, and a
+          # rollout would either stall or replace them all at once.
+          startupProbe:
+            httpGet: { path: /healthz, port: muster-http }
+            periodSeconds: 1
+            failureThreshold: 60
           readinessProbe:
-            httpGet: { path: /readyz, port: muster-http }
+            httpGet: { path: /healthz, port: muster-http }
             periodSeconds: 5
           livenessProbe:
             httpGet: { path: /healthz, port: muster-http }
             periodSeconds: 10
             failureThreshold: 3
+          # The CPU request is the agent's share of a busy node. With less, it renews locks too late. Set no CPU limit.
           resources:
-            # The request is the agent's share of a busy node. With less, it renews locks too late. Set no CPU limit.
-            requests: { cpu: 100m, memory: 16Mi }
-            limits: { memory: 64Mi }
+            limits:
+              memory: 64Mi
+            requests:
+              cpu: 100m
+              memory: 16Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -99,11 +121,14 @@ spec:
             - { name: keys, mountPath: /etc/muster, readOnly: true }
       volumes:
         - name: socket
-          hostPath: { path: /run/muster, type: DirectoryOrCreate }
+          hostPath: { path: "/run/muster", type: DirectoryOrCreate }
         - name: data
-          hostPath: { path: /var/lib/muster, type: DirectoryOrCreate }
+          hostPath: { path: "/var/lib/muster", type: DirectoryOrCreate }
         - name: keys
-          secret: { secretName: muster-keys, defaultMode: 0400 }
+          secret:
+            secretName: "muster-keys"
+            items: [{ key: "keys", path: keys }]
+            defaultMode: 0400
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -123,7 +148,7 @@ spec:
         runAsNonRoot: true
         runAsUser: 1000
         runAsGroup: 1000
-        # The group that owns the socket and has write access to the API.
+        # The group that owns the socket, and may use the API as an app. Root could also administer the cluster.
         supplementalGroups: [65532]
         seccompProfile: { type: RuntimeDefault }
       containers:

@@ -1,18 +1,37 @@
 # A StatefulSet of three pods, each with Muster as a native sidecar (an init container that keeps running; Kubernetes 1.29 or later).
 # The headless service resolves to all pods, and is used as the seed. No RBAC permissions are needed.
 #
-# Replace the container `app` with your own. All traffic is encrypted with the key in this secret:
+# The container `app` attaches as an app, waits for the lock `leader`, and runs `muster watch` while it holds the lock.
+# Replace it with your own. All traffic is encrypted with the key in this secret:
 #   muster keys generate keys && kubectl create secret generic muster-keys --from-file=keys
+#
+# Generated from the Helm chart by sidecar/deploy/helm/manifests.
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: app
+  labels:
+    app.kubernetes.io/name: app-with-muster
+spec:
+  # Drains must leave a majority of the voters running.
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: app-with-muster
+---
 apiVersion: v1
 kind: Service
 metadata:
   name: muster
-  labels: { app.kubernetes.io/name: muster }
+  labels:
+    app.kubernetes.io/name: app-with-muster
 spec:
   clusterIP: None
-  # DNS must list every pod that may run an agent, including pods that are starting or terminating.
+  # This is the agents' seed. DNS must list every pod that may run one, including pods that are starting or terminating.
   publishNotReadyAddresses: true
-  selector: { app.kubernetes.io/name: app-with-muster }
+  selector:
+    app.kubernetes.io/name: app-with-muster
   ports:
     - { name: muster-udp, port: 7946, protocol: UDP }
     - { name: muster-tcp, port: 7946, protocol: TCP }
@@ -21,63 +40,83 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: app
-  labels: { app.kubernetes.io/name: app-with-muster }
+  labels:
+    app.kubernetes.io/name: app-with-muster
 spec:
-  serviceName: muster
   replicas: 3
+  serviceName: muster
   # Scale in from the highest ordinal down, so that the last voters are the pods that start first next time.
   podManagementPolicy: OrderedReady
   # Give a new pod time to join before the next one stops.
   minReadySeconds: 2
   selector:
-    matchLabels: { app.kubernetes.io/name: app-with-muster }
+    matchLabels:
+      app.kubernetes.io/name: app-with-muster
   template:
     metadata:
-      labels: { app.kubernetes.io/name: app-with-muster }
+      labels:
+        app.kubernetes.io/name: app-with-muster
       annotations:
-        prometheus.io/scrape: "true"
         prometheus.io/port: "7980"
+        prometheus.io/scrape: "true"
     spec:
       automountServiceAccountToken: false
-      # Allow time for the agent to leave gracefully after the app has stopped.
+      # The variables of a Service named muster-… would look like settings to the agent.
+      enableServiceLinks: false
       terminationGracePeriodSeconds: 30
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: app-with-muster
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: app-with-muster
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
+        runAsUser: 1000
+        runAsGroup: 1000
         # The volumes belong to this group, and every container is in it. So the app can open the socket (mode 0660).
         fsGroup: 65532
         seccompProfile: { type: RuntimeDefault }
       initContainers:
         - name: muster
-          image: muster
+          image: "muster:latest"
           imagePullPolicy: IfNotPresent
           # A native sidecar: starts before the app and stops after it.
           restartPolicy: Always
           args: [agent]
           env:
-            - { name: MUSTER_CLUSTER, value: demo }
+            - { name: MUSTER_CLUSTER, value: "demo" }
             - name: MUSTER_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            # The pod's primary address, IPv4 or IPv6. The ports are the defaults, 7946 and 7980.
+            # The primary address, IPv4 or IPv6. The agent listens on its default ports.
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - { name: MUSTER_BIND, value: "$(POD_IP)" }
+            - { name: MUSTER_HTTP, value: "$(POD_IP)" }
             - { name: MUSTER_JOIN, value: "muster:7946" }
             - { name: MUSTER_KEY_FILE, value: /etc/muster/keys }
-            # The number of pods needed to form a cluster: more than half of the replicas, and no more than their total.
+            # The number of agents needed to form a cluster: more than half of them, and no more than their total.
             - { name: MUSTER_EXPECT, value: "3" }
             - { name: MUSTER_DATA_DIR, value: /var/lib/muster/data }
-            # Locking and attaching need write access to the API.
-            - { name: MUSTER_ALLOW_GROUPS, value: "65532" }
-            - { name: MUSTER_HTTP, value: "$(POD_IP)" }
-            - { name: MUSTER_LOG_FORMAT, value: json }
+            # This group may use locks, shards, apps, services, calls and ledgers, but not administer the agent or the cluster.
+            - { name: MUSTER_APP_GROUPS, value: "65532" }
+            - { name: MUSTER_LOG_FORMAT, value: "json" }
           ports:
             - { name: muster-udp, containerPort: 7946, protocol: UDP }
             - { name: muster-tcp, containerPort: 7946, protocol: TCP }
             - { name: muster-http, containerPort: 7980, protocol: TCP }
-          # The app starts once the agent serves its socket. No probe uses `/readyz`, not even this one, which runs again
-          # after each restart of the sidecar: a loss of quorum would remove the app from its service and block rollouts.
+          # No probe depends on the quorum. Its loss would make all pods unready: they would leave their services, and a
+          # rollout would either stall or replace them all at once.
           startupProbe:
             httpGet: { path: /healthz, port: muster-http }
             periodSeconds: 1
@@ -86,11 +125,17 @@ spec:
             httpGet: { path: /healthz, port: muster-http }
             periodSeconds: 10
             failureThreshold: 3
+          # The CPU request is the agent's share of a busy node. With less, it renews locks too late. Set no CPU limit.
           resources:
-            # The request is the agent's share of a busy node. With less, it renews locks too late. Set no CPU limit.
-            requests: { cpu: 100m, memory: 16Mi }
-            limits: { memory: 64Mi }
+            limits:
+              memory: 64Mi
+            requests:
+              cpu: 100m
+              memory: 16Mi
           securityContext:
+            # This user may administer the cluster, so no app should run as it.
+            runAsUser: 65532
+            runAsGroup: 65532
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
@@ -99,29 +144,47 @@ spec:
             - { name: data, mountPath: /var/lib/muster }
             - { name: keys, mountPath: /etc/muster, readOnly: true }
       containers:
-        - name: app
+        - name: "app"
+          args:
+          - attach
+          - --name
+          - app
+          - --
+          - muster
+          - lock
+          - leader
+          - --
+          - muster
+          - watch
+          env:
+          - name: MUSTER_SOCKET
+            value: /run/muster/muster.sock
           image: muster
           imagePullPolicy: IfNotPresent
-          # Attaches as an app, waits for the lock `leader`, and runs `muster watch` while it holds the lock.
-          args: [attach, --name, app, --, muster, lock, leader, --, muster, watch]
-          env:
-            - { name: MUSTER_SOCKET, value: /run/muster/muster.sock }
           resources:
-            requests: { cpu: 10m, memory: 16Mi }
-            limits: { memory: 64Mi }
+            limits:
+              memory: 64Mi
+            requests:
+              cpu: 10m
+              memory: 16Mi
           securityContext:
-            runAsUser: 1000
-            runAsGroup: 1000
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
           volumeMounts:
-            - { name: socket, mountPath: /run/muster }
+          - mountPath: /run/muster
+            name: socket
+            readOnly: true
       volumes:
         - name: socket
           emptyDir: { medium: Memory, sizeLimit: 1Mi }
         - name: keys
-          secret: { secretName: muster-keys, defaultMode: 0440 }
+          secret:
+            secretName: "muster-keys"
+            items: [{ key: "keys", path: keys }]
+            defaultMode: 0440
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:

@@ -1,16 +1,20 @@
-//! The Kubernetes manifests are valid, request no privileges, and use only existing settings.
+//! The Helm chart and the manifests that are generated from it are valid, request no privileges,
+//! and use only existing settings.
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use muster_tests::muster_binary;
+use serde_json::{Value, json};
 
 use crate::{python, root, succeed};
 
 /// The first Kubernetes version with native sidecars enabled by default, and a later one.
 const VERSIONS: [&str; 2] = ["1.29", "1.34"];
+
+const KINDS: [&str; 3] = ["DaemonSet", "StatefulSet", "Deployment"];
 
 fn manifests() -> Vec<PathBuf> {
     let folder = fs::read_dir(root().join("sidecar/deploy/kubernetes")).expect("a folder");
@@ -81,14 +85,78 @@ fn the_manifests_request_no_privileges() {
     }
 }
 
-/// A pod with a failing probe is removed from its service, and blocks a rollout.
+/// The documents of a YAML text.
+fn parse(text: &str) -> Vec<Value> {
+    let script = "import json, sys, yaml; print(json.dumps([*yaml.safe_load_all(sys.argv[1])]))";
+    let json = succeed(python("python").args(["-c", script, text]));
+    serde_json::from_str(&json).expect("Python prints JSON")
+}
+
+fn load(path: &Path) -> Vec<Value> {
+    parse(&fs::read_to_string(path).expect("it can be read"))
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// Each container of the resources, with its pod.
+fn containers(resources: &[Value]) -> impl Iterator<Item = (&Value, &Value)> {
+    let pods = resources.iter().map(|it| &it["spec"]["template"]["spec"]);
+    pods.flat_map(|pod| {
+        let all = items(&pod["initContainers"]).chain(items(&pod["containers"]));
+        all.map(move |container| (pod, container))
+    })
+}
+
+fn agent(resources: &[Value]) -> &Value {
+    let found = containers(resources).find(|(_, container)| container["name"] == "muster");
+    found.expect("there is an agent").1
+}
+
+/// An unready pod leaves its service, and a rollout either waits for it or replaces it at once.
 #[test]
-fn no_probe_in_the_pod_of_an_app_depends_on_quorum() {
-    for name in ["statefulset.yaml", "deployment.yaml"] {
-        let text = fs::read_to_string(root().join("sidecar/deploy/kubernetes").join(name));
-        let text = text.expect("it can be read");
-        assert!(text.contains("startupProbe:"), "{name}");
-        assert!(!text.contains("path: /readyz"), "{name}");
+fn no_probe_depends_on_quorum() {
+    let shipped = manifests().into_iter().map(|path| load(&path));
+    let rendered = KINDS.map(|kind| parse(&render(&[&format!("--set=kind={kind}")])));
+    for resources in shipped.chain(rendered) {
+        assert!(agent(&resources)["startupProbe"].is_object());
+        for (_, container) in containers(&resources) {
+            for name in ["startupProbe", "readinessProbe", "livenessProbe"] {
+                let probe = &container[name];
+                let is_local = probe.is_null() || probe["httpGet"]["path"] == "/healthz";
+                assert!(is_local, "{name}: {probe}");
+            }
+        }
+    }
+}
+
+/// Root, the agent's user and those in `allow_*` may administer the cluster.
+#[test]
+fn no_app_may_administer_the_cluster() {
+    let compose = root().join("sidecar/deploy/compose/compose.yaml");
+    for path in manifests().iter().chain([&compose]) {
+        let named = variables(&fs::read_to_string(path).expect("it can be read"));
+        let allows = named.iter().any(|name| name.starts_with("MUSTER_ALLOW_"));
+        assert!(named.contains("MUSTER_APP_GROUPS") && !allows, "{path:?}");
+    }
+    for path in manifests() {
+        let resources = load(&path);
+        let user = |(pod, container): (&Value, &Value)| {
+            let user = |of: &Value| of["securityContext"]["runAsUser"].as_u64();
+            user(container).or(user(pod)).expect("the user is set")
+        };
+        let (agents, apps): (Vec<_>, Vec<_>) =
+            containers(&resources).partition(|(_, container)| container["name"] == "muster");
+        assert_eq!(apps.len(), 1, "{path:?}");
+        assert!(![0, user(agents[0])].contains(&user(apps[0])), "{path:?}");
+        let mounts: Vec<_> = items(&apps[0].1["volumeMounts"]).collect();
+        let socket = json!({"name": "socket", "mountPath": "/run/muster", "readOnly": true});
+        assert_eq!(mounts, [&socket], "{path:?}");
+    }
+    let services = &load(&compose)[0]["services"];
+    for app in ["app1", "app2", "app3"] {
+        assert_eq!(services[app]["user"], "1000:65532");
     }
 }
 
@@ -116,4 +184,169 @@ fn manifests_and_compose_use_only_existing_settings() {
             .collect();
         assert!(unknown.is_empty(), "{}: {unknown:?}", path.display());
     }
+}
+
+fn chart() -> PathBuf {
+    root().join("sidecar/deploy/helm/muster")
+}
+
+/// `helm template`, which has no connection to a cluster.
+fn template(arguments: &[&str]) -> Command {
+    let mut helm = Command::new("helm");
+    helm.args(["template", "test", "--kube-version=1.29.0"]);
+    helm.arg(chart()).args(arguments).current_dir(root());
+    helm
+}
+
+fn render(arguments: &[&str]) -> String {
+    succeed(template(arguments).arg("--set=key.existingSecret=mine"))
+}
+
+fn refusal(arguments: &[&str]) -> String {
+    let output = template(arguments).output();
+    let output = output.expect("`tests/run agent` installs Helm");
+    assert!(!output.status.success(), "{arguments:?} was accepted");
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+fn of_kind<'a>(resources: &'a [Value], kind: &str) -> Option<&'a Value> {
+    resources.iter().find(|resource| resource["kind"] == kind)
+}
+
+#[test]
+fn the_manifests_are_generated_from_the_chart() {
+    succeed(Command::new(chart().with_file_name("manifests")).arg("--check"));
+}
+
+#[test]
+fn the_chart_is_valid_with_its_options() {
+    succeed(Command::new("helm").args(["lint", "--strict"]).arg(chart()));
+    let folder = tempfile::tempdir().expect("the temporary folder can be written");
+    let options = [
+        "--set=dns.enabled=true,dns.clusterIP=10.96.0.53,persistence.storageClass=fast",
+        "--set=nodeSelector.disk=ssd,tolerations[0].key=db,priorityClassName=high",
+        "--set=imagePullSecrets[0].name=pull,podLabels.team=a,podAnnotations.note=b",
+        "--set=extraEnv[0].name=A,extraEnv[0].value=b,app.serviceAccountName=app",
+        "--set=extraVolumes[0].name=more,extraVolumes[0].configMap.name=more",
+        "--set=extraVolumeMounts[0].name=more,extraVolumeMounts[0].mountPath=/more",
+    ];
+    for kind in KINDS {
+        let path = folder.path().join(format!("{kind}.yaml"));
+        let text = render(&[&options[..], &[&format!("--set=kind={kind}")]].concat());
+        fs::write(&path, text).expect("the folder can be written");
+        let verdicts = succeed(validate(VERSIONS[0]).arg(&path));
+        for resource in [&kind.to_lowercase(), "service"] {
+            let passed = format!("passed for resource {resource}/test-muster");
+            assert!(verdicts.contains(&passed), "no {passed:?} in {verdicts}");
+        }
+    }
+}
+
+#[test]
+fn a_mistake_in_the_values_is_named() {
+    for (values, named) in [
+        ("outage_tolerance=5s", "outage_tolerance"),
+        ("outageTolerance=5", "outageTolerance"),
+        ("outageTolerance=soon", "outageTolerance"),
+        ("image.tga=1", "tga"),
+        ("resources.request.cpu=1", "request"),
+        ("settings.loglevel=debug", "loglevel"),
+        ("kind=statefulset", "StatefulSet"),
+        ("kind=StatefulSet,replicas=7,expect=3", "from 4 to 7"),
+        ("kind=StatefulSet,expect=4", "from 2 to 3"),
+        (
+            "app.containers[0].name=a,app.containers[0].image=a",
+            "kind=",
+        ),
+        ("extraVolumes[0].name=data", "belongs to the agent"),
+        ("key.value=secret", "only one of"),
+    ] {
+        let error = refusal(&["--set=key.existingSecret=mine", "--set", values]);
+        assert!(error.contains(named), "{values}: {error}");
+    }
+}
+
+/// Each run would generate another key. `tests/system/kubernetes/run` covers a real cluster.
+#[test]
+fn without_a_cluster_the_chart_needs_a_key() {
+    for arguments in [&[][..], &["--is-upgrade"]] {
+        assert!(refusal(arguments).contains("set key.existingSecret or key.value"));
+    }
+    assert_eq!(of_kind(&parse(&render(&[])), "Secret"), None);
+
+    let given = format!("--set=key.value={}=", "A".repeat(43));
+    let resources = parse(&succeed(&mut template(&[&given])));
+    let secret = of_kind(&resources, "Secret").expect("there is a Secret");
+    assert_eq!(secret["data"]["keys"], format!("{}QT0=", "QUFB".repeat(14)));
+    let error = refusal(&["--set=key.value=hunter2"]);
+    assert!(error.contains("not a key") && !error.contains("hunter2"));
+}
+
+#[test]
+fn the_agent_accepts_the_settings_of_the_chart() {
+    let resources = parse(&render(&[
+        "--set=kind=StatefulSet,replicas=8,outageTolerance=7s,dns.enabled=true,dns.domain=consul",
+        r#"--set-json=settings={"event_buffer":1000000,"tags":{"a":1,"b":"c"},"app_users":[7,8]}"#,
+    ]));
+    let variables = items(&agent(&resources)["env"]).filter_map(|variable| {
+        let value = variable["value"].as_str()?;
+        let value = value.replace("$(POD_IP)", "127.0.0.1");
+        Some((variable["name"].as_str()?, value))
+    });
+    let mut settings = Command::new(muster_binary());
+    let printed = succeed(settings.arg("settings").env_clear().envs(variables));
+    for wanted in [
+        r#"cluster = "test-muster""#,
+        "expect = 5",
+        r#"outage_tolerance = "7s""#,
+        r#"dns = "127.0.0.1:8600""#,
+        r#"dns_domain = "consul""#,
+        "event_buffer = 1000000",
+        r#"tags.a = "1""#,
+        r#"tags.b = "c""#,
+        "# MUSTER_APP_USERS",
+    ] {
+        assert!(printed.contains(wanted), "no {wanted:?} in {printed}");
+    }
+}
+
+/// The schema lists the settings, because the agent only warns about an unknown variable.
+#[test]
+fn the_chart_offers_every_setting() {
+    let schema = fs::read_to_string(chart().join("values.schema.json")).expect("it can be read");
+    let schema: Value = serde_json::from_str(&schema).expect("it is JSON");
+    let listed = schema["properties"]["settings"]["properties"].as_object();
+    let listed = listed.expect("it lists the settings").keys();
+    let templates = fs::read_to_string(chart().join("templates/_pod.tpl"));
+    let mut offered = variables(&templates.expect("it can be read"));
+    offered.remove("MUSTER_");
+    offered.extend(listed.map(|name| format!("MUSTER_{}", name.to_uppercase())));
+    // The chart uses no settings file, and always has a data directory.
+    offered.extend(["MUSTER_CONFIG", "MUSTER_NON_VOTING"].map(str::to_owned));
+    let help = succeed(Command::new(muster_binary()).args(["agent", "--help"]));
+    let known = variables(&help);
+    let different: Vec<_> = known.symmetric_difference(&offered).collect();
+    assert!(different.is_empty(), "values.schema.json: {different:?}");
+}
+
+#[test]
+fn the_budget_the_spread_and_the_monitor_select_the_pods() {
+    let rules = "sidecar/deploy/prometheus/muster.rules.yaml";
+    let resources = parse(&render(&[
+        "--set=kind=StatefulSet,monitoring.podMonitor.enabled=true",
+        &format!("--set-file=monitoring.rules={rules}"),
+    ]));
+    let spec = |kind: &str| &of_kind(&resources, kind).expect(kind)["spec"];
+    let pod = &spec("StatefulSet")["template"];
+    let selector = json!({"matchLabels": pod["metadata"]["labels"]});
+    assert_eq!(spec("PodDisruptionBudget")["selector"], selector);
+    assert_eq!(spec("PodDisruptionBudget")["maxUnavailable"], 1);
+    let spread = &pod["spec"]["topologySpreadConstraints"][0];
+    assert_eq!(spread["labelSelector"], selector);
+    assert_eq!(spread["topologyKey"], "topology.kubernetes.io/zone");
+    assert_eq!(spec("PodMonitor")["selector"], selector);
+    let scraped = &spec("PodMonitor")["podMetricsEndpoints"][0]["port"];
+    let port = items(&agent(&resources)["ports"]).find(|port| port["name"] == *scraped);
+    assert_eq!(port.expect("the port exists")["containerPort"], 7980);
+    assert_eq!(*spec("PrometheusRule"), load(&root().join(rules))[0]);
 }

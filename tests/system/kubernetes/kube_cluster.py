@@ -23,8 +23,8 @@ from typing import Any, TypeVar
 
 T = TypeVar("T")
 
-PROGRAMS = "etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kubectl coredns containerd ctr runc"
-HELPERS = "busybox ip iptables nsenter openssl unshare"
+PROGRAMS = "etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kubectl helm coredns containerd ctr runc"
+HELPERS = "busybox dig ip iptables nsenter openssl unshare"
 CNI_PLUGINS = Path("/usr/lib/cni")
 CGROUPS = Path("/sys/fs/cgroup")
 CONTROLLERS = ["blkio", "cpu", "cpuacct", "cpuset", "devices", "freezer", "memory", "pids", "systemd"]
@@ -136,6 +136,10 @@ class Cluster:
     def kubectl(self, *arguments: str | Path, text: str | None = None) -> str:
         cache = self.directory / "cache"
         return run("kubectl", "--kubeconfig", self.kubeconfig, "--cache-dir", cache, *arguments, text=text)
+
+    def helm(self, *arguments: str | Path) -> str:
+        homes = [f"HELM_{name}_HOME={self.directory}/helm" for name in ["CACHE", "CONFIG", "DATA"]]
+        return run("env", *homes, "helm", "--kubeconfig", self.kubeconfig, *arguments)
 
     def apply(self, *resources: dict[str, Any]) -> None:
         self.kubectl("apply", "-f", "-", text=json.dumps({"apiVersion": "v1", "kind": "List", "items": resources}))

@@ -1,0 +1,52 @@
+{{/* At most 52 characters: a StatefulSet appends 11 to its name in a label of its pods. */}}
+{{- define "muster.fullname" -}}
+{{- $release := ternary .Release.Name (printf "%s-muster" .Release.Name) (contains "muster" .Release.Name) -}}
+{{- .Values.fullnameOverride | default $release | trunc 52 | trimSuffix "-" -}}
+{{- end -}}
+
+{{- define "muster.serviceName" -}}
+{{- .Values.serviceName | default (include "muster.fullname" .) -}}
+{{- end -}}
+
+{{- define "muster.secretName" -}}
+{{- .Values.key.existingSecret | default (printf "%s-keys" (include "muster.fullname" .)) -}}
+{{- end -}}
+
+{{- define "muster.secretKey" -}}
+{{- ternary "keys" .Values.key.existingSecretKey (empty .Values.key.existingSecret) -}}
+{{- end -}}
+
+{{- define "muster.selector" -}}
+{{- $standard := dict "app.kubernetes.io/name" .Chart.Name "app.kubernetes.io/instance" .Release.Name -}}
+{{- .Values.selectorLabels | default $standard | toYaml -}}
+{{- end -}}
+
+{{- define "muster.labels" -}}
+{{ include "muster.selector" . }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+{{- end -}}
+
+{{- define "muster.image" -}}
+{{- if .Values.image.digest -}}
+{{ .Values.image.repository }}@{{ .Values.image.digest }}
+{{- else -}}
+{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- end -}}
+{{- end -}}
+
+{{/* The default is the same for three to five replicas, so that scaling among them restarts no pod. */}}
+{{- define "muster.expect" -}}
+{{- $expect := int .Values.expect -}}
+{{- $replicas := int .Values.replicas -}}
+{{- if or (eq .Values.kind "DaemonSet") (eq $replicas 0) -}}
+  {{- $expect | default 3 -}}
+{{- else -}}
+  {{- $majority := add1 (div $replicas 2) -}}
+  {{- if and $expect (or (lt $expect $majority) (gt $expect $replicas)) -}}
+    {{- fail (printf "expect is %d, but with %d replicas it must be from %d to %d" $expect $replicas $majority $replicas) -}}
+  {{- end -}}
+  {{- $expect | default (max $majority (min $replicas 3)) -}}
+{{- end -}}
+{{- end -}}

@@ -1,0 +1,225 @@
+{{/* A setting as the value of a variable. Helm reads numbers as floats, which would print with an exponent. */}}
+{{- define "muster.setting" -}}
+{{- $parts := list -}}
+{{- if kindIs "map" . -}}
+  {{- range $key, $value := . -}}
+    {{- $parts = append $parts (printf "%s=%s" $key (include "muster.setting" $value)) -}}
+  {{- end -}}
+{{- else if kindIs "slice" . -}}
+  {{- range . -}}
+    {{- $parts = append $parts (include "muster.setting" .) -}}
+  {{- end -}}
+{{- else -}}
+  {{- $parts = list (ternary . (toJson .) (kindIs "string" .)) -}}
+{{- end -}}
+{{- join "," $parts -}}
+{{- end -}}
+
+{{- define "muster.agent" -}}
+{{- $perNode := eq .Values.kind "DaemonSet" -}}
+{{- $ip := ternary "HOST_IP" "POD_IP" $perNode -}}
+- name: muster
+  image: {{ include "muster.image" . | quote }}
+  imagePullPolicy: {{ .Values.image.pullPolicy }}
+  {{- if .Values.app.containers }}
+  # A native sidecar: starts before the app and stops after it.
+  restartPolicy: Always
+  {{- end }}
+  args: [agent]
+  env:
+    {{- with .Values.extraEnv }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+    - { name: MUSTER_CLUSTER, value: {{ .Values.cluster | default (include "muster.fullname" .) | quote }} }
+    - name: MUSTER_NAME
+      valueFrom: { fieldRef: { fieldPath: {{ ternary "spec.nodeName" "metadata.name" $perNode }} } }
+    # The primary address, IPv4 or IPv6. The agent listens on its default ports.
+    - name: {{ $ip }}
+      valueFrom: { fieldRef: { fieldPath: {{ ternary "status.hostIP" "status.podIP" $perNode }} } }
+    - { name: MUSTER_BIND, value: "$({{ $ip }})" }
+    - { name: MUSTER_HTTP, value: "$({{ $ip }})" }
+    - { name: MUSTER_JOIN, value: "{{ include "muster.serviceName" . }}:7946" }
+    - { name: MUSTER_KEY_FILE, value: /etc/muster/keys }
+    # The number of agents needed to form a cluster: more than half of them, and no more than their total.
+    - { name: MUSTER_EXPECT, value: "{{ include "muster.expect" . }}" }
+    {{- if eq .Values.kind "Deployment" }}
+    # A deleted pod never returns, so it hands over its vote before it stops.
+    - { name: MUSTER_LEAVE_ON_TERMINATE, value: "true" }
+    {{- end }}
+    - { name: MUSTER_DATA_DIR, value: /var/lib/muster/data }
+    {{- if $perNode }}
+    - { name: MUSTER_SOCKET_GROUP, value: "65532" }
+    {{- end }}
+    # This group may use locks, shards, apps, services, calls and ledgers, but not administer the agent or the cluster.
+    - { name: MUSTER_APP_GROUPS, value: "65532" }
+    {{- with .Values.outageTolerance }}
+    - { name: MUSTER_OUTAGE_TOLERANCE, value: {{ quote . }} }
+    {{- end }}
+    {{- if .Values.dns.enabled }}
+    - { name: MUSTER_DNS, value: "$({{ $ip }})" }
+    - { name: MUSTER_DNS_DOMAIN, value: {{ quote .Values.dns.domain }} }
+    - { name: MUSTER_DNS_TTL, value: {{ quote .Values.dns.ttl }} }
+    {{- end }}
+    {{- range $name, $value := .Values.settings }}
+    - { name: MUSTER_{{ upper $name }}, value: {{ include "muster.setting" $value | quote }} }
+    {{- end }}
+  ports:
+    - { name: muster-udp, containerPort: 7946, {{ if $perNode }}hostPort: 7946, {{ end }}protocol: UDP }
+    - { name: muster-tcp, containerPort: 7946, {{ if $perNode }}hostPort: 7946, {{ end }}protocol: TCP }
+    - { name: muster-http, containerPort: 7980, {{ if $perNode }}hostPort: 7980, {{ end }}protocol: TCP }
+    {{- if .Values.dns.enabled }}
+    - { name: muster-dns-udp, containerPort: 8600, {{ if $perNode }}hostPort: 8600, {{ end }}protocol: UDP }
+    - { name: muster-dns-tcp, containerPort: 8600, {{ if $perNode }}hostPort: 8600, {{ end }}protocol: TCP }
+    {{- end }}
+  # No probe depends on the quorum. Its loss would make all pods unready: they would leave their services, and a
+  # rollout would either stall or replace them all at once.
+  startupProbe:
+    httpGet: { path: /healthz, port: muster-http }
+    periodSeconds: 1
+    failureThreshold: 60
+  {{- if not .Values.app.containers }}
+  readinessProbe:
+    httpGet: { path: /healthz, port: muster-http }
+    periodSeconds: 5
+  {{- end }}
+  livenessProbe:
+    httpGet: { path: /healthz, port: muster-http }
+    periodSeconds: 10
+    failureThreshold: 3
+  # The CPU request is the agent's share of a busy node. With less, it renews locks too late. Set no CPU limit.
+  resources:
+    {{- toYaml .Values.resources | nindent 4 }}
+  securityContext:
+    {{- if not $perNode }}
+    # This user may administer the cluster, so no app should run as it.
+    runAsUser: 65532
+    runAsGroup: 65532
+    {{- end }}
+    allowPrivilegeEscalation: false
+    readOnlyRootFilesystem: true
+    capabilities: { drop: [ALL] }
+  volumeMounts:
+    - { name: socket, mountPath: /run/muster }
+    - { name: data, mountPath: /var/lib/muster }
+    - { name: keys, mountPath: /etc/muster, readOnly: true }
+    {{- with .Values.extraVolumeMounts }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+{{- end -}}
+
+{{/* The user's containers, each with the socket. */}}
+{{- define "muster.apps" -}}
+{{- $socket := dict "name" "MUSTER_SOCKET" "value" "/run/muster/muster.sock" -}}
+{{- $mount := dict "name" "socket" "mountPath" "/run/muster" "readOnly" true -}}
+{{- range .Values.app.containers }}
+- name: {{ .name | quote }}
+  {{- $added := dict "env" (prepend (.env | default list) $socket) "volumeMounts" (prepend (.volumeMounts | default list) $mount) }}
+  {{- merge $added (omit . "name" "env" "volumeMounts") | toYaml | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{- define "muster.pod" -}}
+{{- $perNode := eq .Values.kind "DaemonSet" -}}
+{{- $scrape := ternary (dict "prometheus.io/scrape" "true" "prometheus.io/port" "7980") dict .Values.monitoring.annotations -}}
+metadata:
+  labels:
+    {{- merge (include "muster.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 4 }}
+  {{- with merge dict .Values.podAnnotations $scrape }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  {{- with .Values.app.serviceAccountName }}
+  serviceAccountName: {{ quote . }}
+  {{- else }}
+  automountServiceAccountToken: false
+  {{- end }}
+  # The variables of a Service named muster-… would look like settings to the agent.
+  enableServiceLinks: false
+  terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
+  {{- range $field := list "imagePullSecrets" "nodeSelector" "affinity" "tolerations" }}
+  {{- with get $.Values $field }}
+  {{ $field }}:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- end }}
+  {{- with .Values.priorityClassName }}
+  priorityClassName: {{ quote . }}
+  {{- end }}
+  {{- if $perNode }}
+  hostNetwork: true
+  dnsPolicy: ClusterFirstWithHostNet
+  {{- if not .Values.tolerations }}
+  tolerations:
+    # Run on every node, including tainted ones.
+    - { operator: Exists }
+  {{- end }}
+  securityContext:
+    # hostPath directories belong to root, and fsGroup does not apply to them. The agent therefore runs as root, with
+    # all capabilities dropped. The socket belongs to group 65532, so pods that use it must be in that group.
+    runAsUser: 0
+    runAsGroup: 0
+    supplementalGroups: [65532]
+    seccompProfile: { type: RuntimeDefault }
+  {{- else }}
+  {{- if not .Values.affinity }}
+  affinity:
+    podAntiAffinity:
+      preferredDuringSchedulingIgnoredDuringExecution:
+        - weight: 100
+          podAffinityTerm:
+            topologyKey: kubernetes.io/hostname
+            labelSelector:
+              matchLabels:
+                {{- include "muster.selector" . | nindent 16 }}
+  {{- end }}
+  {{- if .Values.zoneSpread.enabled }}
+  topologySpreadConstraints:
+    - maxSkew: 1
+      topologyKey: {{ .Values.zoneSpread.topologyKey }}
+      whenUnsatisfiable: {{ .Values.zoneSpread.whenUnsatisfiable }}
+      labelSelector:
+        matchLabels:
+          {{- include "muster.selector" . | nindent 10 }}
+  {{- end }}
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: {{ int .Values.app.runAsUser }}
+    runAsGroup: {{ int .Values.app.runAsGroup }}
+    # The volumes belong to this group, and every container is in it. So the app can open the socket (mode 0660).
+    fsGroup: 65532
+    seccompProfile: { type: RuntimeDefault }
+  {{- end }}
+  {{- if .Values.app.containers }}
+  initContainers:
+    {{- include "muster.agent" . | nindent 4 }}
+  containers:
+    {{- include "muster.apps" . | trim | nindent 4 }}
+  {{- else }}
+  containers:
+    {{- include "muster.agent" . | nindent 4 }}
+  {{- end }}
+  volumes:
+    {{- if $perNode }}
+    - name: socket
+      hostPath: { path: {{ quote .Values.hostPaths.socket }}, type: DirectoryOrCreate }
+    - name: data
+      hostPath: { path: {{ quote .Values.hostPaths.data }}, type: DirectoryOrCreate }
+    {{- else }}
+    - name: socket
+      emptyDir: { medium: Memory, sizeLimit: 1Mi }
+    {{- end }}
+    {{- if eq .Values.kind "Deployment" }}
+    # Survives a restart of the agent, but not the deletion of the pod.
+    - name: data
+      emptyDir: {}
+    {{- end }}
+    - name: keys
+      secret:
+        secretName: {{ include "muster.secretName" . | quote }}
+        items: [{ key: {{ include "muster.secretKey" . | quote }}, path: keys }]
+        defaultMode: {{ ternary "0400" "0440" $perNode }}
+    {{- with concat .Values.extraVolumes .Values.app.volumes }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+{{- end -}}

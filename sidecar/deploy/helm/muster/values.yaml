@@ -1,0 +1,134 @@
+# docs/containers.md explains how to install, upgrade and uninstall this chart.
+
+# DaemonSet:   one agent per node. Pods reach its socket through a hostPath volume.
+# StatefulSet: one agent per pod, with a persistent volume.
+# Deployment:  one agent per pod, whose state is lost with the pod.
+kind: DaemonSet
+
+# The number of pods of a StatefulSet or a Deployment.
+replicas: 3
+
+# The name of the cluster. Default: the name of the workload. An agent refuses the data directory of another cluster.
+cluster: ""
+
+# The number of agents needed to form a new cluster: more than half of them, and no more than their total.
+# 0 derives it from `replicas`. For a DaemonSet, 0 means 3, which is right for three to five nodes.
+expect: 0
+
+image:
+  repository: muster
+  # Default: the chart's appVersion.
+  tag: ""
+  # Such as sha256:…; overrides the tag.
+  digest: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The key that encrypts all traffic. If neither `existingSecret` nor `value` is set, the installation generates one.
+# The chart's Secret is created once. Upgrades, rollbacks and `helm uninstall` leave it as it is.
+key:
+  # A Secret that you manage. Use this with `helm template` and Argo CD.
+  existingSecret: ""
+  # The entry of that Secret that holds the key file.
+  existingSecretKey: keys
+  # The output of `muster keys generate`.
+  value: ""
+
+# The longest silence of a host that has no lasting effect, such as 10s. Default: that of the preset, 2s for `lan`.
+# In a DaemonSet, a lock survives an upgrade if its agent is back within this time.
+outageTolerance: ""
+
+# Other settings of the agent, by their names in docs/settings.md. For example:
+#   log_level: debug
+#   tags: { role: db }
+settings:
+  log_format: json
+
+# The agent's resources. The CPU request is its share of a busy node. With less, or with a CPU limit, it renews locks too late.
+resources:
+  requests: { cpu: 100m, memory: 16Mi }
+  limits: { memory: 64Mi }
+
+# Your containers, for a StatefulSet or a Deployment. The agent becomes their native sidecar, and each gets its socket
+# and MUSTER_SOCKET. Without any, the pods run only the agent.
+app:
+  containers: []
+  volumes: []
+  volumeClaimTemplates: []
+  # The agent needs no service account. Without one, no token is mounted.
+  serviceAccountName: ""
+  # The containers' default user and group. The users 0 and 65532 may also administer the cluster.
+  runAsUser: 1000
+  runAsGroup: 1000
+
+# The volume of each pod of a StatefulSet.
+persistence:
+  size: 1Gi
+  # Default: the cluster's default class.
+  storageClass: ""
+
+# The directories of a DaemonSet on each node.
+hostPaths:
+  socket: /run/muster
+  data: /var/lib/muster
+
+# Answers DNS queries on port 8600 of each agent, and on port 53 of the Service NAME-dns, without authentication.
+dns:
+  enabled: false
+  domain: muster
+  ttl: 0s
+  # A fixed address for the Service, to which CoreDNS can forward the domain.
+  clusterIP: ""
+
+# Each agent serves /metrics on port 7980.
+monitoring:
+  # Add the prometheus.io/scrape and prometheus.io/port annotations to the pods.
+  annotations: true
+  # Create a PodMonitor for the Prometheus Operator.
+  podMonitor:
+    enabled: false
+    interval: 15s
+    # The alerts need a separate job for each cluster. MusterDown watches the job `muster`.
+    job: muster
+  # Create a PrometheusRule: --set-file monitoring.rules=sidecar/deploy/prometheus/muster.rules.yaml
+  rules: ""
+  # Labels by which your Prometheus selects PodMonitors and PrometheusRules.
+  labels: {}
+
+# Limits evictions from a StatefulSet or a Deployment. A DaemonSet needs no budget, because a drain does not evict its pods.
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: 1
+
+# Spreads the pods of a StatefulSet or a Deployment over zones.
+zoneSpread:
+  enabled: true
+  topologyKey: topology.kubernetes.io/zone
+  # DoNotSchedule enforces the spread, and needs the label on the nodes.
+  whenUnsatisfiable: ScheduleAnyway
+
+# Default: a StatefulSet or a Deployment prefers a separate node for each pod.
+affinity: {}
+nodeSelector: {}
+# Default: a DaemonSet tolerates all taints.
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+podLabels: {}
+
+# How long a new pod has to join before a rollout stops the next one. Default: 5 for a DaemonSet, otherwise 2.
+minReadySeconds: null
+# The agent leaves gracefully after the app has stopped, so allow time for both.
+terminationGracePeriodSeconds: 30
+
+# Additional variables, mounts and volumes for the agent.
+extraEnv: []
+extraVolumeMounts: []
+extraVolumes: []
+
+# The name of the workload. Default: RELEASE-muster, or RELEASE if that contains `muster`.
+fullnameOverride: ""
+# The name of the headless Service that is the agents' seed. Default: the name of the workload.
+serviceName: ""
+# The labels that select the pods. Default: app.kubernetes.io/name and app.kubernetes.io/instance.
+selectorLabels: {}
