@@ -13,7 +13,8 @@ use crate::proc_status::StatusFile;
 ///
 /// Every client needs permission to open the socket file. Write access is granted to root, the
 /// agent's user, and the `allow_*` lists. Read access is granted to clients with write access and
-/// to the `read_*` lists, or to everyone if both `read_*` lists are empty.
+/// to the `read_*` lists, or to everyone if both `read_*` lists are empty. The settings `app_users`
+/// and `app_groups` add a class between the two.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Access {
     /// The permission bits of the socket file, such as `0o660`.
@@ -65,18 +66,53 @@ impl Access {
             .chain(&self.group)
             .try_for_each(|group| group_id(group).map(drop))
     }
+}
 
-    /// Whether the peer has read access.
-    pub(crate) fn may_read(&self, peer: &Peer) -> bool {
-        let open = self.read_users.is_empty() && self.read_groups.is_empty();
-        open || self.may_change(peer) || peer.is_among(&self.read_users, &self.read_groups)
+/// What a client may do. Each class includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Class {
+    Read,
+    /// Locks, shards, apps, services, calls and ledgers.
+    App,
+    /// Also what administers the agent or the cluster, or takes something from another program.
+    Admin,
+}
+
+/// Who belongs to which class.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Rules {
+    pub(crate) access: Access,
+    pub(crate) app_users: Vec<String>,
+    pub(crate) app_groups: Vec<String>,
+}
+
+impl From<Access> for Rules {
+    fn from(access: Access) -> Rules {
+        Rules {
+            access,
+            ..Rules::default()
+        }
     }
+}
 
-    /// Whether the peer has write access.
-    pub(crate) fn may_change(&self, peer: &Peer) -> bool {
-        let own = rustix::process::geteuid().as_raw();
-        let always = peer.uid == 0 || peer.uid == own;
-        always || peer.is_among(&self.allow_users, &self.allow_groups)
+impl Rules {
+    /// Whether the peer is in this class or a higher one.
+    pub(crate) fn grants(&self, peer: &Peer, class: Class) -> bool {
+        let access = &self.access;
+        match class {
+            Class::Read => {
+                (access.read_users.is_empty() && access.read_groups.is_empty())
+                    || self.grants(peer, Class::App)
+                    || peer.is_among(&access.read_users, &access.read_groups)
+            }
+            Class::App => {
+                self.grants(peer, Class::Admin) || peer.is_among(&self.app_users, &self.app_groups)
+            }
+            Class::Admin => {
+                [0, rustix::process::geteuid().as_raw()].contains(&peer.uid)
+                    || peer.is_among(&access.allow_users, &access.allow_groups)
+            }
+        }
     }
 }
 

@@ -29,6 +29,7 @@ pub mod log;
 mod probe;
 mod proc_status;
 mod service;
+mod service_manager;
 pub mod settings;
 pub mod shapes;
 mod worker;

@@ -9,6 +9,7 @@ readonly RELEASE_STEPS=(
     "wheel:build the wheels as the manual says, and run the Python tests with one of them"
     "install:cargo install from a Git repository, and a dry run of cargo publish"
     "container:the image, the compose file, and the packages in a clean Debian, on a private Docker daemon"
+    "systemd:the Debian package and wrapped units under this machine's systemd, with reboots"
     "bench:run each benchmark once, and the experiments of the papers"
     "peers:short runs of the comparison with other programs and of the failover benchmark"
     "upgrade:mixed clusters with each earlier release"
@@ -120,6 +121,10 @@ make_packages() {
     for folder in "$MUSTER_PACKAGES" "$MUSTER_PACKAGES_AGAIN"; do
         sidecar/deploy/package --binary "$MUSTER_STATIC" --output "$folder" || return
     done
+}
+
+step_systemd() {
+    need_root "a private systemd" systemd && tests/system/systemd/run
 }
 
 step_bench() {

@@ -109,7 +109,7 @@ step_promises() {
 }
 
 step_agent() {
-    need_packages "${UNIT_PACKAGES[@]}" "${DEPLOY_PACKAGES[@]}" && need_python deploy "${DEPLOY_PYTHON[@]}" &&
+    need_packages "${UNIT_PACKAGES[@]}" "${DEPLOY_PACKAGES[@]}" && need_python deploy "${DEPLOY_PYTHON[@]}" && need_helm &&
         on_loopback_only run_tests "not ($COMPUTING or binary(/^(cluster|container|programs|upgrade)$/))" --test-threads "$WAITING_TESTS"
 }
 

@@ -329,6 +329,11 @@ pub struct StatusReport<S = Counters> {
     /// Absent before release 0.4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage_tolerance_ms: Option<u64>,
+    /// The open requests of local programs for locks, shards, apps and inboxes.
+    ///
+    /// Absent before release 0.4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sessions: Option<u64>,
     /// Why a shorter outage may have a lasting effect: settings that undercut the tolerance, and
     /// members that have another one. The texts are for humans.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -346,6 +351,7 @@ impl<S> From<Status<S>> for StatusReport<S> {
             dns: None,
             consul_http: None,
             outage_tolerance_ms: None,
+            sessions: None,
             tolerance_warnings: Vec::new(),
         }
     }

@@ -75,7 +75,11 @@ fn write_access_follows_the_allow_lists() {
             uid,
             ..peer.clone()
         };
-        assert_eq!(access.may_change(&peer), expected, "{peer:?} {access:?}");
+        assert_eq!(
+            Rules::from(access.clone()).grants(&peer, Class::Admin),
+            expected,
+            "{peer:?} {access:?}"
+        );
     }
 }
 

@@ -3,17 +3,18 @@
 
 use std::time::Duration;
 
-use sd_notify::NotifyState;
 use smol::{LocalExecutor, Task, Timer};
+
+use crate::service_manager;
 
 /// The API is available, so dependent services may start.
 pub(crate) fn ready() {
-    notify(NotifyState::Ready);
+    notify("READY=1\n");
 }
 
 /// The agent is leaving the cluster, which takes a moment.
 pub(crate) fn stopping() {
-    notify(NotifyState::Stopping);
+    notify("STOPPING=1\n");
 }
 
 /// Pings the watchdog twice per timeout, unless the loop is stuck. Dropping the task stops the
@@ -22,8 +23,8 @@ pub(crate) fn watchdog(
     executor: &LocalExecutor<'static>,
     is_stuck: impl Fn() -> bool + 'static,
 ) -> Option<Task<()>> {
-    let interval = sd_notify::watchdog_enabled()? / 2;
-    let ping = || notify(NotifyState::Watchdog);
+    let interval = service_manager::watchdog()? / 2;
+    let ping = || notify("WATCHDOG=1\n");
     Some(executor.spawn(ping_unless(is_stuck, interval, ping)))
 }
 
@@ -37,8 +38,8 @@ async fn ping_unless(is_stuck: impl Fn() -> bool, interval: Duration, ping: impl
 }
 
 /// Errors are only logged, because the service manager may be gone.
-fn notify(state: NotifyState<'_>) {
-    if let Err(error) = sd_notify::notify(&[state]) {
+fn notify(message: &str) {
+    if let Err(error) = service_manager::notify(message, &[]) {
         tracing::debug!(%error, "supervisor-not-told");
     }
 }

@@ -9,6 +9,7 @@ use muster_swim::Attachment;
 use smol::Timer;
 
 use super::app_resume;
+use super::sessions::{Holding, Session};
 use super::shared::Stopping;
 use crate::agent::events::ReaderId;
 use crate::agent::{AppSnapshot, Handle, ProcessWatch, Serving};
@@ -38,6 +39,7 @@ pub(super) struct AttachedBody {
     keep_alive: Timer,
     keep_alive_interval: Duration,
     stopping: Stopping,
+    _session: Option<Session>,
 }
 
 impl AttachedBody {
@@ -65,7 +67,13 @@ impl AttachedBody {
             keep_alive: Timer::after(keep_alive_interval),
             keep_alive_interval,
             stopping,
+            _session: None,
         }
+    }
+
+    pub(super) fn set_session(&mut self, session: Session) {
+        session.hold(Holding::App(self.name.clone()));
+        self._session = Some(session);
     }
 
     pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {

@@ -16,6 +16,7 @@ use smol::stream::{self, Stream, StreamExt};
 
 use super::delivery_check::DeliveryCheck;
 use super::inbox_answers::{Answered, InboxAnswers};
+use super::sessions::Session;
 use super::shared::Stopping;
 use crate::agent::{Attending, Calling};
 use crate::shapes::{CallSummary, Called, Offered};
@@ -50,6 +51,7 @@ pub(super) struct InboxBody {
     keep_alive: Timer,
     keep_alive_interval: Duration,
     stopping: Stopping,
+    pub(super) session: Option<Session>,
 }
 
 impl CallBody {
@@ -157,6 +159,7 @@ impl InboxBody {
             keep_alive: Timer::after(keep_alive_interval),
             keep_alive_interval,
             stopping,
+            session: None,
         }
     }
 

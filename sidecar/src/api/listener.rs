@@ -6,14 +6,14 @@ use std::io;
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
 
-use hyper::StatusCode;
 use hyper::http::request::Parts;
+use hyper::{Method, StatusCode};
 use smol::io::{AsyncRead, AsyncWrite};
 
 use super::http::{self, HttpListener};
 use super::problem::{Kind, Problem};
 use super::socket::Listener;
-use crate::access::{Access, Peer};
+use crate::access::{Class, Peer, Rules};
 use crate::connection::Connection;
 
 /// A listener that the server can accept connections from.
@@ -140,38 +140,32 @@ impl Caller {
     pub(super) fn admit(
         &self,
         head: &Parts,
-        access: &Access,
+        rules: &Rules,
         hosts: &[String],
     ) -> Result<(), Problem> {
         match self {
-            Caller::Local(peer) if access.may_read(peer) => Ok(()),
-            Caller::Local(peer) => Err(Problem::not_allowed(peer, false)),
+            Caller::Local(_) => self.require(Class::Read, rules, &head.method),
             Caller::Remote(_) => http::check(head, hosts),
         }
     }
 
-    /// Rejects a client without write access.
-    pub(super) fn admit_change(&self, access: &Access) -> Result<(), Problem> {
-        match self {
-            Caller::Local(peer) if access.may_change(peer) => Ok(()),
-            Caller::Local(peer) => Err(Problem::not_allowed(peer, true)),
-            Caller::Remote(_) => Err(Problem::new(
-                Kind::ReadOnly,
-                "the TCP listener is read-only; send this request to the agent's UNIX socket",
-            )),
-        }
-    }
-
-    /// Rejects a read of sensitive data by a client without write access.
-    pub(super) fn admit_secret(&self, access: &Access) -> Result<(), Problem> {
-        match self {
-            Caller::Local(_) => self.admit_change(access),
-            Caller::Remote(_) => Err(Problem::new(
-                Kind::ReadOnly,
-                "the TCP listener does not serve keys or ledgers; send this request to the \
-                 agent's UNIX socket",
-            )),
-        }
+    /// Rejects a client that is not in this class or a higher one.
+    pub(super) fn require(
+        &self,
+        class: Class,
+        rules: &Rules,
+        method: &Method,
+    ) -> Result<(), Problem> {
+        let limit = match self {
+            Caller::Local(peer) if rules.grants(peer, class) => return Ok(()),
+            Caller::Local(peer) => return Err(Problem::not_allowed(peer, class)),
+            Caller::Remote(_) if class == Class::Read => return Ok(()),
+            Caller::Remote(_) if method.is_safe() => "does not serve keys or ledgers",
+            Caller::Remote(_) => "is read-only",
+        };
+        let detail =
+            format!("the TCP listener {limit}; send this request to the agent's UNIX socket");
+        Err(Problem::new(Kind::ReadOnly, detail))
     }
 
     /// The client's process, for the log.

@@ -7,6 +7,7 @@ use muster_swim::{LockNews, LockSecret};
 
 use super::call_body::line;
 use super::lease_stream::{LeaseClient, LeaseStream, Step};
+use super::sessions::{Holding, Session};
 use crate::agent::{Handle, Locking};
 use crate::shapes;
 
@@ -18,6 +19,7 @@ pub(super) struct LockBody {
     stream: LeaseStream<LockNews>,
     /// The last secret that was sent to the client.
     secret: Option<LockSecret>,
+    pub(super) session: Option<Session>,
 }
 
 impl LockBody {
@@ -32,6 +34,7 @@ impl LockBody {
             stream: LeaseStream::new(client, first, locking.news()),
             locking,
             secret: None,
+            session: None,
         }
     }
 
@@ -51,7 +54,10 @@ impl LockBody {
 
     fn handle_update(&mut self, news: &LockNews) -> Option<Vec<u8>> {
         match news {
-            LockNews::Held { until, .. } => {
+            LockNews::Held { until, token, .. } => {
+                if let Some(session) = &self.session {
+                    session.hold(Holding::Lock(*token));
+                }
                 self.stream.set_until(*until);
                 self.stream.await_read();
             }

@@ -24,6 +24,7 @@ mod query;
 mod readiness;
 mod routes;
 mod server;
+mod sessions;
 mod shard_call;
 mod shared;
 mod slots;
@@ -50,6 +51,7 @@ pub use crate::{
     settings::PATH_BYTES,
 };
 
+use crate::access::Rules;
 use crate::agent::Handle;
 
 /// Serves the UNIX socket until the future is dropped, and then removes the socket file.
@@ -67,6 +69,16 @@ pub async fn serve_until(
     access: Access,
     stop: impl Future<Output = ()>,
 ) {
-    let shared = shared::Shared::new(handle, access);
+    serve_with_rules(listener, http, handle, access.into(), stop).await;
+}
+
+pub(crate) async fn serve_with_rules(
+    listener: Listener,
+    http: Option<HttpListener>,
+    handle: Handle,
+    rules: Rules,
+    stop: impl Future<Output = ()>,
+) {
+    let shared = shared::Shared::new(handle, rules);
     server::run(listener, http, shared, server::Bounds::default(), stop).await;
 }

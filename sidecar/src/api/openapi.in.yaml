@@ -17,8 +17,10 @@ info:
   license: { name: Apache-2.0 OR MIT, identifier: Apache-2.0 OR MIT }
   description: >-
     HTTP/1.1 and JSON on the agent's UNIX socket: `curl --unix-socket $SOCK http://muster/v1/members`. Any process that
-    can open the socket has read access, unless the agent has a list of readers. Write access is limited to the agent's
-    user, root, and the users and groups in its allow lists. The optional TCP listener (`--http`) serves the same paths
+    can open the socket has read access, unless the agent has a list of readers. Locks, shards, apps, calls and ledgers
+    need the class `app` (`app_users`, `app_groups`), and administration needs the class `admin` (`allow_users`,
+    `allow_groups`). Root and the agent's user may do everything.
+    The optional TCP listener (`--http`) serves the same paths
     read-only. It requires `Host` to be an IP address, `localhost` or a name in `http_hosts`, and rejects cross-site
     requests from browsers. Later releases may add fields and values, but never rename them. `HEAD` works wherever `GET`
     does. An unknown path returns 404 with a problem document (`no-such-route`). Malformed HTTP returns 400 or 431
@@ -675,7 +677,7 @@ paths:
       operationId: left_ledgers
       summary: 'List the orphaned ledgers: those whose writers are gone.'
       description: >-
-        Queries all members. Requires write access to the UNIX socket. Ledgers that are reserved for an app whose agent
+        Queries all members. Requires app access to the UNIX socket. Ledgers that are reserved for an app whose agent
         is restarting are not listed.
       query:
         state:
@@ -740,7 +742,7 @@ paths:
       operationId: ledger
       summary: Read the latest version of a member's ledger.
       description: >-
-        Reading an orphaned ledger closes it, so no later write can succeed. Requires write access to the UNIX socket.
+        Reading an orphaned ledger closes it, so no later write can succeed. Requires app access to the UNIX socket.
         If the ledger is reserved for an app whose agent is restarting, the request waits for up to 15 seconds.
       query: *which_ledger
       responses:
@@ -1143,7 +1145,7 @@ paths:
       operationId: keys
       summary: List the IDs of the cluster's keys, and the members that have each.
       description: >-
-        Queries all live members. The response never contains a key itself. Requires write access to the UNIX socket. An
+        Queries all live members. The response never contains a key itself. Requires admin access to the UNIX socket. An
         agent without a key reports that, and queries no other member.
       responses:
         200: *keys
@@ -1261,8 +1263,8 @@ errors:
     InvalidRequest: The path, a parameter or the body is invalid (`invalid-request`).
   403:
     NotAllowed: >-
-      Permission denied. On the socket (`not-allowed`), write access is limited to the agent's user, root, and the users
-      and groups in its allow lists, and read access may be limited by separate lists. The TCP listener is read-only
+      Permission denied. On the socket (`not-allowed`), the client lacks the class of access that the route requires, or
+      the request would change what another user holds. The TCP listener is read-only
       (`read-only`), and rejects cross-site requests (`cross-site`).
     KeysNotAllowed: >-
       Access to keys is limited to the agent's user, root, and its allow lists (`not-allowed`). It requires the UNIX

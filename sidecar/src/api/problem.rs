@@ -9,7 +9,7 @@ use muster_swim::{
     SeedError, ServiceError, ShardError, TagError,
 };
 
-use crate::access::Peer;
+use crate::access::{Class, Peer};
 use crate::agent::{CommandError, ReloadError, ServiceFailure, ShardFailure};
 use crate::shapes;
 
@@ -22,6 +22,8 @@ pub(super) struct Problem {
     kind: Kind,
     detail: String,
     paused: Option<bool>,
+    /// The `Allow` header.
+    allowed: Option<HeaderValue>,
 }
 
 /// The types of problem. Their IDs are part of the API.
@@ -29,7 +31,7 @@ pub(super) struct Problem {
 pub(super) enum Kind {
     /// The path, a parameter or the body is invalid.
     InvalidRequest,
-    /// The client lacks read or write access.
+    /// The client lacks the class of access that the request needs.
     NotAllowed,
     /// The TCP listener is read-only.
     ReadOnly,
@@ -53,7 +55,7 @@ pub(super) enum Kind {
     /// This member is waiting for a required app before it joins.
     WaitsForApp,
     /// The path does not support the method. Contains the value of the `Allow` header.
-    MethodNotAllowed(&'static str),
+    MethodNotAllowed,
     BodyTimeout,
     /// This member's tags would exceed the limit on their number or size.
     TagsFull,
@@ -161,6 +163,15 @@ impl Problem {
             kind,
             detail: detail.into(),
             paused: None,
+            allowed: None,
+        }
+    }
+
+    /// `allowed` lists the methods of the path.
+    pub(super) fn wrong_method(allowed: &str, detail: impl Into<String>) -> Problem {
+        Problem {
+            allowed: HeaderValue::from_str(allowed).ok(),
+            ..Problem::new(Kind::MethodNotAllowed, detail)
         }
     }
 
@@ -187,24 +198,33 @@ impl Problem {
     }
 
     /// Identifies the client, and explains how to grant it access.
-    pub(super) fn not_allowed(peer: &Peer, changes: bool) -> Problem {
+    pub(super) fn not_allowed(peer: &Peer, class: Class) -> Problem {
         let own = rustix::process::geteuid().as_raw();
-        let (what, setting) = match changes {
-            true => (
-                "write access, which is also needed to read keys and ledgers, requires",
-                "allow",
-            ),
-            false => ("read access requires", "read"),
+        let (what, setting) = match class {
+            Class::Read => ("read access requires", "read"),
+            Class::App => ("locks, shards, apps, calls and ledgers require", "app"),
+            Class::Admin => ("administering the agent or the cluster requires", "allow"),
         };
+        let (uid, gid) = (peer.uid, peer.gid);
         Problem::new(
             Kind::NotAllowed,
             format!(
-                "{what} the agent's user ({own}), root, or an allowed user or group; the request \
-                 came from {peer}. Run the client as one of those, or start the agent with \
-                 `--{setting}-users {}` or `--{setting}-groups {}`",
-                peer.uid, peer.gid
+                "{what} the agent's user ({own}), root, or an entry in the setting \
+                 `{setting}_users` or `{setting}_groups`; the request came from {peer}. Run the \
+                 client as one of those, or start the agent with `--{setting}-users {uid}` or \
+                 `--{setting}-groups {gid}`"
             ),
         )
+    }
+
+    /// Refuses to change `what`, which another user holds.
+    pub(super) fn not_own(what: &str, peer: &Peer) -> Problem {
+        let detail = format!(
+            "{what} belongs to another user or member; the request came from {peer}. Send it as \
+             the user that holds it, as root, or with an entry in the setting `allow_users` or \
+             `allow_groups`"
+        );
+        Problem::new(Kind::NotAllowed, detail)
     }
 
     /// The problem document for a request for `path`.
@@ -228,8 +248,8 @@ impl Problem {
         *response.status_mut() = status;
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
-        if let Kind::MethodNotAllowed(allowed) = self.kind {
-            headers.insert(ALLOW, HeaderValue::from_static(allowed));
+        if let Some(allowed) = &self.allowed {
+            headers.insert(ALLOW, allowed.clone());
         }
         response
     }
@@ -252,7 +272,7 @@ impl Kind {
             | Kind::NoSuchGroup
             | Kind::NoSuchWorker
             | Kind::NoEvidence => StatusCode::NOT_FOUND,
-            Kind::MethodNotAllowed(_) => StatusCode::METHOD_NOT_ALLOWED,
+            Kind::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
             Kind::BodyTimeout => StatusCode::REQUEST_TIMEOUT,
             Kind::TagsFull
             | Kind::SeedsFull
@@ -324,7 +344,7 @@ impl Kind {
             Kind::AppsFull => ("apps-full", "The limit on apps is reached"),
             Kind::WaitsForApp => ("waits-for-app", "The member is waiting for its app"),
             Kind::NoEvidence => ("no-evidence", "No evidence against the member"),
-            Kind::MethodNotAllowed(_) => ("method-not-allowed", "Method not allowed"),
+            Kind::MethodNotAllowed => ("method-not-allowed", "Method not allowed"),
             Kind::BodyTimeout => ("body-timeout", "The request body timed out"),
             Kind::TagsFull => ("tags-full", "The limit on tags is reached"),
             Kind::SeedsFull => ("seeds-full", "The limit on seeds is reached"),

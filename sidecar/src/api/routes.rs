@@ -1,4 +1,4 @@
-//! The routing table, and the dispatch of requests to their handlers.
+//! The dispatch of requests to their handlers.
 
 mod agreed;
 mod apps;
@@ -11,10 +11,12 @@ mod leases;
 mod ledgers;
 mod locks;
 mod monitoring;
+mod ownership;
 mod rtt;
 mod services;
 mod shards;
 mod state;
+mod table;
 mod version;
 mod waiting;
 
@@ -26,143 +28,22 @@ use muster_swim::AskError;
 
 use self::context::{Result, json, whole};
 use self::services::Form;
+use self::table::{Endpoint, Route, find};
 use super::client_clock::ClientClock;
 use super::listener::{Caller, ListenerName, Traffic};
-use super::problem::{Kind, Problem};
-use super::query::{decode, parameters};
+use super::problem::Problem;
+use super::query::parameters;
 use super::slots::Usage;
 use super::stream::ResponseBody;
+use crate::access::Class;
 use crate::agent::{Command, CommandError, Outcome};
 
 pub(super) use self::context::Context;
+#[cfg(test)]
+pub(super) use self::table::ROUTES;
 
 /// The OpenAPI description, served at `/v1/openapi.json`.
 const DESCRIPTION: &str = include_str!("openapi.json");
-
-const READ: &str = "GET, HEAD";
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Endpoint {
-    Status,
-    Members,
-    Member,
-    Evidence,
-    Ring,
-    Rtt,
-    Coordinator,
-    Events,
-    Tag,
-    Apps,
-    App,
-    AppHealth,
-    DrainApp,
-    Drain,
-    Services,
-    Service,
-    PrometheusTargets,
-    Call,
-    Inbox,
-    Begin,
-    Answered,
-    Ledgers,
-    WriteLedger,
-    Ledger,
-    Locks,
-    Lock,
-    LockValue,
-    LockWaiters,
-    LockFailure,
-    MoveLock,
-    ShardGroups,
-    ShardGroup,
-    ReleaseShards,
-    FailShards,
-    LeaveGroup,
-    Join,
-    Leave,
-    Recover,
-    Reload,
-    Keys,
-    Key,
-    PrimaryKey,
-    Description,
-    Metrics,
-    Healthz,
-    Readyz,
-}
-
-impl Endpoint {
-    /// Whether reading the endpoint requires write access.
-    fn is_secret(self) -> bool {
-        [Endpoint::Keys, Endpoint::Ledgers, Endpoint::Ledger].contains(&self)
-    }
-}
-
-/// The path, endpoint and methods of every route. `{name}` matches one path segment.
-pub(super) const ROUTES: [(&str, Endpoint, &str); 46] = [
-    ("/v1/status", Endpoint::Status, READ),
-    ("/v1/members", Endpoint::Members, READ),
-    ("/v1/members/{name}", Endpoint::Member, "GET, HEAD, DELETE"),
-    ("/v1/members/{name}/evidence", Endpoint::Evidence, READ),
-    ("/v1/ring", Endpoint::Ring, READ),
-    ("/v1/rtt", Endpoint::Rtt, READ),
-    ("/v1/coordinator", Endpoint::Coordinator, READ),
-    ("/v1/events", Endpoint::Events, READ),
-    ("/v1/tags/{key}", Endpoint::Tag, "PUT, DELETE"),
-    ("/v1/apps", Endpoint::Apps, READ),
-    ("/v1/apps/{app}", Endpoint::App, "POST, DELETE"),
-    ("/v1/apps/{app}/health", Endpoint::AppHealth, "PUT"),
-    ("/v1/apps/{app}/drain", Endpoint::DrainApp, "PUT, DELETE"),
-    ("/v1/drain", Endpoint::Drain, "PUT, DELETE"),
-    ("/v1/services", Endpoint::Services, READ),
-    ("/v1/services/{name}", Endpoint::Service, READ),
-    ("/v1/sd/prometheus", Endpoint::PrometheusTargets, READ),
-    ("/v1/calls/{target}/{topic}", Endpoint::Call, "POST"),
-    ("/v1/inbox/{topic}", Endpoint::Inbox, "POST"),
-    ("/v1/inbox/{id}/begin", Endpoint::Begin, "POST"),
-    ("/v1/inbox/{id}/answer", Endpoint::Answered, "POST"),
-    ("/v1/ledgers", Endpoint::Ledgers, READ),
-    ("/v1/ledgers/{name}", Endpoint::WriteLedger, "PUT"),
-    (
-        "/v1/members/{member}/ledgers/{name}",
-        Endpoint::Ledger,
-        "GET, HEAD, DELETE",
-    ),
-    ("/v1/locks", Endpoint::Locks, READ),
-    (
-        "/v1/locks/{name}",
-        Endpoint::Lock,
-        "GET, HEAD, POST, DELETE",
-    ),
-    ("/v1/locks/{name}/value", Endpoint::LockValue, "PUT"),
-    ("/v1/locks/{name}/waiters", Endpoint::LockWaiters, READ),
-    ("/v1/locks/{name}/failure", Endpoint::LockFailure, "PUT"),
-    ("/v1/locks/{name}/move", Endpoint::MoveLock, "POST"),
-    ("/v1/shards", Endpoint::ShardGroups, READ),
-    (
-        "/v1/shards/{group}",
-        Endpoint::ShardGroup,
-        "GET, HEAD, POST",
-    ),
-    (
-        "/v1/shards/{group}/release",
-        Endpoint::ReleaseShards,
-        "POST",
-    ),
-    ("/v1/shards/{group}/fail", Endpoint::FailShards, "POST"),
-    ("/v1/shards/{group}/leave", Endpoint::LeaveGroup, "POST"),
-    ("/v1/join", Endpoint::Join, "POST"),
-    ("/v1/leave", Endpoint::Leave, "POST"),
-    ("/v1/recover", Endpoint::Recover, "POST"),
-    ("/v1/reload", Endpoint::Reload, "POST"),
-    ("/v1/keys", Endpoint::Keys, "GET, HEAD, POST"),
-    ("/v1/keys/{id}", Endpoint::Key, "PUT, DELETE"),
-    ("/v1/keys/{id}/primary", Endpoint::PrimaryKey, "PUT"),
-    ("/v1/openapi.json", Endpoint::Description, READ),
-    ("/metrics", Endpoint::Metrics, READ),
-    ("/healthz", Endpoint::Healthz, READ),
-    ("/readyz", Endpoint::Readyz, READ),
-];
 
 impl Context {
     pub(super) fn traffic(&self) -> &Traffic {
@@ -178,12 +59,13 @@ impl Context {
             Endpoint::Inbox,
             Endpoint::Call,
         ];
-        match find(request.uri().path(), request.method()) {
-            Ok((Endpoint::Events, _)) => Usage::Events,
-            Ok((endpoint, _))
-                if lasting.contains(&endpoint)
-                    && request.method() == Method::POST
-                    && caller.admit_change(&self.access).is_ok() =>
+        let method = request.method();
+        match find(request.uri().path(), method) {
+            Ok(route) if route.endpoint == Endpoint::Events => Usage::Events,
+            Ok(route)
+                if lasting.contains(&route.endpoint)
+                    && method == Method::POST
+                    && caller.require(route.class, &self.rules, method).is_ok() =>
             {
                 Usage::Session
             }
@@ -207,7 +89,14 @@ impl Context {
         let serves_call = path.is_some_and(is_begin_or_answer);
         let changes = is_change(&method) && !serves_call;
         let mut response = match self.dispatch(caller, request).await {
-            Ok(response) => response,
+            Ok(mut response) => {
+                if let Some(peer) = caller.peer() {
+                    response
+                        .body_mut()
+                        .open_session(|| self.sessions.open(peer.uid));
+                }
+                response
+            }
             Err(problem) => problem.respond(path).map(ResponseBody::Whole),
         };
         self.traffic().count(response.status());
@@ -236,22 +125,31 @@ impl Context {
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
         let (head, body) = request.into_parts();
-        caller.admit(&head, &self.access, &self.hosts)?;
+        caller.admit(&head, &self.rules, &self.hosts)?;
         if self.listener == ListenerName::Http
             && let Some(page) = super::ui::serve(&head.method, head.uri.path())
         {
             return Ok(page?.map(ResponseBody::Whole));
         }
-        let (endpoint, arguments) = find(head.uri.path(), &head.method)?;
+        let Route {
+            endpoint,
+            class,
+            arguments,
+        } = find(head.uri.path(), &head.method)?;
         let mut arguments = arguments.into_iter();
         let argument = arguments.next().unwrap_or_default();
         let second = arguments.next().unwrap_or_default();
         let query = parameters(head.uri.query().unwrap_or_default())
             .map_err(|error| Problem::invalid(format!("invalid query: {error}")))?;
-        if is_change(&head.method) {
-            caller.admit_change(&self.access)?;
-        } else if endpoint.is_secret() {
-            caller.admit_secret(&self.access)?;
+        caller.require(class, &self.rules, &head.method)?;
+        if class == Class::App {
+            self.require_owner(
+                caller,
+                (endpoint, &head.method),
+                (&argument, &second),
+                &query,
+            )
+            .await?;
         }
         let deletes = head.method == Method::DELETE;
         let posts = head.method == Method::POST;
@@ -433,52 +331,6 @@ fn is_begin_or_answer(path: &str) -> bool {
 
 fn is_change(method: &Method) -> bool {
     *method != Method::GET && *method != Method::HEAD
-}
-
-/// Returns the endpoint for a path, and the decoded path parameters.
-fn find(path: &str, method: &Method) -> Result<(Endpoint, Vec<String>)> {
-    let Some((endpoint, methods, arguments)) =
-        ROUTES.iter().find_map(|(pattern, endpoint, methods)| {
-            Some((*endpoint, *methods, matches(pattern, path)?))
-        })
-    else {
-        let paths: Vec<&str> = ROUTES.iter().map(|(pattern, ..)| *pattern).collect();
-        let detail = format!("unknown path {path:?}; the paths are {}", paths.join(", "));
-        return Err(Problem::new(Kind::NoSuchRoute, detail));
-    };
-    if !methods
-        .split(", ")
-        .any(|allowed| allowed == method.as_str())
-    {
-        let detail = format!("{path} supports {methods}, not {method}");
-        return Err(Problem::new(Kind::MethodNotAllowed(methods), detail));
-    }
-    let decoded = arguments.into_iter().map(|argument| {
-        decode(argument)
-            .map_err(|error| Problem::invalid(format!("invalid path {path:?}: {error}")))
-    });
-    Ok((endpoint, decoded.collect::<Result<Vec<String>>>()?))
-}
-
-/// Returns the segments that match the parameters of `pattern`, or `None` if the path does not
-/// match.
-fn matches<'a>(pattern: &str, path: &'a str) -> Option<Vec<&'a str>> {
-    // Most patterns differ within a few bytes, which is much cheaper to find than the segments.
-    let fixed = pattern.bytes().take_while(|byte| *byte != b'{');
-    if fixed.zip(path.bytes()).any(|(wanted, byte)| wanted != byte) {
-        return None;
-    }
-    let mut given = path.split('/');
-    let mut arguments = Vec::new();
-    for part in pattern.split('/') {
-        let segment = given.next()?;
-        if part.starts_with('{') {
-            arguments.push(Some(segment).filter(|segment| !segment.is_empty())?);
-        } else if part != segment {
-            return None;
-        }
-    }
-    given.next().is_none().then_some(arguments)
 }
 
 fn no_parameters(query: &[(String, String)]) -> Result<()> {

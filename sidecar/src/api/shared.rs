@@ -4,7 +4,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use super::listener::ListenerTraffic;
-use crate::access::Access;
+use super::sessions::Sessions;
+use crate::access::Rules;
 use crate::agent::Handle;
 
 /// Set when the server stops. Streams then end once they have sent everything.
@@ -13,18 +14,20 @@ pub(super) type Stopping = Rc<Cell<bool>>;
 /// The state that both listeners share.
 pub(super) struct Shared {
     pub(super) handle: Handle,
-    pub(super) access: Access,
+    pub(super) rules: Rules,
+    pub(super) sessions: Rc<Sessions>,
     pub(super) started: muster_swim::Time,
     pub(super) stopping: Stopping,
     pub(super) listeners: ListenerTraffic,
 }
 
 impl Shared {
-    pub(super) fn new(handle: Handle, access: Access) -> Shared {
+    pub(super) fn new(handle: Handle, rules: impl Into<Rules>) -> Shared {
         Shared {
             started: handle.clock().now(),
             handle,
-            access,
+            rules: rules.into(),
+            sessions: Rc::default(),
             stopping: Rc::default(),
             listeners: ListenerTraffic::default(),
         }

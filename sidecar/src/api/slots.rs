@@ -13,7 +13,7 @@ pub(super) enum Usage {
     Short,
     /// An event stream, which needs only read access.
     Events,
-    /// A lock, an attachment, an inbox or a call, which needs write access.
+    /// A lock, an attachment, an inbox or a call, which needs app access.
     Session,
     /// A connection that a client library keeps open for further short requests and calls.
     Reused,

@@ -14,6 +14,7 @@ use super::app_body::AttachedBody;
 use super::call_body::{CallBody, InboxBody};
 use super::lock_body::LockBody;
 use super::member_list::{CHUNK_BYTES, MemberList};
+use super::sessions::Session;
 use super::shared::Stopping;
 use super::worker_body::WorkerBody;
 use crate::agent::events::{Gap, ReaderId, Types};
@@ -33,6 +34,22 @@ pub(super) enum ResponseBody {
     Inbox(Box<InboxBody>),
     Lock(Box<LockBody>),
     Worker(Box<WorkerBody>),
+}
+
+impl ResponseBody {
+    /// Registers a response that lasts for as long as its client holds something.
+    pub(super) fn open_session(&mut self, open: impl FnOnce() -> Session) {
+        match self {
+            ResponseBody::Attached(attached) => attached.set_session(open()),
+            ResponseBody::Lock(lock) => lock.session = Some(open()),
+            ResponseBody::Worker(worker) => worker.session = Some(open()),
+            ResponseBody::Inbox(inbox) => inbox.session = Some(open()),
+            ResponseBody::Whole(_)
+            | ResponseBody::Chunked(_)
+            | ResponseBody::Events(_)
+            | ResponseBody::Call(_) => {}
+        }
+    }
 }
 
 impl Body for ResponseBody {

@@ -1,5 +1,6 @@
 //! Tests of the API through a real UNIX socket, backed by a small in-memory cluster.
 
+mod access;
 mod agreed;
 mod apps;
 mod bounds;

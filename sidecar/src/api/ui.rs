@@ -6,7 +6,7 @@ use hyper::body::Bytes;
 use hyper::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, LOCATION};
 use hyper::{Method, Response, StatusCode};
 
-use super::problem::{Kind, Problem};
+use super::problem::Problem;
 
 macro_rules! assets {
     ($($name:literal),* $(,)?) => {
@@ -87,10 +87,7 @@ pub(super) fn serve(method: &Method, path: &str) -> Option<Result<Response<Full<
     }
     if method != Method::GET && method != Method::HEAD {
         let detail = format!("{path} supports GET, HEAD, not {method}");
-        return Some(Err(Problem::new(
-            Kind::MethodNotAllowed("GET, HEAD"),
-            detail,
-        )));
+        return Some(Err(Problem::wrong_method("GET, HEAD", detail)));
     }
     // An upgraded agent must not get the scripts of the earlier release.
     let response = Response::builder().header(CACHE_CONTROL, "no-cache");

@@ -6,6 +6,7 @@ use muster_swim::{Time, WorkerUpdate};
 
 use super::call_body::line;
 use super::lease_stream::{LeaseClient, LeaseStream, Step};
+use super::sessions::Session;
 use crate::agent::{Handle, Worker};
 use crate::shapes;
 
@@ -18,6 +19,7 @@ pub(super) struct WorkerBody {
     has_sent_joined: bool,
     /// The number of updates that were sent.
     sent: u64,
+    pub(super) session: Option<Session>,
 }
 
 impl WorkerBody {
@@ -37,6 +39,7 @@ impl WorkerBody {
             stream,
             has_sent_joined: false,
             sent: 0,
+            session: None,
         }
     }
 

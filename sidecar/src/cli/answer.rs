@@ -20,10 +20,10 @@ use smol::future::{or, pending};
 use smol::io::{AsyncReadExt, AsyncWriteExt};
 use smol::{Async, LocalExecutor, Timer};
 
-use super::Failure;
 use super::output::notice;
-use super::retry::{RETRY_INTERVAL, is_transient, retry_transient};
+use super::retry::{RETRY_INTERVAL, is_transient, wait_for_agent};
 use super::supervisor::{Problem, Program, Role, Signals, Supervised, UNKILLABLE};
+use super::{Failure, unit};
 use crate::shapes::Offered;
 
 const EXAMPLES: &str = "\
@@ -62,7 +62,7 @@ pub(super) struct AnswerArgs {
     jobs: u8,
 
     /// How long to wait for the agent at startup
-    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
     wait: Duration,
 
     /// Answer the calls to this member, even under `muster shard`
@@ -114,7 +114,7 @@ pub(super) fn run(socket: Option<&Path>, args: &AnswerArgs) -> Result<(), Failur
             Timer::after(UNKILLABLE * 2).await;
             Ok(())
         };
-        or(all, signalled).await
+        or(or(all, signalled), unit::feed_watchdog()).await
     }))
 }
 
@@ -178,11 +178,12 @@ impl Worker<'_> {
             let inbox = self.open_inbox(&client).await?;
             Ok((client, inbox))
         };
-        let first = async { Some(retry_transient(self.args.wait, open).await) };
+        let first = async { Some(wait_for_agent(self.args.wait, open).await) };
         let mut held = or(self.until_stopped(), first).await.transpose()?;
         if held.is_none() {
             return Ok(());
         }
+        unit::ready();
         loop {
             let (client, inbox) = match held.take() {
                 Some(held) => held,

@@ -42,6 +42,7 @@ mod simulate;
 mod status;
 mod supervisor;
 mod tag;
+mod unit;
 mod values;
 mod watch;
 
@@ -179,6 +180,9 @@ enum Command {
     /// Runs one endpoint of the demo service of `muster dev`.
     #[command(hide = true, name = dev::DEMO)]
     Demo(dev::DemoArgs),
+    /// Waits until the programs that use the agent have stopped, at the shutdown of the host.
+    #[command(hide = true)]
+    AwaitClients,
 }
 
 impl Command {
@@ -393,6 +397,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         }
         Command::Rtt(args) => with_client(socket, async |client| rtt::run(client, &args).await),
         Command::Join(args) => with_client(socket, async |client| join::run(client, &args).await),
+        Command::AwaitClients => with_client(socket, unit::shutdown::await_clients),
         Command::Reload => with_client(socket, reload::run),
         Command::Leave => with_client(socket, async |client| leave(client).await),
     }

@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 use muster_client::Error;
 use smol::Timer;
 
+use super::unit;
+
 /// The interval between attempts to reach the agent.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -31,17 +33,30 @@ pub(super) fn is_restarting(error: &Error) -> bool {
     is_transient(error) || matches!(error, Error::Refused(why) if words.contains(&why.word()))
 }
 
-/// Retries `ask` after transient errors, for up to `wait`.
-pub(super) async fn retry_transient<T>(
+/// Retries `ask` for up to `wait`, while the agent is starting or restarting.
+pub(super) async fn wait_for_agent<T>(
     wait: Duration,
     ask: impl AsyncFn() -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let since = Instant::now();
+    let (since, mut is_first) = (Instant::now(), true);
     loop {
         match ask().await {
-            Err(error) if is_transient(&error) && since.elapsed() < wait => {}
-            other => return other,
+            Err(error) if is_absent(&error) && since.elapsed() < wait => {}
+            other => {
+                if !is_first {
+                    unit::set_status("");
+                }
+                return other;
+            }
+        }
+        if std::mem::take(&mut is_first) {
+            unit::set_status("waiting for the agent");
+            unit::delay_start(wait);
         }
         Timer::after(RETRY_INTERVAL).await;
     }
+}
+
+fn is_absent(error: &Error) -> bool {
+    is_transient(error) || matches!(error, Error::Refused(why) if why.word() == "stopping")
 }

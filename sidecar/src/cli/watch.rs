@@ -11,7 +11,7 @@ use muster_client::shapes::{SHARD_EVENT_TYPES, ShardEvent};
 use muster_client::{AsyncClient, AsyncEvents, Error, Message, News};
 
 use super::output::{Format, notice, ranges, reader_gone, tone_of};
-use super::retry::{is_transient, retry_transient};
+use super::retry::{is_transient, wait_for_agent};
 use super::table::{Style, Tone, printable};
 use super::{Failure, messages};
 use crate::shapes::{Details, EVENT_TYPES, Event, RESET, Reset, Word};
@@ -83,7 +83,7 @@ async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> 
         Err(error) if args.wait && is_transient(&error) => {
             let why = messages::describe(&error);
             notice!("{why}\nmuster: waiting for an agent");
-            retry_transient(Duration::MAX, async || open(socket, args).await).await?
+            wait_for_agent(Duration::MAX, async || open(socket, args).await).await?
         }
         opened => opened?,
     };

@@ -16,6 +16,7 @@ use smol::channel::{Receiver, bounded};
 
 pub use embedded::{Orders, run_embedded};
 
+use crate::access::Rules;
 use crate::agent::{
     self, AgentError, AppWait, End, EventLog, EventLoop, Handle, Listeners, Reactor, Signal,
     Sockets, Store, notify, process, report, required_app, system,
@@ -205,12 +206,16 @@ async fn run_instance(
         // Nothing is sent on this channel: closing it is the signal.
         let _ = stopped.recv().await;
     };
-    let access = settings.access.clone();
-    let api = executor.spawn(api::serve_until(
+    let rules = Rules {
+        access: settings.access.clone(),
+        app_users: settings.app_users.clone(),
+        app_groups: settings.app_groups.clone(),
+    };
+    let api = executor.spawn(api::serve_with_rules(
         listener,
         http,
         handle.clone(),
-        access,
+        rules,
         until_stopped,
     ));
     let _watchdog = log.as_ref().and_then(|_| {

@@ -170,9 +170,9 @@ fn an_answer_has_as_many_whole_records_as_fit() {
     // The number of answers and of additional records, and the TC flag.
     let cases = [
         ("few", None, Transport::Udp, (4, 4, false)),
-        ("some", None, Transport::Udp, (9, 2, false)),
+        ("some", None, Transport::Udp, (9, 1, false)),
         ("some", Some(1232), Transport::Udp, (9, 10, false)),
-        ("many", None, Transport::Udp, (10, 0, true)),
+        ("many", None, Transport::Udp, (9, 0, true)),
         ("many", Some(1232), Transport::Udp, (24, 1, true)),
         ("many", Some(u16::MAX), Transport::Udp, (100, 101, false)),
         ("many", None, Transport::Tcp, (100, 100, false)),

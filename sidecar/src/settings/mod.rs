@@ -95,6 +95,10 @@ pub struct Settings {
     pub socket: Option<PathBuf>,
     /// The access rules of the local socket.
     pub access: Access,
+    /// The users that may use locks, shards, apps, calls and ledgers, but administer nothing.
+    pub app_users: Vec<String>,
+    /// The groups with the same access.
+    pub app_groups: Vec<String>,
     /// The TCP address of the read-only API, if it is enabled.
     pub http: Option<SocketAddr>,
     /// The host names that the read-only API accepts in `Host`, in lower case.
@@ -395,6 +399,8 @@ impl Settings {
             require: None,
             socket: None,
             access: Access::default(),
+            app_users: Vec::new(),
+            app_groups: Vec::new(),
             http: None,
             http_hosts: Vec::new(),
             service_dir: None,

@@ -261,7 +261,7 @@ pub static TABLE: &[Setting] = &[
     },
     Setting {
         name: "read_users",
-        doc: "Users with read access to the API, in addition to those with write access. If this \
+        doc: "Users with read access to the API, in addition to those with more. If this \
             and read_groups are empty, everyone who can open the socket has read access",
         value_name: "USER",
         form: Form::List(|s| &mut s.access.read_users),
@@ -279,8 +279,28 @@ pub static TABLE: &[Setting] = &[
         show: |_| "none".to_owned(),
     },
     Setting {
+        name: "app_users",
+        doc: "Users that may use locks, shards, apps, services, calls and ledgers, but not \
+            administer the agent or the cluster",
+        value_name: "USER",
+        form: Form::List(|s| &mut s.app_users),
+        allowed: Allowed::Words("user ids or names in /etc/passwd"),
+        take: |s, text| push(&mut s.app_users, MAX_ACCOUNTS, values::user(text)),
+        show: |_| "none".to_owned(),
+    },
+    Setting {
+        name: "app_groups",
+        doc: "Groups with the same access as app_users",
+        value_name: "GROUP",
+        form: Form::List(|s| &mut s.app_groups),
+        allowed: Allowed::Words("group ids or names in /etc/group"),
+        take: |s, text| push(&mut s.app_groups, MAX_ACCOUNTS, values::group(text)),
+        show: |_| "none".to_owned(),
+    },
+    Setting {
         name: "allow_users",
-        doc: "Users with write access to the API, in addition to root and the agent's user",
+        doc: "Users with full access to the API, including keys and the removal of members, in \
+            addition to root and the agent's user",
         value_name: "USER",
         form: Form::List(|s| &mut s.access.allow_users),
         allowed: Allowed::Words("user ids or names in /etc/passwd"),
@@ -289,7 +309,7 @@ pub static TABLE: &[Setting] = &[
     },
     Setting {
         name: "allow_groups",
-        doc: "Groups with write access to the API",
+        doc: "Groups with full access to the API",
         value_name: "GROUP",
         form: Form::List(|s| &mut s.access.allow_groups),
         allowed: Allowed::Words("group ids or names in /etc/group"),

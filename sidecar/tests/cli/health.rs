@@ -195,7 +195,8 @@ fn the_watchdog_works_inside_a_unit_that_has_one_of_its_own() {
     unit.env("MUSTER_SOCKET", &pair.agents[0].socket)
         .env("WATCHDOG_USEC", "200000");
     let mut unit = Running::start(unit.env("NOTIFY_SOCKET", pair.dir.join("manager")));
-    receives("READY=1\nSTATUS=waiting for db");
+    receives("STATUS=waiting for db");
+    receives("READY=1");
     other.kill();
     receives("STATUS=serving");
     prints(&unit, "3000000 unset");

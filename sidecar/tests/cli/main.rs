@@ -31,4 +31,5 @@ mod shards;
 mod simulate;
 mod supervisor;
 mod terminal;
+mod unit;
 mod watch;

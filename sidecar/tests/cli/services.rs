@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::os::unix::process::ExitStatusExt;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -159,7 +160,7 @@ fn with_drain_the_endpoint_is_unlisted_before_the_command_gets_the_signal() {
     agent.wait_for_endpoints("web draining");
     // A second signal ends the wait.
     signal(patient.pid(), Signal::TERM);
-    assert_eq!(patient.wait().code(), Some(128 + 15));
+    assert_eq!(patient.wait().signal(), Some(15));
     agent.wait_for_endpoints("");
 }
 

@@ -184,7 +184,7 @@ fn a_service_finishes_its_clean_up_when_its_unit_is_stopped() {
     assert_eq!(waiter.status.code(), Some(124), "{waiter:?}");
     assert!(is_alive(service));
     running.close_stdin();
-    assert_eq!(running.wait().code(), Some(143));
+    assert_eq!(running.wait().signal(), Some(15));
     assert_eq!(running.stdout.complete(), "runs\nSIGTERM\n");
 }
 

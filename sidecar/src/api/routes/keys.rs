@@ -1,4 +1,4 @@
-//! Routes for listing and changing keys. They never return a key. All require write access, because
+//! Routes for listing and changing keys. They never return a key. All require admin access, because
 //! even a listing queries every member.
 
 use std::time::Duration;

@@ -185,7 +185,7 @@ impl Context {
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
-    async fn ask_ledgers(&self, command: LedgerCommand) -> Result<LedgerAnswer> {
+    pub(super) async fn ask_ledgers(&self, command: LedgerCommand) -> Result<LedgerAnswer> {
         let Outcome::Ledger(answer) = self.command(Command::Ledgers(command)).await? else {
             unreachable!("a ledger command returns a ledger answer")
         };
@@ -204,7 +204,7 @@ fn is_owned_by_app(headers: &HeaderMap) -> Result<bool> {
     }
 }
 
-fn pick(member: &str, of: &str, query: &[(String, String)]) -> Result<LedgerPick> {
+pub(super) fn pick(member: &str, of: &str, query: &[(String, String)]) -> Result<LedgerPick> {
     let mut pick = LedgerPick {
         member: name("member", member)?,
         name: name("ledger name", of)?,

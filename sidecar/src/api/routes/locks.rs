@@ -243,7 +243,7 @@ impl Context {
         Ok(watching)
     }
 
-    async fn list_locks(&self, command: LockCommand) -> Result<Vec<LockInfo>> {
+    pub(super) async fn list_locks(&self, command: LockCommand) -> Result<Vec<LockInfo>> {
         let answer = self.command(Command::Locks(command)).await?;
         let Outcome::Locks(LockAnswer::Locks(locks)) = answer else {
             unreachable!("a list command returns locks")
@@ -263,7 +263,7 @@ fn token(query: &[(String, String)]) -> Result<Option<Token>> {
     Ok(token)
 }
 
-fn required_token(query: &[(String, String)]) -> Result<Token> {
+pub(super) fn required_token(query: &[(String, String)]) -> Result<Token> {
     let detail = "`token` is required; use the fencing token from the lock's `held` line";
     token(query)?.ok_or_else(|| Problem::invalid(detail))
 }

@@ -49,6 +49,7 @@ impl Context {
                 let waits_for = self.handle.waits_for();
                 let mut report = status(node, clock, self.started, waits_for, self.handle.paths());
                 let listeners = self.handle.listeners();
+                report.sessions = Some(self.sessions.count() as u64);
                 report.http = listeners.http;
                 (report.dns, report.consul_http) = (listeners.dns, listeners.consul_http);
                 report

@@ -64,7 +64,10 @@ fn nothing_is_changed_over_tcp() {
     let addr = world.open_http(&[]);
     world.run(async |_| {
         for (path, _, methods) in ROUTES {
-            let changing = methods.split(", ").filter(|m| *m != "GET" && *m != "HEAD");
+            let changing = methods
+                .iter()
+                .map(|(name, _)| *name)
+                .filter(|m| *m != "GET");
             for method in changing {
                 let path = path.replace("{name}", "n0").replace("{key}", "zone");
                 let path = path.replace("{app}", "web");
@@ -105,7 +108,7 @@ fn cross_site_requests_are_rejected_on_every_route() {
         ] {
             for (path, ..) in ROUTES
                 .iter()
-                .filter(|(_, _, methods)| methods.contains("GET"))
+                .filter(|(_, _, methods)| methods.iter().any(|(name, _)| *name == "GET"))
             {
                 let reply = ask(addr, "GET", &path.replace("{name}", "n0"), &fields).await;
                 let (kind, _) = reply.problem();

@@ -23,10 +23,9 @@ fn the_description_has_exactly_the_served_routes() {
         .iter()
         .flat_map(|(path, _, methods)| {
             methods
-                .split(", ")
-                .map(|method| (path.to_string(), method.to_ascii_lowercase()))
+                .iter()
+                .map(|(method, _)| (path.to_string(), method.to_ascii_lowercase()))
         })
-        .filter(|(_, method)| method != "head")
         .collect();
     let described: BTreeSet<(String, String)> = paths()
         .flat_map(|(path, item)| {

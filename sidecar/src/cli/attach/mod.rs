@@ -17,16 +17,16 @@ use humantime::parse_duration;
 use muster_client::shapes::Registration;
 use muster_client::{AsyncClient, Error};
 use muster_swim::{App, Service};
-use rustix::process::Signal;
 use smol::Timer;
-use smol::future::or;
+use smol::future::{or, pending};
 
 pub(super) use self::link::Link;
 pub(super) use self::service_args::EndpointArgs;
 use self::service_args::ServiceArgs;
 use super::output::notice;
-use super::retry::retry_transient;
+use super::retry::wait_for_agent;
 use super::supervisor::{End, Program, Role, Signals, Supervised};
+use super::unit::{self, Enforcer, NotifySocket};
 use super::{Failure, messages};
 use crate::service::dns_warning;
 use crate::shapes;
@@ -72,7 +72,7 @@ pub(super) struct AttachArgs {
     leave_on_exit: bool,
 
     /// How long to wait for the agent before starting the command
-    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
     wait: Duration,
 
     /// The command and its arguments
@@ -120,7 +120,8 @@ async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure>
                 args.service.registration(),
                 args.wait,
             ));
-            let mut link = link.await.map_err(Failure::Signalled)??;
+            let link = or(link, unit::feed_watchdog()).await;
+            let mut link = link.map_err(Failure::Signalled)??;
             let status = supervise(
                 &program,
                 &mut link,
@@ -132,7 +133,7 @@ async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure>
         }
         // An app that never started is not announced.
         Err(problem) => {
-            let client = retry_transient(args.wait, async || AsyncClient::find(socket));
+            let client = wait_for_agent(args.wait, async || AsyncClient::find(socket));
             let client = signals.unless_terminated(client).await;
             (client.map_err(Failure::Signalled)??, Err(problem.into()))
         }
@@ -167,7 +168,7 @@ async fn connect(
         let held = client.attach_service(app, &registration).await?;
         Ok(Link::new(client, app.to_owned(), registration, Some(held)))
     };
-    retry_transient(wait, attach).await
+    wait_for_agent(wait, attach).await
 }
 
 /// The lock and token of the `muster lock` that this process runs under, if it uses this agent.
@@ -197,29 +198,39 @@ async fn supervise(
             drain(&client, &app, time).await;
         }
     };
-    let variables = [
-        ("MUSTER_SOCKET", link.client().socket().as_os_str()),
-        ("MUSTER_APP", OsStr::new(link.app())),
+    let notifications = unit::is_notifying().then(NotifySocket::bind).transpose();
+    let notifications = notifications.map_err(|error| program.unsupervised(&error))?;
+    let mut variables = vec![
+        ("MUSTER_SOCKET", client.socket().as_os_str()),
+        ("MUSTER_APP", OsStr::new(&app)),
     ];
-    let (end, was_interrupted) = match Supervised::start(program, &variables, Role::Attached).await
-    {
-        Ok(command) => {
-            let command = command.expect("only a lease can expire");
-            let keep_attached = async {
-                loop {
-                    link.keep().await;
-                }
-            };
-            let outcome = or(command.wait_with(Some(signals), before_term), keep_attached).await;
-            (outcome.end, outcome.was_interrupted)
+    variables.extend(notifications.iter().flat_map(NotifySocket::variables));
+    let command = match Supervised::start(program, &variables, Role::Attached).await {
+        Ok(command) => command.expect("only a lease can expire"),
+        Err(problem) => {
+            let end = problem.report();
+            report_end(link, end).await;
+            return Failure::unless_zero(end.code());
         }
-        Err(problem) => (problem.report(), false),
     };
-    report_end(link, end).await;
-    match was_interrupted {
-        true => Err(Failure::Signalled(Signal::INT)),
-        false => Failure::unless_zero(end.code()),
+    let keep_attached = async {
+        loop {
+            link.keep().await;
+        }
+    };
+    let relay = async {
+        while let Some(socket) = &notifications {
+            unit::relay(&socket.receive().await, Enforcer::ServiceManager);
+        }
+        pending().await
+    };
+    let ended = command.wait_with(Some(signals), before_term);
+    let outcome = or(ended, or(keep_attached, relay)).await;
+    for message in notifications.iter().flat_map(NotifySocket::remaining) {
+        unit::relay(&message, Enforcer::ServiceManager);
     }
+    report_end(link, outcome.end).await;
+    outcome.exit()
 }
 
 /// Unlists the endpoint, and gives its clients time to notice. A restarting agent gets as long

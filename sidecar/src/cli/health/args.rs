@@ -10,6 +10,7 @@ use super::Health;
 use crate::cli::Failure;
 use crate::cli::http_check::HttpCheckArgs;
 use crate::cli::output::notice;
+use crate::cli::unit;
 use crate::cli::values::duration_within;
 use crate::service::{Check, Origin, Probe};
 
@@ -58,6 +59,7 @@ pub(in crate::cli) struct HealthArgs {
     http: HttpCheckArgs,
 
     /// Stop the command unless it sends WATCHDOG=1 this often, as described in sd_notify(3)
+    /// [default: the unit's WatchdogSec]
     #[arg(long, value_name = "DURATION")]
     #[arg(value_parser = |text: &str| duration_within(text, (millis(100), secs(86_400))))]
     watchdog: Option<Duration>,
@@ -84,7 +86,8 @@ impl HealthArgs {
         })?;
         Ok(Health {
             check: check.filter(|check| check.probe.is_some()),
-            watchdog: self.watchdog,
+            watchdog: self.watchdog.or_else(unit::watchdog),
+            is_ready_when_alive: self.watchdog.is_some(),
             start_timeout: self.start_timeout.unwrap_or(START_TIMEOUT),
         })
     }

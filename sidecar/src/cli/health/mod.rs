@@ -4,8 +4,6 @@
 mod args;
 mod check;
 mod countdown;
-pub(super) mod manager;
-mod notify_socket;
 mod watchdog;
 
 use std::ffi::{OsStr, OsString};
@@ -17,13 +15,16 @@ use muster_client::shapes::Failure;
 use smol::future::{or, pending};
 
 pub(super) use self::args::HealthArgs;
-use self::notify_socket::NotifySocket;
+use super::unit::{self, Enforcer, NotifySocket};
 use crate::service::Check;
 
 /// What counts as healthy.
 pub(super) struct Health {
     check: Option<Check>,
+    /// That of `--watchdog`, or else that of the unit.
     watchdog: Option<Duration>,
+    /// A program that is written for `--watchdog` need not send `READY=1`.
+    is_ready_when_alive: bool,
     start_timeout: Duration,
 }
 
@@ -48,12 +49,9 @@ pub(super) struct Subject<'a> {
 }
 
 impl Health {
-    pub(super) fn has_watchdog(&self) -> bool {
-        self.watchdog.is_some()
-    }
-
     pub(super) fn monitor(&self) -> io::Result<Monitor<'_>> {
-        let socket = self.watchdog.map(|_| NotifySocket::bind()).transpose()?;
+        let is_needed = self.watchdog.is_some() || unit::is_notifying();
+        let socket = is_needed.then(NotifySocket::bind).transpose()?;
         let health = self;
         Ok(Monitor { health, socket })
     }
@@ -62,15 +60,20 @@ impl Health {
 impl Monitor<'_> {
     /// What the command needs in its environment. An empty value removes the variable.
     pub(super) fn variables(&self) -> Vec<(&'static str, OsString)> {
-        let Some((socket, period)) = self.socket.as_ref().zip(self.health.watchdog) else {
-            return Vec::new();
-        };
-        vec![
-            ("NOTIFY_SOCKET", socket.address().to_owned()),
-            ("WATCHDOG_USEC", period.as_micros().to_string().into()),
-            // That of the wrapper's unit would disable the watchdog in the command.
-            ("WATCHDOG_PID", OsString::new()),
-        ]
+        let socket = self.socket.iter().flat_map(NotifySocket::variables);
+        let socket = socket.map(|(name, value)| (name, value.to_owned()));
+        let micros = |period: Duration| period.as_micros().to_string().into();
+        let period = self.health.watchdog.map(micros);
+        socket
+            .chain(period.map(|period| ("WATCHDOG_USEC", period)))
+            .collect()
+    }
+
+    /// Passes on what the command has sent just before it exited.
+    pub(super) fn relay_remaining(&self) {
+        for message in self.socket.iter().flat_map(NotifySocket::remaining) {
+            unit::relay(&message, Enforcer::Wrapper);
+        }
     }
 
     pub(super) async fn until_failed(&self, subject: &Subject<'_>) -> Failure {
@@ -85,10 +88,8 @@ impl Monitor<'_> {
             }
         };
         let watchdog = async {
-            match self.socket.as_ref().zip(self.health.watchdog) {
-                Some((socket, period)) => {
-                    watchdog::until_failed(socket, (start_timeout, period), subject).await
-                }
+            match &self.socket {
+                Some(socket) => watchdog::until_failed(socket, self.health, subject).await,
                 None => pending().await,
             }
         };

@@ -7,25 +7,25 @@ use muster_client::shapes::Failure;
 use smol::future::{or, pending};
 
 use super::countdown::Countdown;
-use super::notify_socket::NotifySocket;
-use super::{Subject, manager};
-
-/// The notifications that are passed on to the wrapper's own service manager.
-const RELAYED: [&str; 7] = [
-    "READY",
-    "RELOADING",
-    "STOPPING",
-    "STATUS",
-    "ERRNO",
-    "MONOTONIC_USEC",
-    "EXTEND_TIMEOUT_USEC",
-];
+use super::{Health, Subject};
+use crate::cli::unit::{self, Enforcer, Message, NotifySocket};
 
 pub(super) async fn until_failed(
     socket: &NotifySocket,
-    (start_timeout, mut period): (Duration, Duration),
+    health: &Health,
     subject: &Subject<'_>,
 ) -> Failure {
+    let relay = |message: &Message| {
+        if subject.speaks_for_unit {
+            unit::relay(message, Enforcer::Wrapper);
+        }
+    };
+    let Some(mut period) = health.watchdog else {
+        loop {
+            relay(&socket.receive().await);
+        }
+    };
+    let start_timeout = health.start_timeout;
     let (mut countdown, mut has_started) = (Some(Countdown::new(start_timeout)), false);
     loop {
         let expiry = async {
@@ -53,23 +53,17 @@ pub(super) async fn until_failed(
                 }
             }
         };
-        let is_relayed = |line: &&str| {
-            line.split('=')
-                .next()
-                .is_some_and(|key| RELAYED.contains(&key))
-        };
-        if subject.speaks_for_unit {
-            manager::notify(message.lines().filter(is_relayed));
-        }
-        for (key, value) in message.lines().filter_map(|line| line.split_once('=')) {
+        relay(&message);
+        for (key, value) in message.text.lines().filter_map(|line| line.split_once('=')) {
             let time = value.parse().ok().map(Duration::from_micros);
             match (key, value, time) {
                 ("WATCHDOG", "trigger", _) if !(subject.is_stopping)() => {
                     return Failure::stalled("the command sent WATCHDOG=trigger");
                 }
                 ("WATCHDOG" | "READY", "1", _) => {
-                    if key == "WATCHDOG" && !has_started && subject.speaks_for_unit {
-                        manager::notify(std::iter::once("READY=1"));
+                    let is_first_sign = key == "WATCHDOG" && !has_started;
+                    if is_first_sign && health.is_ready_when_alive && subject.speaks_for_unit {
+                        unit::ready();
                     }
                     (countdown, has_started) = (Some(Countdown::new(period)), true);
                 }

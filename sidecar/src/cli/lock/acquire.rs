@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 
 use muster_client::{AsyncClient, AsyncLockLines, Error, WantedLock};
 use smol::Timer;
+use smol::future::{or, pending};
 
 use super::LockArgs;
-use crate::cli::health::manager;
-use crate::cli::messages;
 use crate::cli::output::notice;
 use crate::cli::retry::{AGENT_START, RETRY_INTERVAL, is_transient};
 use crate::cli::supervisor::Lease;
 use crate::cli::table::printable;
+use crate::cli::{messages, unit};
 use crate::shapes::LockLine;
 
 /// How long `--min-hold` retries while it is unknown whether the lock is free. That covers an
@@ -66,16 +66,26 @@ pub(super) async fn wait_for(
     socket: Option<&Path>,
     args: &LockArgs,
     since: Instant,
-    notifies_manager: bool,
+) -> Result<Acquired, NotAcquired> {
+    // Without a quorum, the wait may be long. It must not hold up the host's boot.
+    let stand_by = async {
+        Timer::after(UNDECIDED).await;
+        unit::ready();
+        pending().await
+    };
+    or(request(socket, args, since), stand_by).await
+}
+
+async fn request(
+    socket: Option<&Path>,
+    args: &LockArgs,
+    since: Instant,
 ) -> Result<Acquired, NotAcquired> {
     let timeout = args.timeout.or(args.min_hold.map(|_| Duration::ZERO));
     let left = || timeout.map(|all| all.saturating_sub(since.elapsed()));
     // If every host skipped a job because none knew of another holder, it would not run at all.
     let needs_answer = || args.min_hold.is_some() && since.elapsed() < UNDECIDED;
-    let mut waiting = Waiting {
-        notifies_manager,
-        ..Waiting::default()
-    };
+    let mut waiting = Waiting::default();
     loop {
         match waiting.attempt(socket, args, left()).await {
             Ok(acquired) => return Ok(acquired),
@@ -106,15 +116,15 @@ pub(super) async fn wait_for(
 struct Waiting {
     has_seen_agent: bool,
     last_report: String,
-    notifies_manager: bool,
 }
 
 impl Waiting {
     fn report(&mut self, what: String) {
         if self.last_report != what {
             notice!("{what}");
-            if self.notifies_manager {
-                manager::stand_by(&what);
+            unit::set_status(&what);
+            if self.last_report.is_empty() {
+                unit::delay_start(UNDECIDED);
             }
             self.last_report = what;
         }
@@ -149,7 +159,13 @@ impl Waiting {
                         held: line,
                     });
                 }
-                "waiting" => self.report(describe_wait(&args.name, &line)),
+                "waiting" => {
+                    self.report(describe_wait(&args.name, &line));
+                    // A standby has started, although its command may never be needed.
+                    if line.holder.is_some() || line.reason.as_deref() == Some("drained") {
+                        unit::ready();
+                    }
+                }
                 _ => {
                     let why = line.detail.unwrap_or_default();
                     return Err(match line.reason.as_deref() {

@@ -5,6 +5,7 @@ use std::ffi::OsStr;
 use std::time::{Duration, Instant};
 
 use muster_client::{AsyncLockLines, shapes};
+use muster_swim::FailureKind;
 use rustix::process::Signal;
 use smol::Timer;
 use smol::channel::{Receiver, bounded};
@@ -13,11 +14,11 @@ use smol::future::{or, pending};
 use super::Job;
 use super::acquire::Acquired;
 use crate::cli::attach::{LOCK_TOKEN, Link, drain, report_end};
-use crate::cli::health::{Subject, manager};
+use crate::cli::health::Subject;
 use crate::cli::output::notice;
 use crate::cli::supervisor::{Lease, Outcome, Process, Role, SharedLease, Signals, Supervised};
 use crate::cli::table::printable;
-use crate::cli::{Failure, messages};
+use crate::cli::{Failure, messages, unit};
 use crate::clock::since_boot;
 
 /// The exit status when the command was stopped early, and would otherwise report success.
@@ -37,12 +38,20 @@ struct Causes {
     failure: Cell<Option<shapes::Failure>>,
 }
 
-/// Runs the command and returns the exit status; `None` if the lease ran out before it started.
+/// How the command under a lock has ended.
+pub(super) struct Held {
+    /// How the wrapper exits.
+    pub(super) exit: Result<(), Failure>,
+    /// The watchdog has stopped it.
+    pub(super) has_stalled: bool,
+}
+
+/// Runs the command. Returns `None` if the lease ran out before it started.
 pub(super) async fn hold(
     lock: &mut Acquired,
     job: &Job<'_>,
     signals: &mut Signals,
-) -> Result<Option<u8>, Failure> {
+) -> Result<Option<Held>, Failure> {
     let (args, client) = (job.args, lock.client.clone());
     let (name, token) = (printable(&args.name), lock.held.token.unwrap_or_default());
     let unsupervised = |error| job.program.unsupervised(&error);
@@ -67,9 +76,7 @@ pub(super) async fn hold(
         lease: &lease,
         keep_daemons: args.keep_daemons,
     };
-    if job.health.has_watchdog() {
-        manager::set_status(&format!("holding {name}"));
-    }
+    unit::set_status(&format!("holding {name}"));
     let Some(command) = Supervised::start(&job.program, &variables, role).await? else {
         return Ok(None);
     };
@@ -127,6 +134,7 @@ pub(super) async fn hold(
         or(health, publish(link.as_mut(), &passed)),
     );
     let outcome = or(command.wait_with(Some(signals), unlist()), others).await;
+    monitor.relay_remaining();
     if let Some(link) = link.filter(|link| link.attachment().is_some()) {
         report_end(&link, outcome.end).await;
     }
@@ -152,10 +160,16 @@ pub(super) async fn hold(
             .saturating_sub(started.elapsed());
         hold_for(left, (&mut lock.lines, &name), signals).await?;
     }
-    Ok(Some(match outcome.end.code() {
-        0 if is_cut_short => LOST,
-        status => status,
-    }))
+    let is_own_doing = is_cut_short && !outcome.was_asked_to_stop;
+    let exit = match outcome.end.code() {
+        0 if is_cut_short => Err(Failure::Ended(LOST)),
+        // Death by TERM would count as a clean exit, which `Restart=on-failure` ignores.
+        status if is_own_doing => Err(Failure::Ended(status)),
+        _ => outcome.exit(),
+    };
+    let has_stalled =
+        failure.is_some_and(|failure| failure.reason == FailureKind::Stalled.as_str());
+    Ok(Some(Held { exit, has_stalled }))
 }
 
 /// Keeps the endpoint attached once the command has passed its check.

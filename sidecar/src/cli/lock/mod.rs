@@ -18,12 +18,13 @@ use smol::future::or;
 
 use self::acquire::NotAcquired;
 use self::endpoint::Endpoint;
-use super::Failure;
+use self::hold::Held;
 use super::attach::EndpointArgs;
-use super::health::{Health, HealthArgs, manager};
+use super::health::{Health, HealthArgs};
 use super::output::notice;
 use super::retry::RETRY_INTERVAL;
 use super::supervisor::{Program, Signals};
+use super::{Failure, unit};
 use crate::agent::local_or_loopback;
 
 /// The exit status when the lock was not acquired in time.
@@ -131,22 +132,24 @@ pub(super) fn run(socket: Option<&Path>, args: &LockArgs) -> Result<(), Failure>
         program: Program::find(&args.command)?,
     };
     let mut signals = Signals::install().map_err(|error| job.program.unsupervised(&error))?;
-    let has_watchdog = job.health.has_watchdog();
     let work = async {
         let since = Instant::now();
         loop {
-            let acquired = acquire::wait_for(socket, args, since, has_watchdog);
+            let acquired = acquire::wait_for(socket, args, since);
             let acquired = signals.unless_terminated(acquired).await;
             let mut lock = acquired.map_err(Failure::Signalled)?.map_err(not_started)?;
             let status = hold::hold(&mut lock, &job, &mut signals).await;
             // Closing would not do: a daemon may have inherited the descriptor.
             lock.lines.get_mut().release();
-            if let Some(status) = status? {
-                return Failure::unless_zero(status);
+            if let Some(Held { exit, has_stalled }) = status? {
+                if has_stalled {
+                    unit::trigger_watchdog();
+                }
+                return exit;
             }
         }
     };
-    smol::block_on(or(work, manager::feed_watchdog(has_watchdog)))
+    smol::block_on(or(work, unit::feed_watchdog()))
 }
 
 fn not_started(failure: NotAcquired) -> Failure {

@@ -21,13 +21,13 @@ use smol::future::or;
 
 use self::backoff::Backoff;
 use self::session::Ending;
-use super::health::{Health, HealthArgs, manager};
+use super::health::{Health, HealthArgs};
 use super::output::notice;
 use super::retry::{AGENT_START, RETRY_INTERVAL, is_restarting};
 use super::supervisor::{Program, Signals, raise_file_limit};
 use super::table::printable;
 use super::values::duration_within;
-use super::{Failure, messages};
+use super::{Failure, messages, unit};
 
 /// The exit status when the worker cannot join its group.
 const REFUSED: u8 = 125;
@@ -40,9 +40,9 @@ Joins the group as a worker, and runs one instance of the command for each shard
 shards are spread evenly over all workers. The command's environment has MUSTER_SHARD (from 0),
 MUSTER_SHARD_GROUP, MUSTER_SHARD_COUNT, MUSTER_SHARD_SESSION, MUSTER_SOCKET and the fencing token
 MUSTER_TOKEN, which your storage should check. Its standard input is /dev/null. A command that exits
-is restarted after a delay, which doubles from 100 ms to 30 s, or to 3 s after a failure.
-A shard goes to another worker if its
-command fails three times in a row, or if --check or --watchdog stops it.
+is restarted after a delay, which doubles from 100 ms to 30 s, or to 3 s after a failure. A shard
+goes to another worker if its command fails three times in a row, or if --check or --watchdog stops
+it.
 
 When a shard moves, its command gets TERM, and so do the processes that it leaves running. All of
 them get KILL shortly before --release-timeout. The shard is released when the last one has exited.
@@ -134,11 +134,7 @@ pub(super) fn run(socket: Option<&Path>, args: &ShardArgs) -> Result<(), Failure
         requests,
         group: printable(&args.group),
     };
-    let has_watchdog = worker.health.has_watchdog();
-    if has_watchdog {
-        manager::stand_by(&format!("working on shards of {}", worker.group));
-    }
-    let work = or(worker.run(), manager::feed_watchdog(has_watchdog));
+    let work = or(worker.run(), unit::feed_watchdog());
     smol::block_on(or(handle_signals(signals, sender), work))
 }
 
@@ -173,6 +169,8 @@ impl Worker<'_> {
                 return Ok(());
             };
             let (client, lines) = joined.map_err(|why| self.refused(&messages::describe(&why)))?;
+            unit::set_status(&format!("working on shards of {}", self.group));
+            unit::ready();
             let since = Instant::now();
             match session::run(self, &client, lines).await? {
                 Ending::Left => return Ok(()),
@@ -207,6 +205,8 @@ impl Worker<'_> {
             }
             if !std::mem::replace(&mut has_reported, true) {
                 notice!("no agent answers; will join {} when one does", self.group);
+                unit::set_status("waiting for the agent");
+                unit::delay_start(AGENT_START);
             }
             Timer::after(RETRY_INTERVAL).await;
         }

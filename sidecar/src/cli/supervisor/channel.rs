@@ -32,6 +32,8 @@ pub(super) struct Start {
     pub(super) file: OsString,
     pub(super) arguments: Vec<OsString>,
     pub(super) variables: Vec<(OsString, OsString)>,
+    /// The variables that get the command's process id.
+    pub(super) pid_variables: Vec<String>,
     pub(super) ignored_signals: u64,
     pub(super) blocked_signals: u64,
     /// The soft limit on open files, if the wrapper has raised its own.

@@ -5,7 +5,6 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::process::CommandExt;
-use std::process::Command;
 use std::time::Duration;
 
 use muster_peer::SignalState;
@@ -26,7 +25,7 @@ use super::descendants::{self, Process};
 use super::lease::Lease;
 use super::program::End;
 use super::signals::{SignalLog, forwarded};
-use super::{RESCAN, UNKILLABLE, open_files};
+use super::{RESCAN, UNKILLABLE, launcher, open_files};
 use crate::clock::since_boot;
 
 pub(super) const NAME: &str = "command-guard";
@@ -117,7 +116,7 @@ fn spawn(
     (stdin, stdout): (OwnedFd, OwnedFd),
     resource: Option<&OwnedFd>,
 ) -> Result<Pid, Report> {
-    let mut command = Command::new(&start.file);
+    let mut command = launcher::command(&start.file, &start.pid_variables);
     command.args(&start.arguments).stdin(stdin).stdout(stdout);
     for (name, value) in &start.variables {
         match value.is_empty() {

@@ -20,6 +20,7 @@ mod children;
 mod descendants;
 mod guard;
 mod init;
+mod launcher;
 mod lease;
 mod open_files;
 mod program;
@@ -50,6 +51,7 @@ pub(super) use self::shared_lease::SharedLease;
 pub(super) use self::signals::{Signals, die_by};
 use self::witness::Witness;
 use super::output::notice;
+use super::{Failure, unit};
 use crate::clock::since_boot;
 
 /// How often `/proc` is read again while processes are expected to exit.
@@ -65,10 +67,11 @@ const BROADCAST: Duration = Duration::from_millis(50);
 /// How long after the deadline of a graceful stop the wrapper stops relying on the guard.
 const GUARD_DELAY: Duration = Duration::from_secs(1);
 
-/// Runs the guard or the witness, if this process was started as one of them.
+/// Runs a helper, if this process was started as one.
 pub(super) fn run_helper() -> Option<io::Result<()>> {
     match std::env::args_os().next()?.to_str()? {
         guard::NAME => Some(guard::run()),
+        launcher::NAME => launcher::run(),
         witness::NAME => Some(witness::run()),
         _ => None,
     }
@@ -187,6 +190,12 @@ impl Supervised {
             file: program.file.clone(),
             arguments: program.arguments.clone(),
             variables: variables.iter().map(variable).collect(),
+            pid_variables: match policy {
+                Policy::Job => Vec::new(),
+                Policy::Locked { .. } | Policy::Shard | Policy::Attached => {
+                    launcher::pid_variables(variables)
+                }
+            },
             ignored_signals: inherited.ignored,
             blocked_signals: inherited.blocked,
             file_limit: open_files::original_limit(),
@@ -381,6 +390,24 @@ impl Outcome {
             terminated,
             was_asked_to_stop: false,
             was_interrupted: false,
+        }
+    }
+
+    /// How the wrapper ends.
+    ///
+    /// systemd tells death by a signal from an exit status, and counts 143 as a failure. Other
+    /// callers get the status that a shell would report, unless the signal was their own.
+    pub(super) fn exit(&self) -> Result<(), Failure> {
+        let signal = match self.end {
+            _ if self.was_interrupted => Some(Signal::INT),
+            End::Signalled(number) => Signal::from_named_raw(number.into()).filter(|signal| {
+                unit::is_main_process() || *signal == Signal::TERM && self.was_asked_to_stop
+            }),
+            End::Exited(_) => None,
+        };
+        match signal {
+            Some(signal) => Err(Failure::Signalled(signal)),
+            None => Failure::unless_zero(self.end.code()),
         }
     }
 }

@@ -97,14 +97,18 @@ impl From<Problem> for Failure {
 }
 
 impl Program {
+    pub(super) fn new(typed: &OsStr, arguments: &[OsString]) -> Program {
+        Program {
+            typed: typed.to_string_lossy().into_owned(),
+            file: typed.to_owned(),
+            arguments: arguments.to_vec(),
+        }
+    }
+
     /// Finds the file of a command, and what runs it.
     pub(in crate::cli) fn find(command: &[OsString]) -> Result<Program, Problem> {
         let (typed, arguments) = command.split_first().expect("clap requires a command");
-        let mut program = Program {
-            typed: typed.to_string_lossy().into_owned(),
-            file: typed.clone(),
-            arguments: arguments.to_vec(),
-        };
+        let mut program = Program::new(typed, arguments);
         let file = look_up(Path::new(typed)).map_err(|error| program.refused(&error.into()))?;
         match Runner::of(&file) {
             Runner::Kernel => {}

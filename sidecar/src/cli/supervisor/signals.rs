@@ -9,7 +9,7 @@ use async_signal::Signal as Handled;
 use muster_peer::SignalState;
 use nix::sys::signal::SigSet;
 use nix::sys::signalfd::{SfdFlags, SignalFd};
-use rustix::process::{Pid, Signal};
+use rustix::process::{DumpableBehavior, Pid, Signal, set_dumpable_behavior};
 use smol::Timer;
 use smol::future::{block_on, or, pending, poll_once};
 use smol::stream::StreamExt;
@@ -111,6 +111,8 @@ impl Signals {
 
 /// Exits in the way that `signal` would have caused without a handler.
 pub(in crate::cli) fn die_by(signal: Signal) -> ! {
+    // A core dump of this process would only hide that of the command.
+    let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
     muster_peer::raise_with_default_action(signal.as_raw());
     std::process::exit(128 + signal.as_raw())
 }

@@ -1,12 +1,15 @@
 //! The socket that a command knows as `NOTIFY_SOCKET`.
 
+use std::env;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, Permissions};
 use std::io::{self, IoSliceMut};
 use std::mem::MaybeUninit;
+use std::os::fd::OwnedFd;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::path::Path;
 
 use rustix::net::sockopt::set_socket_passcred;
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, UCred, recvmsg};
@@ -16,21 +19,33 @@ use smol::future::{pending, yield_now};
 use tempfile::TempDir;
 
 use crate::cli::supervisor::is_descendant;
+use crate::service_manager::{DESCRIPTORS, NOTIFY_SOCKET};
 
 /// The longest message that systemd accepts.
 const MESSAGE_BYTES: usize = 4096;
 
-pub(super) struct NotifySocket {
+/// The usual limit on the messages that a socket queues (`max_dgram_qlen` under systemd).
+const QUEUED: usize = 512;
+
+pub(in crate::cli) struct NotifySocket {
     socket: Async<UnixDatagram>,
     address: OsString,
     _directory: Option<TempDir>,
 }
 
+/// Dropping it closes its descriptors, which is what `sd_notify_barrier` waits for.
+pub(in crate::cli) struct Message {
+    pub(in crate::cli) text: String,
+    pub(super) descriptors: Vec<OwnedFd>,
+}
+
 impl NotifySocket {
-    /// Not every library supports an abstract address, so that is only for a host without a
-    /// writable temporary directory.
-    pub(super) fn bind() -> io::Result<NotifySocket> {
-        NotifySocket::in_directory().or_else(|_| {
+    /// Not every library supports an abstract address, so that is the last resort. A unit with
+    /// `ProtectSystem=strict` cannot write to the temporary directory.
+    pub(in crate::cli) fn bind() -> io::Result<NotifySocket> {
+        let socket = NotifySocket::in_directory(&env::temp_dir());
+        let socket = socket.or_else(|_| NotifySocket::in_directory(Path::new("/dev/shm")));
+        socket.or_else(|_| {
             let name = format!("muster-notify-{:016x}", fastrand::u64(..));
             let socket = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name)?)?;
             NotifySocket::new(socket, format!("@{name}").into(), None)
@@ -38,8 +53,8 @@ impl NotifySocket {
     }
 
     /// The command may switch to another user, so the senders are checked instead of the path.
-    fn in_directory() -> io::Result<NotifySocket> {
-        let directory = TempDir::with_prefix("muster-notify-")?;
+    fn in_directory(parent: &Path) -> io::Result<NotifySocket> {
+        let directory = TempDir::with_prefix_in("muster-notify-", parent)?;
         let path = std::path::absolute(directory.path().join("socket"))?;
         let socket = UnixDatagram::bind(&path)?;
         fs::set_permissions(&path, Permissions::from_mode(0o777))?;
@@ -60,41 +75,53 @@ impl NotifySocket {
         })
     }
 
-    pub(super) fn address(&self) -> &OsStr {
-        &self.address
+    /// What the command needs in its environment. An empty value removes the variable.
+    pub(in crate::cli) fn variables(&self) -> [(&'static str, &OsStr); 2] {
+        // The wrapper's id would disable the watchdog in the command.
+        [
+            (NOTIFY_SOCKET, &self.address),
+            ("WATCHDOG_PID", OsStr::new("")),
+        ]
     }
 
     /// The next message from the command. The future is cancel-safe.
-    pub(super) async fn receive(&self) -> String {
+    pub(in crate::cli) async fn receive(&self) -> Message {
         loop {
             // A flood of messages must not keep the wrapper from renewing its lease.
             yield_now().await;
             match self.socket.read_with(receive).await {
-                Ok((message, Some(sender))) if is_trusted(&sender) => return message,
-                Ok(_) => {}
+                Ok(Some(message)) => return message,
+                Ok(None) => {}
                 Err(_) => return pending().await,
             }
         }
     }
+
+    /// The messages that are queued, such as the last ones of a command that has exited.
+    pub(in crate::cli) fn remaining(&self) -> impl Iterator<Item = Message> {
+        let next = |_| receive(self.socket.get_ref()).ok();
+        (0..QUEUED).map_while(next).flatten()
+    }
 }
 
-/// Descriptors in the message are closed, which is what `sd_notify_barrier` waits for.
-fn receive(socket: &UnixDatagram) -> io::Result<(String, Option<UCred>)> {
+/// Returns `None` for a message from another sender than the command.
+fn receive(socket: &UnixDatagram) -> io::Result<Option<Message>> {
     let mut bytes = [0; MESSAGE_BYTES];
-    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmCredentials(1))];
+    let mut space =
+        [MaybeUninit::uninit(); rustix::cmsg_space!(ScmCredentials(1), ScmRights(DESCRIPTORS))];
     let mut ancillary = RecvAncillaryBuffer::new(&mut space);
     let parts = &mut [IoSliceMut::new(&mut bytes)];
     let read = recvmsg(socket, parts, &mut ancillary, RecvFlags::CMSG_CLOEXEC)?;
-    let mut sender = None;
-    for message in ancillary.drain() {
-        if let RecvAncillaryMessage::ScmCredentials(credentials) = message {
-            sender = Some(credentials);
+    let (mut is_from_command, mut descriptors) = (false, Vec::new());
+    for part in ancillary.drain() {
+        if let RecvAncillaryMessage::ScmCredentials(sender) = part {
+            is_from_command = is_trusted(&sender);
+        } else if let RecvAncillaryMessage::ScmRights(rights) = part {
+            descriptors.extend(rights);
         }
     }
-    Ok((
-        String::from_utf8_lossy(&bytes[..read.bytes]).into_owned(),
-        sender,
-    ))
+    let text = String::from_utf8_lossy(&bytes[..read.bytes]).into_owned();
+    Ok(is_from_command.then_some(Message { text, descriptors }))
 }
 
 /// The wrapper's own user and root could signal the command anyway.

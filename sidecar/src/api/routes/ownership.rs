@@ -1,0 +1,105 @@
+//! Keeps a client of the class `App` from changing what another user holds.
+//!
+//! The name of an app and the token of a lock are public, so they prove nothing. A shard worker's
+//! session is a secret, and needs no check here.
+
+use hyper::Method;
+use muster_swim::{LedgerAnswer, LedgerId, LedgerPick, LockError, Token};
+
+use super::calls::name;
+use super::context::{Context, Result};
+use super::ledgers::pick;
+use super::locks::required_token;
+use super::table::Endpoint;
+use crate::access::{Class, Peer};
+use crate::agent::{CommandError, LedgerCommand, LockCommand};
+use crate::api::listener::Caller;
+use crate::api::problem::Problem;
+use crate::api::sessions::Holding;
+
+impl Context {
+    pub(super) async fn require_owner(
+        &self,
+        caller: &Caller,
+        (endpoint, method): (Endpoint, &Method),
+        (first, second): (&str, &str),
+        query: &[(String, String)],
+    ) -> Result<()> {
+        let is_limited = |peer: &&Peer| !self.rules.grants(peer, Class::Admin);
+        let Some(peer) = caller.peer().filter(is_limited) else {
+            return Ok(());
+        };
+        match (endpoint, method) {
+            (Endpoint::App, &Method::DELETE)
+            | (Endpoint::AppHealth | Endpoint::DrainApp | Endpoint::WriteLedger, _) => {
+                self.require_own_app(peer, first)
+            }
+            (Endpoint::LockValue | Endpoint::LockFailure, _) => {
+                self.require_own_lock(peer, first, required_token(query)?)
+                    .await
+            }
+            (Endpoint::Ledger, &Method::DELETE) => {
+                self.require_own_or_orphaned(peer, pick(first, second, query)?)
+                    .await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// An app that is not attached belongs to nobody. One from a configuration file has no session.
+    fn require_own_app(&self, peer: &Peer, app: &str) -> Result<()> {
+        let is_up = self
+            .handle
+            .read(|node| node.apps().get(app).is_some_and(|app| app.is_up()));
+        match is_up
+            && !self
+                .sessions
+                .is_held_by(&Holding::App(app.to_owned()), peer.uid)
+        {
+            true => Err(Problem::not_own(&format!("the app {app:?}"), peer)),
+            false => Ok(()),
+        }
+    }
+
+    async fn require_own_lock(&self, peer: &Peer, lock: &str, token: Token) -> Result<()> {
+        if self.sessions.is_held_by(&Holding::Lock(token), peer.uid) {
+            return Ok(());
+        }
+        let lock = name("lock name", lock)?;
+        let found = self
+            .list_locks(LockCommand::List(Some(lock.clone())))
+            .await?;
+        let mut holders = found.iter().filter_map(|lock| lock.holder.as_ref());
+        // A former holder gets the same answer as in any other class.
+        Err(match holders.any(|holder| holder.token == token) {
+            true => Problem::not_own(&format!("the lock {lock:?}"), peer),
+            false => CommandError::Lock(LockError::Stale(lock)).into(),
+        })
+    }
+
+    async fn require_own_or_orphaned(&self, peer: &Peer, pick: LedgerPick) -> Result<()> {
+        let is_picked = |id: &LedgerId| {
+            (&id.member, &id.name) == (&pick.member, &pick.name)
+                && pick.instance.is_none_or(|it| it == id.instance)
+                && pick.attachment.is_none_or(|it| it == id.attachment)
+        };
+        let is_orphaned = async || -> Result<bool> {
+            let listed = self.ask_ledgers(LedgerCommand::List).await?;
+            Ok(matches!(listed, LedgerAnswer::Found { ledgers, .. }
+                if ledgers.iter().any(|ledger| is_picked(&ledger.id))))
+        };
+        if is_orphaned().await? {
+            return Ok(());
+        }
+        if self.handle.read(|node| node.identity().name == pick.member) {
+            return self.require_own_app(peer, pick.name.as_str());
+        }
+        // Like a deletion, this fails if there is no such ledger, and waits while it is reserved.
+        self.ask_ledgers(LedgerCommand::Read(pick.clone())).await?;
+        let what = format!("the ledger {:?}, whose writer is alive,", pick.name);
+        is_orphaned()
+            .await?
+            .then_some(())
+            .ok_or_else(|| Problem::not_own(&what, peer))
+    }
+}

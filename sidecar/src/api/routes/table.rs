@@ -1,0 +1,179 @@
+//! The table of routes, with the class of access that each requires.
+
+use hyper::Method;
+
+use super::context::Result;
+use crate::access::Class::{self, Admin, App, Read};
+use crate::api::problem::{Kind, Problem};
+use crate::api::query::decode;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::api) enum Endpoint {
+    Status,
+    Members,
+    Member,
+    Evidence,
+    Ring,
+    Rtt,
+    Coordinator,
+    Events,
+    Tag,
+    Apps,
+    App,
+    AppHealth,
+    DrainApp,
+    Drain,
+    Services,
+    Service,
+    PrometheusTargets,
+    Call,
+    Inbox,
+    Begin,
+    Answered,
+    Ledgers,
+    WriteLedger,
+    Ledger,
+    Locks,
+    Lock,
+    LockValue,
+    LockWaiters,
+    LockFailure,
+    MoveLock,
+    ShardGroups,
+    ShardGroup,
+    ReleaseShards,
+    FailShards,
+    LeaveGroup,
+    Join,
+    Leave,
+    Recover,
+    Reload,
+    Keys,
+    Key,
+    PrimaryKey,
+    Description,
+    Metrics,
+    Healthz,
+    Readyz,
+}
+
+/// The methods of a path, with the class that each requires. `GET` includes `HEAD`.
+type Methods = &'static [(&'static str, Class)];
+
+/// The path, endpoint and methods of every route. `{name}` matches one path segment.
+///
+/// A route of the class `App` that names an app, a lock or a ledger also checks who holds it; see
+/// [`super::ownership`].
+#[rustfmt::skip]
+pub(in crate::api) const ROUTES: [(&str, Endpoint, Methods); 46] = [
+    ("/v1/status", Endpoint::Status, &[("GET", Read)]),
+    ("/v1/members", Endpoint::Members, &[("GET", Read)]),
+    ("/v1/members/{name}", Endpoint::Member, &[("GET", Read), ("DELETE", Admin)]),
+    ("/v1/members/{name}/evidence", Endpoint::Evidence, &[("GET", Read)]),
+    ("/v1/ring", Endpoint::Ring, &[("GET", Read)]),
+    ("/v1/rtt", Endpoint::Rtt, &[("GET", Read)]),
+    ("/v1/coordinator", Endpoint::Coordinator, &[("GET", Read)]),
+    ("/v1/events", Endpoint::Events, &[("GET", Read)]),
+    ("/v1/tags/{key}", Endpoint::Tag, &[("PUT", Admin), ("DELETE", Admin)]),
+    ("/v1/apps", Endpoint::Apps, &[("GET", Read)]),
+    ("/v1/apps/{app}", Endpoint::App, &[("POST", App), ("DELETE", App)]),
+    ("/v1/apps/{app}/health", Endpoint::AppHealth, &[("PUT", App)]),
+    ("/v1/apps/{app}/drain", Endpoint::DrainApp, &[("PUT", App), ("DELETE", App)]),
+    ("/v1/drain", Endpoint::Drain, &[("PUT", Admin), ("DELETE", Admin)]),
+    ("/v1/services", Endpoint::Services, &[("GET", Read)]),
+    ("/v1/services/{name}", Endpoint::Service, &[("GET", Read)]),
+    ("/v1/sd/prometheus", Endpoint::PrometheusTargets, &[("GET", Read)]),
+    ("/v1/calls/{target}/{topic}", Endpoint::Call, &[("POST", App)]),
+    ("/v1/inbox/{topic}", Endpoint::Inbox, &[("POST", App)]),
+    ("/v1/inbox/{id}/begin", Endpoint::Begin, &[("POST", App)]),
+    ("/v1/inbox/{id}/answer", Endpoint::Answered, &[("POST", App)]),
+    ("/v1/ledgers", Endpoint::Ledgers, &[("GET", App)]),
+    ("/v1/ledgers/{name}", Endpoint::WriteLedger, &[("PUT", App)]),
+    ("/v1/members/{member}/ledgers/{name}", Endpoint::Ledger,
+        &[("GET", App), ("DELETE", App)]),
+    ("/v1/locks", Endpoint::Locks, &[("GET", Read)]),
+    ("/v1/locks/{name}", Endpoint::Lock,
+        &[("GET", Read), ("POST", App), ("DELETE", Admin)]),
+    ("/v1/locks/{name}/value", Endpoint::LockValue, &[("PUT", App)]),
+    ("/v1/locks/{name}/waiters", Endpoint::LockWaiters, &[("GET", Read)]),
+    ("/v1/locks/{name}/failure", Endpoint::LockFailure, &[("PUT", App)]),
+    ("/v1/locks/{name}/move", Endpoint::MoveLock, &[("POST", Admin)]),
+    ("/v1/shards", Endpoint::ShardGroups, &[("GET", Read)]),
+    ("/v1/shards/{group}", Endpoint::ShardGroup, &[("GET", Read), ("POST", App)]),
+    ("/v1/shards/{group}/release", Endpoint::ReleaseShards, &[("POST", App)]),
+    ("/v1/shards/{group}/fail", Endpoint::FailShards, &[("POST", App)]),
+    ("/v1/shards/{group}/leave", Endpoint::LeaveGroup, &[("POST", App)]),
+    ("/v1/join", Endpoint::Join, &[("POST", Admin)]),
+    ("/v1/leave", Endpoint::Leave, &[("POST", Admin)]),
+    ("/v1/recover", Endpoint::Recover, &[("POST", Admin)]),
+    ("/v1/reload", Endpoint::Reload, &[("POST", Admin)]),
+    ("/v1/keys", Endpoint::Keys, &[("GET", Admin), ("POST", Admin)]),
+    ("/v1/keys/{id}", Endpoint::Key, &[("PUT", Admin), ("DELETE", Admin)]),
+    ("/v1/keys/{id}/primary", Endpoint::PrimaryKey, &[("PUT", Admin)]),
+    ("/v1/openapi.json", Endpoint::Description, &[("GET", Read)]),
+    ("/metrics", Endpoint::Metrics, &[("GET", Read)]),
+    ("/healthz", Endpoint::Healthz, &[("GET", Read)]),
+    ("/readyz", Endpoint::Readyz, &[("GET", Read)]),
+];
+
+/// The route that a request matches.
+pub(super) struct Route {
+    pub(super) endpoint: Endpoint,
+    pub(super) class: Class,
+    /// The decoded path parameters.
+    pub(super) arguments: Vec<String>,
+}
+
+pub(super) fn find(path: &str, method: &Method) -> Result<Route> {
+    let Some((endpoint, methods, arguments)) =
+        ROUTES.iter().find_map(|(pattern, endpoint, methods)| {
+            Some((*endpoint, *methods, matches(pattern, path)?))
+        })
+    else {
+        let paths: Vec<&str> = ROUTES.iter().map(|(pattern, ..)| *pattern).collect();
+        let detail = format!("unknown path {path:?}; the paths are {}", paths.join(", "));
+        return Err(Problem::new(Kind::NoSuchRoute, detail));
+    };
+    let wanted = if method == Method::HEAD {
+        "GET"
+    } else {
+        method.as_str()
+    };
+    let Some(&(_, class)) = methods.iter().find(|(name, _)| *name == wanted) else {
+        let names: Vec<&str> = methods.iter().map(|(name, _)| *name).collect();
+        let names = names.join(", ").replace("GET", "GET, HEAD");
+        let detail = format!("{path} supports {names}, not {method}");
+        return Err(Problem::wrong_method(&names, detail));
+    };
+    let decoded = arguments.into_iter().map(|argument| {
+        decode(argument)
+            .map_err(|error| Problem::invalid(format!("invalid path {path:?}: {error}")))
+    });
+    let arguments = decoded.collect::<Result<_>>()?;
+    Ok(Route {
+        endpoint,
+        class,
+        arguments,
+    })
+}
+
+/// Returns the segments that match the parameters of `pattern`, or `None` if the path does not
+/// match.
+fn matches<'a>(pattern: &str, path: &'a str) -> Option<Vec<&'a str>> {
+    // Most patterns differ within a few bytes, which is much cheaper to find than the segments.
+    let fixed = pattern.bytes().take_while(|byte| *byte != b'{');
+    if fixed.zip(path.bytes()).any(|(wanted, byte)| wanted != byte) {
+        return None;
+    }
+    let mut given = path.split('/');
+    let mut arguments = Vec::new();
+    for part in pattern.split('/') {
+        let segment = given.next()?;
+        if part.starts_with('{') {
+            arguments.push(Some(segment).filter(|segment| !segment.is_empty())?);
+        } else if part != segment {
+            return None;
+        }
+    }
+    given.next().is_none().then_some(arguments)
+}

@@ -1,0 +1,192 @@
+//! The classes of access.
+
+use std::time::Duration;
+
+use http_body_util::{BodyExt, Full};
+use hyper::body::Bytes;
+use hyper::{Request, Response};
+use muster_swim::Config;
+
+use crate::access::{Access, Peer, Rules};
+use crate::api::listener::{Caller, ListenerName};
+use crate::api::routes::{Context, ROUTES};
+use crate::api::shared::Shared;
+use crate::api::stream::ResponseBody;
+use crate::api::testing::World;
+use crate::api::testing::client::within;
+
+const STRANGER: u32 = 40_000;
+const READER: u32 = 40_001;
+const APP: u32 = 40_002;
+const OTHER_APP: u32 = 40_003;
+const ADMIN: u32 = 40_004;
+
+/// What administers the agent or the cluster, or takes something from another program.
+const ADMINISTRATION: [&str; 16] = [
+    "DELETE /v1/members/{name}",
+    "PUT /v1/tags/{key}",
+    "DELETE /v1/tags/{key}",
+    "PUT /v1/drain",
+    "DELETE /v1/drain",
+    "DELETE /v1/locks/{name}",
+    "POST /v1/locks/{name}/move",
+    "POST /v1/join",
+    "POST /v1/leave",
+    "POST /v1/recover",
+    "POST /v1/reload",
+    "GET /v1/keys",
+    "POST /v1/keys",
+    "PUT /v1/keys/{id}",
+    "DELETE /v1/keys/{id}",
+    "PUT /v1/keys/{id}/primary",
+];
+
+fn context(world: &World) -> Context {
+    let rules = Rules {
+        access: Access {
+            read_users: vec![READER.to_string()],
+            allow_users: vec![ADMIN.to_string()],
+            ..Access::default()
+        },
+        app_users: vec![APP.to_string()],
+        app_groups: vec![OTHER_APP.to_string()],
+    };
+    Context {
+        shared: Shared::new(world.handle.clone(), rules).into(),
+        listener: ListenerName::Socket,
+        hosts: Vec::new(),
+        keep_alive: world.bounds.keep_alive,
+        body_timeout: world.bounds.body_timeout,
+        waiting: Default::default(),
+        max_waiting: world.bounds.waiting,
+    }
+}
+
+async fn send(context: &Context, user: u32, request: &str) -> Response<ResponseBody> {
+    let (method, path) = request.split_once(' ').expect("a method and a path");
+    let built = Request::builder().method(method).uri(path);
+    let built = built.body(Full::<Bytes>::default()).expect("it is valid");
+    let peer = Peer {
+        pid: 0,
+        uid: user,
+        gid: user,
+        groups: Vec::new(),
+    };
+    within(request, context.answer(&Caller::Local(peer), built)).await
+}
+
+async fn next_line(response: &mut Response<ResponseBody>) -> serde_json::Value {
+    let frame = within("a line", response.body_mut().frame()).await;
+    let frame = frame.expect("a frame").expect("it cannot fail");
+    serde_json::from_slice(&frame.into_data().expect("data")).expect("JSON")
+}
+
+/// The setting that a refusal names.
+async fn refusal(context: &Context, user: u32, request: &str) -> Option<&'static str> {
+    let mut response = send(context, user, request).await;
+    if response.status() != 403 {
+        return None;
+    }
+    let problem = next_line(&mut response).await.to_string();
+    let mut settings = ["read_users", "app_users", "allow_users"].into_iter();
+    Some(
+        settings
+            .find(|name| problem.contains(name))
+            .expect(&problem),
+    )
+}
+
+#[test]
+fn every_route_admits_exactly_its_classes() {
+    let world = World::new(100);
+    let context = context(&world);
+    world.run(async |_| {
+        for (path, _, methods) in ROUTES {
+            for (method, _) in methods {
+                let route = format!("{method} {path}");
+                let (lowest, setting) = match *method {
+                    _ if ADMINISTRATION.contains(&&*route) => (ADMIN, "allow_users"),
+                    "GET" if !path.contains("ledgers") => (READER, "read_users"),
+                    _ => (APP, "app_users"),
+                };
+                // Access is checked first, so a request that is admitted is then found invalid.
+                let request = route.replace(['{', '}'], "") + "?no-such-parameter=1";
+                for user in [STRANGER, READER, APP, OTHER_APP, ADMIN] {
+                    let expected = match user {
+                        STRANGER => Some("read_users"),
+                        _ => (user < lowest).then_some(setting),
+                    };
+                    assert_eq!(
+                        refusal(&context, user, &request).await,
+                        expected,
+                        "{route} {user}"
+                    );
+                }
+            }
+        }
+    });
+}
+
+#[test]
+fn an_app_is_changed_only_by_its_own_user_or_an_administrator() {
+    let world = World::deciding(100);
+    let context = context(&world);
+    world.run(async |_| {
+        let attached = send(&context, APP, "POST /v1/apps/web").await;
+        assert_eq!(context.sessions.count(), 1);
+        for request in [
+            "PUT /v1/apps/web/health",
+            "PUT /v1/apps/web/drain",
+            "DELETE /v1/apps/web/drain",
+            "PUT /v1/ledgers/web?copies=0",
+            "DELETE /v1/members/n0/ledgers/web",
+            "DELETE /v1/apps/web",
+        ] {
+            let refused = refusal(&context, OTHER_APP, request).await;
+            assert_eq!(refused, Some("allow_users"), "{request}");
+            assert_eq!(refusal(&context, APP, request).await, None, "{request}");
+        }
+        drop(attached);
+        assert_eq!(context.sessions.count(), 0);
+        let _attached = send(&context, OTHER_APP, "POST /v1/apps/web").await;
+        assert_eq!(
+            send(&context, APP, "DELETE /v1/apps/web").await.status(),
+            403
+        );
+        assert_eq!(
+            send(&context, ADMIN, "DELETE /v1/apps/web").await.status(),
+            204
+        );
+    });
+}
+
+#[test]
+fn the_token_of_a_lock_serves_only_the_user_that_holds_it() {
+    let mut config = Config::local();
+    config.lease = Duration::from_secs(20);
+    let world = World::deciding_with(100, config);
+    let context = context(&world);
+    world.run(async |_| {
+        let mut held = send(&context, APP, "POST /v1/locks/db").await;
+        let token = loop {
+            if let Some(token) = next_line(&mut held).await["token"].as_u64() {
+                break token;
+            }
+        };
+        let _waiting = send(&context, OTHER_APP, "POST /v1/locks/db").await;
+        for (user, route, token, status) in [
+            (OTHER_APP, "value", token, 403),
+            (OTHER_APP, "failure", token, 403),
+            (APP, "value", token + 1, 409),
+            (APP, "value", token, 204),
+            (ADMIN, "value", token, 204),
+        ] {
+            let request = format!("PUT /v1/locks/db/{route}?token={token}");
+            assert_eq!(
+                send(&context, user, &request).await.status(),
+                status,
+                "{request} {user}"
+            );
+        }
+    });
+}

@@ -1,0 +1,176 @@
+//! The wrappers as the main process of a unit. `tests/system/systemd` runs them under systemd.
+
+use std::os::unix::net::UnixDatagram;
+use std::os::unix::process::ExitStatusExt;
+use std::process::Command;
+use std::time::Duration;
+
+use rustix::process::Signal;
+
+use crate::harness::{Agent, Running, TestDir, output, program, signal, stdout};
+
+const ATTACH: &str = "attach --name app";
+const LOCK: &str = "lock app";
+const NESTED: &str = "lock app -- \"$0\" attach --name app";
+
+/// An agent and a service manager.
+struct Host {
+    agent: Agent,
+    manager: UnixDatagram,
+    dir: TestDir,
+}
+
+impl Host {
+    fn new() -> Host {
+        let dir = TestDir::new();
+        let manager = UnixDatagram::bind(dir.join("manager")).expect("a free path");
+        let limit = Some(Duration::from_secs(60));
+        manager.set_read_timeout(limit).expect("a valid timeout");
+        let agent = Agent::start(&dir, "n1");
+        Host {
+            agent,
+            manager,
+            dir,
+        }
+    }
+
+    /// Runs `script` under a wrapper, with the variables that a shell assigns in `assignments`.
+    fn wrap(&self, assignments: &str, wrapper: &str, script: &str) -> Command {
+        let mut command = Command::new("sh");
+        let line = format!("{assignments} exec \"$0\" {wrapper} -- sh -c \"$1\"");
+        command.arg("-c").arg(line).arg(program()).arg(script);
+        command.env("MUSTER_SOCKET", &self.agent.socket);
+        command.current_dir(self.dir.path());
+        command
+    }
+
+    fn unit(&self, assignments: &str, wrapper: &str, script: &str) -> Command {
+        let mut command = self.wrap(
+            &format!("SYSTEMD_EXEC_PID=$$ {assignments}"),
+            wrapper,
+            script,
+        );
+        command.env("NOTIFY_SOCKET", self.dir.join("manager"));
+        command
+    }
+
+    /// All notifications up to the first that contains `text`.
+    fn notifications_until(&self, text: &str) -> String {
+        let mut all = String::new();
+        while !all.contains(text) {
+            let mut bytes = [0; 4096];
+            let count = self.manager.recv(&mut bytes).expect(text);
+            all += &String::from_utf8_lossy(&bytes[..count]);
+        }
+        all
+    }
+}
+
+#[test]
+fn the_last_notifications_of_a_command_are_repeated_without_its_main_pid() {
+    let host = Host::new();
+    let script = "[ $NOTIFY_SOCKET != $PWD/manager ] && \
+        exec systemd-notify --no-block --ready MAINPID=$$ STATUS=serving";
+    for wrapper in [ATTACH, LOCK, NESTED] {
+        stdout(&mut host.unit("", wrapper, script));
+        let all = host.notifications_until("STATUS=serving");
+        assert!(
+            all.ends_with("READY=1\nSTATUS=serving\n"),
+            "{wrapper}: {all}"
+        );
+    }
+}
+
+#[test]
+fn sockets_are_addressed_to_the_command_if_they_were_to_the_wrapper() {
+    let host = Host::new();
+    for wrapper in [ATTACH, LOCK, NESTED, "shard app --count 1"] {
+        for (owner, expected) in [("$$", "0 0"), ("1", "1 0")] {
+            let script = "echo $((LISTEN_PID != $$)) $((SYSTEMD_EXEC_PID != $$)); exec sleep 600";
+            let mut unit = host.unit(&format!("LISTEN_PID={owner}"), wrapper, script);
+            let mut unit = Running::start(unit.env_remove("NOTIFY_SOCKET"));
+            assert_eq!(unit.stdout.line("a line", |_| true), expected, "{wrapper}");
+            signal(unit.pid(), Signal::TERM);
+            unit.wait();
+        }
+    }
+}
+
+#[test]
+fn a_wrapper_dies_by_the_term_that_it_forwarded() {
+    let host = Host::new();
+    for wrapper in [ATTACH, LOCK, NESTED] {
+        let mut run = Running::start(&mut host.wrap("", wrapper, "echo runs; exec sleep 600"));
+        run.stdout.line("the start", |line| line == "runs");
+        signal(run.pid(), Signal::TERM);
+        assert_eq!(run.wait().signal(), Some(15), "{wrapper}");
+    }
+}
+
+#[test]
+fn only_the_main_process_of_a_unit_dies_by_any_signal_of_its_command() {
+    let host = Host::new();
+    for wrapper in [ATTACH, LOCK, NESTED] {
+        let unit = output(&mut host.unit("", wrapper, "kill -USR1 $$")).status;
+        let plain = output(&mut host.wrap("", wrapper, "kill -USR1 $$")).status;
+        assert_eq!(
+            (unit.signal(), plain.code()),
+            (Some(10), Some(138)),
+            "{wrapper}"
+        );
+    }
+}
+
+#[test]
+fn a_leader_that_starves_the_watchdog_of_its_unit_fails() {
+    let host = Host::new();
+    let watchdog = "WATCHDOG_PID=$$ WATCHDOG_USEC=200000";
+    let script = "systemd-notify --ready; exec sleep 600";
+    let mut unit = Running::start(&mut host.unit(watchdog, LOCK, script));
+    host.notifications_until("WATCHDOG=trigger");
+    assert_eq!(unit.wait().code(), Some(143));
+    let history = stdout(&mut host.agent.ask(&["explain", "--lock", "app"]));
+    assert!(history.contains("no WATCHDOG=1 for 200ms"), "{history}");
+}
+
+#[test]
+fn a_wrapper_in_a_script_of_a_unit_does_not_speak_for_it() {
+    let host = Host::new();
+    let script = "echo $NOTIFY_SOCKET; systemd-notify --no-block STATUS=own";
+    let printed = stdout(&mut host.unit("SYSTEMD_EXEC_PID=1", LOCK, script));
+    assert_eq!(printed.trim(), host.dir.join("manager"));
+    assert_eq!(host.notifications_until("STATUS=own").trim(), "STATUS=own");
+}
+
+#[test]
+fn wrappers_wait_for_an_agent_that_starts_after_them() {
+    for wrapper in [ATTACH, "answer topic", "shard app --count 1"] {
+        let mut host = Host::new();
+        signal(host.agent.running.pid(), Signal::TERM);
+        host.agent.running.wait();
+        let script = "systemd-notify --ready; exec sleep 600";
+        let mut unit = Running::start(&mut host.unit("", wrapper, script));
+        let before = host.notifications_until("EXTEND_TIMEOUT_USEC=");
+        assert!(
+            before.starts_with("STATUS=waiting for the agent"),
+            "{before}"
+        );
+        host.agent = Agent::start(&host.dir, "n1");
+        host.notifications_until("READY=1");
+        signal(unit.pid(), Signal::TERM);
+        unit.wait();
+    }
+}
+
+#[test]
+fn the_agent_of_a_host_that_shuts_down_waits_for_its_clients() {
+    let host = Host::new();
+    let mut job = Running::start(&mut host.wrap("", NESTED, "echo runs; exec sleep 600"));
+    job.stdout.line("the start", |line| line == "runs");
+    let mut stop = Running::start(&mut host.agent.ask(&["await-clients"]));
+    stop.stderr
+        .line("the wait", |line| line.ends_with("open requests: 2"));
+    signal(job.pid(), Signal::TERM);
+    job.wait();
+    assert!(stop.wait().success());
+}

@@ -1,0 +1,245 @@
+"""The parts of tests/system/systemd/run. The machine is h1, in a cluster with two other voters."""
+
+import json
+import os
+import re
+import shutil
+import sys
+import tempfile
+import urllib.request
+from collections.abc import Callable
+from pathlib import Path
+
+from machine import Machine, machine_on
+from testbed.network import Host, Network, Process, output_of, terminate
+from testbed.report import Failure, log, wait_for
+
+HERE = Path(__file__).parent
+MANUAL = (HERE.parents[2] / "docs/systemd.md").read_text()
+PACKAGES = Path(os.environ["MUSTER_PACKAGES"])
+MUSTER = PACKAGES / "muster"
+
+
+def expect(found: object, wanted: object, what: str) -> None:
+    if found != wanted:
+        raise Failure(f"{what} is {found!r}, not {wanted!r}")
+
+
+class Site:
+    """The machine with the package and the manual's units installed, and the other members."""
+
+    def __init__(self, machine: Machine, others: list[Host]) -> None:
+        self.machine, self.other = machine, others[0]
+        keys = self.other.folder / "keys"
+        output_of(MUSTER, "keys", "generate", keys)
+        for host in others:
+            place = ["--socket", host.folder / "sock", "--data-dir", host.folder / "data", "--key-file", keys]
+            network = ["--bind", f"{host.address}:7946", "--http", f"{host.address}:7980", "--join", self.other.address]
+            host.start("agent", MUSTER, "agent", "--name", host.name, *place, *network)
+        shutil.copy(next(PACKAGES.glob("muster_*.deb")), machine.root / "root/muster.deb")
+        machine.run("dpkg --install /root/muster.deb")
+        machine.until("muster status --quiet")
+        settings = f'bind = "{machine.host.address}:7946"\njoin = ["{self.other.address}"]\n'
+        settings += 'key_file = "/var/lib/muster/keys"\n' + re.findall(r"```toml\n(.*?)```", MANUAL, re.S)[0]
+        machine.write("/etc/muster/muster.toml", settings)
+        machine.write("/root/keys", keys.read_text())
+        machine.run("install -o muster -g muster -m 600 /root/keys /var/lib/muster/keys && systemctl restart muster")
+        machine.until("muster status --output json | grep -E '\"fault_tolerance\": ?1'")
+        machine.run("useradd --system web && useradd --system scheduler && install -d -m 777 /var/log/daemons")
+        for name in ["web-server", "scheduler", "daemon"]:
+            machine.write(f"/usr/local/bin/{name}", (HERE / "daemon.py").read_text(), 0o755)
+        self.units = dict(re.findall(r"```ini\n# (\S+)\n(.*?)```", MANUAL, re.S))
+        expect(len(self.units), 2, "the number of units in the manual")
+        self.install(self.units)
+
+    def install(self, units: dict[str, str]) -> None:
+        for path, text in units.items():
+            self.machine.write(os.path.join("/etc/systemd/system", path), text)
+        self.machine.run("systemctl daemon-reload")
+
+    def ask(self, path: str) -> dict:
+        return json.load(urllib.request.urlopen(f"http://{self.other.address}:7980{path}"))
+
+    def holder(self, lock: str) -> str | None:
+        return (self.ask(f"/v1/locks/{lock}").get("holder") or {}).get("member")
+
+    def until_serving(self) -> None:
+        wait_for("the endpoint", lambda: self.ask("/v1/services/web")["endpoints"])
+
+    def compete(self, lock: str) -> Process:
+        return self.other.start(lock, MUSTER, "lock", "--socket", self.other.folder / "sock", lock, "--", "sleep", "inf")
+
+    def events(self, daemon: str) -> list[str]:
+        file = self.machine.root / "var/log/daemons" / daemon
+        return file.read_text().splitlines() if file.exists() else []
+
+    def stop(self, unit: str) -> None:
+        self.machine.run(f"systemctl stop {unit}")
+        expect(self.machine.show(unit, "ActiveState"), "inactive", f"the state of {unit} after a stop")
+
+
+def units(site: Site) -> None:
+    """The units of the manual start, reload, restart and stop, and outlast a restart of the agent."""
+    machine = site.machine
+    rival = site.compete("scheduler")
+    wait_for("the rival's lock", lambda: site.holder("scheduler") == "h2")
+    machine.run("systemctl start web scheduler")
+    expect(site.events("web-server"), ["ready"], "the server's log")
+    expect(machine.run(f"cat /proc/{machine.show('web', 'MainPID')}/comm"), "muster", "the main process")
+    expect(machine.show("scheduler", "StatusText"), "waiting for scheduler, which is held on h2", "the standby's status")
+    terminate(rival)
+    machine.until("systemctl status scheduler | grep 'Status: \"serving\"'")
+    site.until_serving()
+    machine.run("systemctl reload web && systemctl reload muster && systemctl restart muster")
+    machine.until("muster status --quiet && muster members --app web | grep h1 && grep reloaded /var/log/daemons/web-server")
+    site.until_serving()
+    machine.run("systemctl restart web")
+    expect(site.events("web-server"), ["ready", "reloaded", "stopping with 0 listed", "ready"], "the server's log")
+    expect(site.events("scheduler"), ["ready"], "the leader's log")
+    refusal = machine.attempt("setpriv --reuid web --regid muster --clear-groups muster leave").stderr
+    expect("allow_groups" in refusal, True, f"whether {refusal!r} names the setting")
+    site.stop("web")
+    site.stop("scheduler")
+
+
+def ledgers(site: Site) -> None:
+    """The group of the manual deletes the ledger of another member only when its writer is gone."""
+    muster: list[str | Path] = [MUSTER, "--socket", site.other.folder / "sock"]
+    script = f"echo jobs | {MUSTER} ledger put work && exec sleep inf"
+    writer = site.other.start("writer", *muster, "attach", "--name", "work", "--", "sh", "-c", script)
+    as_app = "setpriv --reuid web --regid muster --clear-groups muster ledger"
+    site.machine.until(f"{as_app} get h2 work")
+    site.machine.run(f"{as_app} done h2 work 2>&1 | grep allow_groups")
+    terminate(writer)
+    site.machine.until(f"{as_app} list | grep work")
+    site.machine.run(f"{as_app} done h2 work && ! {as_app} get h2 work")
+
+
+def wrappers(site: Site) -> None:
+    """Each wrapper works in a unit that is otherwise unchanged, and has systemd's defaults."""
+    machine = site.machine
+    prefixes = {
+        "attach": "muster attach --name app --",
+        "lock": "muster lock app --",
+        "shard": "muster shard app --count 1 --",
+        "nested": "muster lock app -- muster attach --name app --",
+    }
+
+    def service(prefix: str, name: str, more: str = "") -> str:
+        return f"[Service]\nType=notify\nExecStart=/usr/bin/{prefix} /usr/local/bin/daemon {name}\n{more}\n"
+
+    for name, prefix in prefixes.items():
+        unit = service(prefix, name, "WatchdogSec=2s\nProtectSystem=strict\nReadWritePaths=/var/log/daemons")
+        site.install({f"{name}.service": unit, f"{name}.socket": "[Socket]\nListenStream=8081\n"})
+        machine.run(f"systemctl start {name}.socket")
+        page = urllib.request.urlopen(f"http://{machine.host.address}:8081", timeout=60).read().decode()
+        expect(page, name, "the answer on the activated socket")
+        # The unit outlives the period of its watchdog.
+        pinged = f"systemctl show --value --property=WatchdogTimestampMonotonic {name}"
+        machine.until(f"systemctl is-active {name}")
+        machine.until(f"test $({pinged}) -gt {int(machine.run(pinged)) + 3_000_000}")
+        expect(site.events(name), [f"inherited {name}.socket", "ready"], f"the log under {name}")
+        machine.run(f"touch /var/log/daemons/{name}.hang")
+        if name == "shard":
+            machine.until("journalctl --unit shard | grep 'no WATCHDOG=1 for 2s'")
+            site.stop(name)
+        else:
+            machine.until(f"systemctl is-failed {name}")
+            expect(machine.show(name, "Result"), "watchdog", f"the result of a hang under {name}")
+            machine.run(f"rm /var/log/daemons/{name}.hang && systemctl start {name}")
+            site.stop(name)
+        machine.run(f"systemctl stop {name}.socket")
+
+    site.install({"answer.service": service("muster answer topic --", "job", "WatchdogSec=2s")})
+    machine.run("systemctl start answer")
+    site.stop("answer")
+
+    site.install({"keeper.service": service(prefixes["nested"], "keeper", "FileDescriptorStoreMax=1\nRestart=on-abort")})
+    machine.run("systemctl start keeper && pkill --signal SEGV --full '^/usr/bin/python3 .* keeper'")
+    machine.until("grep 'inherited kept' /var/log/daemons/keeper")
+    site.stop("keeper")
+
+    rival = site.compete("app")
+    wait_for("the rival's lock", lambda: site.holder("app") == "h2")
+    site.install({"standby.service": service(prefixes["lock"], "standby", "TimeoutStartSec=3s\nWatchdogSec=2s")})
+    machine.run("systemctl start standby")
+    pinged = "systemctl show --value --property=WatchdogTimestampMonotonic standby"
+    machine.until(f"test $({pinged}) -gt {int(machine.run(pinged)) + 4_000_000}")
+    terminate(rival)
+    machine.until("grep ready /var/log/daemons/standby")
+    machine.run("muster locks --take app")
+    machine.until("systemctl is-failed standby")
+
+    site.install({"early.service": service(prefixes["attach"], "early", "Restart=always")})
+    machine.run("systemctl stop muster && systemctl start --no-block early")
+    machine.until("test $(systemctl show --value --property=NRestarts early) -ge 1")
+    machine.until("systemctl status early | grep 'waiting for the agent'")
+    machine.run("systemctl start muster")
+    machine.until("systemctl is-active early")
+
+
+def reboot(site: Site) -> None:
+    """The second reboot has units that do not name the agent's."""
+    machine = site.machine
+    machine.run("systemctl enable --now web scheduler && touch /var/log/daemons/scheduler.slow")
+    unordered = {path: re.sub(r"(Wants|After)=.*\n", "", text) for path, text in site.units.items()}
+    for variant in [site.units, unordered]:
+        site.install(variant)
+        site.until_serving()
+        machine.until("systemctl status scheduler | grep 'Status: \"serving\"'")
+        rival = site.compete("scheduler")
+        machine.shut_down()
+        expect(site.events("web-server")[-1], "stopping with 0 listed", "the server's last line")
+        expect(site.events("scheduler")[-1], "cleaned up under the lock of h1", "the leader's last line")
+        wait_for("the rival's lock", lambda: site.holder("scheduler") == "h2")
+        machine.boot()
+        machine.until("systemctl status scheduler | grep 'which is held on h2'")
+        terminate(rival)
+    site.until_serving()
+
+
+def package(site: Site) -> None:
+    """An upgrade disturbs no wrapped unit, and a removal leaves nothing running."""
+    machine = site.machine
+    machine.run("systemctl start web scheduler")
+    site.until_serving()
+    machine.until("grep ready /var/log/daemons/scheduler")
+    token, agent = site.ask("/v1/locks/scheduler")["holder"]["token"], machine.show("muster", "MainPID")
+    machine.run(
+        "cd /tmp && dpkg-deb --raw-extract /root/muster.deb next && sed -i 's/^Version: /&1:/' next/DEBIAN/control\n"
+        "dpkg-deb -Znone --build next next.deb && dpkg --install next.deb"
+    )
+    expect(machine.show("muster", "MainPID") in (agent, "0"), False, "whether the old agent or none runs")
+    machine.until("muster status --quiet && muster members --app web | grep h1")
+    site.until_serving()
+    expect(site.ask("/v1/locks/scheduler")["holder"]["token"], token, "the leader's token")
+    expect(site.events("web-server") + site.events("scheduler"), ["ready", "ready"], "the daemons' logs")
+    site.stop("scheduler")
+    site.stop("web")
+    machine.run("dpkg --remove muster")
+    expect(machine.attempt("systemctl is-active muster").stdout, "inactive\n", "the agent's state")
+    machine.run("test ! -e /run/muster && test -e /var/lib/muster/keys")
+    machine.run("dpkg --purge muster && test ! -e /var/lib/muster && test ! -e /etc/muster")
+
+
+def main() -> int:
+    parts: dict[str, Callable[[Site], None]] = {part.__name__: part for part in [units, ledgers, wrappers, reboot, package]}
+    if not set(sys.argv[1:]) <= set(parts):
+        log(f"the parts are {', '.join(parts)}")
+        return 2
+    folder = Path(tempfile.mkdtemp(prefix="muster-systemd-"))
+    network, has_failed = Network(folder), False
+    for name in sys.argv[1:] or parts:
+        try:
+            with network.hosts(name, 3) as (host, *others), machine_on(host) as machine:
+                parts[name](Site(machine, others))
+            print(f"PASSED systemd::{name}", flush=True)
+        except (Failure, OSError) as error:
+            has_failed = True
+            print(f"FAILED systemd::{name}: {error}; the logs are in {folder}", flush=True)
+    if not has_failed:
+        shutil.rmtree(folder)
+    return int(has_failed)
+
+
+sys.exit(main())
