@@ -204,7 +204,7 @@ def package(site: Site) -> None:
     machine.run("systemctl start web scheduler")
     site.until_serving()
     machine.until("grep ready /var/log/daemons/scheduler")
-    token, agent = site.ask("/v1/locks/scheduler")["holder"]["token"], machine.show("muster", "MainPID")
+    token, agent = site.ask("/v1/locks/scheduler")["token"], machine.show("muster", "MainPID")
     machine.run(
         "cd /tmp && dpkg-deb --raw-extract /root/muster.deb next && sed -i 's/^Version: /&1:/' next/DEBIAN/control\n"
         "dpkg-deb -Znone --build next next.deb && dpkg --install next.deb"
@@ -212,7 +212,7 @@ def package(site: Site) -> None:
     expect(machine.show("muster", "MainPID") in (agent, "0"), False, "whether the old agent or none runs")
     machine.until("muster status --quiet && muster members --app web | grep h1")
     site.until_serving()
-    expect(site.ask("/v1/locks/scheduler")["holder"]["token"], token, "the leader's token")
+    expect(site.ask("/v1/locks/scheduler")["token"], token, "the leader's token")
     expect(site.events("web-server") + site.events("scheduler"), ["ready", "ready"], "the daemons' logs")
     site.stop("scheduler")
     site.stop("web")

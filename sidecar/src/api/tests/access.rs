@@ -5,9 +5,11 @@ use std::time::Duration;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
 use hyper::{Request, Response};
-use muster_swim::Config;
+use muster_swim::{Config, LedgerAnswer};
+use smol::future::or;
 
 use crate::access::{Access, Peer, Rules};
+use crate::agent::{Command, CommandError, LedgerCommand, Outcome};
 use crate::api::listener::{Caller, ListenerName};
 use crate::api::routes::{Context, ROUTES};
 use crate::api::shared::Shared;
@@ -129,9 +131,19 @@ fn every_route_admits_exactly_its_classes() {
 
 #[test]
 fn an_app_is_changed_only_by_its_own_user_or_an_administrator() {
-    let world = World::deciding(100);
+    let world = World::new(100);
     let context = context(&world);
-    world.run(async |_| {
+    // No ledger is orphaned, and every other ledger command is refused.
+    let ledgers = async {
+        loop {
+            let request = world.next_request().await;
+            let (ledgers, silent) = (Vec::new(), Vec::new());
+            let is_list = matches!(request.command, Command::Ledgers(LedgerCommand::List));
+            let found = is_list.then_some(Outcome::Ledger(LedgerAnswer::Found { ledgers, silent }));
+            let _ = request.answer.try_send(found.ok_or(CommandError::Stopping));
+        }
+    };
+    let client = async {
         let attached = send(&context, APP, "POST /v1/apps/web").await;
         assert_eq!(context.sessions.count(), 1);
         for request in [
@@ -157,7 +169,8 @@ fn an_app_is_changed_only_by_its_own_user_or_an_administrator() {
             send(&context, ADMIN, "DELETE /v1/apps/web").await.status(),
             204
         );
-    });
+    };
+    world.run(async |_| or(client, ledgers).await);
 }
 
 #[test]
