@@ -25,6 +25,7 @@ mod directory;
 mod dns;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
+mod history;
 pub mod log;
 mod probe;
 mod proc_status;

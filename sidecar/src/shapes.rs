@@ -15,6 +15,7 @@ use std::time::{Duration, SystemTime};
 
 use muster_swim::{ContactInfo, LinkInfo, LinkState, MemberInfo, Node, RingPlace, SeedInfo};
 
+pub(crate) use agreed::case;
 pub use agreed::{coordinator, evidence, lineage_word};
 pub use apps::{app, apps_of, ending, health, signal_name};
 pub use events::event;

@@ -15,6 +15,7 @@ use crate::latency::Latency;
 use crate::ledgers::Ledgers;
 use crate::locks::Locks;
 use crate::members::{Instance, Name};
+use crate::records::RecordsExchange;
 use crate::services::Services;
 use crate::shards::Shards;
 use crate::time::Time;
@@ -45,6 +46,7 @@ impl Features {
                 Box::new(Services::default()),
                 Box::new(Shards::default()),
                 Box::new(Latency::default()),
+                Box::new(RecordsExchange::default()),
             ]),
             pending: BTreeMap::new(),
             last_run: Time::ZERO,

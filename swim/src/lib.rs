@@ -90,6 +90,7 @@ mod outputs;
 mod participation;
 mod queue;
 mod rates;
+mod records;
 mod replication;
 mod ring;
 mod rng;
@@ -143,6 +144,7 @@ pub use node::{
     Memory, NewError, Node, Quorum, RecoverError, RingPlace, Role, SaveTicket, SeedError, SeedInfo,
     Speaker, Stop, StreamEnd, StreamId, Ticket, Write,
 };
+pub use records::RecordsMessage;
 pub use rng::Seed;
 pub use services::{CatalogState, Endpoint, Listing};
 pub use shards::{

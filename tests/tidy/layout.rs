@@ -116,7 +116,7 @@ fn the_core_has_no_io_dependencies() {
 /// The sidecar's top-level modules, from the lowest layer up. None may import a higher layer.
 const LAYERS: [&[&str]; 8] = [
     &["access", "clock", "connection", "service", "shapes"],
-    &["directory", "probe", "worker"],
+    &["directory", "history", "probe", "worker"],
     &["settings"],
     &["log"],
     &["agent"],

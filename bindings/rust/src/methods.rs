@@ -9,9 +9,9 @@ use crate::error::Error;
 use crate::ledgers::LedgerOf;
 use crate::question;
 use crate::shapes::{
-    Apps, Coordinator, Ended, Evidence, Failure, Keys, Ledger, LeftLedgers, Lock, LockReport,
-    LockWaiters, Locks, Member, Members, Reloaded, Removed, Rings, Rtt, Service, Services,
-    ShardGroups, ShardTable, Status, StatusReport, WrittenLedger,
+    Apps, Coordinator, Ended, Evidence, Failure, History, Keys, Ledger, LeftLedgers, Lock,
+    LockReport, LockWaiters, Locks, Member, Members, Reloaded, Removed, Rings, Rtt, Service,
+    Services, ShardGroups, ShardTable, Status, StatusReport, WrittenLedger,
 };
 use crate::uri::query;
 
@@ -294,6 +294,10 @@ methods! {
     /// An alias of `revoke_lock`. It does not acquire the lock: `lock` does that.
     [r#"client.take_lock("broker", None)"#]
     fn take_lock(name: &str, token: Option<u64>) -> () { question::revoke_lock(name, token) }
+
+    /// Lists the incidents in the stored history. The parameters are those of `GET /v1/history`.
+    [r#"let all = client.history(&[("member", "db1")])"#, r#"println!("{:?}", all.incidents);"#]
+    fn history(parameters: &[(&str, &str)]) -> History { question::history(parameters) }
 
     /// Measures the round-trip times between members of these zones, or between these members.
     /// Empty lists select a sample of the whole cluster.

@@ -32,8 +32,9 @@ use crate::http::Request;
 use crate::ledgers::LedgerOf;
 use crate::pending::Response;
 use crate::shapes::{
-    Apps, Attach, Coordinator, Ended, Evidence, Health, Join, Ledger, LeftLedgers, Lock, Locks,
-    Member, Members, Recover, Reloaded, Removed, Rings, Rtt, Status, StatusReport, WrittenLedger,
+    Apps, Attach, Coordinator, Ended, Evidence, Health, History, Join, Ledger, LeftLedgers, Lock,
+    Locks, Member, Members, Recover, Reloaded, Removed, Rings, Rtt, Status, StatusReport,
+    WrittenLedger,
 };
 use crate::uri::{percent_encoded, query, target};
 
@@ -257,6 +258,17 @@ pub fn coordinator(wait: Option<Duration>) -> Question<'static, Coordinator> {
 /// ```
 pub fn ring() -> Question<'static, Rings> {
     Question::new("GET", "/v1/ring".to_owned(), document)
+}
+
+/// `GET /v1/history`.
+///
+/// ```
+/// # use muster_client::question;
+/// assert_eq!(question::history(&[("lock", "db")]).request().target(), "/v1/history?lock=db");
+/// ```
+pub fn history(parameters: &[(&str, &str)]) -> Question<'static, History> {
+    let target = target("/v1/history", &query(parameters));
+    Question::new("GET", target, document).with_agent_wait(CLUSTER_WAIT)
 }
 
 /// `GET /v1/rtt`.

@@ -26,6 +26,7 @@ mod calls;
 mod counters;
 mod events;
 mod failures;
+mod history;
 mod keys;
 mod ledgers;
 mod locks;
@@ -53,6 +54,7 @@ pub use events::{Cursor, CursorError, Details, EVENT_TYPES, Event, Grounds, RESE
 #[doc(hidden)]
 pub use failures::{FailedShard, FailedShards};
 pub use failures::{FailingShard, Failure, LockFailure, LockReport};
+pub use history::{History, HistoryGap, HistoryRecord, Incident, MemberPeriod, SummaryPart};
 pub use keys::{KEY_STATES, Key, KeyMember, Keys, PLAINTEXTS};
 pub use ledgers::{Ledger, LeftLedger, LeftLedgers, WrittenLedger};
 #[doc(hidden)]

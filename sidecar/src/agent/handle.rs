@@ -14,9 +14,11 @@ use std::time::Duration;
 use muster_swim::{Epoch, Lifecycle, Name, Node, Quorum, Time, View};
 use smol::channel::{Receiver, Sender, bounded, unbounded};
 use smol::future::or;
+use smol::lock::Mutex;
 use smol::{LocalExecutor, Task};
 
 use super::command::{Command, CommandError, Outcome, ReloadAnswer, ReloadError, Request};
+use super::recorder::Recorder;
 use super::storage::StoreMetrics;
 use super::trigger::{JobId, Trigger};
 use crate::agent::EventLog;
@@ -44,6 +46,9 @@ type Job = Box<dyn FnOnce(&Handle, Time)>;
 struct Shared {
     node: RefCell<Node>,
     log: Rc<RefCell<EventLog>>,
+    recorder: RefCell<Recorder>,
+    /// Held by the query of the history that is running.
+    history_turn: Mutex<()>,
     clock: Clock,
     requests: Sender<Request>,
     /// Unbounded, so that a destructor can always send.
@@ -105,6 +110,8 @@ impl Handle {
         let (requests, receiver) = bounded(COMMAND_QUEUE);
         let shared = Shared {
             directory: Arc::new(Directory::new(node.identity().instance.0)),
+            recorder: RefCell::new(Recorder::new(node.identity().instance)),
+            history_turn: Mutex::new(()),
             executor: RefCell::default(),
             listeners: Cell::default(),
             node: RefCell::new(node),
@@ -264,6 +271,11 @@ impl Handle {
         })
     }
 
+    /// Queues a change for the loop, ahead of any later request.
+    pub(super) fn change_soon(&self, change: impl FnOnce(&mut Node, Time) + 'static) {
+        drop(self.on_drop(|handle, now| handle.change(|node| change(node, now))));
+    }
+
     /// The jobs that are due. The code that drains the node must [run](Handle::run_job) them.
     pub(crate) fn due_jobs(&self) -> Receiver<JobId> {
         self.0.due.1.clone()
@@ -363,6 +375,14 @@ impl Handle {
     /// The event log, to which the loop publishes.
     pub fn log(&self) -> &Rc<RefCell<EventLog>> {
         &self.0.log
+    }
+
+    pub(super) fn recorder(&self) -> RefMut<'_, Recorder> {
+        self.0.recorder.borrow_mut()
+    }
+
+    pub(super) fn history_turn(&self) -> &Mutex<()> {
+        &self.0.history_turn
     }
 
     /// The clock that the node runs on.

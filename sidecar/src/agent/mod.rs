@@ -19,6 +19,7 @@ pub(crate) mod process;
 mod process_watch;
 mod publisher;
 mod reactor;
+mod recorder;
 pub(crate) mod report;
 pub(crate) mod required_app;
 mod sockets;

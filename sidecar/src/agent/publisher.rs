@@ -32,12 +32,14 @@ impl Publisher {
         while let Some(event) = handle.change(|node| node.poll_event()) {
             handle.note_member(&event.member.name);
             if !self.is_new(&event.member) {
+                handle.look_up_death(&event.member);
                 continue;
             }
             handle.read(|node| self.prune(node));
-            let event = shapes::event(&event, handle.clock());
+            let shown = shapes::event(&event, handle.clock());
+            handle.read(|node| (handle.recorder()).observe((&event, &shown), node, handle.clock()));
             let mut log = handle.log().borrow_mut();
-            let event = log.publish(event);
+            let event = log.publish(shown);
             if self.log_limit.allow(event, now) {
                 report::event(event);
             }

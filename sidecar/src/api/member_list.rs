@@ -9,7 +9,7 @@ use std::vec;
 use muster_swim::MemberInfo;
 
 use crate::agent::Handle;
-use crate::shapes::{self, Cursor, Members, RESET, Reset, rfc3339};
+use crate::shapes::{Cursor, Members, RESET, Reset, rfc3339};
 
 /// A chunk ends once it reaches this size. The last member can exceed it by up to 8 KiB.
 pub(super) const CHUNK_BYTES: usize = 64 * 1024;
@@ -101,7 +101,7 @@ impl MemberList {
             if !std::mem::take(&mut self.first) {
                 piece.push(b',');
             }
-            let member = shapes::member(&info, self.handle.clock());
+            let member = self.handle.describe_member(&info);
             serde_json::to_writer(&mut piece, &member).expect("all map keys are strings");
             if piece.len() >= CHUNK_BYTES {
                 self.end = Some(end);

@@ -210,6 +210,44 @@ paths:
           json: Rings
       errors: [NoSuchMember]
 
+  /v1/history:
+    get:
+      operationId: history
+      summary: List the incidents in the stored history.
+      description: >-
+        The agent first asks the voters for the records that it lacks, and waits up to 1 s for them. An incident is
+        listed if it matches all parameters. Its cause and its effects are listed with it.
+      query:
+        from:
+          description: Omit incidents that ended before this time.
+          schema: { type: string, format: date-time }
+        to:
+          description: Omit incidents that began after this time.
+          schema: { type: string, format: date-time }
+        member:
+          description: Select the incidents of this member.
+          schema: { type: string }
+        service:
+          description: Select the incidents of this service or app.
+          schema: { type: string }
+        lock:
+          description: Select the incidents of this lock.
+          schema: { type: string }
+        group:
+          description: Select the incidents of this shard group.
+          schema: { type: string }
+        routine:
+          description: Also list changes in which nothing went wrong, such as joins, deploys and graceful stops.
+          schema: { type: boolean, default: false }
+        limit:
+          description: List at most this many of the newest incidents.
+          schema: { type: integer, minimum: 1, maximum: 100000, default: 1000 }
+      responses:
+        200:
+          description: The incidents.
+          json: History
+      errors: [TooManyWaiting]
+
   /v1/rtt:
     get:
       operationId: rtt

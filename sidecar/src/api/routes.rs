@@ -6,6 +6,7 @@ mod bodies;
 mod calls;
 mod context;
 mod filter;
+mod history;
 mod keys;
 mod leases;
 mod ledgers;
@@ -159,6 +160,7 @@ impl Context {
             | Endpoint::Events
             | Endpoint::Ring
             | Endpoint::Rtt
+            | Endpoint::History
             | Endpoint::Coordinator
             | Endpoint::Call
             | Endpoint::Inbox
@@ -211,6 +213,7 @@ impl Context {
             Endpoint::Member => self.member(&argument, &query).await,
             Endpoint::Evidence => self.evidence(&argument),
             Endpoint::Ring => self.ring(&query),
+            Endpoint::History => self.history(&query).await,
             Endpoint::Rtt => self.rtt(&query).await,
             Endpoint::Coordinator => self.coordinator(&query).await,
             Endpoint::Events => self.events(&query, &head.headers).await,

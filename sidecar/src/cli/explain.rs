@@ -10,7 +10,7 @@ use muster_client::{AsyncClient, Error, question};
 use super::output::{Format, ago, print_json, print_lines, tone_of};
 use super::shards::{self, ShardName};
 use super::table::{Cell, Style, Table, Tone, printable};
-use super::{Failure, OutputArgs, locks};
+use super::{Failure, OutputArgs, history, locks};
 use crate::shapes::{Case, Evidence, Hearing, Member, Status, Suspicion, Testimony};
 
 const EXAMPLES: &str = "\
@@ -52,6 +52,8 @@ pub(super) async fn run(client: &AsyncClient, args: &ExplainArgs) -> Result<(), 
         let lock = args.lock.as_deref().unwrap_or_default();
         return locks::explain(client, lock, args.output.output).await;
     };
+    // This comes first, because it makes the agent fetch the evidence that it lacks.
+    let incidents = history::latest(client, ("member", name)).await;
     let (evidence, member) = match client.evidence(name).await {
         Ok(evidence) => (evidence, client.member(name).await.ok()),
         // A known member without evidence is a valid result. An unknown member is an error.
@@ -71,10 +73,20 @@ pub(super) async fn run(client: &AsyncClient, args: &ExplainArgs) -> Result<(), 
         Format::Table => {
             let (now, style) = (SystemTime::now(), Style::of_stdout());
             let mut lines = evidence_lines(&evidence, member.as_ref(), now, style);
+            if let Some(gone) = member
+                .as_ref()
+                .filter(|of| matches!(&*of.state, "dead" | "left"))
+                && incidents.is_some()
+                && !history::has_end_of(client, gone).await
+            {
+                lines[0] = lines[0].replacen(" since ", " since before ", 1);
+                lines.insert(1, UNSEEN.to_owned());
+            }
             if open_case(&evidence).is_none() && evidence.cases.is_empty() {
                 let status = client.ask(&question::status()).await?;
                 lines.push(why_no_case(member.as_ref(), &status));
             }
+            lines.extend(history::section(incidents.as_ref()));
             print_lines(&lines)
         }
     }
@@ -102,6 +114,9 @@ fn evidence_lines(
     }
     lines
 }
+
+const UNSEEN: &str =
+    "That is when this agent learned of it. The history does not have the real time.";
 
 /// Explains why an unreachable member has not been removed, and what to do.
 const TOO_FEW_OBSERVERS: &str = "Fewer than two observers report it as unreachable. If it is permanently \

@@ -120,7 +120,12 @@ pub(super) async fn explain(
     let lock = client.lock_report(name).await?;
     match format {
         Format::Json => print_json(&lock),
-        Format::Table => print_lines(&history_lines(&lock, SystemTime::now())),
+        Format::Table => {
+            let mut lines = history_lines(&lock, SystemTime::now());
+            let incidents = super::history::latest(client, ("lock", name)).await;
+            lines.extend(super::history::section(incidents.as_ref()));
+            print_lines(&lines)
+        }
     }
 }
 

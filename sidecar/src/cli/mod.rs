@@ -17,6 +17,7 @@ mod doctor;
 mod drain;
 mod explain;
 mod health;
+mod history;
 mod http_check;
 mod join;
 mod keys;
@@ -118,6 +119,8 @@ enum Command {
     Coordinator(coordinator::CoordinatorArgs),
     /// Show the evidence for why a member was suspected or removed
     Explain(explain::ExplainArgs),
+    /// List past incidents, even from before a restart
+    History(history::HistoryArgs),
     /// Show this member's buddies: the neighbours that it monitors and that monitor it
     Ring(ring::RingArgs),
     /// Diagnose common problems on this host, and suggest fixes
@@ -365,6 +368,9 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Watch(args) => watch::run(socket, &args),
         Command::Coordinator(args) => {
             with_client(socket, async |client| coordinator::run(client, &args).await)
+        }
+        Command::History(args) => {
+            with_client(socket, async |client| history::run(client, &args).await)
         }
         Command::Explain(args) => {
             with_client(socket, async |client| explain::run(client, &args).await)

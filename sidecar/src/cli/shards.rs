@@ -91,7 +91,12 @@ pub(super) async fn explain(
     let table = client.shard(&name.group, name.number).await?;
     match format {
         Format::Json => print_json(&table),
-        Format::Table => print_lines(&history_lines(&table, SystemTime::now())),
+        Format::Table => {
+            let mut lines = history_lines(&table, SystemTime::now());
+            let incidents = super::history::latest(client, ("group", &name.group)).await;
+            lines.extend(super::history::section(incidents.as_ref()));
+            print_lines(&lines)
+        }
     }
 }
 

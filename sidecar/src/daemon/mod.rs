@@ -195,6 +195,9 @@ async fn run_instance(
     let (handle, requests) = Handle::new(node, Rc::new(events.into()), clock);
     handle.set_paths(agent::paths(&settings, store.as_ref().map(Store::dir)));
     handle.set_executor(&executor);
+    // A member that never votes opens no store, but may have a directory.
+    let history_dir = store.as_ref().map(Store::dir);
+    handle.start_history(&settings, history_dir.or(settings.data_dir.as_deref()));
     handle.start_services(&settings, drain_file, log.is_none());
     handle.set_listeners(Listeners {
         http: http.as_ref().map(HttpListener::addr),
@@ -230,6 +233,7 @@ async fn run_instance(
         match required_app::until_attached(app, &handle, &requests, &signals).await {
             AppWait::Attached(actions, reload) => (early, missed) = (actions, missed.or(reload)),
             AppWait::Ended => {
+                handle.stop_history().await;
                 drop(stop);
                 api.await;
                 return Ok(End::Left);
@@ -239,7 +243,7 @@ async fn run_instance(
     }
     let running = EventLoop::new(
         settings,
-        handle,
+        handle.clone(),
         executor,
         sockets,
         store,
@@ -249,6 +253,7 @@ async fn run_instance(
         key_manager,
     )?;
     let result = running.run(missed, early).await;
+    handle.stop_history().await;
     drop(stop);
     api.await;
     Ok(result?)

@@ -33,6 +33,7 @@ use muster_swim::{Config, Name, Plaintext, TagError, Tags, limits};
 use tracing::level_filters::LevelFilter;
 
 use crate::access::Access;
+use crate::history::Limits;
 use crate::service::ServiceSpec;
 
 pub use flags::{Flags, Parent};
@@ -117,6 +118,7 @@ pub struct Settings {
     pub consul_http: Option<SocketAddr>,
     /// The number of events kept for clients that reconnect.
     pub event_buffer: usize,
+    pub(crate) history: Limits,
     /// The log level.
     pub log_level: LevelFilter,
     /// The log format.
@@ -410,6 +412,7 @@ impl Settings {
             dns_ttl: Duration::ZERO,
             consul_http: None,
             event_buffer: 65_536,
+            history: Limits::DEFAULT,
             log_level: LevelFilter::INFO,
             log_format: LogFormat::Text,
             preset: preset.listed(),

@@ -127,6 +127,34 @@ pub(super) fn restart_grace(text: &str) -> Option<Duration> {
     (grace <= muster_swim::limits::RESTART_GRACE).then_some(grace)
 }
 
+/// Parses a number of bytes, with an optional unit such as `KiB`, `Mi` or `MB`. All units are
+/// binary.
+pub(super) fn history_size(text: &str) -> Option<usize> {
+    let number = text.trim_end_matches(char::is_alphabetic);
+    let unit = match &*text[number.len()..].to_ascii_lowercase() {
+        "" | "b" => 1,
+        "k" | "kb" | "ki" | "kib" => 1 << 10,
+        "m" | "mb" | "mi" | "mib" => 1 << 20,
+        _ => return None,
+    };
+    let bytes = number.trim().parse::<usize>().ok()?.checked_mul(unit)?;
+    ((64 << 10)..=(64 << 20)).contains(&bytes).then_some(bytes)
+}
+
+/// Formats a number of bytes in the largest unit that gives an integer.
+pub(super) fn human_size(bytes: usize) -> String {
+    match bytes.trailing_zeros() {
+        20.. => format!("{}MiB", bytes >> 20),
+        10.. => format!("{}KiB", bytes >> 10),
+        _ => bytes.to_string(),
+    }
+}
+
+pub(super) fn history_age(text: &str) -> Option<Duration> {
+    let age = humantime::parse_duration(text).ok()?;
+    (60..=3650 * 86_400).contains(&age.as_secs()).then_some(age)
+}
+
 /// Whether `text` is a secret key and not a path: 32 bytes in hexadecimal, or in base64 with or
 /// without padding. A key is also recognized after `./` or a directory, where a user has mistaken
 /// it for a file name.

@@ -86,7 +86,7 @@ fn testimony(report: &muster_swim::Testimony, begun: SystemTime) -> Testimony {
     }
 }
 
-fn case(file: &CaseFile, clock: &Clock) -> Case {
+pub(crate) fn case(file: &CaseFile, clock: &Clock) -> Case {
     let evidence = &*file.evidence;
     let at = clock.wall(file.at);
     let begun = at - Duration::from_millis(evidence.took_ms.into());

@@ -10,6 +10,7 @@ mod data_dir;
 mod dev;
 mod harness;
 mod health;
+mod history;
 mod idle;
 mod join;
 mod keys;

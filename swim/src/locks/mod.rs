@@ -357,6 +357,8 @@ pub(crate) struct Locks {
     /// The locks that the previous coordinator handed over.
     inherited: Option<Inherited>,
     watching: Watching,
+    /// The time between a response to a long poll and the next poll.
+    watch_pause: Duration,
     endings: Endings,
     operations: BTreeMap<LockTicket, Operation>,
     timers: Timers<Timer>,

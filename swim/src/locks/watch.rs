@@ -1,6 +1,7 @@
 //! Watching locks. A member whose programs watch locks long-polls the coordinator for changes.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::message::{self, Change, Refusal, Request, Response};
 use super::table::Table;
@@ -25,6 +26,7 @@ pub(super) struct Watching {
     /// The coordinator to which a long poll is pending.
     asked: Option<(Name, Instance, Epoch)>,
     seen: Option<(Epoch, u64)>,
+    is_paused: bool,
     held: BTreeMap<Name, (Token, Name)>,
 }
 
@@ -44,10 +46,18 @@ impl Locks {
     pub(crate) fn watch(&mut self, is_wanted: bool, cx: &mut LeaseContext<'_>) {
         if !is_wanted {
             self.watching = Watching::default();
+            let is_poll = |purpose: &Purpose| matches!(purpose, Purpose::Watch(_));
+            self.pending_calls.retain(|_, purpose| !is_poll(purpose));
             return self.timers.cancel(&Timer::Watch);
         }
         if !std::mem::replace(&mut self.watching.is_wanted, true) {
             self.poll_changes(cx);
+        }
+    }
+
+    pub(crate) fn pace_watch(&mut self, pause: Duration) {
+        if std::mem::replace(&mut self.watch_pause, pause) > pause && self.watching.is_paused {
+            self.watching = Watching::default();
         }
     }
 
@@ -56,7 +66,7 @@ impl Locks {
         if !self.watching.is_wanted || self.watching.asked == cx.leader {
             return;
         }
-        self.watching.asked = cx.leader.clone();
+        (self.watching.asked, self.watching.is_paused) = (cx.leader.clone(), false);
         if let Some((to, _, epoch)) = &cx.leader.clone() {
             let since = self.watching.seen;
             let watch = match cx.member_before_failures() {
@@ -99,7 +109,11 @@ impl Locks {
                 self.note_free(change.name);
             }
         }
-        self.poll_changes(cx);
+        self.watching.is_paused = !self.watch_pause.is_zero();
+        match self.watching.is_paused {
+            true => self.timers.set(Timer::Watch, cx.now + self.watch_pause),
+            false => self.poll_changes(cx),
+        }
     }
 
     fn note_held(&mut self, change: Change, is_news: bool) {
@@ -138,6 +152,12 @@ impl Locks {
             Ok(table) => table,
             Err(refusal) => return Some(message::encode(&Response::Refused(refusal))),
         };
+        // Polls that have timed out would pile up while nothing changes.
+        if table.watchers.0.len() >= 2 * limits::CALLERS {
+            let ((oldest, _), _) = table.watchers.0.remove(0);
+            let refusal = Response::Refused(Refusal::NotLeading);
+            cx.respond(oldest, message::encode(&refusal));
+        }
         let since = since.filter(|(epoch, _)| *epoch == table.epoch());
         table.watchers.0.push((poll, since.map(|(_, seen)| seen)));
         self.notify_watchers(cx);

@@ -17,6 +17,7 @@ use crate::locks::{
 };
 use crate::members::{AppError, AppHealth, Attachment, Name, ServiceError};
 use crate::membership::{CheckResult, Registration};
+use crate::records::{RecordsExchange, RecordsMessage};
 use crate::services::{CatalogState, Listing, Services};
 use crate::shards::{
     NewWorker, ShardAnswer, ShardChange, ShardError, ShardQuery, ShardStats, ShardTicket, Shards,
@@ -606,6 +607,23 @@ impl Node {
     pub fn watch_locks(&mut self, is_wanted: bool, now: Time) {
         self.on_leases(now, |locks: &mut Locks, cx| locks.watch(is_wanted, cx));
     }
+
+    /// Makes [`Node::watch_locks`] wait this long after each batch of changes, so that a busy lock
+    /// costs little traffic. The coordinator keeps a limited number of changes meanwhile.
+    ///
+    /// Call [`Node::watch_locks`] afterwards. Changes that a pause has held back are then not
+    /// reported, because they are no longer new.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
+    /// node.pace_lock_watch(std::time::Duration::from_millis(250));
+    /// node.watch_locks(true, now);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn pace_lock_watch(&mut self, pause: Duration) {
+        self.features.get_mut::<Locks>().pace_watch(pause);
+    }
 }
 
 /// Shards.
@@ -786,6 +804,11 @@ impl Node {
     /// ```
     pub fn watch_shards(&mut self, is_wanted: bool, now: Time) {
         self.on_leases(now, |shards: &mut Shards, cx| shards.watch(is_wanted, cx));
+    }
+
+    /// The same for shards; see the example of [`Node::pace_lock_watch`].
+    pub fn pace_shard_watch(&mut self, pause: Duration) {
+        self.features.get_mut::<Shards>().pace_watch(pause);
     }
 
     /// Whether [`Node::watch_locks`] or [`Node::watch_shards`] still waits for the coordinator's
@@ -990,5 +1013,42 @@ impl Node {
     #[must_use]
     pub fn poll_service_change(&mut self) -> Option<String> {
         self.features.get_mut::<Services>().poll_change()
+    }
+}
+
+/// The exchange of stored history between agents.
+impl Node {
+    /// Sends a request for stored history to a member. [`Node::poll_records`] returns its response.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
+    /// use muster_swim::RecordsMessage;
+    ///
+    /// let anna = Name::new("anna")?;
+    /// node.request_records(&anna, b"all".to_vec(), now);
+    /// drain(&mut node);
+    /// let Some(RecordsMessage::Request(from, _)) = node.poll_records() else {
+    ///     return Err("no request".into());
+    /// };
+    /// node.send_records(from, b"none".to_vec(), now);
+    /// drain(&mut node);
+    /// let response = RecordsMessage::Response(anna, Some(b"none".to_vec()));
+    /// assert_eq!(node.poll_records(), Some(response));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn request_records(&mut self, to: &Name, body: Vec<u8>, now: Time) {
+        self.on_feature(now, |of: &mut RecordsExchange, cx| of.request(to, body, cx));
+    }
+
+    /// Responds to a request; see the example of [`Node::request_records`].
+    pub fn send_records(&mut self, to: OfferId, body: Vec<u8>, now: Time) {
+        self.on_feature(now, |_: &mut RecordsExchange, cx| cx.respond(to, body));
+    }
+
+    /// The next request or response; see the example of [`Node::request_records`].
+    #[must_use]
+    pub fn poll_records(&mut self) -> Option<RecordsMessage> {
+        self.features.get_mut::<RecordsExchange>().poll()
     }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::message::{Change, Request, Response, Room};
 use super::table::Table;
@@ -21,6 +22,7 @@ pub(super) struct Watching {
     /// The coordinator to which a long poll is pending.
     asked: Option<(Name, Instance, Epoch)>,
     seen: Option<(Epoch, u64)>,
+    is_paused: bool,
     /// False while the initial state arrives, which is not reported as changes.
     is_current: bool,
     owners: BTreeMap<Name, BTreeMap<u32, Arc<ShardOwner>>>,
@@ -89,12 +91,18 @@ impl Shards {
         self.poll_changes(cx);
     }
 
+    pub(crate) fn pace_watch(&mut self, pause: Duration) {
+        if std::mem::replace(&mut self.watch_pause, pause) > pause && self.watching.is_paused {
+            self.watching = Watching::default();
+        }
+    }
+
     /// Sends a long poll to the coordinator, unless one is pending.
     pub(super) fn poll_changes(&mut self, cx: &mut LeaseContext<'_>) {
         if !self.watching.is_wanted || self.watching.asked == cx.leader {
             return;
         }
-        self.watching.asked = cx.leader.clone();
+        (self.watching.asked, self.watching.is_paused) = (cx.leader.clone(), false);
         if let Some((to, _, epoch)) = &cx.leader.clone() {
             let since = self.watching.seen;
             let watch = Request::Watch { since };
@@ -130,7 +138,11 @@ impl Shards {
         }
         watching.seen = Some(at);
         watching.is_current |= !has_more;
-        self.poll_changes(cx);
+        watching.is_paused = !has_more && !self.watch_pause.is_zero();
+        match self.watching.is_paused {
+            true => self.timers.set(Timer::Watch, cx.now + self.watch_pause),
+            false => self.poll_changes(cx),
+        }
     }
 
     /// Registers a member's long poll. False if this member is not the coordinator.

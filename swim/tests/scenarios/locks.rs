@@ -542,6 +542,47 @@ fn a_watcher_gets_each_change_of_holder_once() {
     assert_eq!(heard[2..], [(next, false)]);
 }
 
+/// A voter watches like this for the history.
+#[test]
+fn a_paced_watcher_gets_every_move_of_a_busy_lock_in_a_few_batches() {
+    let (mut cluster, pids) = agreed(3, 6);
+    cluster.run_for(secs(5));
+    let watcher = pids[4];
+    cluster.pace_lock_watch(watcher, ms(250));
+    cluster.watch_locks(watcher, true);
+    cluster.run_for(ms(300));
+    let began = cluster.now();
+    let hold = |cluster: &mut Cluster| {
+        let id = cluster.lock(pids[1], new(None)).expect("a valid request");
+        let token = until_held(cluster, pids[1], id, 100).expect("the lock is free");
+        cluster.unlock(pids[1], id);
+        token
+    };
+    let tokens: Vec<Token> = (0..100).map(|_| hold(&mut cluster)).collect();
+    let took = cluster.now().since(began);
+    cluster.run_for(ms(300));
+    let (mut batches, mut heard) = (std::collections::BTreeSet::new(), Vec::new());
+    for (at, _, news) in cluster.take_lock_news(watcher) {
+        batches.insert(at);
+        if let LockNews::Changed(change) = news {
+            heard.extend(change.is_held.then_some(change.token));
+        }
+    }
+    assert_eq!(heard, tokens);
+    assert!(took < secs(5) && batches.len() as u128 <= took.as_millis() / 250 + 2);
+
+    // The first client of the agent ends the pacing, and must not get what was held back.
+    hold(&mut cluster);
+    cluster.run_for(ms(20));
+    cluster.take_lock_news(watcher);
+    hold(&mut cluster);
+    cluster.run_for(ms(20));
+    cluster.pace_lock_watch(watcher, ms(0));
+    cluster.watch_locks(watcher, true);
+    cluster.run_for(ms(500));
+    assert_eq!(cluster.take_lock_news(watcher).len(), 0);
+}
+
 /// Waiters acquire a lock in arrival order, even across a change of coordinator.
 #[test]
 fn waiters_acquire_a_lock_in_arrival_order() {

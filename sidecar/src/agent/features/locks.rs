@@ -10,10 +10,16 @@ use muster_swim::{
 use smol::channel::{Sender, bounded, unbounded};
 
 use super::Resumption;
+use super::watchers::{Watch, Watchers};
 use crate::agent::command::{Answer, CommandError, LockCommand, Locking, Outcome, Watching, reply};
 use crate::agent::handle::{Feature, Handle};
 use crate::agent::report;
-use crate::shapes;
+use crate::{history, shapes};
+
+const WATCH: Watch = Watch {
+    enable: Node::watch_locks,
+    pace: Node::pace_lock_watch,
+};
 
 /// The clients that request, query or watch locks.
 #[derive(Default)]
@@ -21,7 +27,7 @@ pub(super) struct Locks {
     requests: BTreeMap<LockId, Sender<LockNews>>,
     operations: BTreeMap<LockTicket, Answer>,
     waiter_lists: BTreeMap<LockTicket, Sender<Result<Vec<LockWaiter>, LockError>>>,
-    watchers: usize,
+    watchers: Watchers,
 }
 
 impl Locks {
@@ -40,10 +46,13 @@ impl Locks {
                 return reply(&answer, requested.map_err(CommandError::Lock));
             }
             LockCommand::Watch => {
-                self.set_watchers(self.watchers + 1, handle, now);
+                self.watchers
+                    .change(|of| of.clients += 1, &WATCH, (handle, now));
                 let trigger = handle.on_drop(|handle, now| {
                     let locks = &mut *handle.feature::<Locks>();
-                    locks.set_watchers(locks.watchers - 1, handle, now);
+                    locks
+                        .watchers
+                        .change(|of| of.clients -= 1, &WATCH, (handle, now));
                 });
                 return reply(&answer, Ok(Outcome::Watching(Watching(trigger))));
             }
@@ -70,14 +79,6 @@ impl Locks {
         });
         Locking { trigger, id, news }
     }
-
-    /// The node watches locks only while a client does.
-    fn set_watchers(&mut self, watchers: usize, handle: &Handle, now: Time) {
-        if (self.watchers == 0) != (watchers == 0) {
-            handle.change(|node| node.watch_locks(watchers > 0, now));
-        }
-        self.watchers = watchers;
-    }
 }
 
 impl Feature for Locks {
@@ -92,7 +93,7 @@ impl Feature for Locks {
                         let _ = client.try_send(news);
                     }
                 }
-                LockNews::Changed(change) => publish(change, handle),
+                LockNews::Changed(change) => publish(change, self.watchers, handle),
             }
         }
         while let Some((ticket, result)) = handle.change(Node::poll_waiters) {
@@ -112,6 +113,12 @@ impl Feature for Locks {
 }
 
 impl Handle {
+    /// Sets whether locks are watched for the history.
+    pub(super) fn record_locks(&self, is_wanted: bool, now: Time) {
+        let watchers = &mut self.feature::<Locks>().watchers;
+        watchers.change(|of| of.has_history = is_wanted, &WATCH, (self, now));
+    }
+
     /// The part of a lease in which the holder of a lock or shard stops.
     pub(crate) fn grace_ms(&self, lease_ms: Option<u64>) -> Option<u64> {
         let lease = Duration::from_millis(lease_ms?);
@@ -196,8 +203,11 @@ impl Handle {
     }
 }
 
-/// Publishes and logs a change of a lock's holder.
-fn publish(change: &LockChange, handle: &Handle) {
+/// Records a change of a lock's holder. If a client watches, also publishes and logs it.
+fn publish(change: &LockChange, watchers: Watchers, handle: &Handle) {
     let event = handle.read(|node| shapes::lock_event(change, node, handle.clock()));
-    report::event(handle.log().borrow_mut().publish(event));
+    handle.recorder().add(&history::from_event(&event));
+    if watchers.clients > 0 {
+        report::event(handle.log().borrow_mut().publish(event));
+    }
 }

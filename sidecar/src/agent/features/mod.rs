@@ -6,11 +6,13 @@
 
 mod apps;
 mod calls;
+mod history;
 mod latency;
 mod ledgers;
 mod locks;
 mod services;
 mod shards;
+mod watchers;
 
 use muster_swim::Time;
 

@@ -10,11 +10,17 @@ use muster_swim::{
 use smol::channel::{Receiver, Sender, bounded, unbounded};
 
 use super::Resumption;
+use super::watchers::{Watch, Watchers};
 use crate::agent::command::{CommandError, Watching};
 use crate::agent::handle::{Feature, Handle};
-use crate::agent::report;
 use crate::agent::trigger::Trigger;
-use crate::shapes;
+use crate::agent::{recorder, report};
+use crate::{history, shapes};
+
+const WATCH: Watch = Watch {
+    enable: Node::watch_shards,
+    pace: Node::pace_shard_watch,
+};
 
 /// Why a request about shards failed.
 #[derive(Debug, thiserror::Error)]
@@ -42,7 +48,7 @@ pub(crate) struct Worker {
 struct Shards {
     clients: BTreeMap<WorkerId, Client>,
     queries: BTreeMap<ShardTicket, Sender<Result<ShardAnswer>>>,
-    watchers: usize,
+    watchers: Watchers,
 }
 
 struct Client {
@@ -73,7 +79,12 @@ impl Feature for Shards {
         }
         while let Some(change) = handle.change(Node::poll_shard_change) {
             let event = handle.read(|node| shapes::shard_event(change, node, handle.clock()));
-            handle.log().borrow_mut().publish_shards(event);
+            let mut record = history::from_event(&event.event);
+            (record.group, record.shards) = (Some(event.group.clone()), event.shards.clone());
+            handle.recorder().add(&record);
+            if self.watchers.clients > 0 {
+                handle.log().borrow_mut().publish_shards(event);
+            }
         }
     }
 }
@@ -163,8 +174,15 @@ impl Handle {
         self.run_shard_job(move |handle, now| {
             handle.check_group(&group, id)?;
             let (count, first) = (failed.len(), failed.first().cloned());
+            let shards = failed.iter().map(|(shard, ..)| *shard).collect();
             handle.change(|node| node.fail_shards(id, failed, now))?;
             if let Some((shard, _, failure)) = first {
+                let me = handle.read(|node| node.identity().name);
+                let mut record = recorder::own_record("shard-failed", &me);
+                (record.group, record.shards) = (Some(group.to_string()), shards);
+                record.cause = Some(failure.kind.as_str().into());
+                record.note = Some(failure.detail.clone()).filter(|note| !note.is_empty());
+                handle.recorder().add(&record);
                 report::shards_failed(&group, (shard, count), &failure);
             }
             Ok(())
@@ -219,20 +237,22 @@ impl Handle {
     pub(crate) async fn watch_shards(&self) -> Result<Watching> {
         self.run_shard_job(|handle, now| {
             handle.check_running()?;
-            handle.count_watchers(|watchers| watchers + 1, now);
-            let unwatch = |handle: &Handle, now| handle.count_watchers(|of| of - 1, now);
+            handle.change_shard_watchers(|of| of.clients += 1, now);
+            let unwatch =
+                |handle: &Handle, now| handle.change_shard_watchers(|of| of.clients -= 1, now);
             Ok(Watching(handle.on_drop(unwatch)))
         })
         .await
     }
 
-    /// The node watches shards only while a client does.
-    fn count_watchers(&self, change: impl FnOnce(usize) -> usize, now: Time) {
+    /// Sets whether shards are watched for the history.
+    pub(super) fn record_shards(&self, is_wanted: bool, now: Time) {
+        self.change_shard_watchers(|of| of.has_history = is_wanted, now);
+    }
+
+    fn change_shard_watchers(&self, change: impl FnOnce(&mut Watchers), now: Time) {
         let watchers = &mut self.feature::<Shards>().watchers;
-        let before = std::mem::replace(watchers, change(*watchers));
-        if (before == 0) != (*watchers == 0) {
-            self.change(|node| node.watch_shards(*watchers > 0, now));
-        }
+        watchers.change(change, &WATCH, (self, now));
     }
 
     async fn run_shard_job<T: 'static>(

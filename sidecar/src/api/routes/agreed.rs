@@ -78,7 +78,7 @@ impl Context {
             );
             (member, known)
         });
-        match (member, evidence) {
+        match (member, self.handle.with_stored_cases(name, evidence)) {
             (_, Some(evidence)) => json(StatusCode::OK, &evidence),
             (Some(member), None) => {
                 let detail = format!(

@@ -117,7 +117,7 @@ impl Context {
         let Some(info) = self.handle.read(|node| node.member(name)) else {
             return Err(no_such_member(name));
         };
-        json(StatusCode::OK, &shapes::member(&info, self.handle.clock()))
+        json(StatusCode::OK, &self.handle.describe_member(&info))
     }
 
     pub(super) async fn events(

@@ -15,6 +15,7 @@ pub(in crate::api) enum Endpoint {
     Evidence,
     Ring,
     Rtt,
+    History,
     Coordinator,
     Events,
     Tag,
@@ -65,13 +66,14 @@ type Methods = &'static [(&'static str, Class)];
 /// A route of the class `App` that names an app, a lock or a ledger also checks who holds it; see
 /// [`super::ownership`].
 #[rustfmt::skip]
-pub(in crate::api) const ROUTES: [(&str, Endpoint, Methods); 46] = [
+pub(in crate::api) const ROUTES: [(&str, Endpoint, Methods); 47] = [
     ("/v1/status", Endpoint::Status, &[("GET", Read)]),
     ("/v1/members", Endpoint::Members, &[("GET", Read)]),
     ("/v1/members/{name}", Endpoint::Member, &[("GET", Read), ("DELETE", Admin)]),
     ("/v1/members/{name}/evidence", Endpoint::Evidence, &[("GET", Read)]),
     ("/v1/ring", Endpoint::Ring, &[("GET", Read)]),
     ("/v1/rtt", Endpoint::Rtt, &[("GET", Read)]),
+    ("/v1/history", Endpoint::History, &[("GET", Read)]),
     ("/v1/coordinator", Endpoint::Coordinator, &[("GET", Read)]),
     ("/v1/events", Endpoint::Events, &[("GET", Read)]),
     ("/v1/tags/{key}", Endpoint::Tag, &[("PUT", Admin), ("DELETE", Admin)]),

@@ -189,6 +189,7 @@ fn every_operation_answers_as_described() {
             "/v1/members/n1/evidence",
             "/v1/ring",
             "/v1/ring?member=nobody",
+            "/v1/history?routine=true",
             "/v1/rtt?zone=empty",
             "/v1/rtt?member=nobody",
             "/v1/apps",

@@ -6,6 +6,7 @@ mod files;
 mod finding;
 mod host;
 mod keys;
+mod outages;
 mod path;
 mod reach;
 mod seeds;
@@ -61,6 +62,7 @@ pub(super) struct DoctorArgs {
 
 /// The responses of a running agent.
 struct Agent {
+    incidents: Vec<muster_client::shapes::Incident>,
     socket: PathBuf,
     report: StatusReport,
     rings: Rings,
@@ -114,6 +116,7 @@ fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
             gone: client.members(&[("state", agent::GONE)]).await?.members,
             unready: client.ready().await.err().as_ref().map(messages::describe),
             services: client.services(&[("all", "true")]).await,
+            incidents: outages::recent(&client).await,
             socket: client.socket().to_owned(),
         })
     })
@@ -131,6 +134,10 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
     ];
     findings.extend(agent::voters(&agent.report));
     findings.extend(agent::outages(&agent.report));
+    findings.extend(outages::check(
+        &agent.incidents,
+        agent.report.outage_tolerance_ms,
+    ));
     // An agent that is still waiting to join does not know which members are missing.
     if status.awaits.is_none() || !agent.gone.is_empty() {
         findings.push(agent::members(&agent.gone, SystemTime::now()));

@@ -63,6 +63,11 @@ impl Cluster {
         self.command(pid, |node, now| node.watch_locks(is_wanted, now));
     }
 
+    /// Sets the pause between a watcher's polls.
+    pub fn pace_lock_watch(&mut self, pid: Pid, pause: std::time::Duration) {
+        self.command(pid, |node, _| node.pace_lock_watch(pause));
+    }
+
     /// Queries the holder of one lock, or of all locks.
     pub fn list_locks(&mut self, pid: Pid, name: Option<Name>) -> LockTicket {
         self.command(pid, |node, now| node.list_locks(name, now))

@@ -73,6 +73,9 @@ impl Feature for Services {
         let state = handle.read(Node::catalog_state);
         if !changed.is_empty() || state != self.state {
             self.state = state;
+            for listing in changed.iter().filter_map(|(listing, _)| listing.as_ref()) {
+                handle.recorder().note_service(listing);
+            }
             handle.directory().update(|snapshot| {
                 snapshot.state = state;
                 for (listing, name) in changed {
@@ -259,11 +262,6 @@ impl Handle {
         Ok(self
             .run_in_loop(|handle, now| Ok(handle.change(|node| change(node, now))))
             .await??)
-    }
-
-    /// Queues a change for the loop, ahead of any later request.
-    fn change_soon(&self, change: impl FnOnce(&mut Node, Time) + 'static) {
-        drop(self.on_drop(|handle, now| handle.change(|node| change(node, now))));
     }
 }
 

@@ -1,0 +1,153 @@
+//! Follows each member through the records, and finds the periods in which it was not alive.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Timed;
+use crate::history::Millis;
+
+/// A period from the first suspicion of a member, or its departure, until it is back.
+#[derive(Debug)]
+pub(super) struct Episode<'a> {
+    pub(super) first: &'a Timed,
+    /// Its other records.
+    pub(super) later: Vec<&'a Timed>,
+    /// Each state lasts until the next one begins.
+    pub(super) phases: Vec<(&'static str, Millis)>,
+    pub(super) verdict: Option<&'a Timed>,
+    /// Whether the instance has ended, so that only a new one can return.
+    is_over: bool,
+    /// `None` while it lasts.
+    pub(super) end: Option<Millis>,
+    /// False if it ends because its further course is unknown.
+    pub(super) is_back: bool,
+}
+
+impl<'a> Episode<'a> {
+    pub(super) fn records(&self) -> impl Iterator<Item = &'a Timed> {
+        [self.first].into_iter().chain(self.later.iter().copied())
+    }
+
+    /// The time until its member was back.
+    pub(super) fn length(&self) -> Option<Millis> {
+        let end = self.end.filter(|_| self.is_back)?;
+        Some(end.saturating_sub(self.first.at))
+    }
+
+    /// The type of its incident.
+    pub(super) fn outcome(&self) -> &'static str {
+        let was = |state: &str| self.phases.iter().any(|(of, _)| *of == state);
+        let is_agreed = |of: &Timed| of.cause.as_deref() == Some("verdict");
+        let evidence = self.verdict.and_then(|verdict| verdict.evidence.as_ref());
+        match self.verdict.map(|verdict| verdict.cause.as_deref()) {
+            _ if was("left") => "left",
+            Some(Some("replaced")) => "restarted",
+            None if self.is_over => "restarted",
+            Some(_) if evidence.is_some_and(|case| case.reason == "operator") => "removed",
+            Some(_) => "dead",
+            None if was("degraded") => "degraded",
+            None if self.is_back && self.records().any(is_agreed) => "outage",
+            None if self.is_back => "recovered",
+            None if was("unreachable") => "unreachable",
+            None => "suspect",
+        }
+    }
+
+    fn add(&mut self, record: &'a Timed, state: &'static str) {
+        // A hint that arrives late does not change the verdict.
+        if self.verdict.is_some() {
+            return;
+        }
+        if self.phases.last().is_none_or(|(last, _)| *last != state) {
+            self.phases.push((state, record.at));
+        }
+        if matches!(&*record.kind, "member-dead" | "member-left") {
+            self.verdict = Some(record);
+        }
+        self.is_over |=
+            matches!(state, "dead" | "left") || record.cause.as_deref() == Some("superseded");
+    }
+
+    fn is_ended_by(&self, record: &Timed) -> bool {
+        match &*record.kind {
+            "member-up" => record.instance > self.first.instance,
+            "member-reachable" => !self.is_over && record.instance == self.first.instance,
+            _ => false,
+        }
+    }
+}
+
+fn state_after(record: &Timed) -> Option<&'static str> {
+    match &*record.kind {
+        "member-suspect" => Some("suspect"),
+        "member-degraded" => Some("degraded"),
+        "member-unreachable" if record.cause.as_deref() == Some("goodbye") => Some("left"),
+        "member-unreachable" => Some("unreachable"),
+        "member-dead" => Some("dead"),
+        "member-left" => Some("left"),
+        _ => None,
+    }
+}
+
+/// Whether an app has ended only because its member has.
+fn ends_with_member(record: &Timed) -> bool {
+    let cause = record.cause.as_deref();
+    record.kind == "app-down" && cause.is_some_and(|cause| cause.starts_with("member-"))
+}
+
+/// Returns the episodes in the order of their start, and the records that belong to none.
+pub(super) fn find<'a>(
+    records: &'a [Timed],
+    down: &BTreeSet<String>,
+) -> (Vec<Episode<'a>>, Vec<&'a Timed>) {
+    let (mut episodes, mut others): (Vec<Episode<'_>>, _) = (Vec::new(), Vec::new());
+    let mut latest: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut starts = Vec::new();
+    for record in records {
+        let episode = latest.get(&*record.member).map(|at| &mut episodes[*at]);
+        match (state_after(record), episode) {
+            (None, Some(episode)) if ends_with_member(record) => episode.later.push(record),
+            (None, Some(episode)) if episode.end.is_none() && episode.is_ended_by(record) => {
+                (episode.end, episode.is_back) = (Some(record.at), true);
+                episode.is_over |= record.kind == "member-up";
+                episode.later.push(record);
+            }
+            (None, _) => {
+                starts.extend((record.kind == "agent-started").then_some(record.at));
+                others.extend((!ends_with_member(record)).then_some(record));
+            }
+            // The verdict on an instance can arrive after its successor has joined.
+            (Some(state), Some(episode))
+                if record.instance == episode.first.instance
+                    && (episode.end.is_none() || episode.is_over) =>
+            {
+                episode.add(record, state);
+                episode.later.push(record);
+            }
+            (Some(state), earlier) => {
+                if let Some(earlier) = earlier {
+                    earlier.end.get_or_insert(record.at);
+                }
+                let mut episode = Episode {
+                    first: record,
+                    later: Vec::new(),
+                    phases: Vec::new(),
+                    verdict: None,
+                    is_over: false,
+                    end: None,
+                    is_back: false,
+                };
+                episode.add(record, state);
+                latest.insert(&record.member, episodes.len());
+                episodes.push(episode);
+            }
+        }
+    }
+    // These ended while this agent was not running, or their members have been forgotten.
+    let open = episodes.iter_mut().filter(|of| of.end.is_none());
+    for episode in open.filter(|of| !down.contains(&of.first.member)) {
+        let last = episode.phases.last().map_or(0, |(_, at)| *at);
+        let restart = starts.iter().copied().find(|at| *at >= last);
+        episode.end = restart.or(Some(last));
+    }
+    (episodes, others)
+}

@@ -1,0 +1,194 @@
+//! Groups records into incidents: things that happened together, for the same reason.
+
+mod episodes;
+mod grouping;
+mod summary;
+
+use std::collections::BTreeSet;
+
+use muster_client::shapes::{Incident, MemberPeriod};
+
+use super::record::parse_time;
+use super::{Line, Millis, Record, format_time};
+use episodes::Episode;
+
+/// Selects incidents. All of its conditions must hold.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Query {
+    pub(crate) from: Option<Millis>,
+    pub(crate) to: Option<Millis>,
+    pub(crate) member: Option<String>,
+    pub(crate) service: Option<String>,
+    pub(crate) lock: Option<String>,
+    pub(crate) group: Option<String>,
+    /// Whether to include changes in which nothing went wrong.
+    pub(crate) has_routine: bool,
+    pub(crate) limit: usize,
+}
+
+/// A record with its time.
+#[derive(Debug)]
+struct Timed {
+    at: Millis,
+    record: Record,
+}
+
+impl std::ops::Deref for Timed {
+    type Target = Record;
+
+    fn deref(&self) -> &Record {
+        &self.record
+    }
+}
+
+impl Timed {
+    /// The number of events that it stands for.
+    fn count(&self) -> u64 {
+        self.repeats.unwrap_or_default().saturating_add(1)
+    }
+
+    /// The time of the first of those.
+    fn began(&self) -> Millis {
+        let since = self.repeats.and(self.since.as_deref());
+        since.and_then(parse_time).unwrap_or(self.at).min(self.at)
+    }
+}
+
+/// An incident before it is rendered.
+#[derive(Debug)]
+struct Draft<'a> {
+    what: &'static str,
+    /// The records that it consists of. There is at least one.
+    own: Vec<&'a Timed>,
+    /// Further records that belong to it, such as those of a return.
+    related: Vec<&'a Timed>,
+    episodes: Vec<Episode<'a>>,
+    /// `None` while it lasts.
+    end: Option<Millis>,
+    /// The members that had the role, the lock or the shards before.
+    from: BTreeSet<&'a str>,
+    /// The position of the incident that led to it.
+    cause: Option<usize>,
+}
+
+impl<'a> Draft<'a> {
+    fn first(&self) -> &'a Timed {
+        self.own[0]
+    }
+
+    fn last(&self) -> &'a Timed {
+        self.own[self.own.len() - 1]
+    }
+
+    fn id(&self) -> String {
+        let (identity, _) = super::record::identity(self.first());
+        format!("{}-{:08x}", self.first().began(), identity >> 32)
+    }
+
+    fn kind(&self) -> &'static str {
+        match self.what {
+            "left" | "joined" | "agent-started" => "members",
+            "coordinator" => "coordinator",
+            "tags" | "app-up" | "app-down" | "app-health" | "crash-loop" => "apps",
+            what if what.starts_with("lock-") => "locks",
+            what if what.starts_with("shard-") => "shards",
+            _ => "failures",
+        }
+    }
+
+    fn is_failure(&self) -> bool {
+        self.kind() == "failures" || super::record::is_failure_of_work(self.first())
+    }
+
+    fn members(&self) -> BTreeSet<&'a str> {
+        self.own.iter().map(|record| &*record.member).collect()
+    }
+
+    fn records(&self) -> impl Iterator<Item = &'a Timed> {
+        let of_episodes = self.episodes.iter().flat_map(|of| &of.later);
+        (self.own.iter().chain(&self.related).chain(of_episodes)).copied()
+    }
+
+    fn matches(&self, query: &Query) -> bool {
+        let has = |wanted: &Option<String>, field: fn(&Record) -> Option<&String>| {
+            wanted.is_none() || self.records().any(|of| field(of) == wanted.as_ref())
+        };
+        let was_on = |member: &str| self.from.contains(member);
+        query.to.is_none_or(|to| self.first().began() <= to)
+            && (self.end.zip(query.from)).is_none_or(|(end, from)| end >= from)
+            && (has(&query.member, |of| Some(&of.member))
+                || query.member.as_deref().is_some_and(was_on))
+            && (has(&query.service, |of| of.service.as_ref())
+                || has(&query.service, |of| of.app.as_ref()))
+            && has(&query.lock, |of| of.lock.as_ref())
+            && has(&query.group, |of| of.group.as_ref())
+    }
+
+    fn render(&self, all: &[Draft<'_>]) -> Incident {
+        let mut incident = Incident::default();
+        (incident.id, incident.cause) = (self.id(), self.cause.map(|at| all[at].id()));
+        (incident.what, incident.kind) = (self.what.into(), self.kind().into());
+        incident.failure = self.is_failure();
+        incident.start = format_time(self.first().began());
+        incident.end = self.end.map(format_time);
+        incident.parts = summary::describe(self);
+        incident.summary = incident.parts.iter().map(|part| &*part.text).collect();
+        incident.members = self.members().into_iter().map(str::to_owned).collect();
+        if self.what == "outage" {
+            incident.outage_ms = self.episodes.iter().filter_map(Episode::length).max();
+            incident.tolerance_ms = self.records().find_map(|record| record.tolerance_ms);
+        }
+        incident.periods = self.episodes.iter().flat_map(periods).collect();
+        let mut records: Vec<&Timed> = self.records().collect();
+        records.sort_by_key(|record| record.at);
+        incident.records = records.iter().map(|of| of.record.clone()).collect();
+        incident
+    }
+}
+
+fn periods(episode: &Episode<'_>) -> Vec<MemberPeriod> {
+    let ends = episode.phases.iter().skip(1).map(|(_, at)| Some(*at));
+    let phases = episode.phases.iter().zip(ends.chain([episode.end]));
+    let periods = phases.map(|((state, from), to)| {
+        let mut period = MemberPeriod::default();
+        (period.member, period.zone) = (episode.first.member.clone(), episode.first.zone.clone());
+        period.state = (*state).into();
+        (period.from, period.to) = (format_time(*from), to.map(format_time));
+        period
+    });
+    periods.collect()
+}
+
+/// Returns the selected incidents with their causes and effects, newest first, and whether the
+/// limit has cut some off. `lines` are sorted by time, and `down` has the members that are not
+/// alive now.
+pub(crate) fn find_incidents(
+    lines: &[Line],
+    down: &BTreeSet<String>,
+    query: &Query,
+) -> (Vec<Incident>, bool) {
+    let parse = |line: &Line| {
+        let record: Record = serde_json::from_str(line).ok()?;
+        let at = parse_time(&record.time)?;
+        Some(Timed { at, record })
+    };
+    let mut records = Vec::with_capacity(lines.len());
+    records.extend(lines.iter().filter_map(parse));
+    let all = grouping::group(&records, down);
+    let is_selected = |draft: &Draft<'_>| {
+        let is_effect = draft.cause.is_some_and(|at| all[at].is_failure());
+        (query.has_routine || draft.is_failure() || is_effect) && draft.matches(query)
+    };
+    let selected: Vec<bool> = all.iter().map(is_selected).collect();
+    let mut shown = BTreeSet::new();
+    for (at, draft) in all.iter().enumerate() {
+        if selected[at] || draft.cause.is_some_and(|cause| selected[cause]) {
+            shown.extend([at].into_iter().chain(draft.cause));
+        }
+    }
+    let mut shown: Vec<&Draft<'_>> = shown.into_iter().map(|at| &all[at]).collect();
+    shown.sort_by_key(|draft| draft.first().began());
+    let newest = shown.iter().rev().take(query.limit);
+    let incidents = newest.map(|draft| draft.render(&all)).collect();
+    (incidents, shown.len() > query.limit)
+}

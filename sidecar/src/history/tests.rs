@@ -1,0 +1,275 @@
+use std::collections::BTreeSet;
+use std::fs;
+use std::time::Duration;
+
+use muster_client::shapes::Incident;
+use serde_json::{Value, json};
+
+use super::file::FILE;
+use super::store::PER_SOURCE;
+use super::*;
+
+/// An arbitrary recent time.
+const BASE: Millis = 1_800_000_000_000;
+
+fn record(ms: Millis, kind: &str, member: &str, mut more: Value) -> Record {
+    more["time"] = format_time(BASE + ms).into();
+    (more["type"], more["member"]) = (kind.into(), member.into());
+    serde_json::from_value(more).expect("the fields of a record")
+}
+
+fn of_member(ms: Millis, kind: &str, member: &str, instance: u64) -> Record {
+    record(ms, kind, member, json!({"instance": instance}))
+}
+
+fn death(ms: Millis, member: &str) -> Record {
+    of_member(ms, "member-dead", member, 1)
+}
+
+fn of_lock(ms: Millis, kind: &str, member: &str, token: u64) -> Record {
+    record(ms, kind, member, json!({"lock": "db", "token": token}))
+}
+
+fn app_down(ms: Millis, status: u8) -> Record {
+    let more = json!({"app": "web", "attachment": ms, "cause": "exited", "status": status});
+    record(ms, "app-down", "n1", more)
+}
+
+fn store_of(records: impl IntoIterator<Item = Record>) -> Store {
+    let mut store = Store::new(Limits::DEFAULT);
+    for record in records {
+        store.add(&record);
+    }
+    store
+}
+
+/// Oldest first.
+fn incidents(store: &Store, query: Query) -> Vec<Incident> {
+    let query = Query {
+        limit: 100,
+        ..query
+    };
+    let (mut incidents, _) = find_incidents(&store.lines(), &BTreeSet::new(), &query);
+    incidents.reverse();
+    incidents
+}
+
+fn summaries(store: &Store, query: Query) -> Vec<String> {
+    let incidents = incidents(store, query).into_iter();
+    incidents.map(|incident| incident.summary).collect()
+}
+
+fn with_routine() -> Query {
+    Query {
+        has_routine: true,
+        ..Query::default()
+    }
+}
+
+#[test]
+fn a_takeover_is_an_effect_of_the_holders_death() {
+    let store = store_of([
+        of_lock(0, "lock-held", "n2", 1),
+        of_member(10_000, "member-suspect", "n2", 1),
+        death(12_500, "n2"),
+        of_lock(13_000, "lock-free", "n2", 1),
+        of_lock(13_700, "lock-held", "n3", 2),
+        of_member(40_000, "member-up", "n2", 2),
+    ]);
+    let found = incidents(&store, Query::default());
+    assert_eq!(found.len(), 2, "{found:?}");
+    assert_eq!(
+        found[0].summary,
+        "n2 declared dead after 2.5 s, back after 30 s"
+    );
+    assert_eq!(found[1].summary, "lock db moved from n2 to n3");
+    assert_eq!(found[1].cause.as_ref(), Some(&found[0].id));
+}
+
+#[test]
+fn a_deploy_and_a_graceful_stop_are_routine() {
+    let draining = json!({"app": "web", "health": "failing", "note": "draining"});
+    let store = store_of([
+        of_member(0, "member-up", "n1", 1),
+        record(10_000, "app-health", "n1", draining),
+        app_down(20_000, 143),
+        app_down(30_000, 0),
+        of_lock(40_000, "lock-held", "n1", 1),
+        of_lock(50_000, "lock-free", "n1", 1),
+        of_member(50_000, "member-left", "n1", 1),
+    ]);
+    assert_eq!(summaries(&store, Query::default()), [""; 0]);
+    assert_eq!(summaries(&store, with_routine()).len(), 7);
+}
+
+#[test]
+fn a_tolerated_outage_has_its_length_and_the_tolerance() {
+    let unreachable = json!({"instance": 1, "cause": "verdict", "tolerance_ms": 2000});
+    let store = store_of([
+        of_member(0, "member-suspect", "n2", 1),
+        record(300, "member-unreachable", "n2", unreachable),
+        of_member(1400, "member-reachable", "n2", 1),
+    ]);
+    let found = incidents(&store, Query::default());
+    let found: Vec<_> = (found
+        .iter()
+        .map(|of| (&*of.what, of.outage_ms, of.tolerance_ms)))
+    .collect();
+    assert_eq!(found, [("outage", Some(1400), Some(2000))]);
+}
+
+#[test]
+fn a_crash_loop_is_one_incident_that_counts_the_dropped_records() {
+    let store = store_of((0..500).map(|number| app_down(number * 1000, 3)));
+    assert_eq!(store.lines().len(), PER_SOURCE);
+    let expected =
+        "app web crashed 500 times in 8 min on n1; the last time it exited with status 3";
+    assert_eq!(summaries(&store, Query::default()), [expected]);
+}
+
+#[test]
+fn filters_select_by_name_and_by_overlap() {
+    let store = store_of([
+        death(0, "n2"),
+        of_member(100_000, "member-up", "n2", 2),
+        app_down(200_000, 1),
+        of_lock(300_000, "lock-held", "n3", 1),
+    ]);
+    let types = |change: fn(&mut Query)| {
+        let mut query = with_routine();
+        change(&mut query);
+        let found = incidents(&store, query).into_iter();
+        found.map(|of| of.what.into_owned()).collect::<Vec<_>>()
+    };
+    assert_eq!(types(|of| of.member = Some("n2".into())), ["dead"]);
+    assert_eq!(types(|of| of.service = Some("web".into())), ["app-down"]);
+    assert_eq!(types(|of| of.lock = Some("db".into())), ["lock-held"]);
+    let meanwhile = |of: &mut Query| (of.from, of.to) = (Some(BASE + 50), Some(BASE + 60));
+    assert_eq!(types(meanwhile), ["dead"]);
+}
+
+#[test]
+fn busy_locks_do_not_push_out_a_death() {
+    let mut store = Store::new(Limits {
+        bytes: 64 << 10,
+        ..Limits::DEFAULT
+    });
+    store.add(&death(0, "n2"));
+    for token in 1..5000 {
+        let mut held = of_lock(token * 10, "lock-held", "n1", token);
+        held.lock = Some(format!("tenant-{}", token % 500));
+        store.add(&held);
+        assert!(store.size() <= 64 << 10);
+    }
+    assert_eq!(store.time_of_death("n2", 1), Some(BASE));
+    assert_eq!(summaries(&store, Query::default()), ["n2 declared dead"]);
+}
+
+#[test]
+fn old_records_expire_and_knowledge_then_begins_later() {
+    let mut store = Store::new(Limits {
+        age: Duration::from_secs(60),
+        ..Limits::DEFAULT
+    });
+    store.add(&record(0, "agent-started", "n1", json!({})));
+    store.add(&death(1000, "n2"));
+    store.add(&death(50_000, "n3"));
+    assert_eq!(store.coverage().since(), BASE);
+    assert!(store.expire(BASE + 70_000));
+    assert_eq!(summaries(&store, Query::default()), ["n3 declared dead"]);
+    assert_eq!(store.time_of_death("n2", 1), None);
+    assert!((BASE + 10_000..=BASE + 50_000).contains(&store.coverage().since()));
+}
+
+#[test]
+fn an_agent_imports_what_it_missed_once_and_in_pages() {
+    let started = |ms, member| record(ms, "agent-started", member, json!({}));
+    let deaths = (0..40).map(|number| death(1000 + number, &format!("m{number}")));
+    let voter = store_of(deaths.chain([started(0, "n1"), death(200_000, "seen")]));
+    let mut late = store_of([started(100_000, "n9"), death(200_300, "seen")]);
+    for expected in [40, 0] {
+        let (mut after, mut has_more, mut new, mut pages) = (0, true, 0, 0);
+        while has_more {
+            let lines;
+            (lines, after, has_more) = voter.export(&late.coverage(), after, 1000);
+            (new, pages) = (new + late.import(&lines).len(), pages + 1);
+        }
+        assert_eq!(new, expected);
+        assert!(pages > 2);
+    }
+    assert_eq!(late.time_of_death("m0", 1), Some(BASE + 1000));
+    assert_eq!(late.coverage().since(), BASE + 100_000);
+    assert_eq!(late.coverage().with(&voter.coverage()).since(), BASE);
+}
+
+#[test]
+fn a_gap_remains_only_where_no_agent_was_running() {
+    let restarted = |stop: Millis, start| {
+        let again = json!({"since": format_time(BASE + stop)});
+        let starts = [(0, json!({})), (start, again)];
+        store_of(starts.map(|(ms, more)| record(ms, "agent-started", "n1", more))).coverage()
+    };
+    let both = restarted(100, 500).with(&restarted(300, 900));
+    assert_eq!(both.gaps(), [(BASE + 300, BASE + 500)]);
+    assert_eq!(restarted(100, 200).with(&restarted(300, 900)).gaps(), []);
+}
+
+fn save(dir: &std::path::Path, store: &Store) {
+    let mut file = HistoryFile::open(dir, &mut store_of([])).expect("a readable directory");
+    file.rewrite(store);
+    smol::block_on(file.finish(store));
+}
+
+#[test]
+fn damage_to_any_byte_loses_only_the_record_that_has_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = store_of((0..3).map(|number| death(number, &format!("n{number}"))));
+    save(dir.path(), &store);
+    let path = dir.path().join(FILE);
+    let whole = fs::read(&path).unwrap();
+    let load = |bytes: &[u8]| {
+        fs::write(&path, bytes).unwrap();
+        let mut loaded = store_of([]);
+        HistoryFile::open(dir.path(), &mut loaded).unwrap();
+        loaded.lines()
+    };
+    assert_eq!(load(&whole), store.lines());
+    for at in 0..whole.len() {
+        let mut damaged = whole.clone();
+        damaged[at] = 0;
+        let kept = load(&damaged);
+        assert_eq!(kept.len(), 2, "byte {at}");
+        assert!(kept.iter().all(|line| store.lines().contains(line)));
+        let complete = whole[..=at].iter().filter(|byte| **byte == b'\n').count();
+        assert_eq!(load(&whole[..at]).len(), complete, "torn at {at}");
+    }
+}
+
+#[test]
+fn the_fields_of_a_later_release_are_kept() {
+    let line = format!(
+        r#"{{"time":"{}","type":"new","member":"n1","x":1}}"#,
+        format_time(BASE)
+    );
+    let mut store = store_of([]);
+    assert!(store.restore(&line));
+    assert_eq!(&*store.lines()[0], line);
+    assert_eq!(summaries(&store, with_routine()), [""; 0]);
+}
+
+#[test]
+fn times_are_read_as_people_write_them() {
+    for (text, expected) in [
+        ("2026-01-02", "2026-01-02T00:00:00.000Z"),
+        ("2026-01-02 03:04", "2026-01-02T03:04:00.000Z"),
+        ("2026-01-02 03:04:05 UTC", "2026-01-02T03:04:05.000Z"),
+        ("2026-01-02T03:04:05.678Z", "2026-01-02T03:04:05.678Z"),
+        ("2026-01-02T03:04:05+01:00", "2026-01-02T02:04:05.000Z"),
+    ] {
+        assert_eq!(
+            parse_timestamp(text).map(format_time).as_deref(),
+            Some(expected)
+        );
+    }
+    assert_eq!(parse_timestamp("2026-13-02"), None);
+}

@@ -1,0 +1,177 @@
+//! Tests of the stored history, with real agents.
+
+use std::fs;
+
+use muster_client::shapes::History;
+use muster_client::{Client, WantedLock};
+use rustix::process::Signal;
+
+use crate::harness::{Agent, TestDir, output, signal, stdout, wait_for};
+
+fn client(agent: &Agent) -> Client {
+    Client::at(&agent.socket)
+}
+
+/// Starts a member with a data directory, which it will find again.
+fn start(dir: &TestDir, name: &str, seed: Option<&Agent>, more: &[&str]) -> Agent {
+    let data = dir.join(name);
+    let seed = seed.map(|seed| client(seed).status().expect("a status").addr.to_string());
+    let join = seed.iter().flat_map(|seed| ["--join", seed]);
+    let arguments: Vec<&str> = ["--data-dir", &data].into_iter().chain(join).collect();
+    let agent = Agent::start_with(dir, name, &[&arguments, more].concat());
+    agent.wait_for_metrics(&["muster_ready 1"]);
+    agent
+}
+
+fn stop(mut agent: Agent) {
+    signal(agent.running.pid(), Signal::TERM);
+    agent.running.wait();
+}
+
+fn history(agent: &Agent) -> History {
+    let history = client(agent).history(&[("routine", "true")]);
+    history.expect("the history")
+}
+
+/// Waits for an incident whose summary has this text, and returns its start.
+fn wait_for_incident(agent: &Agent, text: &str) -> String {
+    let state = || stdout(&mut agent.ask(&["history", "--all"]));
+    wait_for(text, state, || {
+        let mut incidents = history(agent).incidents.into_iter();
+        Some(incidents.find(|of| of.summary.contains(text))?.start)
+    })
+}
+
+fn acquire_and_release(agent: &Agent, lock: &str) {
+    let lines = client(agent).lock(&WantedLock::new(lock));
+    let mut lines = lines.expect("the agent answers").map_while(Result::ok);
+    assert!(lines.any(|line| line.state == "held"));
+}
+
+#[test]
+fn a_death_and_its_evidence_survive_a_restart_and_reach_a_later_member() {
+    let dir = TestDir::new();
+    let one_voter = ["--voters", "1"];
+    let first = start(&dir, "n1", None, &one_voter);
+    let second = start(&dir, "n2", Some(&first), &one_voter);
+    start(&dir, "n3", Some(&first), &one_voter).running.kill();
+    let began = wait_for_incident(&first, "n3 declared dead");
+    let died = client(&first).member("n3").unwrap().since;
+    let evidence = client(&first).evidence("n3").unwrap().cases;
+    assert!(!evidence[0].testimonies.is_empty());
+
+    let later = start(&dir, "n4", Some(&first), &one_voter);
+    let since = || client(&later).member("n3").map(|member| member.since).ok();
+    wait_for(
+        "the real time of the death",
+        || format!("{:?}", since()),
+        || since().filter(|since| *since == died),
+    );
+    assert_eq!(wait_for_incident(&later, "n3 declared dead"), began);
+
+    [later, second, first].into_iter().for_each(stop);
+    let first = start(&dir, "n1", None, &one_voter);
+    assert_eq!(wait_for_incident(&first, "n3 declared dead"), began);
+    assert_eq!(client(&first).evidence("n3").unwrap().cases, evidence);
+    let explained = stdout(&mut first.ask(&["explain", "n3"]));
+    assert!(
+        explained.contains(&format!("received at {}", evidence[0].at)),
+        "{explained}"
+    );
+    let listed = stdout(&mut first.ask(&["history", "--member", "n3", "--since", "1h"]));
+    assert!(listed.starts_with(&format!("{began}  dead ")), "{listed}");
+    let earlier = stdout(&mut first.ask(&["history", "--until", "2020-01-01"]));
+    assert_eq!(earlier, "No incidents.\n");
+}
+
+#[test]
+fn a_member_that_finds_no_record_of_a_death_says_so() {
+    let dir = TestDir::new();
+    let one_voter = ["--voters", "1"];
+    let first = start(&dir, "n1", None, &one_voter);
+    let second = start(&dir, "n2", Some(&first), &one_voter);
+    start(&dir, "n3", Some(&first), &one_voter).running.kill();
+    wait_for_incident(&first, "n3 declared dead");
+    [second, first].into_iter().for_each(stop);
+    fs::remove_file(dir.path().join("n1/history.log")).unwrap();
+    let first = start(&dir, "n1", None, &one_voter);
+    let explained = stdout(&mut first.ask(&["explain", "n3"]));
+    assert!(!explained.contains("dead since 2"), "{explained}");
+    let mut incidents = history(&first).incidents.into_iter();
+    assert!(incidents.all(|of| of.what != "dead"));
+}
+
+#[test]
+fn moves_of_a_lock_are_recorded_unwatched_and_are_not_events() {
+    let dir = TestDir::new();
+    let voter = start(&dir, "n1", None, &[]);
+    let other = start(&dir, "n2", Some(&voter), &["--non-voting"]);
+    acquire_and_release(&other, "db");
+    let began = wait_for_incident(&other, "lock db acquired by n2");
+    assert!(!voter.running.stdout.get().contains("lock-held"));
+    [other, voter].into_iter().for_each(stop);
+    let voter = start(&dir, "n1", None, &[]);
+    let explained = stdout(&mut voter.ask(&["explain", "--lock", "db"]));
+    assert!(
+        explained.contains(&format!("{began}  lock-held")),
+        "{explained}"
+    );
+}
+
+#[test]
+fn a_busy_lock_is_counted_in_a_bounded_number_of_records() {
+    let dir = TestDir::new();
+    let agent = start(&dir, "n1", None, &[]);
+    for _ in 0..500 {
+        acquire_and_release(&agent, "hot");
+    }
+    acquire_and_release(&agent, "last");
+    wait_for_incident(&agent, "lock last acquired");
+    let incidents = history(&agent).incidents;
+    let records = incidents.iter().flat_map(|incident| &incident.records);
+    let held: Vec<_> = records
+        .filter(|of| of.kind == "lock-held" && of.lock.as_deref() == Some("hot"))
+        .collect();
+    assert!(held.len() <= 64, "{}", held.len());
+    assert!(held.iter().any(|record| record.repeats.is_some()));
+}
+
+#[test]
+fn a_history_that_cannot_be_written_loses_only_itself() {
+    let dir = TestDir::new();
+    // Unlike a permission, a directory in the file's place also stops root.
+    let obstacle = dir.path().join("n1/history.log.new");
+    stop(start(&dir, "n1", None, &[]));
+    fs::create_dir(&obstacle).unwrap();
+    let agent = start(&dir, "n1", None, &[]);
+    let is_warning = |line: &str| line.contains("history-not-stored");
+    agent.running.stdout.line("a warning", is_warning);
+    acquire_and_release(&agent, "db");
+    wait_for_incident(&agent, "lock db acquired");
+    let notices = output(&mut agent.ask(&["history"])).stderr;
+    assert!(String::from_utf8_lossy(&notices).contains("will forget its history"));
+    fs::remove_dir(&obstacle).unwrap();
+    wait_for("a stored history", String::new, || {
+        history(&agent).stored.then_some(())
+    });
+    let file = fs::read_to_string(dir.path().join("n1/history.log")).unwrap();
+    assert!(file.contains(r#""lock":"db""#), "{file}");
+}
+
+#[test]
+fn a_wrong_range_is_refused_with_the_forms_of_a_time() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
+    for (arguments, expected) in [
+        (&["--since", "tuesday"][..], "a time ago such as 2h"),
+        (
+            &["--since", "1h", "--until", "2h"],
+            "--since is later than --until",
+        ),
+    ] {
+        let refused = output(agent.ask(&["history"]).args(arguments));
+        let text = String::from_utf8_lossy(&refused.stderr);
+        assert_eq!(refused.status.code(), Some(2), "{text}");
+        assert!(text.contains(expected), "{text}");
+    }
+}
