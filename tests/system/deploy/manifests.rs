@@ -248,6 +248,12 @@ fn a_mistake_in_the_values_is_named() {
         ("outage_tolerance=5s", "outage_tolerance"),
         ("outageTolerance=5", "outageTolerance"),
         ("outageTolerance=soon", "outageTolerance"),
+        ("outageTolerance=10m", "at most 5m"),
+        ("outageTolerance=4m60s1ms", "at most 5m"),
+        ("outageTolerance=0.1h", "at most 5m"),
+        ("extraEnv[0].name=MUSTER_JOIN", "sets MUSTER_JOIN"),
+        ("extraEnv[0].name=MUSTER_LOG_FORMAT", "settings.log_format"),
+        ("podDisruptionBudget.maxUnavailable=101%", "maxUnavailable"),
         ("image.tga=1", "tga"),
         ("resources.request.cpu=1", "request"),
         ("settings.loglevel=debug", "loglevel"),
@@ -264,6 +270,21 @@ fn a_mistake_in_the_values_is_named() {
         let error = refusal(&["--set=key.existingSecret=mine", "--set", values]);
         assert!(error.contains(named), "{values}: {error}");
     }
+}
+
+#[test]
+fn the_chart_accepts_the_usual_forms_of_values() {
+    let resources = parse(&render(&[
+        "--set=kind=StatefulSet,podDisruptionBudget.maxUnavailable=25%,nameOverride=agents",
+        "--set=outageTolerance=4m59.5s500ms",
+        "--set-json=image.tag=20261228",
+    ]));
+    assert_eq!(agent(&resources)["image"], "muster:20261228");
+    let budget = of_kind(&resources, "PodDisruptionBudget").expect("there is a budget");
+    assert_eq!(budget["metadata"]["name"], "test-agents");
+    assert_eq!(budget["spec"]["maxUnavailable"], "25%");
+    let labels = &budget["spec"]["selector"]["matchLabels"];
+    assert_eq!(labels["app.kubernetes.io/name"], "agents");
 }
 
 /// Each run would generate another key. `tests/system/kubernetes/run` covers a real cluster.
@@ -286,7 +307,8 @@ fn without_a_cluster_the_chart_needs_a_key() {
 fn the_agent_accepts_the_settings_of_the_chart() {
     let resources = parse(&render(&[
         "--set=kind=StatefulSet,replicas=8,outageTolerance=7s,dns.enabled=true,dns.domain=consul",
-        r#"--set-json=settings={"event_buffer":1000000,"tags":{"a":1,"b":"c"},"app_users":[7,8]}"#,
+        r#"--set-json=settings={"event_buffer":1000000,"app_users":[7,8]}"#,
+        r#"--set-json=settings.tags={"a":1,"b":"c","list":"d,e=f"}"#,
     ]));
     let variables = items(&agent(&resources)["env"]).filter_map(|variable| {
         let value = variable["value"].as_str()?;
@@ -294,7 +316,11 @@ fn the_agent_accepts_the_settings_of_the_chart() {
         Some((variable["name"].as_str()?, value))
     });
     let mut settings = Command::new(muster_binary());
-    let printed = succeed(settings.arg("settings").env_clear().envs(variables));
+    let flags = items(&agent(&resources)["args"]).skip(1);
+    settings
+        .arg("settings")
+        .args(flags.filter_map(Value::as_str));
+    let printed = succeed(settings.env_clear().envs(variables));
     for wanted in [
         r#"cluster = "test-muster""#,
         "expect = 5",
@@ -304,6 +330,7 @@ fn the_agent_accepts_the_settings_of_the_chart() {
         "event_buffer = 1000000",
         r#"tags.a = "1""#,
         r#"tags.b = "c""#,
+        r#"tags.list = "d,e=f""#,
         "# MUSTER_APP_USERS",
     ] {
         assert!(printed.contains(wanted), "no {wanted:?} in {printed}");
@@ -320,6 +347,18 @@ fn the_chart_offers_every_setting() {
     let templates = fs::read_to_string(chart().join("templates/_pod.tpl"));
     let mut offered = variables(&templates.expect("it can be read"));
     offered.remove("MUSTER_");
+    let values = fs::read_to_string(chart().join("values.yaml")).expect("it can be read");
+    let reserved = values.split_once("# Reserved").expect("it lists them").1;
+    let reserved = reserved
+        .split_once("\nsettings:")
+        .expect("above `settings`")
+        .0;
+    let words = reserved.split(|c: char| !c.is_ascii_lowercase() && c != '_');
+    let reserved: BTreeSet<_> = words
+        .map(|it| format!("MUSTER_{}", it.to_uppercase()))
+        .collect();
+    let missing: Vec<_> = offered.difference(&reserved).collect();
+    assert!(missing.is_empty(), "values.yaml: {missing:?}");
     offered.extend(listed.map(|name| format!("MUSTER_{}", name.to_uppercase())));
     // The chart uses no settings file, and always has a data directory.
     offered.extend(["MUSTER_CONFIG", "MUSTER_NON_VOTING"].map(str::to_owned));

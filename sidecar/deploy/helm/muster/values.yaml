@@ -17,7 +17,7 @@ expect: 0
 
 image:
   repository: muster
-  # Default: the chart's appVersion.
+  # Default: the chart's appVersion. Quote a tag such as "1.10", which YAML would read as the number 1.1.
   tag: ""
   # Such as sha256:…; overrides the tag.
   digest: ""
@@ -34,13 +34,17 @@ key:
   # The output of `muster keys generate`.
   value: ""
 
-# The longest silence of a host that has no lasting effect, such as 10s. Default: that of the preset, 2s for `lan`.
+# The longest silence of a host that has no lasting effect, from 0s to 5m. Default: that of the preset, 2s for `lan`.
 # In a DaemonSet, a lock survives an upgrade if its agent is back within this time.
 outageTolerance: ""
 
 # Other settings of the agent, by their names in docs/settings.md. For example:
 #   log_level: debug
 #   tags: { role: db }
+# Reserved settings, which are rejected here:
+# - Set through other values: cluster, expect, outage_tolerance, dns, dns_domain, dns_ttl.
+# - Set by the chart: name, bind, http, join, key_file, data_dir, socket, socket_group, app_groups, leave_on_terminate.
+# - Not supported: config, non_voting.
 settings:
   log_format: json
 
@@ -98,6 +102,7 @@ monitoring:
 # Limits evictions from a StatefulSet or a Deployment. A DaemonSet needs no budget, because a drain does not evict its pods.
 podDisruptionBudget:
   enabled: true
+  # A number, or a percentage such as 25%, which Kubernetes rounds up.
   maxUnavailable: 1
 
 # Spreads the pods of a StatefulSet or a Deployment over zones.
@@ -121,11 +126,13 @@ minReadySeconds: null
 # The agent leaves gracefully after the app has stopped, so allow time for both.
 terminationGracePeriodSeconds: 30
 
-# Additional variables, mounts and volumes for the agent.
+# Additional variables, mounts and volumes for the agent. A variable that the chart also sets is rejected.
 extraEnv: []
 extraVolumeMounts: []
 extraVolumes: []
 
+# Replaces `muster` in the default name of the workload, and in the label app.kubernetes.io/name.
+nameOverride: ""
 # The name of the workload. Default: RELEASE-muster, or RELEASE if that contains `muster`.
 fullnameOverride: ""
 # The name of the headless Service that is the agents' seed. Default: the name of the workload.

@@ -1,6 +1,11 @@
+{{- define "muster.name" -}}
+{{- .Values.nameOverride | default .Chart.Name | trunc 63 | trimSuffix "-" -}}
+{{- end -}}
+
 {{/* At most 52 characters: a StatefulSet appends 11 to its name in a label of its pods. */}}
 {{- define "muster.fullname" -}}
-{{- $release := ternary .Release.Name (printf "%s-muster" .Release.Name) (contains "muster" .Release.Name) -}}
+{{- $name := include "muster.name" . -}}
+{{- $release := ternary .Release.Name (printf "%s-%s" .Release.Name $name) (contains $name .Release.Name) -}}
 {{- .Values.fullnameOverride | default $release | trunc 52 | trimSuffix "-" -}}
 {{- end -}}
 
@@ -17,7 +22,7 @@
 {{- end -}}
 
 {{- define "muster.selector" -}}
-{{- $standard := dict "app.kubernetes.io/name" .Chart.Name "app.kubernetes.io/instance" .Release.Name -}}
+{{- $standard := dict "app.kubernetes.io/name" (include "muster.name" .) "app.kubernetes.io/instance" .Release.Name -}}
 {{- .Values.selectorLabels | default $standard | toYaml -}}
 {{- end -}}
 
@@ -32,7 +37,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- if .Values.image.digest -}}
 {{ .Values.image.repository }}@{{ .Values.image.digest }}
 {{- else -}}
-{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion | include "muster.setting" }}
 {{- end -}}
 {{- end -}}
 

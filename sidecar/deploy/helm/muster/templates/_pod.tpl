@@ -15,9 +15,87 @@
 {{- join "," $parts -}}
 {{- end -}}
 
-{{- define "muster.agent" -}}
+{{/* The agent would not start with a longer one. The schema has checked the syntax. */}}
+{{- define "muster.checkTolerance" -}}
+{{- $units := dict "ms" 1 "s" 1000 "m" 60000 "h" 3600000 -}}
+{{- $total := 0.0 -}}
+{{- range regexFindAll "[0-9.]+[a-z]+" . -1 -}}
+  {{- $total = addf $total (mulf (regexFind "[0-9.]+" .) (get $units (regexFind "[a-z]+" .))) -}}
+{{- end -}}
+{{- if gt $total 300000.0 -}}
+  {{- fail (printf "outageTolerance is %s, but must be at most 5m" .) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The agent's variables, except for `extraEnv`. */}}
+{{- define "muster.env" -}}
 {{- $perNode := eq .Values.kind "DaemonSet" -}}
 {{- $ip := ternary "HOST_IP" "POD_IP" $perNode -}}
+- { name: MUSTER_CLUSTER, value: {{ .Values.cluster | default (include "muster.fullname" .) | quote }} }
+- name: MUSTER_NAME
+  valueFrom: { fieldRef: { fieldPath: {{ ternary "spec.nodeName" "metadata.name" $perNode }} } }
+# The primary address, IPv4 or IPv6. The agent listens on its default ports.
+- name: {{ $ip }}
+  valueFrom: { fieldRef: { fieldPath: {{ ternary "status.hostIP" "status.podIP" $perNode }} } }
+- { name: MUSTER_BIND, value: "$({{ $ip }})" }
+- { name: MUSTER_HTTP, value: "$({{ $ip }})" }
+- { name: MUSTER_JOIN, value: "{{ include "muster.serviceName" . }}:7946" }
+- { name: MUSTER_KEY_FILE, value: /etc/muster/keys }
+# The number of agents needed to form a cluster: more than half of them, and no more than their total.
+- { name: MUSTER_EXPECT, value: "{{ include "muster.expect" . }}" }
+{{- if eq .Values.kind "Deployment" }}
+# A deleted pod never returns, so it hands over its vote before it stops.
+- { name: MUSTER_LEAVE_ON_TERMINATE, value: "true" }
+{{- end }}
+- { name: MUSTER_DATA_DIR, value: /var/lib/muster/data }
+{{- if $perNode }}
+- { name: MUSTER_SOCKET_GROUP, value: "65532" }
+{{- end }}
+# This group may use locks, shards, apps, services, calls and ledgers, but not administer the agent or the cluster.
+- { name: MUSTER_APP_GROUPS, value: "65532" }
+{{- with .Values.outageTolerance }}
+{{- include "muster.checkTolerance" . }}
+- { name: MUSTER_OUTAGE_TOLERANCE, value: {{ quote . }} }
+{{- end }}
+{{- if .Values.dns.enabled }}
+- { name: MUSTER_DNS, value: "$({{ $ip }})" }
+- { name: MUSTER_DNS_DOMAIN, value: {{ quote .Values.dns.domain }} }
+- { name: MUSTER_DNS_TTL, value: {{ quote .Values.dns.ttl }} }
+{{- end }}
+{{- range $name, $value := .Values.settings }}
+{{- if eq $name "tags" }}
+  {{- $value = dict }}
+  {{- range $key, $tag := $.Values.settings.tags }}
+    {{- if not (contains "," (include "muster.setting" (dict $key $tag))) }}
+      {{- $_ := set $value $key $tag }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+- { name: MUSTER_{{ upper $name }}, value: {{ include "muster.setting" $value | quote }} }
+{{- end }}
+{{- end -}}
+
+{{- define "muster.agent" -}}
+{{- $perNode := eq .Values.kind "DaemonSet" -}}
+{{- $settings := .Values.settings | default dict -}}
+{{- $env := include "muster.env" . -}}
+{{- range $own := fromYamlArray $env -}}
+  {{- range $.Values.extraEnv -}}
+    {{- if eq (toString .name) $own.name -}}
+      {{- $setting := trimPrefix "MUSTER_" .name | lower -}}
+      {{- $advice := ternary (printf "change settings.%s instead" $setting) "see the reserved settings in values.yaml" (hasKey $settings $setting) -}}
+      {{- fail (printf "extraEnv sets %s, which the chart also sets: %s" .name $advice) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- /* A comma separates the tags in their variable, so a tag that contains one becomes a flag. */ -}}
+{{- $args := list "agent" -}}
+{{- range $key, $value := $settings.tags -}}
+  {{- $tag := include "muster.setting" (dict $key $value) -}}
+  {{- if contains "," $tag -}}
+    {{- $args = append $args (printf "--tag=%s" $tag | toJson) -}}
+  {{- end -}}
+{{- end -}}
 - name: muster
   image: {{ include "muster.image" . | quote }}
   imagePullPolicy: {{ .Values.image.pullPolicy }}
@@ -25,44 +103,12 @@
   # A native sidecar: starts before the app and stops after it.
   restartPolicy: Always
   {{- end }}
-  args: [agent]
+  args: [{{ join ", " $args }}]
   env:
     {{- with .Values.extraEnv }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
-    - { name: MUSTER_CLUSTER, value: {{ .Values.cluster | default (include "muster.fullname" .) | quote }} }
-    - name: MUSTER_NAME
-      valueFrom: { fieldRef: { fieldPath: {{ ternary "spec.nodeName" "metadata.name" $perNode }} } }
-    # The primary address, IPv4 or IPv6. The agent listens on its default ports.
-    - name: {{ $ip }}
-      valueFrom: { fieldRef: { fieldPath: {{ ternary "status.hostIP" "status.podIP" $perNode }} } }
-    - { name: MUSTER_BIND, value: "$({{ $ip }})" }
-    - { name: MUSTER_HTTP, value: "$({{ $ip }})" }
-    - { name: MUSTER_JOIN, value: "{{ include "muster.serviceName" . }}:7946" }
-    - { name: MUSTER_KEY_FILE, value: /etc/muster/keys }
-    # The number of agents needed to form a cluster: more than half of them, and no more than their total.
-    - { name: MUSTER_EXPECT, value: "{{ include "muster.expect" . }}" }
-    {{- if eq .Values.kind "Deployment" }}
-    # A deleted pod never returns, so it hands over its vote before it stops.
-    - { name: MUSTER_LEAVE_ON_TERMINATE, value: "true" }
-    {{- end }}
-    - { name: MUSTER_DATA_DIR, value: /var/lib/muster/data }
-    {{- if $perNode }}
-    - { name: MUSTER_SOCKET_GROUP, value: "65532" }
-    {{- end }}
-    # This group may use locks, shards, apps, services, calls and ledgers, but not administer the agent or the cluster.
-    - { name: MUSTER_APP_GROUPS, value: "65532" }
-    {{- with .Values.outageTolerance }}
-    - { name: MUSTER_OUTAGE_TOLERANCE, value: {{ quote . }} }
-    {{- end }}
-    {{- if .Values.dns.enabled }}
-    - { name: MUSTER_DNS, value: "$({{ $ip }})" }
-    - { name: MUSTER_DNS_DOMAIN, value: {{ quote .Values.dns.domain }} }
-    - { name: MUSTER_DNS_TTL, value: {{ quote .Values.dns.ttl }} }
-    {{- end }}
-    {{- range $name, $value := .Values.settings }}
-    - { name: MUSTER_{{ upper $name }}, value: {{ include "muster.setting" $value | quote }} }
-    {{- end }}
+    {{- $env | nindent 4 }}
   ports:
     - { name: muster-udp, containerPort: 7946, {{ if $perNode }}hostPort: 7946, {{ end }}protocol: UDP }
     - { name: muster-tcp, containerPort: 7946, {{ if $perNode }}hostPort: 7946, {{ end }}protocol: TCP }
