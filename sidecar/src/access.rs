@@ -78,6 +78,17 @@ pub(crate) enum Class {
     Admin,
 }
 
+impl Class {
+    /// The name in the API.
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Class::Read => "read",
+            Class::App => "app",
+            Class::Admin => "admin",
+        }
+    }
+}
+
 /// Who belongs to which class.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rules {
@@ -96,12 +107,17 @@ impl From<Access> for Rules {
 }
 
 impl Rules {
+    /// Whether opening the socket is not enough for read access.
+    pub(crate) fn restricts_reading(&self) -> bool {
+        !(self.access.read_users.is_empty() && self.access.read_groups.is_empty())
+    }
+
     /// Whether the peer is in this class or a higher one.
     pub(crate) fn grants(&self, peer: &Peer, class: Class) -> bool {
         let access = &self.access;
         match class {
             Class::Read => {
-                (access.read_users.is_empty() && access.read_groups.is_empty())
+                !self.restricts_reading()
                     || self.grants(peer, Class::App)
                     || peer.is_among(&access.read_users, &access.read_groups)
             }

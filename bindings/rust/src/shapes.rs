@@ -334,6 +334,14 @@ pub struct StatusReport<S = Counters> {
     /// Absent before release 0.4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sessions: Option<u64>,
+    /// The class of access of the client that sent `GET /v1/status`: `read`, `app` or `admin`.
+    ///
+    /// Absent before release 0.4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access: Option<String>,
+    /// Present and true if `read_users` or `read_groups` limits read access to the socket.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub read_restricted: bool,
     /// Why a shorter outage may have a lasting effect: settings that undercut the tolerance, and
     /// members that have another one. The texts are for humans.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -352,6 +360,8 @@ impl<S> From<Status<S>> for StatusReport<S> {
             consul_http: None,
             outage_tolerance_ms: None,
             sessions: None,
+            access: None,
+            read_restricted: false,
             tolerance_warnings: Vec::new(),
         }
     }

@@ -136,15 +136,16 @@ impl ListenerName {
 }
 
 impl Caller {
-    /// Rejects a client without read access.
+    /// Rejects a local client that is not in `class`, and a cross-site request over TCP.
     pub(super) fn admit(
         &self,
         head: &Parts,
+        class: Class,
         rules: &Rules,
         hosts: &[String],
     ) -> Result<(), Problem> {
         match self {
-            Caller::Local(_) => self.require(Class::Read, rules, &head.method),
+            Caller::Local(_) => self.require(class, rules, &head.method),
             Caller::Remote(_) => http::check(head, hosts),
         }
     }
@@ -166,6 +167,13 @@ impl Caller {
         let detail =
             format!("the TCP listener {limit}; send this request to the agent's UNIX socket");
         Err(Problem::new(Kind::ReadOnly, detail))
+    }
+
+    /// The client's highest class, once it has been admitted.
+    pub(super) fn class(&self, rules: &Rules) -> Class {
+        let is_granted = |class: &Class| self.peer().is_some_and(|peer| rules.grants(peer, *class));
+        let higher = [Class::Admin, Class::App].into_iter().find(is_granted);
+        higher.unwrap_or(Class::Read)
     }
 
     /// The client's process, for the log.

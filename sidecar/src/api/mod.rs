@@ -15,6 +15,7 @@ pub(crate) mod fuzz;
 mod http;
 mod inbox_answers;
 mod lease_stream;
+mod ledger_owners;
 mod listener;
 mod lock_body;
 mod member_list;

@@ -125,7 +125,10 @@ impl Context {
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
         let (head, body) = request.into_parts();
-        caller.admit(&head, &self.rules, &self.hosts)?;
+        let route = find(head.uri.path(), &head.method);
+        // Only a client with read access learns which paths exist.
+        let needed = route.as_ref().map_or(Class::Read, |route| route.class);
+        caller.admit(&head, needed, &self.rules, &self.hosts)?;
         if self.listener == ListenerName::Http
             && let Some(page) = super::ui::serve(&head.method, head.uri.path())
         {
@@ -135,7 +138,7 @@ impl Context {
             endpoint,
             class,
             arguments,
-        } = find(head.uri.path(), &head.method)?;
+        } = route?;
         let mut arguments = arguments.into_iter();
         let argument = arguments.next().unwrap_or_default();
         let second = arguments.next().unwrap_or_default();
@@ -205,7 +208,7 @@ impl Context {
             no_parameters(&query)?;
         }
         match endpoint {
-            Endpoint::Status => self.status_with_protocols().await,
+            Endpoint::Status => self.status_with_protocols(caller.class(&self.rules)).await,
             Endpoint::Members => self.members(&query).await,
             Endpoint::Member if deletes => self.remove(argument, &query).await,
             Endpoint::Member => self.member(&argument, &query).await,
@@ -245,7 +248,7 @@ impl Context {
             Endpoint::Answered => self.answer_call(&argument, &query, body).await,
             Endpoint::Ledgers => self.left_ledgers(&query).await,
             Endpoint::WriteLedger => {
-                self.write_ledger(&argument, &query, &head.headers, body)
+                self.write_ledger(caller, &argument, &query, &head.headers, body)
                     .await
             }
             Endpoint::Ledger if deletes => self.drop_ledger(&argument, &second, &query).await,

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use super::ledger_owners::LedgerOwners;
 use super::listener::ListenerTraffic;
 use super::sessions::Sessions;
 use crate::access::Rules;
@@ -16,6 +17,7 @@ pub(super) struct Shared {
     pub(super) handle: Handle,
     pub(super) rules: Rules,
     pub(super) sessions: Rc<Sessions>,
+    pub(super) ledger_owners: LedgerOwners,
     pub(super) started: muster_swim::Time,
     pub(super) stopping: Stopping,
     pub(super) listeners: ListenerTraffic,
@@ -28,6 +30,7 @@ impl Shared {
             handle,
             rules: rules.into(),
             sessions: Rc::default(),
+            ledger_owners: LedgerOwners::default(),
             stopping: Rc::default(),
             listeners: ListenerTraffic::default(),
         }

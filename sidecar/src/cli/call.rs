@@ -46,9 +46,9 @@ Examples:
   muster call @shard.orders --shard-key customer-7 refresh
 
 Exit status: 125 if the call was not executed and is safe to retry, 124 if the outcome is unknown, 2
-for a usage error. An answered call returns the status of the remote command, or 1 if that was 124
-or 125. With @all: 0 if all members returned 0, 125 if none executed the call, 124 if any outcome is
-unknown, otherwise 1.";
+for a usage error or if access is refused. An answered call returns the status of the remote
+command, or 1 if that was 124 or 125. With @all: 0 if all members returned 0, 125 if none executed
+the call, 124 if any outcome is unknown, otherwise 1.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]

@@ -112,7 +112,7 @@ async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> 
 }
 
 fn report_disconnect(why: &str) {
-    notice!("{why}; waiting to reconnect");
+    notice!("{}; waiting to reconnect", why.trim_end_matches('.'));
 }
 
 /// Connects to the agent and opens its event stream.

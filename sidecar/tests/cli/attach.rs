@@ -150,7 +150,7 @@ fn missing_agent_fails_unless_wait_is_given() {
     let stderr = String::from_utf8_lossy(&ended.stderr).into_owned();
     assert_eq!(ended.status.code(), Some(125), "{stderr}");
     assert!(stderr.contains("no agent answers"), "{stderr}");
-    assert!(stderr.contains("the command was not started"), "{stderr}");
+    assert!(stderr.contains("the command was not started: "), "{stderr}");
     assert!(!Path::new(&trace).exists());
     let waits = ["--wait", "60s", "--", "sh", "-c", &touch];
     let mut waiting = Running::start(&mut attach(&socket, &waits));

@@ -238,3 +238,19 @@ fn ctrl_z_suspends_and_resumes_wrapper_and_command_together() {
     terminal.wait_until_drawn("ended: 3");
     assert!(shell.wait().expect("it is our child").success());
 }
+
+/// Such a command often ends while its endpoint is being attached.
+#[test]
+fn the_endpoint_of_a_short_command_is_not_lost() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
+    for number in 0..30 {
+        stdout(
+            agent
+                .ask(&["lock", "job", "--port", "2"])
+                .args(["--", "true"]),
+        );
+        let members = stdout(&mut agent.ask(&["members"]));
+        assert!(!members.contains("lost"), "run {number}: {members}");
+    }
+}

@@ -1,5 +1,6 @@
 //! End-to-end tests of the `muster` binary: its commands, their output and their errors.
 
+mod access;
 mod attach;
 mod calls;
 mod checks;

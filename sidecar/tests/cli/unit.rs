@@ -2,6 +2,7 @@
 
 use std::os::unix::net::UnixDatagram;
 use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -173,4 +174,53 @@ fn the_agent_of_a_host_that_shuts_down_waits_for_its_clients() {
     signal(job.pid(), Signal::TERM);
     job.wait();
     assert!(stop.wait().success());
+}
+
+#[test]
+fn attach_forwards_the_abort_of_a_watchdog_and_removes_its_socket() {
+    let (host, temporary) = (Host::new(), TestDir::new());
+    let script = "ulimit -c 0; trap 'echo trace; trap - ABRT; kill -ABRT $$' ABRT; echo runs; \
+        read line";
+    let mut unit = host.unit("", ATTACH, script);
+    let mut unit = Running::start(unit.env("TMPDIR", temporary.path()));
+    unit.stdout.line("the start", |line| line == "runs");
+    signal(unit.pid(), Signal::ABORT);
+    assert_eq!(unit.wait().signal(), Some(6));
+    assert_eq!(temporary.files(), [""; 0]);
+    assert_eq!(unit.stdout.complete(), "runs\ntrace\n");
+}
+
+#[test]
+fn a_wrapper_removes_only_the_sockets_of_killed_wrappers() {
+    let (host, temporary) = (Host::new(), TestDir::new());
+    let start = |wrapper| {
+        let mut unit = host.unit("", wrapper, "echo $NOTIFY_SOCKET; read line");
+        let unit = Running::start(unit.env("TMPDIR", temporary.path()));
+        let socket = PathBuf::from(unit.stdout.line("the socket", |_| true));
+        (unit, socket)
+    };
+    let ((_alive, used), (mut killed, stale)) = (start(LOCK), start(ATTACH));
+    killed.kill();
+    assert!(stale.exists());
+    let _next = start("lock other");
+    assert!(used.exists() && !stale.exists());
+    assert_eq!(temporary.files().len(), 2);
+}
+
+#[test]
+fn only_a_standby_that_is_the_main_process_of_a_unit_ignores_a_reload() {
+    let host = Host::new();
+    let mut leader = Running::start(&mut host.wrap("", LOCK, "echo runs; read line"));
+    leader.stdout.line("the start", |line| line == "runs");
+    let mut unit = Running::start(&mut host.unit("", LOCK, "true"));
+    let mut plain = Running::start(&mut host.wrap("", LOCK, "true"));
+    for standby in [&unit, &plain] {
+        standby
+            .stderr
+            .line("the wait", |line| line.contains("waiting for app"));
+        signal(standby.pid(), Signal::HUP);
+    }
+    assert_eq!(plain.wait().signal(), Some(1));
+    leader.type_line("");
+    assert_eq!(unit.wait().code(), Some(0));
 }

@@ -192,6 +192,11 @@ impl Ledgers {
         Ok(ticket)
     }
 
+    pub(crate) fn has_own_without_app(&self, name: &str) -> bool {
+        let mut ids = self.own.keys();
+        ids.any(|id| id.attachment == Attachment::default() && id.name.as_str() == name)
+    }
+
     fn check_room(&self, id: &LedgerId) -> Result<(), LedgerError> {
         let waiting = self.own.values().map(|own| own.waiting.len());
         if waiting.sum::<usize>() >= limits::LEDGER_WRITES {

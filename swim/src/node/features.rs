@@ -263,6 +263,7 @@ impl Node {
     /// let (answered, answer) = node.poll_ledger().ok_or("no answer")?;
     /// assert_eq!(answered, ticket);
     /// assert!(matches!(answer?, LedgerAnswer::Written { copies: 0, .. }));
+    /// assert!(node.has_ledger_without_app("web"));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn write_ledger(
@@ -341,6 +342,12 @@ impl Node {
         self.features
             .get::<Ledgers>()
             .history(self.membership.me(), app)
+    }
+
+    /// Whether this instance has a ledger with this name that belongs to no app. That is so from
+    /// its first write until it is deleted; see the example of [`Node::write_ledger`].
+    pub fn has_ledger_without_app(&self, name: &str) -> bool {
+        self.features.get::<Ledgers>().has_own_without_app(name)
     }
 
     /// Withholds the ledgers of the attached apps from takers until `grace` after this instance has

@@ -12,6 +12,7 @@ use muster_swim::{
 use super::calls::{name, number};
 use super::context::{Context, Result, empty, json, unknown_parameter, whole};
 use crate::agent::{Command, LedgerCommand, Outcome};
+use crate::api::listener::Caller;
 use crate::api::problem::{Kind, Problem};
 use crate::api::stream::ResponseBody;
 use crate::shapes::{LeftLedger, LeftLedgers, WrittenLedger};
@@ -31,6 +32,7 @@ impl Context {
     /// Writes a ledger, and responds once it is replicated.
     pub(super) async fn write_ledger<B>(
         &self,
+        caller: &Caller,
         of: &str,
         query: &[(String, String)],
         headers: &HeaderMap,
@@ -59,6 +61,7 @@ impl Context {
             let current = self.attachment_of(of).await?;
             ledger.attachment.get_or_insert(current);
         }
+        let _claim = self.claim_write(caller, &ledger)?;
         let written = self.ask_ledgers(LedgerCommand::Write(ledger)).await;
         match written.map_err(|problem| self.explain_closed(problem, of))? {
             LedgerAnswer::Written {

@@ -4,7 +4,7 @@
 //! session is a secret, and needs no check here.
 
 use hyper::Method;
-use muster_swim::{LedgerAnswer, LedgerId, LedgerPick, LockError, Token};
+use muster_swim::{Attachment, LedgerAnswer, LedgerId, LedgerPick, LockError, NewLedger, Token};
 
 use super::calls::name;
 use super::context::{Context, Result};
@@ -13,6 +13,7 @@ use super::locks::required_token;
 use super::table::Endpoint;
 use crate::access::{Class, Peer};
 use crate::agent::{CommandError, LedgerCommand, LockCommand};
+use crate::api::ledger_owners::Claim;
 use crate::api::listener::Caller;
 use crate::api::problem::Problem;
 use crate::api::sessions::Holding;
@@ -48,16 +49,40 @@ impl Context {
 
     /// An app that is not attached belongs to nobody. One from a configuration file has no session.
     fn require_own_app(&self, peer: &Peer, app: &str) -> Result<()> {
-        let is_up = self
-            .handle
-            .read(|node| node.apps().get(app).is_some_and(|app| app.is_up()));
-        match is_up
+        match self.is_attached(app)
             && !self
                 .sessions
                 .is_held_by(&Holding::App(app.to_owned()), peer.uid)
         {
             true => Err(Problem::not_own(&format!("the app {app:?}"), peer)),
             false => Ok(()),
+        }
+    }
+
+    fn is_attached(&self, app: &str) -> bool {
+        self.handle
+            .read(|node| node.apps().get(app).is_some_and(|app| app.is_up()))
+    }
+
+    /// Checks a write that goes to a ledger without an app. Keep the claim until it is answered.
+    pub(super) fn claim_write(&self, caller: &Caller, write: &NewLedger) -> Result<Option<Claim>> {
+        let name = write.name.as_str();
+        let is_of_app = match write.attachment {
+            Some(attachment) => attachment != Attachment(0),
+            None => self.is_attached(name),
+        };
+        let peer = caller.peer().filter(|_| !is_of_app);
+        peer.map(|peer| self.claim_ledger(peer, name)).transpose()
+    }
+
+    /// A ledger without an app belongs to the user that created it.
+    fn claim_ledger(&self, peer: &Peer, name: &str) -> Result<Claim> {
+        let claim = self
+            .handle
+            .read(|node| self.ledger_owners.claim(node, name, peer.uid));
+        match claim.owner() == peer.uid || self.rules.grants(peer, Class::Admin) {
+            true => Ok(claim),
+            false => Err(Problem::not_own(&format!("the ledger {name:?}"), peer)),
         }
     }
 
@@ -92,7 +117,14 @@ impl Context {
             return Ok(());
         }
         if self.handle.read(|node| node.identity().name == pick.member) {
-            return self.require_own_app(peer, pick.name.as_str());
+            // Without an attachment, it may select either kind of ledger.
+            if pick.attachment != Some(Attachment(0)) {
+                self.require_own_app(peer, pick.name.as_str())?;
+            }
+            if pick.attachment.is_none_or(|it| it == Attachment(0)) {
+                self.claim_ledger(peer, pick.name.as_str())?;
+            }
+            return Ok(());
         }
         // Like a deletion, this fails if there is no such ledger, and waits while it is reserved.
         self.ask_ledgers(LedgerCommand::Read(pick.clone())).await?;

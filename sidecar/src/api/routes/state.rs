@@ -11,6 +11,7 @@ use super::context::{Context, Result, json, unknown_parameter, whole, with_type}
 use super::filter::Filter;
 use super::version::Version;
 use super::waiting::{self, Freshness};
+use crate::access::Class;
 use crate::agent::events::Types;
 use crate::agent::{Command, Paths};
 use crate::api::member_list::MemberList;
@@ -29,7 +30,10 @@ const WATCH_START: std::time::Duration = std::time::Duration::from_millis(800);
 impl Context {
     /// Returns the status, including the voters' protocol versions. Each instance of a voter is
     /// queried only once.
-    pub(super) async fn status_with_protocols(&self) -> Result<Response<ResponseBody>> {
+    pub(super) async fn status_with_protocols(
+        &self,
+        class: Class,
+    ) -> Result<Response<ResponseBody>> {
         if self.handle.read(Node::has_new_voters) {
             let late = || Problem::new(Kind::Unanswered, "not all voters answered in time");
             // Voters that do not respond in time are left out.
@@ -38,10 +42,14 @@ impl Context {
                     .await,
             );
         }
-        self.status(StatusCode::OK)
+        self.status_for(StatusCode::OK, Some(class))
     }
 
     pub(super) fn status(&self, code: StatusCode) -> Result<Response<ResponseBody>> {
+        self.status_for(code, None)
+    }
+
+    fn status_for(&self, code: StatusCode, class: Option<Class>) -> Result<Response<ResponseBody>> {
         let clock = self.handle.clock();
         json(
             code,
@@ -50,6 +58,8 @@ impl Context {
                 let mut report = status(node, clock, self.started, waits_for, self.handle.paths());
                 let listeners = self.handle.listeners();
                 report.sessions = Some(self.sessions.count() as u64);
+                report.access = class.map(|class| class.as_str().to_owned());
+                report.read_restricted = self.rules.restricts_reading();
                 report.http = listeners.http;
                 (report.dns, report.consul_http) = (listeners.dns, listeners.consul_http);
                 report

@@ -103,6 +103,8 @@ fn every_route_admits_exactly_its_classes() {
     let world = World::new(100);
     let context = context(&world);
     world.run(async |_| {
+        let unknown = refusal(&context, STRANGER, "GET /v1/nothing").await;
+        assert_eq!(unknown, Some("read_users"));
         for (path, _, methods) in ROUTES {
             for (method, _) in methods {
                 let route = format!("{method} {path}");
@@ -114,10 +116,7 @@ fn every_route_admits_exactly_its_classes() {
                 // Access is checked first, so a request that is admitted is then found invalid.
                 let request = route.replace(['{', '}'], "") + "?no-such-parameter=1";
                 for user in [STRANGER, READER, APP, OTHER_APP, ADMIN] {
-                    let expected = match user {
-                        STRANGER => Some("read_users"),
-                        _ => (user < lowest).then_some(setting),
-                    };
+                    let expected = (user < lowest).then_some(setting);
                     assert_eq!(
                         refusal(&context, user, &request).await,
                         expected,

@@ -4,9 +4,11 @@
 use std::time::Duration;
 
 use muster_client::shapes::Registration;
-use muster_client::{AsyncAttached, AsyncClient, AttachmentState};
+use muster_client::{AsyncAttached, AsyncClient, AttachmentState, Error};
 use smol::Timer;
+use smol::future::{BoxedLocal, or};
 
+use super::REPORT_TIMEOUT;
 use crate::cli::messages;
 use crate::cli::output::notice;
 use crate::cli::retry::is_transient;
@@ -21,6 +23,8 @@ pub(in crate::cli) struct Link {
     app: String,
     registration: Registration,
     held: Option<AsyncAttached>,
+    /// The request that is under way. The agent would count the app as lost if it were dropped.
+    attempt: Option<BoxedLocal<Result<AsyncAttached, Error>>>,
     /// The last state of `held` that was reported.
     state: AttachmentState,
     /// The delay before the next attempt. It doubles after each failure.
@@ -42,6 +46,7 @@ impl Link {
             app,
             registration,
             held,
+            attempt: None,
             state: AttachmentState::Attached,
             pause: Duration::ZERO,
             refused: None,
@@ -71,11 +76,20 @@ impl Link {
                 self.enter(state.unwrap_or(AttachmentState::Detached));
             }
             None => {
-                Timer::after(self.pause).await;
-                self.pause = (self.pause * 2).clamp(RETRY_FIRST, RETRY_LAST);
-                self.try_again().await;
+                if self.attempt.is_none() {
+                    Timer::after(self.pause).await;
+                    self.pause = (self.pause * 2).clamp(RETRY_FIRST, RETRY_LAST);
+                    self.start_attempt();
+                }
+                self.await_attempt().await;
             }
         }
+    }
+
+    /// Waits briefly for an attempt that is under way, so that the command's exit can be reported.
+    pub(in crate::cli) async fn finish_attempt(&mut self) {
+        let late = async { _ = Timer::after(REPORT_TIMEOUT).await };
+        or(self.await_attempt(), late).await;
     }
 
     fn enter(&mut self, state: AttachmentState) {
@@ -100,12 +114,20 @@ impl Link {
         self.state = state;
     }
 
-    async fn try_again(&mut self) {
-        match self
-            .client
-            .attach_service(&self.app, &self.registration)
-            .await
-        {
+    fn start_attempt(&mut self) {
+        let (client, app) = (self.client.clone(), self.app.clone());
+        let registration = self.registration.clone();
+        let attempt = async move { client.attach_service(&app, &registration).await };
+        self.attempt = Some(Box::pin(attempt));
+    }
+
+    async fn await_attempt(&mut self) {
+        let Some(attempt) = &mut self.attempt else {
+            return;
+        };
+        let result = attempt.await;
+        self.attempt = None;
+        match result {
             Ok(held) => {
                 self.held = Some(held);
                 self.refused = None;

@@ -28,6 +28,7 @@ use super::retry::wait_for_agent;
 use super::supervisor::{End, Program, Role, Signals, Supervised};
 use super::unit::{self, Enforcer, NotifySocket};
 use super::{Failure, messages};
+use crate::access::Class;
 use crate::service::dns_warning;
 use crate::shapes;
 
@@ -46,9 +47,9 @@ const DRAIN_RETRY: Duration = Duration::from_millis(20);
 
 const EXAMPLES: &str = "\
 All members are notified when the app starts and when it exits, including how it exited. The signals
-INT, TERM, HUP, QUIT, USR1, USR2, ALRM and WINCH are forwarded to the command, whose environment has
-MUSTER_SOCKET and MUSTER_APP. If the agent stops, the command keeps running. When the agent is back,
-the app is attached again, with its health and its ledger.
+INT, TERM, HUP, QUIT, ABRT, USR1, USR2, ALRM and WINCH are forwarded to the command, whose
+environment has MUSTER_SOCKET and MUSTER_APP. If the agent stops, the command keeps running. When
+the agent is back, the app is attached again, with its health and its ledger.
 
 Examples:
   muster attach -- /usr/sbin/nginx -g 'daemon off;'
@@ -58,7 +59,9 @@ Examples:
   muster watch --types app-up,app-down     follow when and how it ends
 
 Exit status: that of the command, or 128 plus the number of the signal that killed it. Otherwise 125
-if the app could not be attached, 126 if the command cannot be run, 127 if it was not found.";
+if the app could not be attached, 126 if the command cannot be run, 127 if it was not found. After
+Ctrl-C or a forwarded TERM, and as the main process of a systemd unit, `muster attach` instead dies
+by the signal that killed the command.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -67,7 +70,7 @@ pub(super) struct AttachArgs {
     #[arg(long, value_name = "APP")]
     name: Option<String>,
 
-    /// When the command exits, leave the cluster and stop the agent
+    /// When the command exits, leave the cluster and stop the agent. Requires admin access
     #[arg(long)]
     leave_on_exit: bool,
 
@@ -95,7 +98,7 @@ impl AttachArgs {
 pub(super) fn run(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure> {
     match smol::block_on(attach(socket, args)) {
         Err(failure @ (Failure::Client(_) | Failure::Message(_))) => {
-            notice!("{failure}; the command was not started");
+            notice!("the command was not started: {failure}");
             Err(Failure::Ended(OWN_FAILURE))
         }
         other => other,
@@ -109,9 +112,14 @@ async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure>
             "{app:?} is not a valid app name ({error}); choose one with --name"
         ))
     })?;
-    let signals = Signals::install();
+    let signals = Signals::install_with_abort();
     let mut signals =
         signals.map_err(|error| Failure::Message(format!("cannot handle signals: {error}")))?;
+    if args.leave_on_exit {
+        let checked = signals.unless_terminated(require_admin(socket, args.wait));
+        let checked = or(checked, unit::feed_watchdog()).await;
+        checked.map_err(Failure::Signalled)??;
+    }
     let (client, status) = match Program::find(&args.command) {
         Ok(program) => {
             let link = signals.unless_terminated(connect(
@@ -145,6 +153,22 @@ async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure>
         notice!("the member did not leave the cluster: {why}");
     }
     status
+}
+
+/// Fails now if the agent would refuse to leave when the command has ended.
+async fn require_admin(socket: Option<&Path>, wait: Duration) -> Result<(), Failure> {
+    let ask = async || AsyncClient::find(socket)?.status_report().await;
+    let is_admin = match wait_for_agent(wait, ask).await {
+        // Before release 0.4, a client that may attach may also leave.
+        Ok(report) => report.access.is_none_or(|it| it == Class::Admin.as_str()),
+        Err(Error::Refused(problem)) if problem.word() == "not-allowed" => false,
+        Err(error) => return Err(error.into()),
+    };
+    let refusal = "--leave-on-exit requires admin access: run this as root, as the agent's user, or \
+                   with an entry in the setting `allow_users` or `allow_groups`";
+    is_admin
+        .then_some(())
+        .ok_or_else(|| Failure::Message(refusal.to_owned()))
 }
 
 /// Attaches the app as soon as an agent answers.
@@ -229,6 +253,7 @@ async fn supervise(
     for message in notifications.iter().flat_map(NotifySocket::remaining) {
         unit::relay(&message, Enforcer::ServiceManager);
     }
+    link.finish_attempt().await;
     report_end(link, outcome.end).await;
     outcome.exit()
 }

@@ -40,6 +40,15 @@ pub(super) fn answers(status: &Status, socket: &str) -> Finding {
     )
 }
 
+/// Reports that the agent does not let this user read its status.
+pub(super) fn refused(error: &Error) -> Finding {
+    Finding::fail(
+        "agent",
+        format!("an agent is running, but {}", messages::describe(error)),
+        "run this as root or as the agent's user; the other checks of the agent were skipped",
+    )
+}
+
 /// Reports that no agent responded.
 pub(super) fn silent(error: &Error) -> Finding {
     let text = messages::describe(error);

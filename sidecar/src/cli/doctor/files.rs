@@ -12,8 +12,20 @@ const OTHERS_WRITE: u32 = 0o002;
 const GROUP_WRITE: u32 = 0o020;
 const STICKY: u32 = 0o1000;
 
+/// What is known about the agent behind a socket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Server {
+    Gone,
+    /// It does not answer, or this user cannot open its socket.
+    Unknown,
+    /// Every client that can open the socket has read access.
+    Open,
+    /// It has a list of readers.
+    Restricted,
+}
+
 /// Checks the socket that an agent serves or would create.
-pub(super) fn socket(path: &Path, is_served: bool) -> Finding {
+pub(super) fn socket(path: &Path, server: Server) -> Finding {
     let shown = path.display();
     let folder = match path.parent() {
         Some(folder) if !folder.as_os_str().is_empty() => folder,
@@ -57,16 +69,22 @@ pub(super) fn socket(path: &Path, is_served: bool) -> Finding {
         );
     }
     let found = format!("{shown}: {}", permissions(&file));
-    if !is_served {
-        let found = format!("{found}; the agent that created it is no longer running");
-        return Finding::ok("socket", found);
-    }
-    match file.mode() & 0o006 {
-        0 => Finding::ok("socket", found),
-        _ => Finding::warn(
+    match server {
+        Server::Gone => Finding::ok(
+            "socket",
+            format!("{found}; the agent that created it is no longer running"),
+        ),
+        Server::Unknown => Finding::ok("socket", found),
+        Server::Restricted => Finding::ok(
+            "socket",
+            format!("{found}; read_users or read_groups limits read access"),
+        ),
+        Server::Open if file.mode() & 0o006 == 0 => Finding::ok("socket", found),
+        Server::Open => Finding::warn(
             "socket",
             format!("{found}: every user on this host has read access to the API"),
-            "if that is not intended, use --socket-mode 0660, and grant access with --socket-group",
+            "if that is not intended, set read_users or read_groups, or use --socket-mode 0660 and \
+             grant access with --socket-group",
         ),
     }
 }

@@ -12,14 +12,16 @@ mod seeds;
 mod services;
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::SystemTime;
 
 use clap::{Args, ValueHint};
-use muster_client::{AsyncClient, Error, question};
+use muster_client::{AsyncClient, Attempt, Error, question};
 
+use self::files::Server;
 use self::finding::{Finding, Grade, Report};
 use self::host::ClockReading;
 use self::reach::Buddy;
@@ -85,9 +87,13 @@ pub(super) fn run(socket: Option<&Path>, args: &DoctorArgs) -> Result<(), Failur
     let socket = socket.or(named.as_deref());
     let mut findings = match ask(socket) {
         Ok(agent) => of_agent(&agent, config.as_deref()),
+        // Whether this user could start an agent says nothing about the one that is running.
+        Err(error) if matches!(&error, Error::Refused(why) if why.word() == "not-allowed") => {
+            vec![agent::refused(&error)]
+        }
         Err(error) => {
             let mut findings = vec![agent::silent(&error)];
-            findings.extend(without_agent(socket, config));
+            findings.extend(without_agent(socket, server_after(&error), config));
             findings
         }
     };
@@ -101,6 +107,14 @@ pub(super) fn run(socket: Option<&Path>, args: &DoctorArgs) -> Result<(), Failur
     match report.grade {
         Grade::Ok | Grade::Warn => Ok(()),
         Grade::Fail => Err(Failure::Ended(1)),
+    }
+}
+
+fn server_after(error: &Error) -> Server {
+    let is_denied = |attempt: &Attempt| attempt.error.kind() == ErrorKind::PermissionDenied;
+    match matches!(error, Error::NoAgent(attempts) if !attempts.iter().any(is_denied)) {
+        true => Server::Gone,
+        false => Server::Unknown,
     }
 }
 
@@ -153,7 +167,11 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
     });
     let address = OwnAddress::of_agent(status, &agent.alive);
     findings.extend(seeds::check(&seeds.collect::<Vec<_>>(), &address));
-    findings.push(files::socket(&agent.socket, true));
+    let server = match agent.report.read_restricted {
+        true => Server::Restricted,
+        false => Server::Open,
+    };
+    findings.push(files::socket(&agent.socket, server));
     let own = status.config.as_deref().map(Path::new);
     let named = config.filter(|file| own != Some(*file));
     findings.extend((own.is_some() || named.is_none()).then(|| files::config(own)));
@@ -197,7 +215,7 @@ fn misplaced_settings<'a>(
 }
 
 /// Runs the checks that need no agent.
-fn without_agent(socket: Option<&Path>, config: Option<PathBuf>) -> Vec<Finding> {
+fn without_agent(socket: Option<&Path>, server: Server, config: Option<PathBuf>) -> Vec<Finding> {
     let mut findings = vec![files::config(config.as_deref())];
     let is_valid = findings.iter().all(|finding| finding.grade != Grade::Fail);
     let flags = config.map(Flags::of_file).unwrap_or_default();
@@ -211,7 +229,7 @@ fn without_agent(socket: Option<&Path>, config: Option<PathBuf>) -> Vec<Finding>
                 .socket
                 .clone()
                 .unwrap_or_else(settings::default_socket);
-            findings.push(files::socket(socket.unwrap_or(&place), false));
+            findings.push(files::socket(socket.unwrap_or(&place), server));
             let seeds = settings.seeds.iter().map(|seed| seeds::Seed {
                 name: seed.clone(),
                 joined: false,

@@ -1,3 +1,4 @@
+use super::files::Server;
 use super::finding::Grade;
 use super::{buddies, without_agent};
 use crate::shapes::Rings;
@@ -46,7 +47,7 @@ fn settings_are_checked_without_an_agent() {
     let text = "bind = \"127.0.0.1:7946\"\njoin = [\"nowhere.invalid:1\", \"127.0.0.1:7946\"]\n";
     std::fs::write(&file, text).expect("the test owns the file");
     let socket = folder.path().join("s.sock");
-    let found = without_agent(Some(&socket), Some(file.clone()));
+    let found = without_agent(Some(&socket), Server::Gone, Some(file.clone()));
     let mut lines: Vec<(&str, Grade)> = found
         .iter()
         .map(|found| (found.check, found.grade))
@@ -68,7 +69,7 @@ fn settings_are_checked_without_an_agent() {
     );
     assert_eq!(lines[6].0, "files");
     std::fs::write(&file, "bind = 7\n").expect("the test owns the file");
-    let found = without_agent(Some(&socket), Some(file.clone()));
+    let found = without_agent(Some(&socket), Server::Gone, Some(file.clone()));
     let lines: Vec<&str> = found.iter().map(|found| found.check).collect();
     assert_eq!(lines, ["config", "files"], "the error is reported once");
 }

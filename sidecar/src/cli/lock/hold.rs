@@ -135,6 +135,9 @@ pub(super) async fn hold(
     );
     let outcome = or(command.wait_with(Some(signals), unlist()), others).await;
     monitor.relay_remaining();
+    if let Some(link) = &mut link {
+        link.finish_attempt().await;
+    }
     if let Some(link) = link.filter(|link| link.attachment().is_some()) {
         report_end(&link, outcome.end).await;
     }

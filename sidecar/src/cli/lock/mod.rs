@@ -61,7 +61,8 @@ Examples:
 Exit status: that of the command, or 128 plus the number of the signal that killed it. Otherwise 123
 if the lock was lost, moved or given up and the command exited with 0, 124 if the lock was not
 acquired in time, 125 if the request failed, 126 if the command cannot be run, 127 if it was not
-found.";
+found. After Ctrl-C or a forwarded TERM, and as the main process of a systemd unit, `muster lock`
+instead dies by the signal that killed the command, unless it had stopped the command itself.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]

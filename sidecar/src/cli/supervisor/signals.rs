@@ -15,9 +15,10 @@ use smol::future::{block_on, or, pending, poll_once};
 use smol::stream::StreamExt;
 
 use super::BROADCAST;
+use crate::cli::unit;
 
-/// The signals that a wrapper forwards to its command.
-const FORWARDED: [(Handled, Signal); 8] = [
+/// The signals that a wrapper forwards to its command. ABRT is forwarded only on request.
+const FORWARDED: [(Handled, Signal); 9] = [
     (Handled::Int, Signal::INT),
     (Handled::Term, Signal::TERM),
     (Handled::Hup, Signal::HUP),
@@ -26,6 +27,7 @@ const FORWARDED: [(Handled, Signal); 8] = [
     (Handled::Usr2, Signal::USR2),
     (Handled::Alarm, Signal::ALARM),
     (Handled::Winch, Signal::WINCH),
+    (Handled::Abort, Signal::ABORT),
 ];
 
 /// A signal that a helper received counts as the same as the wrapper's for this long.
@@ -38,12 +40,21 @@ pub(in crate::cli) struct Signals {
 }
 
 impl Signals {
-    /// Handles them from now on.
+    /// Handles them from now on, except for ABRT. If a wrapper feeds the unit's watchdog itself,
+    /// that signal means that the wrapper hangs.
     pub(in crate::cli) fn install() -> io::Result<Signals> {
+        let all = FORWARDED.into_iter().map(|(handled, _)| handled);
         Ok(Signals {
-            handlers: async_signal::Signals::new(FORWARDED.map(|(handled, _)| handled))?,
+            handlers: async_signal::Signals::new(all.filter(|one| *one != Handled::Abort))?,
             queued: VecDeque::new(),
         })
+    }
+
+    /// Also handles ABRT, with which systemd asks a command that hangs for a core dump.
+    pub(in crate::cli) fn install_with_abort() -> io::Result<Signals> {
+        let mut signals = Signals::install()?;
+        signals.handlers.add_signals([Handled::Abort])?;
+        Ok(signals)
     }
 
     /// The next signal that would have terminated a process without handlers.
@@ -56,12 +67,20 @@ impl Signals {
         }
     }
 
-    /// Runs `work` while no command runs, unless such a signal arrives first.
+    /// Runs `work` while no command runs, unless such a signal arrives first. For the main process
+    /// of a unit, HUP is a request to reload, and there is nothing to reload yet.
     pub(in crate::cli) async fn unless_terminated<T>(
         &mut self,
         work: impl Future<Output = T>,
     ) -> Result<T, Signal> {
-        let terminated = async { Err(self.terminating().await) };
+        let terminated = async {
+            loop {
+                let signal = self.terminating().await;
+                if signal != Signal::HUP || !unit::is_main_process() {
+                    return Err(signal);
+                }
+            }
+        };
         or(terminated, async { Ok(work.await) }).await
     }
 

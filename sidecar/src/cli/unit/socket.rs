@@ -7,7 +7,7 @@ use std::io::{self, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
 use std::os::linux::net::SocketAddrExt;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::Path;
 
@@ -20,6 +20,12 @@ use tempfile::TempDir;
 
 use crate::cli::supervisor::is_descendant;
 use crate::service_manager::{DESCRIPTORS, NOTIFY_SOCKET};
+
+/// How the name of a socket's directory, or its abstract address, begins.
+const PREFIX: &str = "muster-notify-";
+
+/// The name of the socket in its directory.
+const FILE: &str = "socket";
 
 /// The longest message that systemd accepts.
 const MESSAGE_BYTES: usize = 4096;
@@ -46,7 +52,7 @@ impl NotifySocket {
         let socket = NotifySocket::in_directory(&env::temp_dir());
         let socket = socket.or_else(|_| NotifySocket::in_directory(Path::new("/dev/shm")));
         socket.or_else(|_| {
-            let name = format!("muster-notify-{:016x}", fastrand::u64(..));
+            let name = format!("{PREFIX}{:016x}", fastrand::u64(..));
             let socket = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name)?)?;
             NotifySocket::new(socket, format!("@{name}").into(), None)
         })
@@ -54,8 +60,9 @@ impl NotifySocket {
 
     /// The command may switch to another user, so the senders are checked instead of the path.
     fn in_directory(parent: &Path) -> io::Result<NotifySocket> {
-        let directory = TempDir::with_prefix_in("muster-notify-", parent)?;
-        let path = std::path::absolute(directory.path().join("socket"))?;
+        remove_stale(parent);
+        let directory = TempDir::with_prefix_in(PREFIX, parent)?;
+        let path = std::path::absolute(directory.path().join(FILE))?;
         let socket = UnixDatagram::bind(&path)?;
         fs::set_permissions(&path, Permissions::from_mode(0o777))?;
         fs::set_permissions(&directory, Permissions::from_mode(0o711))?;
@@ -101,6 +108,24 @@ impl NotifySocket {
     pub(in crate::cli) fn remaining(&self) -> impl Iterator<Item = Message> {
         let next = |_| receive(self.socket.get_ref()).ok();
         (0..QUEUED).map_while(next).flatten()
+    }
+}
+
+/// Removes the sockets that this user's wrappers have left behind because they were killed.
+fn remove_stale(parent: &Path) {
+    for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
+        // This does not follow a symbolic link.
+        let is_own = |found: fs::Metadata| found.is_dir() && found.uid() == geteuid().as_raw();
+        if !entry.file_name().to_string_lossy().starts_with(PREFIX)
+            || !entry.metadata().is_ok_and(is_own)
+        {
+            continue;
+        }
+        let path = entry.path().join(FILE);
+        let connected = UnixDatagram::unbound().and_then(|probe| probe.connect(&path));
+        if connected.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
+            let _ = fs::remove_file(&path).and_then(|()| fs::remove_dir(entry.path()));
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use tempfile::TempDir;
 
-use super::{config, socket};
+use super::{Server, config, socket};
 use crate::cli::doctor::finding::Grade;
 
 fn set_mode(path: &Path, mode: u32) {
@@ -17,7 +17,7 @@ fn a_socket_is_judged_by_its_folder_and_its_mode() {
     let folder = TempDir::new().expect("a temporary directory");
     let path = folder.path().join("s.sock");
     assert_eq!(
-        socket(&path, false).grade,
+        socket(&path, Server::Gone).grade,
         Grade::Ok,
         "an agent would create it"
     );
@@ -32,12 +32,12 @@ fn a_socket_is_judged_by_its_folder_and_its_mode() {
     ] {
         set_mode(folder.path(), of_folder);
         set_mode(&path, of_socket);
-        let found = socket(&path, true);
+        let found = socket(&path, Server::Open);
         assert_eq!(found.grade, grade, "{of_folder:o} {of_socket:o}: {found:?}");
         assert_eq!(found.advice.is_some(), grade != Grade::Ok);
     }
     set_mode(folder.path(), 0o777);
-    let advice = socket(&path, true)
+    let advice = socket(&path, Server::Open)
         .advice
         .expect("advice for a world-writable directory");
     assert_eq!(advice, format!("chmod o-w {}", folder.path().display()));
@@ -48,9 +48,9 @@ fn non_socket_fails_and_missing_directory_warns() {
     let folder = TempDir::new().expect("a temporary directory");
     let path = folder.path().join("s.sock");
     fs::write(&path, "").expect("the test owns the file");
-    assert_eq!(socket(&path, false).grade, Grade::Fail);
+    assert_eq!(socket(&path, Server::Gone).grade, Grade::Fail);
     assert_eq!(
-        socket(&folder.path().join("none/s.sock"), false).grade,
+        socket(&folder.path().join("none/s.sock"), Server::Gone).grade,
         Grade::Warn
     );
 }

@@ -1,0 +1,150 @@
+//! The commands as users with limited access. These tests need root, to run as other users.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+
+use rustix::process::Signal;
+use serde_json::Value;
+
+use crate::harness::{Agent, TestDir, output, program, signal, stdout, wait_for};
+
+const ROOT: u32 = 0;
+const NOBODY: u32 = 4000;
+const READER: u32 = 4001;
+const APP: u32 = 4002;
+const OTHER_APP: u32 = 4003;
+
+fn start(dir: &TestDir, name: &str, more: &[&str]) -> Agent {
+    let open = Permissions::from_mode(0o755);
+    fs::set_permissions(dir.path(), open).expect("the test owns the directory");
+    let access = format!("--socket-mode=0666 --read-users={READER} --app-users={APP}");
+    let other = format!("--app-users={OTHER_APP}");
+    let flags: Vec<&str> = access.split(' ').chain([&*other]).collect();
+    Agent::start_with(dir, name, &[&flags, more].concat())
+}
+
+/// The exit status, and all that the command has printed.
+fn run_as(user: u32, agent: &Agent, arguments: &str) -> (Option<i32>, String) {
+    let mut command = Command::new("setpriv");
+    command.args([format!("--reuid={user}"), format!("--regid={user}")]);
+    command.arg("--clear-groups").arg(program());
+    command.env("MUSTER_SOCKET", &agent.socket);
+    let ended = output(command.args(arguments.split(' ')));
+    let text = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
+    (ended.status.code(), text)
+}
+
+#[track_caller]
+fn assert_allowed(user: u32, agent: &Agent, arguments: &str) {
+    let (status, text) = run_as(user, agent, arguments);
+    assert_eq!(status, Some(0), "{text}");
+}
+
+#[track_caller]
+fn assert_needs_admin(user: u32, agent: &Agent, arguments: &str) {
+    let (status, text) = run_as(user, agent, arguments);
+    assert!(status != Some(0) && text.contains("allow_users"), "{text}");
+}
+
+fn status(agent: &Agent) -> Value {
+    let text = stdout(&mut agent.ask(&["status", "--output", "json"]));
+    serde_json::from_str(&text).expect("valid JSON")
+}
+
+#[test]
+fn a_ledger_without_an_app_belongs_to_its_user_until_it_is_deleted_or_orphaned() {
+    let dir = TestDir::new();
+    let first = start(&dir, "n1", &[]);
+    let seed = status(&first)["addr"].clone();
+    let mut second = start(&dir, "n2", &["--join", seed.as_str().expect("an address")]);
+    let is_member = || run_as(APP, &second, "status --quiet").0 == Some(0);
+    wait_for("the join", String::new, || is_member().then_some(()));
+    let instance = status(&second)["instance"].clone();
+    let (put, done) = (
+        "ledger put jobs",
+        format!("ledger done n2 jobs --instance {instance}"),
+    );
+
+    assert_allowed(APP, &second, put);
+    assert_needs_admin(OTHER_APP, &second, put);
+    assert_needs_admin(OTHER_APP, &second, &done);
+    assert_needs_admin(OTHER_APP, &first, &done);
+    // An app of the same name has a separate ledger.
+    let as_app = format!("attach --name jobs -- /proc/self/exe {done} --attachment 0");
+    assert_needs_admin(OTHER_APP, &second, &as_app);
+    // An administrator's write does not change the owner.
+    assert_allowed(ROOT, &second, put);
+    assert_allowed(APP, &second, put);
+
+    assert_allowed(APP, &second, &done);
+    assert_allowed(OTHER_APP, &second, put);
+    assert_needs_admin(APP, &second, put);
+    assert_allowed(ROOT, &first, &done);
+    assert_allowed(APP, &second, put);
+
+    signal(second.running.pid(), Signal::TERM);
+    second.running.wait();
+    let list = || run_as(OTHER_APP, &first, "ledger list").1;
+    wait_for("the orphan", list, || list().contains("jobs").then_some(()));
+    assert_allowed(OTHER_APP, &first, "ledger done n2 jobs");
+}
+
+#[test]
+fn leave_on_exit_is_refused_before_the_command_starts() {
+    let dir = TestDir::new();
+    let agent = start(&dir, "n1", &[]);
+    for user in [NOBODY, APP] {
+        let (status, text) = run_as(user, &agent, "attach --leave-on-exit -- echo RAN");
+        assert_eq!(status, Some(125), "{text}");
+        assert!(
+            text.contains("allow_users") && !text.contains("RAN"),
+            "{text}"
+        );
+    }
+    assert!(!stdout(&mut agent.ask(&["members"])).contains("echo"));
+}
+
+#[test]
+fn a_refused_call_is_not_worth_a_retry() {
+    let dir = TestDir::new();
+    let agent = start(&dir, "n1", &[]);
+    let (status, text) = run_as(NOBODY, &agent, "call n1 topic");
+    assert_eq!(status, Some(2), "{text}");
+    assert!(text.contains("app_users"), "{text}");
+}
+
+#[test]
+fn doctor_tells_a_refusal_from_a_missing_agent() {
+    let dir = TestDir::new();
+    let agent = start(&dir, "n1", &[]);
+    let (status, text) = run_as(NOBODY, &agent, "doctor");
+    assert_eq!(status, Some(1), "{text}");
+    assert!(
+        text.contains("an agent is running") && text.contains("read_users"),
+        "{text}"
+    );
+    assert!(
+        !text.contains("no longer running") && !text.contains("restart"),
+        "{text}"
+    );
+
+    let closed = Permissions::from_mode(0o660);
+    fs::set_permissions(&agent.socket, closed).expect("the test owns the socket");
+    let (_, text) = run_as(NOBODY, &agent, "doctor");
+    assert!(
+        text.contains("permission denied") && !text.contains("no longer running"),
+        "{text}"
+    );
+}
+
+#[test]
+fn doctor_warns_about_an_open_socket_only_without_a_list_of_readers() {
+    let dir = TestDir::new();
+    let listed = start(&dir, "n1", &[]);
+    let open = Agent::start_with(&dir, "n2", &["--socket-mode=0666"]);
+    for (agent, warns) in [(listed, false), (open, true)] {
+        let (_, text) = run_as(ROOT, &agent, "doctor");
+        assert_eq!(text.contains("every user on this host"), warns, "{text}");
+    }
+}
