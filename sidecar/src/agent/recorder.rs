@@ -99,7 +99,11 @@ impl Recorder {
             .as_ref()
             .and_then(|app| self.services.get(app).cloned());
         if matches!(event.kind, EventKind::Unreachable { .. }) {
-            record.tolerance_ms = node.settings().outage_tolerance.as_millis().try_into().ok();
+            let settings = node.settings();
+            record.tolerance_ms = settings.outage_tolerance.as_millis().try_into().ok();
+            // Half the gap between two exchanges, and a failed probe that takes about as long.
+            let gap = settings.period.as_millis() / (2 * settings.rings as u128 + 2);
+            record.unnoticed_ms = gap.try_into().ok();
         }
         if let EventKind::Dead { .. } = event.kind {
             let files = node.case_files(event.member.name.as_str());

@@ -96,14 +96,14 @@ pub(super) enum Audience {
     Nobody,
     /// Those that were not running at its time.
     Absent,
-    /// All, because most members do not see such events, or miss them while they join.
+    /// All, because most members do not see such events, or see them only if they last.
     All,
 }
 
 pub(super) fn audience(record: &Record) -> Audience {
     match record.kind.split('-').next() {
         Some("self" | "agent") => Audience::Nobody,
-        Some("lock" | "shard" | "coordinator") => Audience::All,
+        Some("lock" | "shard" | "coordinator" | "quorum") => Audience::All,
         _ => Audience::Absent,
     }
 }

@@ -49,7 +49,8 @@ fn incidents(store: &Store, query: Query) -> Vec<Incident> {
         limit: 100,
         ..query
     };
-    let (mut incidents, _) = find_incidents(&store.lines(), &BTreeSet::new(), &query);
+    let (mut incidents, _) =
+        find_incidents(&store.lines(), &BTreeSet::new(), &query, BASE + 1_000_000);
     incidents.reverse();
     incidents
 }
@@ -103,8 +104,32 @@ fn a_deploy_and_a_graceful_stop_are_routine() {
 }
 
 #[test]
+fn a_failed_check_is_routine_only_around_a_start_or_a_graceful_stop() {
+    let failures = |steps: &[(Millis, &str)]| {
+        let records = steps.iter().map(|(seconds, step)| {
+            let (kind, mut more) = match *step {
+                "up" => ("app-up", json!({})),
+                "stopped" => ("app-down", json!({"cause": "exited", "status": 0})),
+                health => ("app-health", json!({"health": health, "note": "refused"})),
+            };
+            (more["app"], more["attachment"]) = ("web".into(), 1.into());
+            record(seconds * 1000, kind, "n1", more)
+        });
+        summaries(&store_of(records), Query::default()).len()
+    };
+    let start = [(0, "up"), (1, "failing"), (20, "passing")];
+    let then = |more: &[(Millis, &str)]| failures(&[&start, more].concat());
+    assert_eq!(then(&[]), 0);
+    assert_eq!(then(&[(200, "failing"), (205, "stopped")]), 0);
+    assert_eq!(then(&[(200, "failing"), (205, "passing")]), 1);
+    assert_eq!(then(&[(200, "failing"), (400, "stopped")]), 1);
+    assert_eq!(failures(&start[..2]), 1, "it never became ready");
+}
+
+#[test]
 fn a_tolerated_outage_has_its_length_and_the_tolerance() {
-    let unreachable = json!({"instance": 1, "cause": "verdict", "tolerance_ms": 2000});
+    let unreachable =
+        json!({"instance": 1, "cause": "verdict", "tolerance_ms": 2000, "unnoticed_ms": 500});
     let store = store_of([
         of_member(0, "member-suspect", "n2", 1),
         record(300, "member-unreachable", "n2", unreachable),
@@ -115,7 +140,26 @@ fn a_tolerated_outage_has_its_length_and_the_tolerance() {
         .iter()
         .map(|of| (&*of.what, of.outage_ms, of.tolerance_ms)))
     .collect();
-    assert_eq!(found, [("outage", Some(1400), Some(2000))]);
+    assert_eq!(found, [("outage", Some(1900), Some(2000))]);
+}
+
+#[test]
+fn a_lost_quorum_explains_its_suspicions_and_locks_and_ends_with_an_admission() {
+    let store = store_of([
+        of_lock(0, "lock-held", "n7", 1),
+        of_member(10_000, "member-suspect", "n1", 1),
+        of_member(13_000, "quorum-lost", "n2", 1),
+        of_member(18_000, "member-reachable", "n1", 1),
+        of_member(19_000, "member-up", "n2", 2),
+        of_lock(20_000, "lock-free", "n7", 1),
+    ]);
+    let found = incidents(&store, Query::default());
+    let types: Vec<&str> = found.iter().map(|of| &*of.what).collect();
+    assert_eq!(types, ["recovered", "quorum-lost", "lock-free"]);
+    assert_eq!(found[1].end, Some(format_time(BASE + 19_000)));
+    for effect in [&found[0], &found[2]] {
+        assert_eq!(effect.cause.as_ref(), Some(&found[1].id));
+    }
 }
 
 #[test]

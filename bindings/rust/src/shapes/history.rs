@@ -81,11 +81,11 @@ pub struct Incident {
     /// The `id` of the incident that led to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
-    /// For an `outage`: the longest time from the first suspicion of a member to its return.
+    /// For an `outage`: its estimated length. That is the longest time from the first suspicion of a
+    /// member to its return, plus `unnoticed_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage_ms: Option<u64>,
-    /// For an `outage`: the `outage_tolerance` at that time. A member is removed about when
-    /// `outage_ms` reaches it.
+    /// For an `outage`: the `outage_tolerance` at that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerance_ms: Option<u64>,
     /// The periods in which its members were not alive.
@@ -191,6 +191,9 @@ pub struct HistoryRecord {
     /// For `member-unreachable`: the `outage_tolerance` at that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerance_ms: Option<u64>,
+    /// For `member-unreachable`: how long a silence usually lasts before the first suspicion.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unnoticed_ms: Option<u64>,
     /// The evidence for a verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evidence: Option<Box<Case>>,

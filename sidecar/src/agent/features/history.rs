@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use muster_client::shapes::{History, HistoryGap};
 use muster_swim::{Mark, MemberInfo, Name, Node, OfferId, RecordsMessage, State, limits};
@@ -215,7 +215,8 @@ impl Handle {
             });
             down.map(|member| member.name.to_string()).collect()
         });
-        let find = move || history::find_incidents(&lines, &down, &query);
+        let now = history::millis_of(SystemTime::now());
+        let find = move || history::find_incidents(&lines, &down, &query, now);
         (history.incidents, history.truncated) = blocking::run(find).await;
         history
     }

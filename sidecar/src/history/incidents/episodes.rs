@@ -33,6 +33,12 @@ impl<'a> Episode<'a> {
         Some(end.saturating_sub(self.first.at))
     }
 
+    /// The estimated time for which its member was silent.
+    pub(super) fn silence(&self) -> Option<Millis> {
+        let unnoticed = self.records().find_map(|record| record.unnoticed_ms);
+        Some(self.length()?.saturating_add(unnoticed.unwrap_or_default()))
+    }
+
     /// The type of its incident.
     pub(super) fn outcome(&self) -> &'static str {
         let was = |state: &str| self.phases.iter().any(|(of, _)| *of == state);

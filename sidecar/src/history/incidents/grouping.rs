@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::episodes::{self, Episode};
 use super::{Draft, Timed};
 use crate::history::Millis;
-use crate::history::record::is_failure_of_work;
+
 use crate::history::store::REPEAT;
 
 /// Similar records form one incident if they are at most this far apart.
@@ -46,7 +46,18 @@ pub(super) fn group<'a>(records: &'a [Timed], down: &BTreeSet<String>) -> Vec<Dr
     let (episodes, others) = episodes::find(records, down);
     let mut grouping = Grouping::default();
     episodes.into_iter().for_each(|of| grouping.add_episode(of));
-    others.into_iter().for_each(|of| grouping.add(of));
+    let mut others = others.into_iter().peekable();
+    for record in records {
+        if record.kind == "member-up" {
+            grouping.on_admission(record);
+        }
+        if others
+            .next_if(|other| std::ptr::eq(*other, record))
+            .is_some()
+        {
+            grouping.add(record);
+        }
+    }
     grouping.finish()
 }
 
@@ -107,7 +118,7 @@ impl<'a> Grouping<'a> {
     }
 
     fn add(&mut self, record: &'a Timed) {
-        let is_failure = is_failure_of_work(record);
+        let is_failure = record.is_failure;
         let key = |what| (what, subject(record), [None; 3], is_failure);
         match &*record.kind {
             "member-up" => drop(self.place(key("joined"), record, Some(PAUSE))),
@@ -135,6 +146,16 @@ impl<'a> Grouping<'a> {
             "lock-held" => self.acquire(key("lock-held"), record, Some(BUSY_LOCK)),
             "shard-owned" => self.acquire(key("shard-owned"), record, Some(PAUSE)),
             _ => {}
+        }
+    }
+
+    /// An agent that restarts while it has no quorum never reports its return, but is admitted.
+    fn on_admission(&mut self, record: &Timed) {
+        let loss = self.latest.get(&("quorum-lost", None, [None; 3], false));
+        if let Some(loss) = loss.map(|at| &mut self.all[*at])
+            && loss.first().member == record.member
+        {
+            loss.end.get_or_insert(record.at);
         }
     }
 
@@ -288,7 +309,8 @@ impl<'a> Grouping<'a> {
         }
     }
 
-    /// Makes the suspicions that overlap a loss of the quorum, and led to no verdict, part of it.
+    /// Makes the suspicions that overlap a loss of the quorum and led to no verdict, and the leases
+    /// that ran out meanwhile, part of it.
     fn link_suspicions(&mut self) {
         let losses = self.all.iter().enumerate();
         let losses = losses.filter(|(_, draft)| draft.what == "quorum-lost");
@@ -303,6 +325,14 @@ impl<'a> Grouping<'a> {
                 "suspect" | "unreachable" | "recovered" | "restarted"
             ) {
                 draft.cause = losses.iter().find(overlaps).map(|(at, ..)| *at);
+            }
+            let has_moved = !draft.from.is_empty() && draft.what != "coordinator";
+            if draft.cause.is_none() && (has_moved || draft.what.ends_with("-free")) {
+                let follows = |(_, start, end): &&(usize, Millis, Option<Millis>)| {
+                    (*start..=end.map_or(Millis::MAX, |end| end + PAUSE))
+                        .contains(&draft.first().at)
+                };
+                draft.cause = losses.iter().find(follows).map(|(at, ..)| *at);
             }
         }
     }

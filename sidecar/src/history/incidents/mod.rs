@@ -1,5 +1,6 @@
 //! Groups records into incidents: things that happened together, for the same reason.
 
+mod deploys;
 mod episodes;
 mod grouping;
 mod summary;
@@ -30,6 +31,8 @@ pub(crate) struct Query {
 #[derive(Debug)]
 struct Timed {
     at: Millis,
+    /// Whether an app, a lock's holder or the work on a shard has failed.
+    is_failure: bool,
     record: Record,
 }
 
@@ -97,7 +100,7 @@ impl<'a> Draft<'a> {
     }
 
     fn is_failure(&self) -> bool {
-        self.kind() == "failures" || super::record::is_failure_of_work(self.first())
+        self.kind() == "failures" || self.first().is_failure
     }
 
     fn members(&self) -> BTreeSet<&'a str> {
@@ -135,7 +138,7 @@ impl<'a> Draft<'a> {
         incident.summary = incident.parts.iter().map(|part| &*part.text).collect();
         incident.members = self.members().into_iter().map(str::to_owned).collect();
         if self.what == "outage" {
-            incident.outage_ms = self.episodes.iter().filter_map(Episode::length).max();
+            incident.outage_ms = self.episodes.iter().filter_map(Episode::silence).max();
             incident.tolerance_ms = self.records().find_map(|record| record.tolerance_ms);
         }
         incident.periods = self.episodes.iter().flat_map(periods).collect();
@@ -166,14 +169,20 @@ pub(crate) fn find_incidents(
     lines: &[Line],
     down: &BTreeSet<String>,
     query: &Query,
+    now: Millis,
 ) -> (Vec<Incident>, bool) {
     let parse = |line: &Line| {
         let record: Record = serde_json::from_str(line).ok()?;
         let at = parse_time(&record.time)?;
-        Some(Timed { at, record })
+        Some(Timed {
+            at,
+            is_failure: false,
+            record,
+        })
     };
     let mut records = Vec::with_capacity(lines.len());
     records.extend(lines.iter().filter_map(parse));
+    deploys::mark_failures(&mut records, now);
     let all = grouping::group(&records, down);
     let is_selected = |draft: &Draft<'_>| {
         let is_effect = draft.cause.is_some_and(|at| all[at].is_failure());

@@ -123,13 +123,20 @@ pub(super) fn describe(draft: &Draft<'_>) -> Vec<SummaryPart> {
 
 fn describe_episodes(line: &mut Line, draft: &Draft<'_>) {
     let episodes = &draft.episodes;
+    if draft.what == "outage" {
+        let longest = episodes.iter().filter_map(Episode::silence).max();
+        let length = duration(longest.unwrap_or_default());
+        (line.subject(draft)).text(format!(
+            " had an outage that was tolerated, of about {length}"
+        ));
+        return;
+    }
     line.subject(draft).text(match draft.what {
         "dead" => death(episodes),
         "removed" => " removed by an operator".to_owned(),
         "restarted" => " restarted without leaving".to_owned(),
         "left" => " left".to_owned(),
         "degraded" => " reachable from only some members".to_owned(),
-        "outage" => " had an outage that was tolerated".to_owned(),
         "recovered" => " suspected".to_owned(),
         state if draft.end.is_none() => format!(" {state}, no verdict yet"),
         state => format!(" {state}, outcome unknown"),
