@@ -69,7 +69,11 @@ pub(super) fn check(head: &Parts, hosts: &[String]) -> Result<(), Problem> {
     for host in head.uri.authority().into_iter().chain(&requested) {
         check_host(host.host(), hosts)?;
     }
-    check_origin(&head.headers, requested.as_ref())?;
+    // A browser sends `Origin` for a script module, and behind a proxy that rewrites `Host` the two
+    // differ. The page's files have no data, and its API requests have no `Origin`.
+    if !super::ui::is_file(head.uri.path()) {
+        check_origin(&head.headers, requested.as_ref())?;
+    }
     match is_link_to_page(head) {
         true => Ok(()),
         false => check_site(&head.headers),

@@ -79,6 +79,12 @@ pub(super) fn is_entry(path: &str) -> bool {
     ["/", "/ui", "/ui/"].contains(&path)
 }
 
+/// Whether this is the path of one of the page's files.
+pub(super) fn is_file(path: &str) -> bool {
+    let file = path.strip_prefix("/ui/");
+    ASSETS.iter().any(|(name, _)| file == Some(name))
+}
+
 /// Answers a request for the page. `None` if the path is not one of its own.
 pub(super) fn serve(method: &Method, path: &str) -> Option<Result<Response<Full<Bytes>>, Problem>> {
     let file = path.strip_prefix("/ui/");

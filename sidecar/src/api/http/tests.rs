@@ -65,7 +65,7 @@ fn a_request_has_one_host() {
 fn pages_of_other_sites_are_refused() {
     let asked = |more: &[(&str, &str)]| {
         let fields = [&[("host", "localhost:7980")], more].concat();
-        refusal("/", &fields)
+        refusal("/v1/members", &fields)
     };
     for origin in ["http://localhost:7980", "https://LOCALHOST:7980"] {
         assert_eq!(asked(&[("origin", origin)]), None, "{origin}");
@@ -123,4 +123,32 @@ fn a_link_from_another_site_opens_the_page_and_nothing_else() {
     }
     let rebound = from_another_site("/ui/", "other.example", "navigate", "document");
     assert_eq!(rebound, Some(Kind::WrongHost));
+}
+
+#[test]
+fn the_page_works_behind_a_proxy_that_rewrites_the_host() {
+    let (host, origin) = (("host", "127.0.0.1:7980"), ("origin", "http://ops.example"));
+    // Browsers send `Sec-Fetch-Site` only over HTTPS and to localhost.
+    for site in [&[][..], &[("sec-fetch-site", "same-origin")]] {
+        let script = [&[host, origin], site].concat();
+        assert_eq!(refusal("/ui/main.js", &script), None, "{site:?}");
+        let fetch = [&[host], site].concat();
+        assert_eq!(refusal("/v1/members", &fetch), None, "{site:?}");
+    }
+}
+
+#[test]
+fn a_proxy_does_not_open_the_api_to_other_sites() {
+    let (host, origin) = (
+        ("host", "127.0.0.1:7980"),
+        ("origin", "http://evil.example"),
+    );
+    for target in ["/v1/members", "/metrics", "/ui/../v1/members", "/ui/x.js"] {
+        let refused = refusal(target, &[host, origin]);
+        assert_eq!(refused, Some(Kind::CrossSite), "{target}");
+    }
+    let embedded = [host, origin, ("sec-fetch-site", "cross-site")];
+    assert_eq!(refusal("/ui/main.js", &embedded), Some(Kind::CrossSite));
+    let rebound = [("host", "evil.example"), origin];
+    assert_eq!(refusal("/ui/main.js", &rebound), Some(Kind::WrongHost));
 }
