@@ -213,7 +213,8 @@ pub struct Status<S = Counters> {
     /// The coordinator's name, or `None` if there is none.
     pub coordinator: Option<String>,
     /// `held` while a majority of the voters is known to be working. It is `forming` before the
-    /// cluster has formed, and `lost` while no decisions can be made.
+    /// cluster has formed, and for a few seconds while a starting agent looks for the voters. It is
+    /// `lost` while no decisions can be made.
     #[cfg_attr(feature = "schema", schemars(extend("enum" = ["forming", "held", "lost"])))]
     pub quorum: Word,
     /// Whether this member is a `voter` or `non-voting`.

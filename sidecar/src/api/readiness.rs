@@ -19,8 +19,15 @@ pub(super) fn why_not_ready(node: &Node, now: Time) -> Option<String> {
             );
         }
     }
-    match node.agreement(now).quorum {
+    let agreement = node.agreement(now);
+    match agreement.quorum {
         Quorum::Held => {}
+        Quorum::Forming if agreement.lineage.is_some() => {
+            return Some(
+                "this member is starting, and has not reached a majority of the voters yet"
+                    .to_owned(),
+            );
+        }
         Quorum::Forming => {
             return Some(
                 "no cluster has formed yet: this member must reach the hosts that will form it, \

@@ -225,7 +225,8 @@ fn quorum_held(alive: usize, voters: usize) -> String {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Quorum {
-    /// No cluster has formed, or this member has not joined one yet.
+    /// No cluster has formed, or this member has not joined one yet. A member that has restarted
+    /// or just joined stays in this state until it learns of the quorum, for at most three leases.
     Forming,
     /// A majority of the voters is working.
     Held,

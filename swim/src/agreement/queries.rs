@@ -78,7 +78,7 @@ impl Replica {
     /// The agreed state as this node currently knows it.
     pub(crate) fn agreement(&self, cx: &Surroundings<'_>) -> Agreement {
         let agreed = self;
-        let quorum = self.quorum(cx);
+        let quorum = self.reported_quorum(cx);
         let roster = agreed.roster();
         let holder = self.coordinator_name(cx).filter(|_| quorum == Quorum::Held);
         // A coordinator that has lost its lease must not report itself as the coordinator.

@@ -67,6 +67,9 @@ pub(crate) struct Replica {
     /// When the last sign of the quorum arrived, and how old it was then. The quorum may have been
     /// held before this node's clock started, which a single [`Time`] could not express.
     pub(super) quorum_heard: Option<(Time, Duration)>,
+    /// Set while this node waits for the first sign of the quorum of a history that it has loaded
+    /// or adopted: when it reports the quorum as lost.
+    pub(super) quorum_due: Option<Time>,
     /// Whether [`Output::QuorumLost`] was emitted and still applies.
     pub(super) announced_lost: bool,
     /// The epoch for which [`Output::Decides`] was emitted, while this node still decides.
@@ -109,6 +112,7 @@ impl Replica {
             reporting: PendingReports::default(),
             requests: Requests::default(),
             quorum_heard: None,
+            quorum_due: None,
             announced_lost: false,
             announced_epoch: None,
             epochs: Epochs::new(now),
@@ -186,6 +190,7 @@ impl Replica {
     /// other members.
     pub(crate) fn handle_lateness(&mut self, late: Duration, now: Time) {
         self.saves.postpone(late);
+        self.quorum_due = self.quorum_due.map(|due| due + late);
         self.timers.catch_up(now);
     }
 

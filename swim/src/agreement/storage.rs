@@ -97,6 +97,7 @@ impl Replica {
             self.saves.addresses = addresses;
         }
         self.begin_history(roster);
+        self.expect_quorum(cx);
         self.is_newcomer = stored.contains_key(NEWCOMER);
         let log: Vec<(Vec<u8>, Vec<u8>)> = stored
             .iter()

@@ -40,6 +40,34 @@ impl Replica {
         }
     }
 
+    /// The quorum as it is reported to users. Every start and formation passes through a moment
+    /// without a sign of the quorum, which is not a loss.
+    pub(super) fn reported_quorum(&self, cx: &Surroundings<'_>) -> Quorum {
+        match self.quorum(cx) {
+            Quorum::Lost if self.quorum_due.is_some() => Quorum::Forming,
+            quorum @ (Quorum::Forming | Quorum::Held | Quorum::Lost) => quorum,
+        }
+    }
+
+    /// Starts the wait for the first sign of the quorum. It is long enough for an election that
+    /// must first outlast an earlier lease.
+    pub(super) fn expect_quorum(&mut self, cx: &Surroundings<'_>) {
+        if !self.announced_lost {
+            self.quorum_due = Some(cx.now + 3 * nominal_lease(cx.config.lease));
+            self.set_quorum_timer(cx);
+        }
+    }
+
+    /// Sets the timer to the moment from which the quorum is reported as lost.
+    fn set_quorum_timer(&mut self, cx: &Surroundings<'_>) {
+        let lapses = self.quorum_heard.map(|(at, age)| {
+            at + self.quorum_patience(cx).saturating_sub(age) + Duration::from_nanos(1)
+        });
+        if let Some(at) = self.quorum_due.or(lapses).filter(|_| !self.announced_lost) {
+            self.set_timer(Timer::Quorum, at.max(cx.now), cx);
+        }
+    }
+
     /// Records that the quorum was held `age` ago.
     pub(super) fn on_quorum_heard(&mut self, age: Duration, cx: &mut Context<'_>) {
         let known = self.quorum_heard.map(|(at, age)| age + cx.now.since(at));
@@ -50,20 +78,24 @@ impl Replica {
         if self.quorum(cx) != Quorum::Held {
             return;
         }
-        let left = self.quorum_patience(cx).saturating_sub(age);
-        self.set_timer(Timer::Quorum, cx.now + left + Duration::from_nanos(1), cx);
+        self.quorum_due = None;
         if self.announced_lost {
             let before = self.states_of_unreachable(cx);
             self.announced_lost = false;
             self.emit(Output::QuorumRegained(before));
         }
+        self.set_quorum_timer(cx);
     }
 
     pub(super) fn on_quorum_timeout(&mut self, cx: &mut Context<'_>) {
         if self.leads(cx) {
             return self.on_quorum_heard(Duration::ZERO, cx);
         }
-        if self.quorum(cx) == Quorum::Lost && !self.announced_lost {
+        self.quorum_due.take_if(|due| *due <= cx.now);
+        if self.reported_quorum(cx) != Quorum::Lost {
+            // The node ran late, or has stopped voting and so waits longer.
+            self.set_quorum_timer(cx);
+        } else if !self.announced_lost {
             let before = self.states_of_unreachable(cx);
             self.announced_lost = true;
             self.emit(Output::QuorumLost(before));
@@ -152,6 +184,9 @@ impl Replica {
         if recovered {
             self.announced_lost = false;
         }
+        if new_lineage {
+            self.expect_quorum(cx);
+        }
         let transitions = self.transitions_since(before.as_deref(), cx);
         for transition in &transitions {
             self.on_transition(transition, cx);
@@ -185,7 +220,11 @@ impl Replica {
     /// Continues after a new view. The node calls this once it has emitted the view's events.
     pub(super) fn follow(&mut self, cx: &mut Context<'_>) {
         self.note_admission(cx);
+        let voted = self.votes();
         self.reconfigure(cx);
+        if self.votes() != voted {
+            self.set_quorum_timer(cx);
+        }
         self.answer_waiting();
     }
 

@@ -32,6 +32,7 @@ mod outages;
 mod outcomes;
 mod partitions;
 mod preformed;
+mod quorum_events;
 mod releases;
 mod replay;
 mod services;

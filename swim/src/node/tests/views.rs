@@ -578,7 +578,7 @@ fn a_restarted_node_does_not_continue_as_a_removed_instance() {
 #[test]
 fn a_quorum_from_before_the_start_of_the_clock_is_not_taken_for_a_recent_one() {
     let (a, b) = (peer("a", 11), peer("b", 12));
-    for (quorum_age, expected) in [(8, Quorum::Held), (200, Quorum::Lost)] {
+    for (quorum_age, expected) in [(8, Quorum::Held), (200, Quorum::Forming)] {
         let mut node = voting(&[&a, &b]);
         assert!(node.now.since(crate::Time::ZERO) < limits::QUORUM_AGE_STEP * 8);
         let theirs = Outlook {
