@@ -339,6 +339,10 @@ pub struct StatusReport<S = Counters> {
     /// members that have another one. The texts are for humans.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tolerance_warnings: Vec<String>,
+    /// The names of the dead members that an operator has removed with `muster remove`, sorted.
+    /// They are still listed as `dead`, but are not expected back. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removed: Vec<String>,
 }
 
 impl<S> From<Status<S>> for StatusReport<S> {
@@ -354,6 +358,7 @@ impl<S> From<Status<S>> for StatusReport<S> {
             outage_tolerance_ms: None,
             sessions: None,
             tolerance_warnings: Vec::new(),
+            removed: Vec::new(),
         }
     }
 }

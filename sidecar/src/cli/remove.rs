@@ -14,8 +14,8 @@ coordinator, and returns once the removal is committed. A removed member that is
 as a new instance. The coordinator cannot be removed, even with --force: run `muster leave` on its
 host, or stop it so that its successor removes it.
 
-A dead member stays critical in Consul's API and among the Prometheus targets until it returns, is
-forgotten, or is removed with this command.
+A dead member stays critical in Consul's API and among the Prometheus targets, and `muster doctor`
+warns about it, until it returns, is forgotten, or is removed with this command.
 
 Examples:
   muster remove n3

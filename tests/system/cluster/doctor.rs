@@ -169,3 +169,27 @@ fn foreign_seeds_unresolved_seeds_and_a_missing_agent_are_reported() {
     cluster.host_mut(3).kill();
     wait_finding(&cluster, 3, "agent", "fail", "no agent answers");
 }
+
+#[test]
+fn a_dead_member_is_no_finding_once_an_operator_has_removed_it() {
+    let mut cluster = Cluster::formed(Options::of(4));
+    cluster.wait(TIMEOUT, "all links are up", Cluster::all_linked);
+    cluster.host_mut(4).kill();
+    wait_finding(&cluster, 2, "members", "warn", "has been dead");
+    let removed = |cluster: &Cluster| {
+        let status = cluster.host(2).muster(&["status", "--output", "json"]);
+        let status: serde_json::Value =
+            serde_json::from_str(&status.expect("it answers")).expect("JSON");
+        status["removed"].to_string()
+    };
+    assert_eq!(removed(&cluster), "null");
+    let done = cluster.host(1).muster(&["remove", "n4"]);
+    done.unwrap_or_else(|error| cluster.fail(&error));
+    cluster.wait(TIMEOUT, "the doctor no longer warns", |cluster| {
+        let (_, report) = run_doctor(cluster, 2);
+        let is_quiet = |found: &Finding| found.check == "members" && found.grade == "ok";
+        let is_quiet = report.findings.iter().any(is_quiet);
+        is_quiet.then_some(()).ok_or(format!("{report:?}"))
+    });
+    assert_eq!(removed(&cluster), r#"["n4"]"#);
+}

@@ -185,9 +185,14 @@ fn status(
     let agreement = node.agreement(clock.now());
     let states = STATES.into_iter();
     let mut members: BTreeMap<shapes::Word, u64> = states.map(|state| (state.into(), 0)).collect();
+    let mut removed = Vec::new();
     for member in node.members() {
         *members.entry(member.state.as_str().into()).or_default() += 1;
+        if shapes::is_removed(&member, node) {
+            removed.push(member.name.to_string());
+        }
     }
+    removed.sort_unstable();
     // While it waits for its app, the node is alone and has not contacted any other member.
     let lifecycle = match &waits_for {
         Some(_) => Lifecycle::Joining,
@@ -228,6 +233,7 @@ fn status(
     };
     let mut report = shapes::StatusReport::from(status);
     report.fault_tolerance = Some(node.fault_tolerance(clock.now()) as u64);
+    report.removed = removed;
     report.draining = node.is_draining();
     report.draining_locks = node.is_draining_locks();
     report.outage_tolerance_ms = u64::try_from(node.settings().outage_tolerance.as_millis()).ok();

@@ -66,7 +66,7 @@ struct Agent {
     rings: Rings,
     /// The members that it considers alive, including itself.
     alive: Vec<Member>,
-    /// The members that are unreachable or dead.
+    /// The members that are unreachable or dead, except those that an operator has removed.
     gone: Vec<Member>,
     /// The error from `GET /readyz`, if the agent is not ready.
     unready: Option<String>,
@@ -107,11 +107,14 @@ pub(super) fn run(socket: Option<&Path>, args: &DoctorArgs) -> Result<(), Failur
 fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
     let client = AsyncClient::find(socket)?;
     smol::block_on(async {
+        let report: StatusReport = client.ask(&question::status_report()).await?;
+        let mut gone = client.members(&[("state", agent::GONE)]).await?.members;
+        gone.retain(|member| !report.removed.contains(&member.name));
         Ok(Agent {
-            report: client.ask(&question::status_report()).await?,
+            report,
             rings: client.ring().await?,
             alive: client.members(&[("state", "alive")]).await?.members,
-            gone: client.members(&[("state", agent::GONE)]).await?.members,
+            gone,
             unready: client.ready().await.err().as_ref().map(messages::describe),
             services: client.services(&[("all", "true")]).await,
             socket: client.socket().to_owned(),
