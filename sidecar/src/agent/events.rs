@@ -1,15 +1,24 @@
 //! Recent events, in one ring buffer that each stream reads at its own pace.
 
+mod block;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::task::Waker;
 
 use muster_client::shapes::{SHARD_EVENT_TYPES, ShardEvent};
 
+use self::block::Block;
 use crate::shapes::{Cursor, EVENT_TYPES, Event, RESET, Word};
 
-/// The limit on the size of the rendered events, regardless of the capacity. It keeps an agent with
-/// a full history under 32 MiB, and holds about 16,000 typical events of 500 bytes.
+/// The limit on the size of the stored events, regardless of the capacity. With the default
+/// capacity, only events that hardly compress reach it.
 pub(crate) const LOG_BYTES: usize = 8 * 1024 * 1024;
+
+/// About this many bytes of frames are compressed together.
+const BLOCK_BYTES: usize = 128 * 1024;
+
+/// This many bytes of the latest frames are never compressed, so streams that keep up only copy.
+const RECENT_BYTES: usize = 32 * 1024;
 
 /// The most events that a stream scans in one step, so that a narrow filter cannot block the
 /// thread.
@@ -24,8 +33,14 @@ pub struct EventLog {
     origin: u64,
     capacity: usize,
     max_bytes: usize,
-    entries: VecDeque<Entry>,
-    bytes: usize,
+    /// The older events. The first block may begin with events that have been evicted.
+    blocks: VecDeque<Block>,
+    /// The number of events in `blocks` that have not been evicted.
+    compressed: usize,
+    block_bytes: usize,
+    /// The frames of the events after those.
+    recent: VecDeque<Box<[u8]>>,
+    recent_bytes: usize,
     last_seq: u64,
     last: Option<Event>,
     /// The number of published events of each type.
@@ -33,12 +48,6 @@ pub struct EventLog {
     waiting: BTreeMap<ReaderId, Waker>,
     next_reader: u64,
     readers: usize,
-}
-
-#[derive(Debug)]
-struct Entry {
-    kind: Word,
-    frame: Box<[u8]>,
 }
 
 /// Identifies an event stream.
@@ -68,8 +77,11 @@ impl EventLog {
             origin,
             capacity: capacity.max(1),
             max_bytes: LOG_BYTES,
-            entries: VecDeque::new(),
-            bytes: 0,
+            blocks: VecDeque::new(),
+            compressed: 0,
+            block_bytes: 0,
+            recent: VecDeque::new(),
+            recent_bytes: 0,
             last_seq: 0,
             last: None,
             published: BTreeMap::new(),
@@ -101,18 +113,48 @@ impl EventLog {
 
     fn store(&mut self, kind: &Word, frame: Vec<u8>) {
         *self.published.entry(kind.clone()).or_default() += 1;
-        self.bytes += frame.len();
-        self.entries.push_back(Entry {
-            kind: kind.clone(),
-            frame: frame.into_boxed_slice(),
-        });
-        while self.entries.len() > self.capacity || self.bytes > self.max_bytes {
-            let Some(oldest) = self.entries.pop_front() else {
-                break;
-            };
-            self.bytes -= oldest.frame.len();
+        self.recent_bytes += frame.len();
+        // A copy has the exact size. Shrinking the frame would leave a hole in the heap.
+        self.recent.push_back(frame.as_slice().into());
+        if self.recent_bytes > BLOCK_BYTES + RECENT_BYTES {
+            self.compress();
+        }
+        while self.len() > self.capacity || self.block_bytes + self.recent_bytes > self.max_bytes {
+            self.evict();
         }
         self.wake();
+    }
+
+    /// Moves the older of the recent frames into a block.
+    fn compress(&mut self) {
+        let first = self.last_seq + 1 - self.recent.len() as u64;
+        let mut count = 0;
+        while self.recent_bytes > RECENT_BYTES {
+            self.recent_bytes -= self.recent[count].len();
+            count += 1;
+        }
+        let block = Block::new(first, self.recent.drain(..count));
+        self.compressed += count;
+        self.block_bytes += block.size();
+        self.blocks.push_back(block);
+    }
+
+    /// Drops the oldest event, and its block if it was the last one there.
+    fn evict(&mut self) {
+        let Some(block) = self.blocks.front() else {
+            self.recent_bytes -= self.recent.pop_front().map_or(0, |frame| frame.len());
+            return;
+        };
+        self.compressed -= 1;
+        if block.last() <= self.oldest().seq {
+            self.block_bytes -= block.size();
+            self.blocks.pop_front();
+        }
+    }
+
+    /// The number of stored events.
+    fn len(&self) -> usize {
+        self.compressed + self.recent.len()
     }
 
     /// The cursor of the last event published.
@@ -127,7 +169,7 @@ impl EventLog {
     pub(crate) fn oldest(&self) -> Cursor {
         Cursor {
             origin: self.origin,
-            seq: self.last_seq - self.entries.len() as u64,
+            seq: self.last_seq - self.len() as u64,
         }
     }
 
@@ -140,7 +182,8 @@ impl EventLog {
     }
 
     /// Appends to `chunk` the frames after event `seq` that match `types`. Stops once `chunk` has
-    /// `limit` bytes or `SCAN` events were scanned. Returns the last scanned sequence number.
+    /// `limit` bytes, after `SCAN` events, or at the end of a compressed block. Returns the last
+    /// scanned sequence number.
     pub(crate) fn copy_after(
         &self,
         seq: u64,
@@ -150,14 +193,22 @@ impl EventLog {
     ) -> Result<u64, Gap> {
         let start = self.index_after(seq)?;
         let mut seen = seq;
-        for entry in self.entries.range(start..).take(SCAN) {
+        let mut copy = |frame: &[u8]| {
             if chunk.len() >= limit {
-                break;
+                return false;
             }
             seen += 1;
-            if types.wants(&entry.kind) {
-                chunk.extend_from_slice(&entry.frame);
+            if types.wants(kind_of(frame)) {
+                chunk.extend_from_slice(frame);
             }
+            true
+        };
+        if let Some(start) = start.checked_sub(self.compressed) {
+            let mut frames = self.recent.range(start..).take(SCAN);
+            frames.all(|frame| copy(frame));
+        } else {
+            let at = self.blocks.partition_point(|block| block.last() <= seq);
+            self.blocks[at].read_after(seq, copy);
         }
         Ok(seen)
     }
@@ -199,7 +250,7 @@ impl EventLog {
 
     /// The number of stored events, and their size in bytes.
     pub(crate) fn kept(&self) -> (usize, usize) {
-        (self.entries.len(), self.bytes)
+        (self.len(), self.block_bytes + self.recent_bytes)
     }
 
     /// The number of streams that are waiting for an event.
@@ -212,7 +263,7 @@ impl EventLog {
     fn index_after(&self, seq: u64) -> Result<usize, Gap> {
         let behind = self.last_seq.checked_sub(seq).ok_or(Gap::Unknown)?;
         let behind = usize::try_from(behind).map_err(|_| Gap::TooOld)?;
-        self.entries.len().checked_sub(behind).ok_or(Gap::TooOld)
+        self.len().checked_sub(behind).ok_or(Gap::TooOld)
     }
 }
 
@@ -279,6 +330,13 @@ pub(crate) fn frame(cursor: &str, kind: &str, data: &impl serde::Serialize) -> V
     serde_json::to_writer(&mut frame, data).expect("the shapes have only text as keys");
     frame.extend_from_slice(FRAME_END);
     frame
+}
+
+/// The type of the event in a [`frame`].
+fn kind_of(frame: &[u8]) -> &str {
+    let line = frame.split(|byte| *byte == b'\n').nth(1);
+    let kind = line.and_then(|line| line.strip_prefix(b"event: "));
+    str::from_utf8(kind.unwrap_or_default()).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Wake;
+use std::time::Duration;
 
 use super::*;
 use crate::api::testing::{ORIGIN, World};
@@ -93,23 +94,17 @@ fn a_filter_matches_its_types_and_reset() {
 #[test]
 fn the_log_is_bounded_in_events_and_bytes() {
     let log = log(100, 1000);
-    assert_eq!(log.entries.len(), 100);
-    assert_eq!(
-        log.bytes,
-        log.entries
-            .iter()
-            .map(|entry| entry.frame.len())
-            .sum::<usize>()
-    );
+    let bytes = log.recent.iter().map(|frame| frame.len()).sum();
+    assert_eq!(log.kept(), (100, bytes));
     let event = World::new(1).some_event();
     let mut log = EventLog::new(ORIGIN, 65_536);
     assert_eq!(log.max_bytes, LOG_BYTES);
     log.max_bytes = 10_000;
     for _ in 0..40 {
         log.publish(event.clone());
-        assert!(log.bytes <= 10_000);
+        assert!(log.kept().1 <= 10_000);
     }
-    assert!(log.entries.len() > 10);
+    assert!(log.len() > 10);
     let first = Cursor {
         origin: ORIGIN,
         seq: 0,
@@ -117,22 +112,82 @@ fn the_log_is_bounded_in_events_and_bytes() {
     assert_eq!(log.resume(first), Err(Gap::TooOld));
 }
 
+/// Endless events about five members, at irregular times.
+fn busy_cluster() -> impl Iterator<Item = Event> {
+    let (model, mut dice) = (World::new(1).some_event(), fastrand::Rng::with_seed(1));
+    let mut now = std::time::UNIX_EPOCH + Duration::from_secs(1_767_225_600);
+    let mut incarnations = [0; 5];
+    std::iter::repeat_with(move || {
+        let (mut event, number) = (model.clone(), dice.usize(..5));
+        now += Duration::from_millis(dice.u64(..200));
+        incarnations[number] += 1;
+        event.kind = ["member-updated", "app-up", "app-down"][dice.usize(..3)].into();
+        event.time = humantime::format_rfc3339_millis(now).to_string();
+        event.member.name = format!("db{number}");
+        event.member.instance = 1_767_225_600_000_000 + 7_654_321 * number as u64;
+        event.member.incarnation = incarnations[number];
+        event.member.rtt_us = Some(dice.u64(150..400));
+        event
+    })
+}
+
 #[test]
-fn a_full_history_is_small_with_default_settings() {
-    let mut event = World::new(1).some_event();
-    for number in 0..18 {
-        let key = format!("app.kubernetes.io/label-{number}");
-        event.member.tags.insert(key, format!("{number:028}"));
-    }
+fn a_full_buffer_takes_about_a_megabyte_with_default_settings() {
     let mut log = EventLog::new(ORIGIN, 65_536);
-    let mut published = 0;
-    while log.entries.len() == published {
-        log.publish(event.clone());
-        published += 1;
+    for event in busy_cluster().take(70_000) {
+        log.publish(event);
     }
-    let entries = log.entries.capacity() * size_of::<Entry>();
-    let all = log.bytes + entries;
-    assert!(log.bytes > 7 << 20 && all < 9 << 20, "{all} bytes");
+    let (events, bytes) = log.kept();
+    assert_eq!(events, 65_536);
+    assert!(bytes < 1 << 20, "{bytes} bytes");
+}
+
+#[test]
+fn compressed_events_are_read_back_unchanged_from_every_cursor() {
+    let odd = ["", "007", "999999999", "1234567890", "-1.5e3", "\u{1}\t9é"];
+    let large = "x9".repeat(BLOCK_BYTES);
+    let (mut log, mut frames) = (EventLog::new(ORIGIN, 700), Vec::new());
+    for (at, mut event) in busy_cluster().take(1500).enumerate() {
+        let value = if at == 900 { &large } else { odd[at % 6] };
+        event.member.tags.insert("odd".into(), value.into());
+        let event = log.publish(event);
+        let text = String::from_utf8(frame(&event.cursor, &event.kind, event));
+        frames.push(text.expect("text"));
+        assert_eq!(log.oldest().seq as usize, frames.len().saturating_sub(700));
+    }
+    assert!(log.blocks.len() > 1 && log.blocks[0].last() > 800);
+    let all = Types::all();
+    assert_eq!(text_after(&log, 799, &all, 1), Err(Gap::TooOld));
+    for seq in 800..1500 {
+        let expected = (frames[seq as usize].clone(), seq + 1);
+        assert_eq!(text_after(&log, seq, &all, 1), Ok(expected));
+    }
+    let (types, mut joined, mut seq) = (Types::parse("app-up").expect("known"), String::new(), 800);
+    while seq < 1500 {
+        let (text, seen) = text_after(&log, seq, &types, usize::MAX).expect("kept");
+        assert!(seen > seq);
+        (joined, seq) = (joined + &text, seen);
+    }
+    frames.drain(..800);
+    frames.retain(|frame| frame.contains("\nevent: app-up\n"));
+    assert_eq!(joined, frames.concat());
+}
+
+#[test]
+fn events_that_do_not_compress_are_bounded_in_bytes() {
+    let mut log = EventLog::new(ORIGIN, 65_536);
+    log.max_bytes = 400_000;
+    let mut dice = fastrand::Rng::with_seed(1);
+    for mut event in busy_cluster().take(1000) {
+        let noise = std::iter::repeat_with(|| dice.alphabetic()).take(1000);
+        event.member.tags.insert("noise".into(), noise.collect());
+        log.publish(event);
+        assert!(log.kept().1 <= 400_000);
+    }
+    let oldest = log.oldest().seq;
+    assert!((1..800).contains(&oldest), "{oldest}");
+    let (text, _) = text_after(&log, oldest, &Types::all(), 1).expect("kept");
+    assert!(text.starts_with(&format!("id: {ORIGIN}.{}\n", oldest + 1)));
 }
 
 #[test]
