@@ -3,10 +3,11 @@
 //! The event loop updates it, and queries are answered from a snapshot. So a query never needs the
 //! node, and a flood of them cannot delay the protocol.
 
+mod outages;
 #[cfg(any(test, feature = "fuzz"))]
 pub(crate) mod sample;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -39,6 +40,8 @@ pub(crate) struct Snapshot {
     pub(crate) members: Arc<BTreeMap<Name, MemberEntry>>,
     /// The last endpoints of the members that are missing. Only monitoring shows them.
     lost: Arc<BTreeMap<Name, Vec<Endpoint>>>,
+    /// The services that have had no listed endpoint since one of them crashed.
+    crashed: BTreeSet<String>,
     pub(crate) coordinator: Option<SocketAddr>,
     /// The index of the last change of any service. Indexes start at the instance number, so they
     /// grow across restarts.
@@ -116,6 +119,7 @@ impl Directory {
             services: BTreeMap::new(),
             members: Arc::default(),
             lost: Arc::default(),
+            crashed: BTreeSet::new(),
             coordinator: None,
             index: first_index,
             unknown_index: first_index,
@@ -192,7 +196,7 @@ impl Snapshot {
     }
 
     /// Call this before [`Snapshot::set_service`]. It keeps the endpoints that vanish from the
-    /// service because their member is missing.
+    /// service because their member is missing, and notes whether the last one crashed.
     pub(crate) fn keep_lost(&mut self, name: &str, listing: Option<&Listing>, node: &Node) {
         let key = (name.to_ascii_lowercase(), name.to_owned());
         let before = self
@@ -204,7 +208,11 @@ impl Snapshot {
             let order = |new: &Endpoint| (&new.member, &new.app).cmp(&(&old.member, &old.app));
             after.binary_search_by(order).is_ok()
         };
+        let mut has_crashed = None;
         for old in before.iter().filter(|old| !stays(old)) {
+            if !outages::is_standing_by(old) {
+                *has_crashed.get_or_insert(false) |= outages::has_crashed(old, node);
+            }
             if node.is_missing(old.member.as_str()) {
                 let mut lost = old.clone();
                 (lost.is_listed, lost.is_unreachable, lost.is_retained) = (false, true, false);
@@ -214,6 +222,11 @@ impl Snapshot {
                 kept.retain(|earlier| earlier.app != lost.app);
                 kept.push(lost);
             }
+        }
+        if listing.is_none() || has_crashed == Some(false) || after.iter().any(|of| of.is_listed) {
+            self.crashed.remove(name);
+        } else if has_crashed == Some(true) {
+            self.crashed.insert(name.to_owned());
         }
     }
 

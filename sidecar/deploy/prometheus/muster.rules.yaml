@@ -23,12 +23,18 @@ groups:
           description: "Restart the voters that are down, or add a member. `muster members` shows their states."
           manual: docs/cluster.md#voters-who-decides-that-a-member-is-dead
 
+      # It ends early once an operator has removed the last dead member.
       - alert: MusterDead
-        expr: max by (job) (increase(muster_events_total{type="member-dead"}[10m])) > 0
+        expr: >-
+          max by (job) (increase(muster_events_total{type="member-dead"}[10m])) > 0
+          unless (
+            max by (job) (muster_members{state="dead"} - ignoring (state) muster_members_removed) == 0
+            and max by (job) (muster_members_removed) > max by (job) (min_over_time(muster_members_removed[10m]))
+          )
         labels: { severity: warning }
         annotations:
           summary: "A member of {{ $labels.job }} was declared dead in the last ten minutes"
-          description: "Find it with `muster members --state dead`, and the cause with `muster explain NAME`. Then restart it."
+          description: "Find it with `muster members --state dead`, and the cause with `muster explain NAME`. Then restart it, or run `muster remove NAME` if it will not return."
           manual: docs/events.md#why-was-it-removed
 
       - alert: MusterDegraded
@@ -110,12 +116,46 @@ groups:
           description: "Find the sender in the agent's `stranger-refused` log line. If that host is yours, copy the key file to it."
           manual: docs/cluster.md#the-key
 
+      # The range bridges the moments in which a service in a crash loop is up.
+      - alert: MusterServiceDown
+        expr: max by (job, service) (max_over_time(muster_service_down[30s])) > 0
+        for: 90s
+        labels: { severity: critical }
+        annotations:
+          summary: "The service {{ $labels.service }} in {{ $labels.job }} has no healthy endpoint"
+          description: "Run `muster services NAME` to see why its endpoints fail. If it has none, its app has crashed or its host is dead."
+          manual: docs/operating.md#alerts
+
+      - alert: MusterLockVacant
+        expr: max by (job, lock) (muster_lock_vacant_waiters) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The lock {{ $labels.lock }} in {{ $labels.job }} has {{ $value }} waiters and no holder"
+          description: "Run `muster locks NAME` to see its waiters, and `muster doctor` on their hosts."
+          manual: docs/operating.md#alerts
+
       # Only the coordinator reports groups. It forgets a group an hour after its last worker has stopped.
       - alert: MusterShardsUnowned
-        expr: max by (job, group) (muster_shard_group_shards{state="unowned"}) > 0
+        expr: >-
+          max by (job, group) (muster_shard_group_shards{state="unowned"}) > 0
+          unless on (job, group) muster_shard_group_stopped == 1
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} shards of the group {{ $labels.group }} in {{ $labels.job }} have no owner"
           description: "Run `muster shards GROUP` to see its workers and why they get no shards. If it has none, start one."
+          manual: docs/operating.md#alerts
+
+      # A shard counts as failing for up to ten minutes after a single failure, so the failures must also repeat.
+      - alert: MusterShardsFailing
+        expr: >-
+          max by (job, group) (muster_shard_group_failing_shards) > 0
+          and sum by (job, group) (increase(muster_shard_failures_total[2m])) > 0
+          unless on (job, group) muster_shard_group_stopped == 1
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "The work on {{ $value }} shards of the group {{ $labels.group }} in {{ $labels.job }} keeps failing"
+          description: "Run `muster shards GROUP` to see the failing shards and their last errors."
           manual: docs/operating.md#alerts

@@ -10,11 +10,36 @@ use super::{LockHolder, LockWaiter, Locks, PastHolder};
 use crate::leases::LeaseContext;
 use crate::limits;
 use crate::members::Name;
+use crate::time::Time;
 
 /// Maximum number of locks in one response.
 const PAGE_SIZE: usize = 64;
 
+/// A lock whose last holder ended less than this long ago is just changing hands.
+const CHANGING_HANDS: Duration = Duration::from_secs(1);
+
 impl Locks {
+    /// The locks that have waiters and no holder, with the number of those waiters.
+    pub(crate) fn vacant(&self, now: Time) -> Vec<(Name, usize)> {
+        let Some(table) = &self.table else {
+            return Vec::new();
+        };
+        let vacant = table.locks.iter().filter_map(|(name, lock)| {
+            let is_held = lock.holder.as_ref().is_some_and(|of| !of.is_offered);
+            let last = table.past.get(name).and_then(VecDeque::front);
+            if is_held || last.is_some_and(|last| now.since(last.until) < CHANGING_HANDS) {
+                return None;
+            }
+            let offered = lock.holder.iter().map(|holder| &holder.by);
+            let waiters = lock.waiting.values().chain(offered);
+            let count = waiters
+                .filter(|of| !of.is_drained && !of.is_silent(now))
+                .count();
+            (count > 0).then(|| (name.clone(), count))
+        });
+        vacant.collect()
+    }
+
     /// Returns the lock `name` with its history, or else one page of the locks that sort after
     /// `after`.
     pub(super) fn on_list(

@@ -57,8 +57,7 @@ pub(super) struct Lock {
 impl Lock {
     /// Drops the waiters that have stopped repeating their requests.
     pub(super) fn forget_silent(&mut self, now: Time) {
-        self.waiting
-            .retain(|_, waits| now.since(waits.heard) < REMIND * 3);
+        self.waiting.retain(|_, waits| !waits.is_silent(now));
     }
 }
 
@@ -141,6 +140,11 @@ impl Waiter {
             heard: now,
             is_drained,
         }
+    }
+
+    /// Whether it has stopped repeating its request.
+    pub(super) fn is_silent(&self, now: Time) -> bool {
+        now.since(self.heard) >= REMIND * 3
     }
 
     pub(super) fn is(&self, requester: &Requester, request: u64) -> bool {

@@ -548,6 +548,20 @@ impl Node {
         self.features.get::<Locks>().is_moving(lock)
     }
 
+    /// On the coordinator, the locks that have waiters and no holder, with the number of those
+    /// waiters, sorted by name. Waiters on [drained](Node::drain_locks) members do not count, and
+    /// neither does a lock that had a holder within the last second.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (node, now) = founder()?;
+    /// assert!(node.vacant_locks(now).is_empty());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn vacant_locks(&self, now: Time) -> Vec<(Name, usize)> {
+        self.features.get::<Locks>().vacant(now)
+    }
+
     /// The failure or move that ended the holder with this token. It is known for the holders that
     /// a recent [change](LockNews::Changed), or the listing of a single lock, has named.
     pub fn lock_ending(&self, token: Token) -> Option<&LockEnding> {

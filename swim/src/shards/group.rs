@@ -29,6 +29,8 @@ pub(super) struct Group {
     pub(super) idle_since: Time,
     /// Whether a shard has changed its owner since the watchers were last notified.
     pub(super) has_changes: bool,
+    /// Whether a worker has crashed since one last stopped gracefully or was drained.
+    has_crashed: bool,
     last_serial: Serial,
 }
 
@@ -165,12 +167,19 @@ impl Group {
             crash_loops: CrashLoops::default(),
             idle_since: now,
             has_changes: false,
+            has_crashed: false,
             last_serial: 0,
         }
     }
 
     pub(super) fn count(&self) -> u32 {
         self.slots.len() as u32
+    }
+
+    /// Whether it has no working worker, because the last one stopped gracefully or was drained.
+    pub(super) fn is_stopped(&self) -> bool {
+        let mut sessions = self.sessions.values();
+        !self.has_crashed && sessions.all(|of| of.is_leaving || of.is_drained)
     }
 
     /// Whether an earlier coordinator may have granted some shard that nobody has claimed.
@@ -248,9 +257,11 @@ impl Group {
         let state = |of: &Session| (of.is_leaving, of.is_drained, of.shards.len());
         let session = self.session_mut(serial);
         let before = state(session);
+        let is_newly_drained = report.is_drained && !session.is_drained;
         session.is_leaving |= report.is_leaving;
         session.is_drained = report.is_drained;
         let (is_leaving, mut unlisted) = (session.is_leaving, session.shards.clone());
+        self.has_crashed &= !is_newly_drained;
         let cause = |other| if is_leaving { ShardCause::Left } else { other };
         for owned in &report.shards {
             unlisted.remove(&owned.shard);
@@ -313,6 +324,9 @@ impl Group {
             && session.waiting != Some(WaitReason::NameInUse);
         if let Some(joined) = session.joined.filter(|_| is_crash) {
             self.crash_loops.record(session.crash_key(), joined, now);
+        }
+        if !is_drained {
+            self.has_crashed = is_crash && !session.is_leaving;
         }
         self.idle_since = now;
     }

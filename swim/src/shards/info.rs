@@ -208,6 +208,8 @@ pub struct ShardStats {
     pub failures: BTreeMap<(Name, FailureKind), u64>,
     /// On the coordinator, the totals of all groups.
     pub groups: Vec<GroupTotals>,
+    /// On the coordinator, the groups whose last worker has stopped gracefully or is drained.
+    pub stopped_groups: Vec<Name>,
 }
 
 impl ShardState {

@@ -42,6 +42,11 @@ impl Table {
         totals.collect()
     }
 
+    pub(super) fn stopped(&self) -> Vec<Name> {
+        let stopped = self.groups.iter().filter(|(_, group)| group.is_stopped());
+        stopped.map(|(name, _)| name.clone()).collect()
+    }
+
     pub(super) fn failing_totals(&self) -> Response {
         let totals = self.totals().into_iter();
         Response::FailingTotals(totals.map(|of| (of.name, of.failing)).collect())

@@ -281,6 +281,7 @@ impl Shards {
             workers_lost: self.workers_lost,
             failures,
             groups: self.table.as_ref().map(Table::totals).unwrap_or_default(),
+            stopped_groups: self.table.as_ref().map(Table::stopped).unwrap_or_default(),
         }
     }
 

@@ -298,3 +298,33 @@ fn the_largest_report_fits_into_one_call() {
     };
     assert!(encode(&request).len() <= limits::CALL_BYTES);
 }
+
+#[test]
+fn a_group_is_stopped_only_if_its_last_worker_stopped_gracefully_or_is_drained() {
+    let now = crate::time::Time::ZERO;
+    let working = report(ID, TOKEN, Vec::new());
+    let drained = Report {
+        is_drained: true,
+        ..working.clone()
+    };
+    let mut group = super::group::Group::new(2, now);
+    for (cause, is_stopped) in [
+        (ShardCause::Closed, false),
+        (ShardCause::Left, true),
+        (ShardCause::NotRenewed, false),
+        (ShardCause::Leaving, true),
+    ] {
+        let worker = group.join(&requester(), &working, now);
+        assert!(!group.is_stopped());
+        group.remove(worker, cause, now);
+        assert_eq!(group.is_stopped(), is_stopped, "{cause:?}");
+    }
+    let [crashes, stays] = [(); 2].map(|()| group.join(&requester(), &working, now));
+    group.remove(crashes, ShardCause::Closed, now);
+    group.update(stays, &drained, now);
+    assert!(group.is_stopped(), "the crash came before the drain");
+    let crashes = group.join(&requester(), &working, now);
+    group.remove(crashes, ShardCause::Closed, now);
+    group.update(stays, &drained, now);
+    assert!(!group.is_stopped(), "the crash came after the drain");
+}

@@ -51,3 +51,24 @@ fn a_death_and_a_lost_quorum_fire_alerts() {
     agents[1].signal(Signal::KILL);
     wait_fired(&prometheus, "MusterQuorumLost");
 }
+
+#[test]
+fn a_crashed_app_starts_the_alert_for_its_service_and_a_finished_one_does_not() {
+    let agents = [Agent::start()];
+    let prometheus = Prometheus::start(&agents);
+    for (name, status) in [("finished", 0), ("crashed", 3)] {
+        let mut attach = Command::new(muster_tests::muster_binary());
+        attach.arg("attach").arg("--socket").arg(agents[0].socket());
+        attach.args(["--name", name, "--port", "80", "--check", "none"]);
+        let ended = attach.args(["--", "sh", "-c", &format!("exit {status}")]);
+        assert_eq!(ended.status().expect("it starts").code(), Some(status));
+    }
+    let started = wait::until(TIMEOUT, || {
+        let alerts = prometheus.query(r#"ALERTS{alertname="MusterServiceDown"}"#)?;
+        match &alerts[..] {
+            [alert] if alert["metric"]["service"] == "crashed" => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    });
+    started.unwrap_or_else(|why| panic!("{why}\n{}", prometheus.log()));
+}

@@ -111,3 +111,70 @@ tests:
         eval_time: 1m30s
         exp_samples:
           - { labels: '{alertname="MusterShardsUnowned", group="stuck"}', value: 1 }
+
+  - name: shards of a group that was stopped or drained raise no alert
+    interval: 15s
+    input_series:
+      - { series: 'muster_shard_group_shards{job="muster", instance="a", group="stopped", state="unowned"}', values: "4x8" }
+      - { series: 'muster_shard_group_stopped{job="muster", instance="a", group="stopped"}', values: "1x8" }
+      - { series: 'muster_shard_group_shards{job="muster", instance="a", group="crashed", state="unowned"}', values: "4x8" }
+      - { series: 'muster_shard_group_stopped{job="muster", instance="a", group="crashed"}', values: "0x8" }
+    promql_expr_test:
+      - expr: count by (alertname, group) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="MusterShardsUnowned", group="crashed"}', value: 1 }
+
+  - name: failing shards raise an alert only if the failures repeat
+    interval: 15s
+    input_series:
+      - { series: 'muster_shard_group_failing_shards{job="muster", instance="a", group="loop"}', values: "0 1x20" }
+      - { series: 'muster_shard_failures_total{job="muster", instance="b", group="loop", reason="error"}', values: "0+1x21" }
+      - { series: 'muster_shard_group_failing_shards{job="muster", instance="a", group="once"}', values: "0 4x20" }
+      - { series: 'muster_shard_failures_total{job="muster", instance="b", group="once", reason="error"}', values: "0 4x20" }
+    promql_expr_test:
+      - expr: count by (alertname, group) (max_over_time(ALERTS{alertstate="firing"}[5m]))
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="MusterShardsFailing", group="loop"}', value: 1 }
+
+  - name: a service or a lock raises one alert if it stays down or vacant, also in a crash loop
+    interval: 15s
+    input_series:
+      - { series: 'muster_service_down{job="muster", instance="a", service="down"}', values: "1x12" }
+      - { series: 'muster_service_down{job="muster", instance="b", service="down"}', values: "1x12" }
+      - { series: 'muster_service_down{job="muster", instance="a", service="loop"}', values: "1 1 stale 1 1 stale 1 1 stale 1 1" }
+      - { series: 'muster_service_down{job="muster", instance="a", service="brief"}', values: "1 1 1 stale" }
+      - { series: 'muster_lock_vacant_waiters{job="muster", instance="a", lock="stuck"}', values: "2x12" }
+      - { series: 'muster_lock_vacant_waiters{job="muster", instance="a", lock="failover"}', values: "2 2 stale" }
+    promql_expr_test:
+      - expr: count by (alertname, service, lock) (max_over_time(ALERTS{alertstate="firing"}[3m]))
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="MusterServiceDown", service="down"}', value: 1 }
+          - { labels: '{alertname="MusterServiceDown", service="loop"}', value: 1 }
+          - { labels: '{alertname="MusterLockVacant", lock="stuck"}', value: 1 }
+
+  - name: removing the last dead member ends the alert about its death
+    interval: 15s
+    input_series:
+      - { series: 'muster_events_total{job="removed", instance="a", type="member-dead"}', values: "0 1x8" }
+      - { series: 'muster_members{job="removed", instance="a", state="dead"}', values: "0 1x8" }
+      - { series: 'muster_members_removed{job="removed", instance="a"}', values: "0x3 1x5" }
+      - { series: 'muster_events_total{job="one-of-two", instance="a", type="member-dead"}', values: "0 2x8" }
+      - { series: 'muster_members{job="one-of-two", instance="a", state="dead"}', values: "0 2x8" }
+      - { series: 'muster_members_removed{job="one-of-two", instance="a"}', values: "0x3 1x5" }
+      # One member was removed long ago. Another one dies and returns.
+      - { series: 'muster_events_total{job="returned", instance="a", type="member-dead"}', values: "1 2x8" }
+      - { series: 'muster_members{job="returned", instance="a", state="dead"}', values: "1 2 1x7" }
+      - { series: 'muster_members_removed{job="returned", instance="a"}', values: "1x9" }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="MusterDead", alertstate="firing"})
+        eval_time: 45s
+        exp_samples:
+          - { labels: '{}', value: 3 }
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="MusterDead", job="one-of-two"}', value: 1 }
+          - { labels: '{alertname="MusterDead", job="returned"}', value: 1 }

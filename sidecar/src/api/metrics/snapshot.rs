@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use muster_client::shapes::SHARD_EVENT_TYPES;
-use muster_swim::{Agreement, App, LinkState, Node, ShardStats, Stats, Time};
+use muster_swim::{
+    Agreement, App, CatalogState, LinkState, Name, Node, Quorum, ShardStats, Stats, Time,
+};
 
 use super::process;
 use crate::agent::StoreMetrics;
@@ -13,7 +15,7 @@ use crate::api::listener::{ListenerName, Traffic};
 use crate::api::readiness::why_not_ready;
 use crate::api::shared::Shared;
 use crate::directory::Directory;
-use crate::shapes::{EVENT_TYPES, RESET, STATES};
+use crate::shapes::{EVENT_TYPES, RESET, STATES, is_removed};
 
 #[derive(Debug)]
 pub(super) struct Snapshot {
@@ -24,6 +26,8 @@ pub(super) struct Snapshot {
     pub(super) incarnation: u32,
     /// The number of members in each state.
     pub(super) states: BTreeMap<&'static str, u64>,
+    /// The number of dead members that an operator has removed.
+    pub(super) removed: u64,
     pub(super) agreement: Agreement,
     pub(super) is_coordinator: bool,
     pub(super) fault_tolerance: usize,
@@ -37,6 +41,9 @@ pub(super) struct Snapshot {
     pub(super) apps: usize,
     pub(super) is_draining: bool,
     pub(super) shards: ShardStats,
+    /// The locks that have waiters and no holder, with the number of waiters.
+    pub(super) vacant_locks: Vec<(Name, usize)>,
+    pub(super) services_down: Vec<String>,
     /// Its counters are not part of the snapshot, because other threads update them.
     pub(super) directory: Arc<Directory>,
     pub(super) seeds: usize,
@@ -86,6 +93,7 @@ impl Snapshot {
             subscribers: log.readers(),
             listeners: listeners.into(),
             store: shared.handle.store().cloned(),
+            services_down: services_down(shared.handle.directory(), node, now),
             directory: Arc::clone(shared.handle.directory()),
             start: start.unwrap_or_default(),
             cpu_seconds: process::cpu_seconds(),
@@ -101,12 +109,14 @@ impl Snapshot {
         let me = node.me();
         let agreement = node.agreement(now);
         let mut states: BTreeMap<_, _> = STATES.into_iter().map(|state| (state, 0)).collect();
-        let mut round_trips = Vec::new();
+        let (mut round_trips, mut removed) = (Vec::new(), 0);
         for member in node.members() {
             *states.entry(member.state.as_str()).or_default() += 1;
             round_trips.extend(member.rtt);
+            removed += u64::from(is_removed(&member, node));
         }
         round_trips.sort_unstable();
+        let is_coordinator = agreement.lease_left.is_some();
         Snapshot {
             cluster: node.identity().cluster.to_string(),
             name: me.name.to_string(),
@@ -114,7 +124,8 @@ impl Snapshot {
             instance: me.instance.0,
             incarnation: me.incarnation.0,
             states,
-            is_coordinator: agreement.lease_left.is_some(),
+            removed,
+            is_coordinator,
             fault_tolerance: node.fault_tolerance(now),
             agreement,
             is_ready: false,
@@ -130,6 +141,11 @@ impl Snapshot {
                 .count(),
             is_draining: node.is_draining(),
             shards: node.shard_stats(),
+            vacant_locks: match is_coordinator {
+                true => node.vacant_locks(now),
+                false => Vec::new(),
+            },
+            services_down: Vec::new(),
             directory: Arc::new(Directory::new(0)),
             seeds: node.seeds().len(),
             failing_seeds: node
@@ -163,6 +179,16 @@ impl Snapshot {
         let at = (last as f64 * part).round() as usize;
         self.round_trips.get(at).copied()
     }
+}
+
+/// Empty if this agent cannot tell: it may lack endpoints, or be the one that is cut off.
+fn services_down(directory: &Directory, node: &Node, now: Time) -> Vec<String> {
+    let services = directory.snapshot();
+    if services.state != CatalogState::Complete || node.agreement(now).quorum != Quorum::Held {
+        return Vec::new();
+    }
+    let down = services.services_down();
+    down.into_iter().map(str::to_owned).collect()
 }
 
 fn buddies(node: &Node) -> usize {

@@ -14,6 +14,10 @@ use crate::shapes;
 
 const QUORUMS: [Quorum; 3] = [Quorum::Forming, Quorum::Held, Quorum::Lost];
 
+/// The most services or locks that one metric names. Users choose the names, so there may be
+/// thousands.
+const MAX_NAMED: usize = 32;
+
 macro_rules! metric {
     ($kind:ident $name:literal $help:literal, $read:expr) => {
         metric!(@ $name, $kind, None, $help, $read)
@@ -76,6 +80,11 @@ static TABLE: &[Metric] = &[
         Gauge "muster_members"
         "Members by state, as this agent sees them",
         |s| each("state", s.states.iter().map(|(state, count)| (*state, *count)))
+    ),
+    metric!(
+        Gauge "muster_members_removed"
+        "Dead members that an operator has removed with `muster remove`; muster_members counts them as dead",
+        |s| whole(s.removed)
     ),
     metric!(
         Gauge "muster_view"
@@ -178,6 +187,16 @@ static TABLE: &[Metric] = &[
         |s| whole(flag(s.is_draining))
     ),
     metric!(
+        Gauge "muster_locks_vacant"
+        "Locks that have no holder although a member that is not drained waits for them; 0 except on the coordinator",
+        |s| count(s.vacant_locks.len())
+    ),
+    metric!(
+        Gauge "muster_lock_vacant_waiters"
+        "Waiters of each vacant lock (label `lock`), for the first 32 by name; only the coordinator reports it",
+        |s| each("lock", s.vacant_locks.iter().take(MAX_NAMED).map(|(name, waiters)| (name.as_str(), wide(*waiters))))
+    ),
+    metric!(
         Gauge "muster_shard_workers"
         "Shard workers on this member",
         |s| count(s.shards.workers)
@@ -203,6 +222,11 @@ static TABLE: &[Metric] = &[
         |s| each("group", s.shards.groups.iter().map(|of| (of.name.as_str(), of.failing.into())))
     ),
     metric!(
+        Gauge "muster_shard_group_stopped"
+        "1 for a group whose last worker has stopped gracefully or is drained; only the coordinator reports it",
+        |s| each("group", s.shards.groups.iter().map(|of| (of.name.as_str(), flag(s.shards.stopped_groups.contains(&of.name)))))
+    ),
+    metric!(
         Gauge "muster_services_synchronized"
         "1 once this agent has the cluster's endpoints and answers queries about them",
         |s| whole(flag(s.directory.snapshot().refusal(false).is_none()))
@@ -211,6 +235,16 @@ static TABLE: &[Metric] = &[
         Gauge "muster_services"
         "Services that this agent knows",
         |s| count(s.directory.snapshot().services().count())
+    ),
+    metric!(
+        Gauge "muster_services_down"
+        "Services that have no healthy endpoint because of a failure; 0 while this agent has no quorum",
+        |s| count(s.services_down.len())
+    ),
+    metric!(
+        Gauge "muster_service_down"
+        "1 for each service that is down (label `service`), for the first 32 by name; absent for other services",
+        |s| each("service", s.services_down.iter().take(MAX_NAMED).map(|name| (name.as_str(), 1)))
     ),
     metric!(
         Gauge "muster_endpoints"
@@ -289,7 +323,7 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Gauge "muster_events_kept" in Bytes
-        "Size of the buffered events",
+        "Size of the buffered events, of which the older ones are compressed",
         |s| count(s.kept_event_bytes)
     ),
     metric!(

@@ -208,3 +208,25 @@ fn metrics_agree_with_the_status() {
         assert!(found["process_open_fds"] < found["process_max_fds"]);
     });
 }
+
+#[test]
+fn only_the_first_services_and_locks_are_named_and_all_are_counted() {
+    let world = World::new(100);
+    let shared = Shared::new(world.handle.clone(), world.access.clone());
+    let mut snapshot = Snapshot::take(&shared);
+    snapshot.services_down = (0..100).map(|number| format!("n{number}")).collect();
+    let lock = |name: &String| (muster_swim::Name::new(name).expect("a valid name"), 2);
+    snapshot.vacant_locks = snapshot.services_down.iter().map(lock).collect();
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(snapshot));
+    let mut page = String::new();
+    prometheus_text::encode(&mut page, &registry).expect("writing to a string cannot fail");
+    let found = samples(&page);
+    assert_eq!(found["muster_services_down"], 100.0);
+    assert_eq!(found["muster_locks_vacant"], 100.0);
+    assert_eq!(found["muster_service_down{service=\"n0\"}"], 1.0);
+    assert_eq!(found["muster_lock_vacant_waiters{lock=\"n0\"}"], 2.0);
+    for family in ["muster_service_down{", "muster_lock_vacant_waiters{"] {
+        assert_eq!(page.matches(family).count(), 32, "{family}");
+    }
+}

@@ -200,3 +200,30 @@ fn longest_lock_lease(lease: Duration) -> Duration {
     )
     .longest()
 }
+
+#[test]
+fn a_lock_is_vacant_while_its_waiters_do_not_get_it() {
+    let other = Requester {
+        name: name("m4"),
+        ..requester()
+    };
+    for is_drained in [false, true] {
+        let mut coordinator = Coordinator::new();
+        let vacant = |of: &Coordinator| of.locks.vacant(of.now);
+        held(&coordinator.want(requester())).expect("it is free");
+        let (from, wants) = (other.clone(), vec![want()]);
+        coordinator.ask(match is_drained {
+            true => Request::WantDrained { from, wants },
+            false => Request::Want { from, wants },
+        });
+        assert_eq!(vacant(&coordinator), [], "it is held");
+        let table = coordinator.locks.table.as_mut().expect("it leads");
+        table.end(&name("broker"), LostCause::Taken, coordinator.now);
+        assert_eq!(vacant(&coordinator), [], "it is changing hands");
+        coordinator.now += Duration::from_secs(1);
+        let expected = Vec::from_iter((!is_drained).then(|| (name("broker"), 1)));
+        assert_eq!(vacant(&coordinator), expected);
+        coordinator.now += Duration::from_secs(600);
+        assert_eq!(vacant(&coordinator), [], "its waiter is gone");
+    }
+}
