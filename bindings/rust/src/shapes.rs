@@ -215,7 +215,8 @@ pub struct Status<S = Counters> {
     /// The coordinator's name, or `None` if there is none.
     pub coordinator: Option<String>,
     /// `held` while a majority of the voters is known to be working. It is `forming` before the
-    /// cluster has formed, and `lost` while no decisions can be made.
+    /// cluster has formed, and for a few seconds while a starting agent looks for the voters. It is
+    /// `lost` while no decisions can be made.
     #[cfg_attr(feature = "schema", schemars(extend("enum" = ["forming", "held", "lost"])))]
     pub quorum: Word,
     /// Whether this member is a `voter` or `non-voting`.
@@ -348,6 +349,10 @@ pub struct StatusReport<S = Counters> {
     /// members that have another one. The texts are for humans.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tolerance_warnings: Vec<String>,
+    /// The names of the dead members that an operator has removed with `muster remove`, sorted.
+    /// They are still listed as `dead`, but are not expected back. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removed: Vec<String>,
 }
 
 impl<S> From<Status<S>> for StatusReport<S> {
@@ -365,6 +370,7 @@ impl<S> From<Status<S>> for StatusReport<S> {
             access: None,
             read_restricted: false,
             tolerance_warnings: Vec::new(),
+            removed: Vec::new(),
         }
     }
 }
