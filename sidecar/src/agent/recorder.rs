@@ -67,6 +67,11 @@ impl Recorder {
         Some(self.file.take()?.finish(&self.store))
     }
 
+    /// When this member was first admitted. Until then, it replays or fetches earlier decisions.
+    pub(super) fn admitted(&self) -> Option<Time> {
+        self.admitted
+    }
+
     pub(super) fn is_stored(&self) -> bool {
         self.file.as_ref().is_some_and(HistoryFile::is_current)
     }
@@ -105,10 +110,14 @@ impl Recorder {
             let gap = settings.period.as_millis() / (2 * settings.rings as u128 + 2);
             record.unnoticed_ms = gap.try_into().ok();
         }
-        if let EventKind::Dead { .. } = event.kind {
+        let is_death = matches!(event.kind, EventKind::Dead { .. });
+        let is_agreed =
+            record.kind == "member-degraded" || record.cause.as_deref() == Some("verdict");
+        if is_death || is_agreed {
             let files = node.case_files(event.member.name.as_str());
             let mut files = files.iter();
-            let file = files.find(|file| file.removed && file.instance == event.member.instance);
+            let file = files
+                .find(|file| file.removed == is_death && file.instance == event.member.instance);
             record.evidence = file.map(|file| Box::new(shapes::case(file, clock)));
             let mut testimonies = record.evidence.iter().flat_map(|case| &case.testimonies);
             record.silence = testimonies

@@ -267,12 +267,6 @@ impl Store {
         all.iter().map(|entry| Arc::clone(&entry.line)).collect()
     }
 
-    /// The deaths and other decisions, oldest first.
-    pub(crate) fn decisions(&self) -> impl Iterator<Item = &str> {
-        let entries = self.classes[Class::Decisions as usize].iter();
-        entries.map(|entry| &*entry.line)
-    }
-
     /// The lines for an agent with this coverage that were added after number `after`, within
     /// `room` bytes. Also returns the number to continue from, and whether there are more.
     pub(crate) fn export(

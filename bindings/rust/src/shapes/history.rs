@@ -38,7 +38,9 @@ pub struct History {
     pub incidents: Vec<Incident>,
 }
 
-/// A period about which nothing is known; see the example of [`History`].
+/// A period about which nothing is known.
+///
+/// See the example of [`History`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[non_exhaustive]
@@ -94,7 +96,9 @@ pub struct Incident {
     pub records: Vec<HistoryRecord>,
 }
 
-/// A piece of an incident's summary; see the example of [`History`].
+/// A piece of an incident's summary.
+///
+/// See the example of [`History`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[non_exhaustive]
@@ -106,7 +110,9 @@ pub struct SummaryPart {
     pub link: Option<Word>,
 }
 
-/// A period in which a member was not alive; see the example of [`History`].
+/// A period in which a member was not alive.
+///
+/// See the example of [`History`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[non_exhaustive]

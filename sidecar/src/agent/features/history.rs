@@ -268,30 +268,40 @@ impl Handle {
         member
     }
 
-    /// Adds the stored evidence for the verdicts on a member to what the node has.
+    /// Completes the evidence against a member with the stored cases, which have their real times.
     pub(crate) fn with_stored_cases(
         &self,
         name: &str,
         known: Option<Evidence>,
     ) -> Option<Evidence> {
         let (recorder, field) = (self.recorder(), format!("\"member\":{}", to_json(&name)));
-        let lines = recorder.store.decisions().filter(|of| of.contains(&field));
+        let lines = recorder.store.lines();
+        let lines = lines.iter().rev().filter(|of| of.contains(&field));
         let records = lines.filter_map(|line| serde_json::from_str::<Record>(line).ok());
-        let stored: Vec<Case> = records.filter_map(|of| Some(*of.evidence?)).collect();
-        if stored.is_empty() {
-            return known;
-        }
-        let mut evidence = known.unwrap_or_else(|| Evidence {
+        let mut cases: Vec<Case> = records
+            .filter_map(|of| Some(*of.evidence?))
+            .take(CASES)
+            .collect();
+        let (suspicion, hearing, recent) = known
+            .map(|of| (of.suspicion, of.hearing, of.cases))
+            .unwrap_or_default();
+        // A case that was replayed at startup has the time of that start.
+        let admitted = recorder
+            .admitted()
+            .map(|at| shapes::rfc3339(self.clock().wall(at)));
+        cases.extend(
+            recent
+                .into_iter()
+                .filter(|of| admitted.as_ref().is_some_and(|at| of.at >= *at)),
+        );
+        cases.sort_by_key(|case| std::cmp::Reverse((case.instance, case.view)));
+        cases.dedup_by_key(|case| (case.instance, case.view));
+        let is_any = suspicion.is_some() || hearing.is_some() || !cases.is_empty();
+        is_any.then(|| Evidence {
             name: name.to_owned(),
-            suspicion: None,
-            hearing: None,
-            cases: Vec::new(),
-        });
-        // The stored copy has the time at which the verdict was first received.
-        let is_stored = |case: &Case| stored.iter().any(|of| of.instance == case.instance);
-        evidence.cases.retain(|of| !(of.removed && is_stored(of)));
-        evidence.cases.extend(stored.into_iter().rev().take(CASES));
-        evidence.cases.sort_by(|one, other| other.at.cmp(&one.at));
-        Some(evidence)
+            suspicion,
+            hearing,
+            cases,
+        })
     }
 }
