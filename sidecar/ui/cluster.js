@@ -8,6 +8,9 @@ import { compareNames } from "./format.js";
 /** Member states, the most serious first. */
 export const STATES = ["dead", "unreachable", "suspect", "degraded", "alive", "left"];
 
+/** For this long after it has joined, an agent learns of states that began earlier. */
+const CATCH_UP_MS = 2000;
+
 export const cluster = {
   /** @type {"connecting" | "live" | "broken"} */
   connection: "connecting",
@@ -15,6 +18,8 @@ export const cluster = {
   failure: "",
   /** When the data was last known to be current, or 0 if there is no data. */
   confirmedAt: 0,
+  /** When the agent started. */
+  startedAt: 0,
   /** @type {Status | null} */
   status: null,
   /** @type {Map<string, Member>} */
@@ -46,18 +51,50 @@ export function sortedMembers() {
 }
 
 /**
+ * Whether an operator has removed a member, which is then no reason for a warning.
+ * @param {string} name
+ */
+export function isRemoved(name) {
+  return cluster.status?.removed?.includes(name) ?? false;
+}
+
+/**
+ * A member's state, or `removed`.
+ * @param {Member} member
+ */
+export function stateOf({ name, state }) {
+  return state === "dead" && isRemoved(name) ? "removed" : state;
+}
+
+/**
  * Counts members by state.
  * @param {Iterable<Member>} members
  */
-export function countStates(members) {
+export function countStates(members, keyOf = stateOf) {
   const counts = new Map(STATES.map((state) => [state, 0]));
-  for (const { state } of members) counts.set(state, (counts.get(state) ?? 0) + 1);
+  for (const member of members) {
+    const state = keyOf(member);
+    counts.set(state, (counts.get(state) ?? 0) + 1);
+  }
   return counts;
 }
 
 /** @param {Member} member */
 export function hasProblem(member) {
-  return member.state !== "alive" && member.state !== "left";
+  return !["alive", "left", "removed"].includes(stateOf(member));
+}
+
+/**
+ * Whether a member's `since` is only the time at which this agent joined and found it in its state.
+ * @param {Member} member
+ */
+export function wasFound({ instance, since, verdict, view }) {
+  const { status, members, startedAt } = cluster;
+  const self = members.get(status?.name ?? "");
+  const isEarlier = Date.parse(since) < startedAt - CATCH_UP_MS;
+  if (!self || instance >= self.instance || isEarlier) return false;
+  if (verdict === "dead" || verdict === "left") return self.verdict !== "up" || view <= self.view;
+  return Date.parse(since) < Math.max(startedAt, Date.parse(self.since)) + CATCH_UP_MS;
 }
 
 /** The latest time about which the page knows anything. */

@@ -1,15 +1,14 @@
 // Keeps `cluster` current: follows the event stream, polls the status, and reconnects.
 
-/** @import { Members, Reset, Status, StreamEvent } from "./types.js" */
+/** @import { Members, Status, StreamEvent } from "./types.js" */
 
 import { getJson, sleep, toApiError } from "./api.js";
-import { loadBacklog } from "./backlog.js";
 import { now } from "./clock.js";
 import { cluster, countStates, replaceMembers, updateMember } from "./cluster.js";
-import { append, eventLog, recordGap, toEntry } from "./event-log.js";
 import { redraw } from "./redraw.js";
 import { refresh } from "./resources.js";
-import { parseCursor, readEvents } from "./stream.js";
+import { recordRelease } from "./shard-owners.js";
+import { readEvents } from "./stream.js";
 
 const POLL_MS = 1000;
 const MIN_POLL_MS = 200;
@@ -22,10 +21,6 @@ const HIDDEN_MS = 30_000;
 /** After this many polls that contradict the member list, the list is loaded again. */
 const MAX_MISMATCHES = 3;
 
-/** The position of the live stream. */
-let cursor = "";
-/** The position at which the live stream of this run of the agent began. */
-let firstCursor = "";
 let lastEventAt = 0;
 
 /** Stays connected for as long as the page is open. */
@@ -59,62 +54,40 @@ function visibilityChange() {
 async function follow(signal) {
   /** @type {Status} */
   const status = await getJson("status", signal, STATUS_TIMEOUT_MS);
-  const startedAt = now() - status.uptime_ms;
   /** @type {Members} */
   const list = await getJson("members", signal, MEMBERS_TIMEOUT_MS);
-  const listed = parseCursor(list.cursor);
-  if (listed.origin !== parseCursor(cursor).origin) {
-    if (cursor) recordGap(Math.min(cluster.confirmedAt, startedAt), "restart");
-    cursor = firstCursor = list.cursor;
-    Object.assign(eventLog, { backlog: "loading", since: now() });
-  }
   replaceMembers(list.members);
-  Object.assign(cluster, { status, confirmedAt: now() });
+  Object.assign(cluster, { status, confirmedAt: now(), startedAt: now() - status.uptime_ms });
 
   const onOpen = () => {
     cluster.connection = "live";
-    void loadBacklog(firstCursor, startedAt, signal);
     refresh("");
     redraw();
   };
   /** @param {import("./stream.js").Message} message */
-  const onMessage = ({ id, event, data }) => {
-    if (event === "reset") return applyReset(JSON.parse(data));
-    if (data) applyEvent(JSON.parse(data), listed.sequence);
-    cursor = id || cursor;
+  const onMessage = ({ event, data }) => {
+    // Events were missed.
+    if (event === "reset") return false;
+    if (data) applyEvent(JSON.parse(data));
     return true;
   };
-  await Promise.race([readEvents(cursor, signal, onMessage, onOpen), pollStatus(signal)]);
+  await Promise.race([readEvents(list.cursor, signal, onMessage, onOpen), pollStatus(signal)]);
 }
 
-/**
- * @param {StreamEvent} event
- * @param {number} listed The sequence number of the last event that the member list includes.
- */
-function applyEvent(event, listed) {
-  append(toEntry(event));
+/** @param {StreamEvent} event */
+function applyEvent(event) {
   lastEventAt = performance.now();
+  refresh("history");
+  if (event.type === "shard-free") recordRelease(event);
   if (event.lock !== undefined) refresh("locks");
   else if (event.group !== undefined) refresh("shards");
   else {
-    if (parseCursor(event.cursor).sequence > listed) updateMember(event.member);
+    updateMember(event.member);
     refresh("services");
     refresh(`members/${encodeURIComponent(event.member.name)}`);
   }
+  if (event.type === "quorum-regained") refresh("");
   redraw();
-}
-
-/**
- * Returns whether the stream can continue, which it cannot after a restart of the agent.
- * @param {Reset} reset
- */
-function applyReset(reset) {
-  replaceMembers(reset.members);
-  redraw();
-  if (parseCursor(reset.cursor).origin !== parseCursor(cursor).origin) return false;
-  recordGap(Date.parse(reset.time), "overflow");
-  cursor = reset.cursor;
-  return true;
 }
 
 /**
@@ -133,7 +106,7 @@ async function pollStatus(signal) {
     polledAt = performance.now();
     /** @type {Status} */
     const status = await getJson("status", signal, STATUS_TIMEOUT_MS);
-    const counts = [...countStates(cluster.members.values())];
+    const counts = [...countStates(cluster.members.values(), ({ state }) => state)];
     const matches = counts.every(([state, count]) => count === (status.members[state] ?? 0));
     mismatches = matches || lastEventAt > polledAt - POLL_MS ? 0 : mismatches + 1;
     Object.assign(cluster, { status, confirmedAt: now() });

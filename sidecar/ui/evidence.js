@@ -6,7 +6,6 @@
 
 import { unique } from "./collections.js";
 import { h } from "./dom.js";
-import { eventLog } from "./event-log.js";
 import { age, timeOfDay } from "./format.js";
 import { resource } from "./resources.js";
 import { table } from "./table.js";
@@ -55,8 +54,6 @@ const STALLED = [
  */
 export function evidenceCard(name, member, status) {
   const isCalm = member?.state === "alive" || member?.state === "left";
-  if (isCalm && eventLog.backlog === "loading") return card("Evidence", {}, note("Loading…"));
-  if (isCalm && hasCleanRecord(name)) return card("Evidence", {}, note(whyNoCase(member, status)));
   const path = `members/${encodeURIComponent(name)}/evidence`;
   /** @type {Resource<Evidence>} */
   const evidence = resource(path, isCalm ? 30_000 : 1000);
@@ -72,19 +69,6 @@ export function evidenceCard(name, member, status) {
     ];
   };
   return card("Evidence", {}, isEmpty ? draw({ cases: [] }) : loaded(evidence, draw));
-}
-
-/**
- * Whether the agent's whole history is known, and has no decision against the member. A request
- * for evidence would then only return 404.
- * @param {string} name
- */
-function hasCleanRecord(name) {
-  const decisions = ["member-dead", "member-degraded", "self-removed"];
-  const isDecided = eventLog.entries.some((entry) => {
-    return entry.name === name && decisions.includes(entry.type);
-  });
-  return eventLog.backlog === "complete" && !isDecided;
 }
 
 /**
@@ -146,7 +130,7 @@ function decidedCase({ removed, view, at, reason, asked_at, took_ms, instance, t
   const last = [timeOfDay(at, "milliseconds"), `${took_ms} ms`, "coordinator", verdict, ""];
   const took = [
     `The coordinator decided ${took_ms} ms after the first report. `,
-    `"Verdict after" in the events counts from this agent's first suspicion, so it can be longer.`,
+    "The timeline counts from the first suspicion, so its time can be longer.",
   ];
   return h(
     "div",

@@ -107,6 +107,14 @@ export function ranges(numbers) {
 }
 
 /**
+ * The health of a running app, or else `starting` or `draining`, which are no failures.
+ * @param {import("./types.js").App} app
+ */
+export function appHealth({ health = "passing", note = "" }) {
+  return health === "failing" && (note === "starting" || note === "draining") ? note : health;
+}
+
+/**
  * How an app ended.
  * @param {string | undefined} cause
  * @param {import("./types.js").Exit} exit
@@ -115,6 +123,6 @@ export function appEnding(cause, exit) {
   if (cause === "exited") return `exited with status ${exit.status}`;
   if (cause === "signalled") return `was killed by ${exit.signal}`;
   if (cause === "detached") return "detached";
-  if (cause === "lost") return "disconnected";
+  if (cause === "lost") return "vanished without an exit status";
   return cause?.startsWith("member-") ? "went down with its member" : "stopped";
 }

@@ -3,7 +3,12 @@
 /** @import { Status } from "./types.js" */
 
 import { cluster, countStates, isExcluded, STATES } from "./cluster.js";
-import { number, plural } from "./format.js";
+import { groupBy } from "./collections.js";
+import { appHealth, number, plural } from "./format.js";
+import { findProblems } from "./problems.js";
+
+/** The most conditions in the headline. */
+const MAX_PARTS = 4;
 
 /**
  * `state` selects the icon and the colour.
@@ -13,8 +18,9 @@ import { number, plural } from "./format.js";
 export function health(status) {
   const counts = countStates(cluster.members.values());
   const count = (/** @type {string} */ state) => counts.get(state) ?? 0;
-  const total = cluster.members.size - count("left");
-  const problems = STATES.slice(0, STATES.indexOf("alive")).filter(count);
+  const { problems, isLoading, error } = findProblems();
+  const total = cluster.members.size - count("left") - count("removed");
+  const states = STATES.slice(0, STATES.indexOf("alive")).filter(count);
   const alive = `${number(count("alive"))} of ${plural(total, "member")} alive`;
   /** @type {(state: string, title: string, detail: string) => ReturnType<typeof health>} */
   const answer = (state, title, detail) => ({ state, title, detail });
@@ -31,12 +37,17 @@ export function health(status) {
   if (status.quorum !== "held") {
     return answer("unknown", "Cluster is forming", `${alive}. There is no coordinator yet.`);
   }
-  if (problems.length > 0) {
-    const parts = problems.map((state, index) => {
+  if (states.length > 0 || problems.length > 0) {
+    const parts = states.map((state, index) => {
       return `${index === 0 ? plural(count(state), "member") : number(count(state))} ${state}`;
     });
+    for (const group of groupBy(problems, ({ noun, condition }) => noun + condition).values()) {
+      const sum = group.reduce((sum, problem) => sum + problem.count, 0);
+      parts.push(`${plural(sum, group[0].noun)} ${group[0].condition}`);
+    }
+    const title = parts.slice(0, MAX_PARTS).join(", ") + (parts.length > MAX_PARTS ? ", …" : "");
     const detail = `The cluster has a quorum and keeps making decisions. ${alive}.`;
-    return answer("suspect", parts.join(", "), detail);
+    return answer(problems.length > 0 ? "dead" : "suspect", title, detail);
   }
   if (status.conflict || status.memory_failed) {
     return answer("suspect", "Cluster needs attention", `${alive}.`);
@@ -44,8 +55,24 @@ export function health(status) {
   if ((status.fault_tolerance ?? Infinity) < fullTolerance(status)) {
     return answer("suspect", "Fault tolerance is reduced", `A voter is not working. ${alive}.`);
   }
+  const failing = failingMembers().length;
+  if (failing > 0) {
+    return answer("suspect", `An app is failing on ${plural(failing, "member")}`, `${alive}.`);
+  }
+  if (isLoading) return answer("loading", "Checking services, locks and shards…", `${alive}.`);
+  if (error) {
+    const detail = `${alive}, but services, locks or shards could not be checked.`;
+    return answer("unknown", "Cluster state partly unknown", detail);
+  }
   const all = total === 1 ? "Its only member is" : `All ${number(total)} members are`;
   return answer("alive", "Cluster is healthy", `${all} alive.`);
+}
+
+/** The members on which a running app is failing. */
+export function failingMembers() {
+  return [...cluster.members.values()].filter(({ apps }) => {
+    return Object.values(apps).some((app) => appHealth(app) === "failing");
+  });
 }
 
 /**

@@ -31,12 +31,16 @@ for (const [name, [tone, d]] of Object.entries(ICONS)) {
   VIEWS.set(name, h("svg", props, h("path", { d })));
 }
 
-/** Health values share the icons of member states. */
+/** Health values and other states share the icons of member states. */
 const ALIASES = new Map([
   ["passing", "alive"],
   ["warning", "suspect"],
   ["failing", "dead"],
   ["down", "left"],
+  ["removed", "left"],
+  ["unlisted", "left"],
+  ["starting", "left"],
+  ["draining", "left"],
 ]);
 
 /** @param {string} name An icon, a member state or a health value. */

@@ -1,92 +1,155 @@
 // A list of incidents, one line each, with their effects below them.
 
-/** @import { Incident } from "./incidents.js" */
-/** @import { Resource } from "./resources.js" */
-/** @import { Evidence } from "./types.js" */
+/** @import { Incident } from "./types.js" */
 
-import { unique } from "./collections.js";
+import { groupBy, unique } from "./collections.js";
 import { h } from "./dom.js";
 import { age, dayAndTime, number } from "./format.js";
+import { history } from "./history.js";
 import { icon, toneOf } from "./icons.js";
-import { describe, nameList, namesOf } from "./incident-text.js";
-import { resource } from "./resources.js";
+import { toleranceShare } from "./outages.js";
 import { href } from "./route.js";
-import { joined, time } from "./widgets.js";
+import { card, joined, nameLink, nameList, serviceLink, text, time } from "./widgets.js";
+
+/** @typedef {{ incident: Incident, effects: Incident[] }} Line */
 
 const MAX_EFFECTS = 4;
-/** Bounds on the requests for evidence: for so many incidents, and so many members of each. */
-const MAX_LOOKUPS = 8;
-const MAX_SAMPLE = 3;
-/** A case belongs to a verdict if their times differ by less than this. */
-const SAME_VERDICT_MS = 2000;
+const RECENT = 5;
 
-/** @param {Incident[]} incidents */
-export function incidentList(incidents) {
-  const items = incidents.map((incident, index) => {
-    const silence = incident.type === "dead" ? silenceOf(incident, index < MAX_LOOKUPS) : "";
-    const [state, ...sentence] = describe(incident, silence);
-    const { first, effects, kind } = incident;
-    const names = namesOf(incident);
+/** The icons of the types of failure that are no mere warning. */
+const FAILURE_ICONS = new Map([
+  ["dead", "dead"],
+  ["quorum-lost", "dead"],
+  ["self-removed", "dead"],
+  ["crash-loop", "dead"],
+  ["app-down", "dead"],
+  ["lock-failed", "dead"],
+  ["removed", "left"],
+  ["restarted", "back"],
+  ["degraded", "degraded"],
+  ["unreachable", "unreachable"],
+]);
+
+/** The icons of routine changes, by type or else by kind. */
+const ROUTINE_ICONS = new Map([
+  ["left", "left"],
+  ["tags", "tag"],
+  ["members", "joined"],
+  ["coordinator", "coordinator"],
+  ["locks", "lock"],
+  ["shards", "shard"],
+]);
+
+/** The view of each kind of name in a summary. */
+const VIEWS = new Map([
+  ["member", "members"],
+  ["lock", "locks"],
+  ["group", "shards"],
+]);
+
+/**
+ * Puts each incident below its cause, if the list has that.
+ * @param {Incident[]} incidents Newest first.
+ * @returns {Line[]}
+ */
+export function toLines(incidents) {
+  const ids = new Set(incidents.map(({ id }) => id));
+  const byCause = groupBy(incidents, ({ cause = "" }) => (ids.has(cause) ? cause : ""));
+  /** @type {(incident: Incident) => Incident[]} */
+  const effectsOf = ({ id }) => {
+    return [...(byCause.get(id) ?? [])].reverse().flatMap((each) => [each, ...effectsOf(each)]);
+  };
+  return (byCause.get("") ?? []).map((incident) => ({ incident, effects: effectsOf(incident) }));
+}
+
+/**
+ * The latest incidents and moves of a lock or of shards.
+ * @param {Record<string, string>} filter
+ * @param {"locks" | "shards"} kind
+ */
+export function historyCards(filter, kind) {
+  const failed = history({ ...filter, limit: "200" }).data?.incidents ?? [];
+  const latest = history({ ...filter, routine: "true", limit: "200" }).data?.incidents ?? [];
+  const incidents = toLines(failed).filter(({ incident, effects }) => {
+    return incident.failure && [incident, ...effects].some((each) => each.kind === kind);
+  });
+  const moves = toLines(latest.filter((each) => each.kind === kind && !each.failure));
+  return [
+    incidents.length > 0 && card("Incidents", {}, incidentList(incidents.slice(0, RECENT))),
+    moves.length > 0 && card("Recent moves", {}, incidentList(moves.slice(0, RECENT))),
+  ];
+}
+
+/** @param {Line[]} lines */
+export function incidentList(lines) {
+  const items = lines.map((line) => {
+    const { incident, effects } = line;
+    const { id, start, type, kind, failure } = incident;
+    const state = failure
+      ? (FAILURE_ICONS.get(type) ?? "suspect")
+      : (ROUTINE_ICONS.get(type) ?? ROUTINE_ICONS.get(kind) ?? "app");
     const details = [
-      names.length > 1 && kind !== "shards" && nameList(names),
-      ...effects.slice(0, MAX_EFFECTS).map(describeEffect),
+      toleranceShare(incident),
+      witnesses(incident),
+      lostServices(incident),
+      ...effects.slice(0, MAX_EFFECTS).map(sentence),
       effects.length > MAX_EFFECTS && `${number(effects.length - MAX_EFFECTS)} more changes`,
     ].filter(Boolean);
-    const zoom = { href: zoomHref(incident), "aria-label": `Zoom to ${dayAndTime(first.at)}` };
+    const zoom = { href: zoomHref(line), "aria-label": `Zoom to ${dayAndTime(start)}` };
     return h(
       "li",
-      { key: first.id, class: kind === "failures" && state === "dead" && "major" },
+      { key: id, class: state === "dead" && "major" },
       h("span", { class: `emblem ${toneOf(state)}` }, icon(state)),
       h(
         "div",
         {},
-        h("p", { class: "line" }, time(first.at, "minutes"), ", ", sentence),
+        h("p", { class: "line" }, time(start), ", ", sentence(incident)),
         details.length > 0 && h("p", { class: "detail" }, joined(details, " · ")),
       ),
-      h("span", { class: "age" }, `${age(first.at)} ago`),
+      h("span", { class: "age" }, `${age(start)} ago`),
       h("a", { ...zoom, class: "zoom" }, "Zoom"),
     );
   });
   return h("ol", { class: "incidents" }, items);
 }
 
-/** @param {Incident} effect */
-function describeEffect(effect) {
-  const names = effect.episodes.length > 1 ? namesOf(effect) : [];
-  return [describe(effect).slice(1), names.length > 1 && [" (", nameList(names), ")"]];
+/**
+ * The agent's summary, with links.
+ * @param {Incident} incident
+ */
+export function sentence({ parts }) {
+  return parts.map(({ text: value, link = "" }) => {
+    const view = VIEWS.get(link);
+    if (view) return nameLink(view, value);
+    return link === "service" ? serviceLink(value) : text(value);
+  });
+}
+
+/** @param {Incident} incident */
+function witnesses({ records }) {
+  const reports = records.flatMap(({ evidence }) => evidence?.testimonies ?? []);
+  const names = unique(reports.flatMap(({ finding, by }) => (finding === "unreached" ? by : [])));
+  return names.length > 0 && ["reported by ", nameList(names)];
+}
+
+/** @param {Incident} incident */
+function lostServices({ kind, records }) {
+  const ended = kind === "failures" ? records.filter(({ type }) => type === "app-down") : [];
+  const names = unique(ended.flatMap(({ service }) => service ?? []));
+  return names.length > 0 && ["endpoints of ", nameList(names, serviceLink), " went down"];
 }
 
 /**
  * The timeline around an incident.
- * @param {Incident} incident
+ * @param {Line} line
  */
-function zoomHref({ first, last, episodes, effects }) {
-  const times = [
-    ...episodes.map(({ verdict, end }) => verdict?.at ?? end ?? last),
-    ...effects.map((effect) => effect.last),
-  ];
-  const end = times.reduce((a, b) => Math.max(a, b), last);
-  const margin = Math.max(2000, (end - first.at) / 2);
-  const [from, to] = [new Date(first.at - margin), new Date(end + margin)];
+function zoomHref({ incident, effects }) {
+  // A member can return days after its verdict.
+  const records = [incident, ...effects].flatMap((each) => each.records);
+  const times = records.filter(({ type }) => type !== "member-up").map(({ time }) => time);
+  const start = Date.parse(incident.start);
+  const end = times.reduce((latest, time) => Math.max(latest, Date.parse(time)), start);
+  const margin = Math.max(2000, (end - start) / 2);
+  const [from, to] = [new Date(start - margin), new Date(end + margin)];
   return href("timeline", "", { from: from.toISOString(), to: to.toISOString() });
-}
-
-/**
- * How the probes of the members failed, if it is the same for all. Events only have this if the
- * agent probed the member itself; otherwise it is in the evidence.
- * @param {Incident} incident
- * @param {boolean} mayRequest
- */
-function silenceOf({ episodes }, mayRequest) {
-  const found = episodes.map(({ first, verdict = first, silence }, index) => {
-    if (!mayRequest || index >= MAX_SAMPLE) return silence;
-    /** @type {Resource<Evidence>} */
-    const evidence = resource(`members/${encodeURIComponent(first.name)}/evidence`, 60_000);
-    const decided = evidence.data?.cases.find(({ at, removed }) => {
-      return removed && Math.abs(Date.parse(at) - verdict.at) < SAME_VERDICT_MS;
-    });
-    return decided?.testimonies.filter((report) => report.silence).at(-1)?.silence ?? silence;
-  });
-  const kinds = unique(found.filter(Boolean));
-  return kinds.length === 1 ? kinds[0] : undefined;
 }

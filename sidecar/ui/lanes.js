@@ -1,20 +1,19 @@
 // One lane for each member that had an event, on a common time axis.
 
-/** @import { Incident } from "./incidents.js" */
-/** @import { Entry } from "./types.js" */
+/** @import { History, HistoryRecord, Incident } from "./types.js" */
 
 import { knownUntil } from "./cluster.js";
 import { limited } from "./controls.js";
 import { h } from "./dom.js";
-import { eventLog } from "./event-log.js";
 import { compareNames, day, dayAndTime, plural, printable, timeOfDay } from "./format.js";
 import { icon } from "./icons.js";
 import { card, memberLink, quiet, text } from "./widgets.js";
 
 /**
+ * @typedef {{ member: string, zone?: string }} Subject
  * @typedef {{ state: string, from: number, to: number }} Bar
  * @typedef {{ icon: string, label: string, at: number }} Mark
- * @typedef {{ name: string, zone: string | null, rank: number, bars: Bar[], marks: Mark[] }} Lane
+ * @typedef {{ name: string, zone?: string, rank: number, bars: Bar[], marks: Mark[] }} Lane
  */
 
 const INITIAL_LANES = 24;
@@ -30,11 +29,15 @@ const TICK_STEPS_S = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 1
 /** The icon and the label of each event that is drawn as a mark. */
 const MARKS = new Map([
   ["member-up", ["joined", "joined"]],
+  ["member-reachable", ["back", "back"]],
+  ["member-dead", ["dead", "declared dead"]],
+  ["agent-started", ["joined", "its agent started"]],
   ["coordinator-changed", ["coordinator", "became the coordinator"]],
   ["lock-held", ["lock", "acquired a lock"]],
   ["lock-free", ["lock", "no longer holds a lock"]],
   ["shard-owned", ["shard", "acquired shards"]],
   ["shard-free", ["shard", "no longer owns shards"]],
+  ["shard-failed", ["suspect", "the work on a shard failed"]],
   ["quorum-lost", ["unreachable", "lost the quorum"]],
   ["quorum-regained", ["back", "regained the quorum"]],
   ["self-removed", ["dead", "was removed"]],
@@ -45,9 +48,17 @@ const MARKS = new Map([
   ["app-health", ["app", "app health changed"]],
 ]);
 
+/** The marks that differ if the event is part of a failure. */
+const FAILURE_MARKS = new Map([
+  ["member-up", ["back", "back"]],
+  ["lock-free", ["suspect", "the holder of a lock failed"]],
+  ["app-down", ["suspect", "app crashed"]],
+]);
+
 const LEGEND = new Map([
   ["dead", "declared dead"],
   ["unreachable", "quorum lost"],
+  ["suspect", "work failed"],
   ["back", "back"],
   ["coordinator", "new coordinator"],
   ["lock", "lock moved"],
@@ -58,12 +69,12 @@ const LEGEND = new Map([
 ]);
 
 /**
- * @param {Incident[]} incidents Newest first.
- * @param {(entry: Entry) => boolean} isSelected
+ * @param {History} history
+ * @param {(subject: Subject) => boolean} isSelected
  * @param {number} from
  * @param {number} to
  */
-export function lanes(incidents, isSelected, from, to) {
+export function lanes({ incidents, since, gaps }, isSelected, from, to) {
   const all = collect(incidents, isSelected, from, to);
   const { shown, more } = limited("lanes", all, INITIAL_LANES);
   const position = (/** @type {number} */ at) => (100 * (at - from)) / (to - from);
@@ -71,19 +82,24 @@ export function lanes(incidents, isSelected, from, to) {
   const ticks = axisTicks(from, to).map(({ at, label }) => {
     return h("span", { key: at, style: { left: percent(at) } }, h("span", {}, label));
   });
-  const known = Math.max(from, Math.min(to, eventLog.since, eventLog.entries[0]?.at ?? to));
+  const known = Math.max(from, Math.min(to, Date.parse(since)));
   const style = { "--from": percent(known), "--to": percent(Math.min(to, knownUntil())) };
+  /** @param {Bar} bar */
+  const drawBar = (bar) => {
+    const [start, end] = [Math.max(from, bar.from), Math.min(to, bar.to)];
+    const style = { left: percent(start), width: percent(from + end - start) };
+    return h("span", { class: `bar ${bar.state}`, style, title: barLabel(bar) });
+  };
+  const holes = gaps.map((gap) => {
+    return drawBar({ state: "unrecorded", from: Date.parse(gap.from), to: Date.parse(gap.to) });
+  });
   /** @type {Set<string>} */
   const icons = new Set();
   const rows = shown.map(({ name, zone, bars, marks }) => {
     const groups = mergeMarks(marks, position);
     const offsets = sideBySide(groups.map(({ first }) => position(first.at)));
     const shapes = [
-      bars.slice(0, MAX_BARS).map((bar) => {
-        const [start, end] = [Math.max(from, bar.from), Math.min(to, bar.to)];
-        const style = { left: percent(start), width: percent(from + end - start) };
-        return h("span", { class: `bar ${bar.state}`, style, title: barLabel(bar) });
-      }),
+      bars.slice(0, MAX_BARS).map(drawBar),
       groups.map(({ first, count }, index) => {
         const title = markLabel(first) + (count > 1 ? `, and ${count - 1} more` : "");
         const props = { class: "mark", style: { left: offsets[index] ?? "" }, title };
@@ -108,11 +124,17 @@ export function lanes(incidents, isSelected, from, to) {
       "div",
       { class: "lanes", style },
       h("div", { class: "axis", "aria-hidden": "true" }, ticks),
-      h("ul", {}, rows),
+      h("ul", {}, rows, holes.length > 0 && gapLane(holes)),
     ),
     more,
     legend(shown, icons, ((to - from) * MARK_WIDTH) / 200),
   );
+}
+
+/** @param {import("./dom.js").Content} bars */
+function gapLane(bars) {
+  const name = h("span", { class: "lane-name" }, quiet("No records"));
+  return h("li", {}, name, h("span", { class: "track", "aria-hidden": "true" }, bars));
 }
 
 /** @param {Bar} bar */
@@ -128,45 +150,45 @@ function markLabel({ label, at }) {
 /**
  * Builds the lanes. Members that failed come first, and those that only joined come last.
  * @param {Incident[]} incidents
- * @param {(entry: Entry) => boolean} isSelected
+ * @param {(subject: Subject) => boolean} isSelected
  * @param {number} from
  * @param {number} to
  */
 function collect(incidents, isSelected, from, to) {
   /** @type {Map<string, Lane>} */
   const byName = new Map();
-  /** @type {(entry: Entry, rank: number) => Lane} */
-  const laneOf = ({ name, zone }, rank) => {
+  /** @type {(subject: Subject, rank: number) => Lane} */
+  const laneOf = ({ member: name, zone }, rank) => {
     const lane = byName.get(name) ?? { name, zone, rank, bars: [], marks: [] };
+    lane.zone ??= zone;
     lane.rank = Math.min(lane.rank, rank);
     byName.set(name, lane);
     return lane;
   };
-  /** @type {(entry: Entry, rank: number, mark: Mark) => void} */
-  const addMark = (entry, rank, mark) => {
-    if (mark.at >= from && mark.at <= to) laneOf(entry, rank).marks.push(mark);
-  };
   const until = knownUntil();
-  for (const { type, episodes, entries } of incidents) {
-    for (const { first, phases, verdict, end = until, isBack } of episodes) {
-      if (!isSelected(first) || first.at > to || end < from) continue;
-      const { bars } = laneOf(first, 0);
-      phases.forEach(({ state, at }, index) => {
-        const bar = { state, from: at, to: phases[index + 1]?.at ?? Math.max(at, end) };
-        if (bar.to >= from && bar.from <= to) bars.push(bar);
-      });
-      if (isBack) addMark(first, 0, { icon: "back", label: "back", at: end });
-      if (verdict?.type !== "member-dead") continue;
-      addMark(first, 0, { icon: "dead", label: "declared dead", at: verdict.at });
+  for (const { periods, records, failure } of incidents) {
+    for (const period of periods) {
+      const end = period.to === null ? until : Date.parse(period.to);
+      const bar = { state: period.state, from: Date.parse(period.from), to: end };
+      if (isSelected(period) && bar.to >= from && bar.from <= to) laneOf(period, 0).bars.push(bar);
     }
-    if (type === "member-found") continue;
-    for (const entry of entries) {
-      const [icon, label] = MARKS.get(entry.type) ?? [];
-      if (!icon || !label || !isSelected(entry)) continue;
-      addMark(entry, icon === "joined" ? 2 : 1, { icon, label, at: entry.at });
+    for (const record of records) {
+      const [icon, label] = markOf(record, failure) ?? [];
+      const at = Date.parse(record.time);
+      if (!icon || !label || at < from || at > to || !isSelected(record)) continue;
+      laneOf(record, failure ? 0 : icon === "joined" ? 2 : 1).marks.push({ icon, label, at });
     }
   }
   return [...byName.values()].sort((a, b) => a.rank - b.rank || compareNames(a.name, b.name));
+}
+
+/**
+ * @param {HistoryRecord} record
+ * @param {boolean} isFailure
+ */
+function markOf({ type, cause }, isFailure) {
+  if (type === "app-down" && cause?.startsWith("member-")) return undefined;
+  return (isFailure ? FAILURE_MARKS.get(type) : undefined) ?? MARKS.get(type);
 }
 
 /**

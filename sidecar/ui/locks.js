@@ -10,6 +10,7 @@ import { searchField } from "./controls.js";
 import { h } from "./dom.js";
 import { age, number, plural } from "./format.js";
 import { pastHolders } from "./holders.js";
+import { historyCards } from "./incident-list.js";
 import { resource } from "./resources.js";
 import { href } from "./route.js";
 import { table } from "./table.js";
@@ -72,8 +73,8 @@ function summary(locks) {
 }
 
 /** @param {Lock} lock */
-function holder({ holder }) {
-  if (!holder) return quiet("free");
+function holder({ holder, waiting }) {
+  if (!holder) return waiting > 0 ? badge("warning", "no holder") : quiet("free");
   const state = cluster.members.get(holder.member)?.state ?? "alive";
   return [
     memberLink(holder.member),
@@ -94,14 +95,15 @@ function lockView(name) {
       ["Fencing token", String(lock.token ?? "")],
       ["Value", lock.value && text(lock.value)],
     ]);
+    const earlier = pastHolders(lock.past ?? [], lock.since, lock.known_since, lock.failures);
     return [
       h("div", { class: "card" }, current),
       lock.waiting > 0 && waiters(lock),
-      card("Earlier holders", {}, pastHolders(lock.past ?? [], lock.since, lock.known_since)),
+      card("Earlier holders", {}, earlier),
     ];
   });
   const back = h("a", { href: href("locks") }, "All locks");
-  return [pageHeading(["Lock ", text(name)], back), content];
+  return [pageHeading(["Lock ", text(name)], back), content, historyCards({ lock: name }, "locks")];
 }
 
 /**

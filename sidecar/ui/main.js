@@ -50,12 +50,14 @@ function draw() {
   const path = `${route.view}/${route.name}`;
   const hasNavigated = shownPath !== "" && path !== shownPath;
   shownPath = path;
+  const { status, connection } = cluster;
   if (hasNavigated) {
     resetLimits();
+    // The documents behind the headline stay loaded.
+    if (status) health(status);
     dropUnused();
   }
 
-  const { status, connection } = cluster;
   const isStale = status !== null && (connection !== "live" || isExcluded());
   render(element("bar"), navigationBar(route.view));
   render(element("banner"), banner());
@@ -63,10 +65,11 @@ function draw() {
   render(element("footer"), footer());
   main.classList.toggle("unconfirmed", status?.quorum === "lost");
   markOverflow();
+  const found = status && health(status);
+  const summary = found?.state === "loading" ? null : found;
   dropUnused();
   loadDue();
 
-  const summary = status && health(status);
   if (summary) announce(element("announcer"), summary.title);
   const warning = summary?.state !== "alive" && summary?.title;
   const parts = [warning, route.name || TABS.get(route.view), status?.cluster, "Muster"];

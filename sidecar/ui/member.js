@@ -4,13 +4,14 @@
 /** @import { Route } from "./route.js" */
 /** @import { Lock, Member, Rings, ShardGroup, ShardTable, Status } from "./types.js" */
 
-import { cluster } from "./cluster.js";
+import { cluster, stateOf, wasFound } from "./cluster.js";
 import { limited } from "./controls.js";
 import { h } from "./dom.js";
 import { evidenceCard } from "./evidence.js";
-import { age, appEnding, milliseconds, ranges } from "./format.js";
-import { incidentList } from "./incident-list.js";
-import { incidents } from "./incidents.js";
+import { age, appEnding, appHealth, milliseconds, ranges } from "./format.js";
+import { history } from "./history.js";
+import { incidentList, toLines } from "./incident-list.js";
+import { outagesCard } from "./outages.js";
 import { resource } from "./resources.js";
 import { href } from "./route.js";
 import { table } from "./table.js";
@@ -47,26 +48,33 @@ const VERDICTS = new Map([
 export function memberView({ name }, status) {
   if (!name) return pageHeading("No member selected", h("a", { href: href("") }, "All members"));
   const member = cluster.members.get(name);
-  const own = incidents().filter(({ entries }) => entries.some((entry) => entry.name === name));
   const aside = h("a", { href: href("timeline", "", { q: name }) }, "Open the timeline");
-  const history = [
+  const failed = history({ member: name, limit: "200" }).data?.incidents ?? [];
+  const latest = history({ member: name, routine: "true", limit: "30" }).data?.incidents ?? [];
+  const incidents = toLines(failed).filter(({ incident }) => incident.failure);
+  const routine = toLines(latest).filter(({ incident }) => !incident.failure);
+  const past = [
+    incidents.length > 0 && card("Incidents", { aside }, incidentList(incidents.slice(0, 5))),
+    outagesCard(name, failed),
     evidenceCard(name, member, status),
-    own.length > 0 && card("Recent events", { aside }, incidentList(own.slice(0, 5))),
+    routine.length > 0 && card("Other events", { aside }, incidentList(routine.slice(0, 3))),
   ];
-  if (!member) return [pageHeading(text(name), "Not in this agent's member list."), history];
+  if (!member) return [pageHeading(text(name), "Not in this agent's member list."), past];
 
   const { state, since, verdict, view } = member;
   return [
     pageHeading(
-      [text(name), " ", badge(state)],
-      [text(name), ` has been ${state} since `, time(since), `, ${age(since)} ago; `],
+      [text(name), " ", badge(stateOf(member))],
+      wasFound(member)
+        ? [text(name), ` was already ${state} when this agent joined; `]
+        : [text(name), ` has been ${state} since `, time(since), `, ${age(since)} ago; `],
       verdict ? `${VERDICTS.get(verdict) ?? verdict} in view ${view}.` : "not admitted yet.",
     ),
     identity(member, status),
     h(
       "div",
       { class: "split" },
-      h("div", { class: "stack" }, history, buddies(member, status)),
+      h("div", { class: "stack" }, past, buddies(member, status)),
       h("div", { class: "stack" }, apps(member), locks(name), shards(name), tags(member)),
     ),
   ];
@@ -127,7 +135,7 @@ function apps(member) {
       : table("Apps", ["App", "Health", "Details"], all, ([name, app]) => [
           name,
           text(name),
-          badge(app.health ?? app.state),
+          badge(app.state === "up" ? appHealth(app) : app.state),
           app.state === "up" ? text(app.note ?? "") : appEnding(app.ended, app),
         ]);
   return card("Apps", {}, content);

@@ -5,27 +5,35 @@
 /** @import { Status } from "./types.js" */
 
 import { cluster } from "./cluster.js";
+import { limited } from "./controls.js";
 import { h } from "./dom.js";
-import { number, plural } from "./format.js";
-import { fullTolerance, health } from "./health.js";
+import { duration, number, plural } from "./format.js";
+import { failingMembers, fullTolerance, health } from "./health.js";
+import { failures } from "./history.js";
 import { icon, toneOf } from "./icons.js";
-import { incidentList } from "./incident-list.js";
-import { incidents } from "./incidents.js";
+import { incidentList, toLines } from "./incident-list.js";
+import { findProblems } from "./problems.js";
 import { href } from "./route.js";
 import { memberTiles } from "./tiles.js";
-import { card, code, joined, memberLink, notice, text } from "./widgets.js";
+import { card, code, memberLink, nameList, notice, text } from "./widgets.js";
 
-const RECENT_INCIDENTS = 3;
+const RECENT_INCIDENTS = 5;
+const INITIAL_PROBLEMS = 6;
 
 /**
  * @param {Route} route
  * @param {Status} status
  */
 export function overviewView(route, status) {
-  const recent = incidents().filter((incident) => incident.kind === "failures" && !incident.cause);
+  const recent = toLines(failures().data?.incidents ?? []).filter((line) => line.incident.failure);
+  const { problems, error } = findProblems();
+  const { shown, more } = limited("problems", problems, INITIAL_PROBLEMS);
   const aside = h("a", { href: href("timeline") }, "Open the timeline");
   return [
     summary(status),
+    shown.map(({ content }) => notice("dead", content)),
+    more,
+    error && cluster.connection === "live" && notice("unknown", text(error.message)),
     warnings(status),
     recent.length > 0 &&
       card("Recent incidents", { aside }, incidentList(recent.slice(0, RECENT_INCIDENTS))),
@@ -67,6 +75,12 @@ function summary(status) {
         tolerance === undefined ? "None" : `${plural(tolerance, more)} may fail`,
         !hasQuorum ? "There is no quorum" : toleranceNote(tolerance ?? 0, full),
       ),
+      status.outage_tolerance_ms !== undefined &&
+        figure(
+          "Outage tolerance",
+          duration(status.outage_tolerance_ms),
+          "A shorter outage has no lasting effect",
+        ),
       figure("Quorum", quorumText(status), voters),
     ),
   );
@@ -100,21 +114,24 @@ function figure(name, value, detail) {
 }
 
 /** @param {Status} status */
-function warnings({ conflict, memory_failed, awaits, waits_for, name }) {
+function warnings(status) {
+  const { conflict, memory_failed, awaits, waits_for, name, held_back_by = [] } = status;
   const disk = "A write to the data directory failed. This member does not vote until that works.";
   const twin = "This agent found a separate cluster with the same name. Dissolve one of the two.";
-  const failing = [...cluster.members.values()].filter((member) => {
-    return Object.values(member.apps).some((app) => app.health === "failing");
-  });
-  const others = failing.length > 3 && `${number(failing.length - 3)} more`;
-  const names = joined([...failing.slice(0, 3).map((member) => memberLink(member.name)), others]);
+  const failing = failingMembers().map((member) => member.name);
+  const drained = status.draining_locks ? "its endpoints and locks" : "its endpoints";
+  const older = "Some features are disabled until these voters are upgraded: ";
   const isAlone = cluster.members.size === 1 && cluster.members.get(name);
   return [
     memory_failed && notice("dead", disk),
     conflict && notice("dead", twin),
     waits_for && notice("warning", "This agent joins once the app ", text(waits_for), " attaches."),
     awaits && notice("warning", "This agent is waiting ", text(awaits)),
-    failing.length > 0 && notice("warning", "An app is failing on ", names, "."),
+    failing.length > 0 && notice("warning", "An app is failing on ", nameList(failing), "."),
+    status.tolerance_warnings?.map((warning) => notice("warning", text(warning))),
+    held_back_by.length > 0 && notice("unknown", older, nameList(held_back_by), "."),
+    (status.draining || status.draining_locks) &&
+      notice("draining", memberLink(name), ` is drained of ${drained}.`),
     isAlone && notice("joined", "To add a member, run ", code(joinCommand(isAlone.addr)), "."),
   ];
 }

@@ -9,10 +9,14 @@ import { cluster } from "./cluster.js";
 import { redraw } from "./redraw.js";
 
 const TIMEOUT_MS = 8000;
-const MIN_INTERVAL_MS = 300;
+/** The pause before a refresh. It is longer after a slow response. */
+const MIN_PAUSE_MS = 300;
+const MAX_PAUSE_MS = 3000;
+/** For each query of the history, the agent asks the voters. */
+const HISTORY_PAUSE_MS = 1000;
 /** How late a response may be before the previous one counts as stale. */
 const GRACE_MS = 4000;
-/** Leaves three of the browser's six connections for the streams and the status. */
+/** Leaves three of the browser's six connections for the stream and the status. */
 const MAX_REQUESTS = 3;
 
 /**
@@ -29,6 +33,7 @@ const MAX_REQUESTS = 3;
  * @property {number} expiresAt
  * @property {number} finishedAt
  * @property {number} intervalMs
+ * @property {number} pauseMs
  * @property {boolean} isUsed
  * @property {boolean} isOutdated
  * @property {AbortController} [request]
@@ -50,6 +55,7 @@ export function resource(path, intervalMs = 2000) {
     expiresAt: 0,
     finishedAt: 0,
     intervalMs,
+    pauseMs: 0,
     isUsed: true,
     isOutdated: true,
   };
@@ -88,8 +94,8 @@ export function loadDue() {
   if (document.hidden || cluster.connection !== "live") return;
   const idle = [...polls].filter(([, poll]) => !poll.request);
   const free = MAX_REQUESTS - (polls.size - idle.length);
-  const due = idle.filter(([, { finishedAt, isOutdated, intervalMs }]) => {
-    return Date.now() - finishedAt >= (isOutdated ? MIN_INTERVAL_MS : intervalMs);
+  const due = idle.filter(([, { finishedAt, isOutdated, intervalMs, pauseMs }]) => {
+    return Date.now() - finishedAt >= (isOutdated ? pauseMs : intervalMs);
   });
   due.sort(([, a], [, b]) => a.finishedAt - b.finishedAt);
   for (const [path, poll] of due.slice(0, free)) void load(path, poll);
@@ -102,6 +108,7 @@ export function loadDue() {
 async function load(path, poll) {
   poll.request = new AbortController();
   poll.isOutdated = false;
+  const start = performance.now();
   try {
     poll.data = await getJson(path, poll.request.signal, TIMEOUT_MS);
     poll.error = undefined;
@@ -115,5 +122,9 @@ async function load(path, poll) {
   }
   poll.request = undefined;
   poll.finishedAt = Date.now();
+  const least = path.startsWith("history") ? HISTORY_PAUSE_MS : MIN_PAUSE_MS;
+  poll.pauseMs = Math.max(least, Math.min(MAX_PAUSE_MS, 3 * (performance.now() - start)));
+  // A failed request is not left standing for the whole of a long interval.
+  poll.isOutdated ||= poll.error !== undefined && path.startsWith("history");
   redraw();
 }

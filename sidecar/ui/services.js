@@ -2,15 +2,17 @@
 
 /** @import { Resource } from "./resources.js" */
 /** @import { Route } from "./route.js" */
-/** @import { Endpoint, Entry, Service } from "./types.js" */
+/** @import { Endpoint, HistoryRecord, Incident, Service } from "./types.js" */
 
 import { now } from "./clock.js";
 import { cluster } from "./cluster.js";
-import { matcher } from "./collections.js";
+import { groupBy, matcher, unique } from "./collections.js";
 import { limited, searchField } from "./controls.js";
 import { h } from "./dom.js";
-import { eventLog } from "./event-log.js";
 import { age, appEnding, number, plural } from "./format.js";
+import { endpointRecords, failures, history } from "./history.js";
+import { incidentList, toLines } from "./incident-list.js";
+import { findProblems, isPlanned, REASONS } from "./problems.js";
 import { resource } from "./resources.js";
 import { table } from "./table.js";
 import {
@@ -27,34 +29,29 @@ import {
   time,
 } from "./widgets.js";
 
-const HEALTHS = ["failing", "warning", "passing"];
-
-const REASONS = new Map([
-  ["passing", ""],
-  ["warning", "It reports a warning"],
-  ["starting", "It is starting"],
-  ["check-failed", "Its check failed"],
-  ["reported-failing", "It reports a failure"],
-  ["draining", "It is drained"],
-  ["member-draining", "Its member is drained"],
-  ["member-unreachable", "Its member is unreachable"],
-]);
+const HEALTHS = ["failing", "warning", "unlisted", "passing"];
 
 /** How long an endpoint stays listed after its app has ended. */
 const ENDED_MS = 15 * 60_000;
 
-/** @type {Map<string, string>} The service of each app name that the view has seen. */
-const serviceOfApp = new Map();
+/** @typedef {ReturnType<typeof endpointRecords>[number]} Ending */
 
 /** @param {Route} route */
 export function servicesView({ params }) {
   /** @type {Resource<{ services: Service[] }>} */
   const list = resource("services?all=true");
   const matches = matcher(params.get("q") ?? "");
+  const failed = failures().data?.incidents ?? [];
+  const latest = history({ routine: "true", limit: "200" }).data?.incidents ?? [];
+  const problems = findProblems().problems.filter(({ noun }) => noun === "service");
   const content = loaded(list, ({ services: current }) => {
-    const ended = recentlyEnded(current);
-    const gone = [...ended.keys()].filter((name) => !current.some((each) => each.name === name));
-    const services = [...gone.map((name) => ({ name, endpoints: [], stale: false })), ...current];
+    const down = new Set(problems.map(({ name }) => name));
+    const ended = recentlyEnded([...failed, ...latest], down);
+    const incidents = incidentsByService(failed);
+    const listed = new Set(current.map(({ name }) => name));
+    const names = unique([...down, ...ended.keys(), ...incidents.keys()]);
+    const gone = names.filter((name) => !listed.has(name));
+    const services = [...current, ...gone.map((name) => ({ name, endpoints: [], stale: false }))];
     if (services.length === 0) {
       const command = "muster attach --name web --port 8080 --check http:/healthz -- ./server";
       return emptyState("No services", "An app with a port is an endpoint of a service.", command);
@@ -65,13 +62,21 @@ export function servicesView({ params }) {
       });
       return endpoints.length > 0 || matches(() => [service.name]) ? [{ service, endpoints }] : [];
     });
-    found.sort((a, b) => Number(isHealthy(a.service)) - Number(isHealthy(b.service)));
+    const rank = (/** @type {Service} */ one) => (down.has(one.name) ? 0 : isFaulty(one) ? 1 : 2);
+    found.sort((a, b) => rank(a.service) - rank(b.service));
     const { shown, more } = limited("services", found, 20);
     const filter = searchField("Filter services", "Filter by service, member, tag or health");
     return [
       h("div", { key: "filter", class: "toolbar" }, filter),
       found.length === 0 && emptyState("No service matches", "Try a part of a name."),
-      shown.map(({ service, endpoints }) => serviceCard(service, endpoints, ended)),
+      shown.map(({ service, endpoints }) => {
+        const { name } = service;
+        const lines = toLines(incidents.get(name) ?? []).slice(0, 3);
+        return serviceCard(service, endpoints, ended.get(name) ?? [], [
+          problems.map((problem) => problem.name === name && notice("dead", problem.content)),
+          lines.length > 0 && incidentList(lines),
+        ]);
+      }),
       more,
     ];
   });
@@ -79,38 +84,47 @@ export function servicesView({ params }) {
 }
 
 /**
- * The `app-down` events of apps that have not returned, by service, newest first. Events do not
- * name the service, so it is taken from the endpoints of apps with the same name.
- * @param {Service[]} services
+ * The endpoints that have ended and not returned, by service, newest first.
+ * @param {Incident[]} incidents
+ * @param {Set<string>} down The services whose endpoints stay listed for longer.
  */
-function recentlyEnded(services) {
-  for (const { name, endpoints } of services) {
-    for (const { app } of endpoints) serviceOfApp.set(app, name);
-  }
-  const start = now() - ENDED_MS;
-  const recent = eventLog.entries.slice(eventLog.entries.findLastIndex(({ at }) => at < start) + 1);
-  /** @type {Map<string, Map<string, Entry>>} */
-  const ended = new Map();
-  for (const entry of recent) {
-    const { type, name, app = "" } = entry;
-    const service = type === "app-down" ? serviceOfApp.get(app) : undefined;
-    if (service === undefined || cluster.members.get(name)?.apps[app]?.state === "up") continue;
-    ended.set(service, (ended.get(service) ?? new Map()).set(`${app}=${name}`, entry));
-  }
-  return new Map(
-    [...ended].map(([service, all]) => [service, [...all.values()].sort((a, b) => b.at - a.at)]),
-  );
+function recentlyEnded(incidents, down) {
+  const ended = endpointRecords(incidents).filter(({ service, record }) => {
+    const { type, time, member, app = "" } = record;
+    if (type !== "app-down" || cluster.members.get(member)?.apps[app]?.state === "up") return false;
+    return down.has(service) || now() - Date.parse(time) < ENDED_MS;
+  });
+  return groupBy(ended, ({ service }) => service);
+}
+
+/**
+ * The failures of each service's own processes.
+ * @param {Incident[]} incidents
+ */
+function incidentsByService(incidents) {
+  const own = incidents.filter(({ kind, failure, records }) => {
+    return kind === "apps" && failure && records.some(({ service }) => service);
+  });
+  return groupBy(own, ({ records }) => records.find(({ service }) => service)?.service ?? "");
+}
+
+/**
+ * An endpoint's health, or `unlisted` if it is only starting or drained.
+ * @param {Endpoint} endpoint
+ */
+function healthOf(endpoint) {
+  return isPlanned(endpoint) ? "unlisted" : endpoint.health;
 }
 
 /** @param {Service} service */
-function isHealthy({ endpoints }) {
-  return endpoints.length > 0 && endpoints.every((endpoint) => endpoint.health === "passing");
+function isFaulty({ endpoints }) {
+  return endpoints.some((endpoint) => ["failing", "warning"].includes(healthOf(endpoint)));
 }
 
 /** @param {Service[]} services */
 function summary(services) {
   const endpoints = services.flatMap((service) => service.endpoints);
-  const failing = endpoints.filter((endpoint) => endpoint.health === "failing").length;
+  const failing = endpoints.filter((endpoint) => healthOf(endpoint) === "failing").length;
   const total = `${plural(services.length, "service")}, ${plural(endpoints.length, "endpoint")}.`;
   return failing === 0 ? total : `${total} ${number(failing)} failing, and hidden from clients.`;
 }
@@ -118,44 +132,47 @@ function summary(services) {
 /**
  * @param {Service} service
  * @param {Endpoint[]} endpoints Those that match the filter.
- * @param {Map<string, Entry[]>} endedByService
+ * @param {Ending[]} ended
+ * @param {import("./dom.js").Content[]} trouble What is wrong now, and what went wrong earlier.
  */
-function serviceCard(service, endpoints, endedByService) {
-  const ended = endedByService.get(service.name) ?? [];
+function serviceCard(service, endpoints, ended, [problem, incidents]) {
   const aside = HEALTHS.map((health) => {
-    const count = service.endpoints.filter((endpoint) => endpoint.health === health).length;
+    const count = service.endpoints.filter((endpoint) => healthOf(endpoint) === health).length;
     return count > 0 && [badge(health, `${number(count)} ${health}`), " "];
   });
-  if (ended.length > 0) aside.push([badge("warning", `${number(ended.length)} ended`)]);
-  endpoints.sort((a, b) => HEALTHS.indexOf(a.health) - HEALTHS.indexOf(b.health));
+  const tone = ended.some(({ incident }) => incident.failure) ? "warning" : "left";
+  if (ended.length > 0) aside.push([badge(tone, `${number(ended.length)} ended`)]);
+  endpoints.sort((a, b) => HEALTHS.indexOf(healthOf(a)) - HEALTHS.indexOf(healthOf(b)));
   const headings = ["Health", "Member", "Reason", "Address", "Zone", "Tags"];
   const rows = table(`Endpoints of ${service.name}`, headings, endpoints, endpointRow, 10);
   return card(
     `Service ${service.name}`,
     { title: text(service.name), aside },
+    problem,
     service.stale && notice("warning", "This is the last known list, because there is no quorum."),
     endpoints.length === 0 ? note("No endpoints.") : h("div", { class: "endpoints" }, rows),
     ended.length > 0 && endedTable(service, ended),
+    incidents,
   );
 }
 
 /**
  * @param {Service} service
- * @param {Entry[]} ended
+ * @param {Ending[]} ended
  */
 function endedTable({ name, endpoints }, ended) {
-  /** @param {Entry} entry */
-  const isRetained = ({ name, app }) => {
-    return endpoints.some((each) => each.retained && each.member === name && each.app === app);
+  /** @param {HistoryRecord} record */
+  const isRetained = ({ member, app }) => {
+    return endpoints.some((each) => each.retained && each.member === member && each.app === app);
   };
-  /** @type {(entry: Entry) => [string, ...import("./dom.js").Content[]]} */
-  const row = (entry) => [
-    entry.id,
-    [time(entry.at), `, ${age(entry.at)} ago`],
-    memberLink(entry.name),
+  /** @type {(ending: Ending) => [string, ...import("./dom.js").Content[]]} */
+  const row = ({ record }) => [
+    `${record.app}=${record.member}`,
+    [time(record.time), `, ${age(record.time)} ago`],
+    memberLink(record.member),
     [
-      ["App ", text(entry.app ?? ""), ` ${appEnding(entry.cause, entry)}`],
-      isRetained(entry) && ". It is still listed, in case its agent is only restarting.",
+      ["App ", text(record.app ?? ""), ` ${appEnding(record.cause, record)}`],
+      isRetained(record) && ". It is still listed, in case its agent is only restarting.",
     ],
   ];
   const headings = ["Recently ended", "Member", "Reason"];
@@ -166,11 +183,12 @@ function endedTable({ name, endpoints }, ended) {
  * @param {Endpoint} endpoint
  * @returns {[string, ...import("./dom.js").Content[]]}
  */
-function endpointRow({ member, app, address, port, zone, tags, health, reason, note, retained }) {
+function endpointRow(endpoint) {
+  const { member, app, address, port, zone, tags, reason, note, retained } = endpoint;
   const why = [REASONS.get(reason) ?? reason, retained && "Its agent is restarting"];
   return [
     `${app}=${member}`,
-    badge(health),
+    badge(healthOf(endpoint)),
     memberLink(member),
     joined([...why, note && text(note)], ": "),
     address.includes(":") ? `[${address}]:${port}` : `${address}:${port}`,

@@ -1,9 +1,6 @@
 // Gives each worker a stable letter and colour, and remembers the previous owner of each shard.
 
-/** @import { Entry, ShardTable } from "./types.js" */
-
-import { now } from "./clock.js";
-import { eventLog } from "./event-log.js";
+/** @import { ShardTable, StreamEvent } from "./types.js" */
 
 /** How long a shard stays marked after it has moved. */
 export const RECENT_MS = 60_000;
@@ -24,6 +21,9 @@ const MAX_PAUSE_MS = 30_000;
 
 /** @type {Map<string, Owners>} */
 const groups = new Map();
+
+/** @type {Map<string, Map<number, StreamEvent>>} The last release of each shard, by group. */
+const releases = new Map();
 
 /**
  * @param {ShardTable} table
@@ -48,11 +48,10 @@ export function trackOwners({ name, workers, shards }) {
     if (worker !== null && !slots.has(worker)) slots.set(worker, slots.size);
   }
   for (const worker of workers) members.set(worker.name, worker.member);
-  const releases = recentReleases(name);
   for (const { shard, worker, token } of shards) {
     if (worker === null || token === null) continue;
-    const release = releases.get(shard);
-    if (release?.worker) members.set(release.worker, release.name);
+    const release = releases.get(name)?.get(shard);
+    if (release?.worker) members.set(release.worker, release.member.name);
     const before = release?.worker ?? current.get(shard);
     current.set(shard, worker);
     if (before === undefined || before === worker) continue;
@@ -63,19 +62,18 @@ export function trackOwners({ name, workers, shards }) {
 }
 
 /**
- * The last release of each shard. This covers moves while another view was open.
- * @param {string} group
+ * Remembers a `shard-free` event. This covers moves while another view is open.
+ * @param {StreamEvent} event
  */
-function recentReleases(group) {
-  const start = now() - 2 * RECENT_MS;
-  const recent = eventLog.entries.slice(eventLog.entries.findLastIndex(({ at }) => at < start) + 1);
-  /** @type {Map<number, Entry>} */
-  const releases = new Map();
-  for (const entry of recent) {
-    if (entry.type !== "shard-free" || entry.group !== group) continue;
-    for (const shard of entry.shards ?? []) releases.set(shard, entry);
-  }
-  return releases;
+export function recordRelease(event) {
+  const { group = "", shards = [] } = event;
+  const ofGroup = releases.get(group) ?? new Map();
+  releases.set(group, ofGroup);
+  for (const shard of shards) ofGroup.set(shard, event);
+  setTimeout(() => {
+    for (const shard of shards) if (ofGroup.get(shard) === event) ofGroup.delete(shard);
+    if (ofGroup.size === 0 && releases.get(group) === ofGroup) releases.delete(group);
+  }, 2 * RECENT_MS);
 }
 
 /**

@@ -9,9 +9,8 @@ import { groupBy } from "./collections.js";
 import { fieldValue, limited } from "./controls.js";
 import { h } from "./dom.js";
 import { age, number, plural, ranges } from "./format.js";
-import { pastHolders } from "./holders.js";
-import { incidentList } from "./incident-list.js";
-import { incidents } from "./incidents.js";
+import { failureText, pastHolders } from "./holders.js";
+import { historyCards } from "./incident-list.js";
 import { resource } from "./resources.js";
 import { href, setParams } from "./route.js";
 import { trackOwners } from "./shard-owners.js";
@@ -31,6 +30,11 @@ import {
   time,
 } from "./widgets.js";
 
+const WORKER_STATES = new Map([
+  ["crash-loop", "held back after failures"],
+  ["name-in-use", "its name is in use"],
+]);
+
 /** @param {Route} route */
 export function shardsView({ name, params }) {
   if (name) {
@@ -38,7 +42,8 @@ export function shardsView({ name, params }) {
     const selected = /^\d{1,9}$/.test(value) ? Number(value) : null;
     const back = h("a", { href: href("shards") }, "All shard groups");
     const heading = pageHeading(["Shard group ", text(name)], back);
-    return [heading, groupCard(name, selected), shardCard(name, selected), moves(name)];
+    const past = historyCards({ group: name }, "shards");
+    return [heading, groupCard(name, selected), shardCard(name, selected), past];
   }
   /** @type {Resource<{ groups: ShardGroup[] }>} */
   const list = resource("shards");
@@ -51,7 +56,8 @@ export function shardsView({ name, params }) {
     const { shown, more } = limited("groups", groups, 6);
     return [shown.map((group) => groupCard(group.name, null)), more];
   });
-  return [pageHeading("Shards", list.data && summary(list.data.groups)), content, moves(null)];
+  const heading = pageHeading("Shards", list.data && summary(list.data.groups));
+  return [heading, content, historyCards({}, "shards")];
 }
 
 /** @param {ShardGroup[]} groups */
@@ -80,17 +86,39 @@ function groupCard(name, selected) {
         worker.name,
         [workerBadge(owners, worker.name), " ", text(worker.name)],
         memberLink(worker.member),
-        badge(worker.state === "active" ? "alive" : "warning", worker.state),
+        workerState(worker),
         number(worker.shards),
         ranges(numbers),
       ];
     };
     const workers = table(`Workers of ${name}`, headings, group.workers, row, 12);
-    return [shardStrip(group, owners, selected), group.workers.length > 0 && workers];
+    const strip = shardStrip(group, owners, selected);
+    return [strip, failingTable(group), group.workers.length > 0 && workers];
   });
   const { data } = found;
   const aside = data && `${plural(data.count, "shard")}, ${plural(data.workers.length, "worker")}`;
   return card(`Shard group ${name}`, { title: nameLink("shards", name), aside }, content);
+}
+
+/** @param {ShardWorker} worker */
+function workerState({ state }) {
+  if (state === "active") return badge("alive", state);
+  return badge(WORKER_STATES.has(state) ? "warning" : "left", WORKER_STATES.get(state) ?? state);
+}
+
+/** @param {ShardTable} group */
+function failingTable({ name, failing = [] }) {
+  const headings = ["Failing", "Last on", "At", ">In a row", "Reason"];
+  /** @type {(failure: typeof failing[number]) => [number, ...Content[]]} */
+  const row = (failure) => [
+    failure.shard,
+    badge("failing", `shard ${failure.shard}`),
+    memberLink(failure.member),
+    time(failure.time),
+    number(failure.failures),
+    failureText(failure),
+  ];
+  return failing.length > 0 && table(`Failing shards of ${name}`, headings, failing, row, 8);
 }
 
 /**
@@ -122,12 +150,4 @@ function shardCard(name, selected) {
     ]);
   });
   return card("Shard history", heading, content);
-}
-
-/** @param {string | null} group */
-function moves(group) {
-  const recent = incidents().filter(({ kind, first }) => {
-    return kind === "shards" && (group === null || first.group === group);
-  });
-  return recent.length > 0 && card("Recent moves", {}, incidentList(recent.slice(0, 5)));
 }

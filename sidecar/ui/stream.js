@@ -18,15 +18,6 @@ const TYPES = [
 /** @typedef {{ id: string, event: string, data: string }} Message */
 
 /**
- * Splits a cursor into the run of the agent that issued it, and the sequence number.
- * @param {string} cursor
- */
-export function parseCursor(cursor) {
-  const [origin, sequence] = cursor.split(".");
-  return { origin, sequence: Number(sequence) };
-}
-
-/**
  * Reads events until `onMessage` returns false. Throws if the stream ends or falls silent.
  * @param {string} since
  * @param {AbortSignal} signal

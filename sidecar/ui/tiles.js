@@ -4,11 +4,18 @@
 /** @import { View } from "./dom.js" */
 /** @import { Member, Status } from "./types.js" */
 
-import { countStates, hasProblem, knownUntil, sortedMembers } from "./cluster.js";
+import {
+  countStates,
+  hasProblem,
+  knownUntil,
+  sortedMembers,
+  stateOf,
+  wasFound,
+} from "./cluster.js";
 import { groupBy, matcher } from "./collections.js";
 import { limited, searchField } from "./controls.js";
 import { h } from "./dom.js";
-import { compareNames, number, plural, printable, roughDuration } from "./format.js";
+import { appHealth, compareNames, number, plural, printable, roughDuration } from "./format.js";
 import { icon, toneOf } from "./icons.js";
 import { href, setParams } from "./route.js";
 import { card, emptyState, text, zoneName } from "./widgets.js";
@@ -33,7 +40,7 @@ export function memberTiles(params, status) {
   const state = params.get("state");
   const all = sortedMembers();
   const found = all.filter((member) => matches(() => searchTexts(member, status)));
-  const members = found.filter((member) => !state || member.state === state);
+  const members = found.filter((member) => !state || stateOf(member) === state);
   const count = members.length < all.length ? `${number(members.length)} of ` : "";
   return h(
     "section",
@@ -57,8 +64,8 @@ export function memberTiles(params, status) {
  */
 function searchTexts(member, status) {
   const tags = Object.entries(member.tags).map(([key, value]) => `${key}=${value}`);
-  const { name, addr, state, apps } = member;
-  return [name, addr, state, roleOf(member, status), ...tags, ...Object.keys(apps)];
+  const { name, addr, apps } = member;
+  return [name, addr, stateOf(member), roleOf(member, status), ...tags, ...Object.keys(apps)];
 }
 
 /**
@@ -136,9 +143,10 @@ export function roleOf({ name }, status) {
  * @param {boolean} isLarge
  */
 function tile(member, role, isLarge) {
-  const { name, state } = member;
+  const [name, state] = [member.name, stateOf(member)];
   const length = () => roughDuration(knownUntil() - Date.parse(member.since));
-  const stateText = state === "alive" || !isLarge ? state : `${state} for ${length()}`;
+  const isBare = state === "alive" || !isLarge || wasFound(member);
+  const stateText = isBare ? state : `${state} for ${length()}`;
   const variant = `${role} ${isLarge} ${stateText}`;
   const cached = cache.get(member);
   if (cached?.variant === variant) return cached.view;
@@ -146,9 +154,10 @@ function tile(member, role, isLarge) {
   const label = [printable(name), state, role].filter(Boolean).join(", ");
   const props = { href: href("members", name), title: label };
   const apps = Object.entries(member.apps).filter(([, app]) => app.state === "up");
-  const appLabels = apps.map(([app, { health = "passing" }]) => {
-    const problem = health !== "passing" && [" ", health];
-    return h("span", { class: `label ${problem ? toneOf(health) : ""}` }, text(app), problem);
+  const appLabels = apps.map(([app, details]) => {
+    const health = appHealth(details);
+    const tone = health === "failing" || health === "warning" ? toneOf(health) : "";
+    return h("span", { class: `label ${tone}` }, text(app), health !== "passing" && [" ", health]);
   });
   const details = isLarge
     ? [

@@ -1,21 +1,19 @@
 // The timeline: incidents and lanes, with their filters and time range.
 
-/** @import { Incident } from "./incidents.js" */
+/** @import { Line } from "./incident-list.js" */
 /** @import { Route } from "./route.js" */
-/** @import { Entry } from "./types.js" */
+/** @import { History, HistoryRecord } from "./types.js" */
 
 import { cluster, knownUntil } from "./cluster.js";
 import { matcher, unique } from "./collections.js";
 import { limited, searchField, selectField } from "./controls.js";
 import { h } from "./dom.js";
-import { eventLog } from "./event-log.js";
-import { age, compareNames, dayAndTime, number } from "./format.js";
-import { incidentList } from "./incident-list.js";
-import { incidents, isFailure } from "./incidents.js";
+import { compareNames, dayAndTime, number } from "./format.js";
+import { beginning, caveats, history } from "./history.js";
+import { incidentList, toLines } from "./incident-list.js";
 import { lanes } from "./lanes.js";
-import { loadLockHistory } from "./lock-history.js";
 import { setParams } from "./route.js";
-import { card, emptyState, note, pageHeading, time } from "./widgets.js";
+import { card, emptyState, loaded, pageHeading } from "./widgets.js";
 
 /** @type {[string, string][]} */
 const KINDS = [
@@ -41,45 +39,67 @@ const RANGES = [
 
 const UNITS = new Map(Object.entries({ s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }));
 const MIN_SPAN_MS = 1000;
+/** RFC 3339 has four digits for the year. */
+const MAX_TIME = Date.UTC(9999, 0);
 
 /** @param {Route} route */
 export function timelineView({ params }) {
-  loadLockHistory();
-  const { from, to, isFixed } = timeRange(params);
+  const [start, end] = [parseTime(params.get("from")), parseTime(params.get("to"))];
+  /** @type {Record<string, string>} */
+  const query = {};
+  if (start !== null) query.from = new Date(start).toISOString();
+  if (end !== null) query.to = new Date(end).toISOString();
+  const found = history({ ...query, routine: String(params.get("kind") !== "failures") });
+  const ends = [start && `From ${dayAndTime(start)}`, end && `until ${dayAndTime(end)}`];
+  return [
+    pageHeading("Timeline", found.data && beginning(found.data)),
+    filters(params, ends.filter(Boolean).join(" ")),
+    loaded(found, (data) => {
+      // Routine changes must not push failures out of the view.
+      const failures = data.truncated ? history({ ...query, routine: "false" }).data : undefined;
+      const ids = new Set(data.incidents.map(({ id }) => id));
+      const older = failures?.incidents.filter(({ id }) => !ids.has(id)) ?? [];
+      return content({ ...data, incidents: [...data.incidents, ...older] }, params);
+    }),
+  ];
+}
+
+/**
+ * @param {History} data
+ * @param {URLSearchParams} params
+ */
+function content(data, params) {
+  const { from, to } = timeRange(params, data);
   const [kind, zone] = [params.get("kind"), params.get("zone")];
   const matches = matcher(params.get("q") ?? "");
-  const isSelected = (/** @type {Entry} */ entry) => {
-    const texts = () => [entry.name, entry.lock, entry.group, entry.app];
-    return (!zone || entry.zone === zone) && matches(texts);
+  /** @param {Omit<HistoryRecord, "time" | "type">} record */
+  const isSelected = (record) => {
+    const texts = () => [record.member, record.lock, record.group, record.app, record.service];
+    return (!zone || record.zone === zone) && matches(texts);
   };
-  const selected = incidents().filter((incident) => {
-    if (incident.first.at > to || endOf(incident) < from) return false;
-    if (incident.kind === "gap") return true;
-    const isKind = kind === "failures" ? isFailure(incident) : !kind || incident.kind === kind;
-    return isKind && incident.entries.some(isSelected);
+  const selected = data.incidents.filter((incident) => {
+    const { start, end, records } = incident;
+    if (Date.parse(start) > to || (end !== null && Date.parse(end) < from)) return false;
+    // The agent has selected the failures, and added their effects.
+    return (!kind || kind === "failures" || incident.kind === kind) && records.some(isSelected);
   });
-  const included = new Set(selected);
-  const lines = selected.filter(({ cause }) => !cause || !included.has(cause));
+  const lines = toLines(selected);
+  const gaps = data.gaps.filter((gap) => Date.parse(gap.to) >= from && Date.parse(gap.from) <= to);
   return [
-    pageHeading("Timeline", coverage()),
-    filters(params, isFixed ? `${dayAndTime(from)} to ${dayAndTime(to)}` : ""),
+    caveats({ ...data, gaps }),
     lines.length === 0
       ? emptyState("No events", "Nothing matches these filters in this time range.")
       : [
-          listCard("Incidents", lines.filter(isFailure), 10),
-          lanes(selected, isSelected, from, to),
-          listCard("Other events", lines.filter((line) => !isFailure(line)), 6),
+          listCard("Incidents", lines.filter(({ incident }) => incident.failure), 10),
+          lanes({ ...data, gaps, incidents: selected }, isSelected, from, to),
+          listCard("Other events", lines.filter(({ incident }) => !incident.failure), 6),
         ],
-    note(
-      "The agent records moves of locks and shards only while a client, such as this page, ",
-      "watches them. Earlier holders of the newest locks come from the coordinator.",
-    ),
   ];
 }
 
 /**
  * @param {string} title
- * @param {Incident[]} lines
+ * @param {Line[]} lines
  * @param {number} limit
  */
 function listCard(title, lines, limit) {
@@ -89,44 +109,26 @@ function listCard(title, lines, limit) {
 }
 
 /**
- * An incident lasts until its last member is back.
- * @param {Incident} incident
- */
-function endOf({ episodes, last }) {
-  return episodes.reduce((latest, { end = Infinity }) => Math.max(latest, end), last);
-}
-
-/**
  * The range from `from` and `to`, or else from `range`, such as `15m`.
  * @param {URLSearchParams} params
+ * @param {History} data
  */
-function timeRange(params) {
+function timeRange(params, { since, incidents }) {
   const [start, end] = [parseTime(params.get("from")), parseTime(params.get("to"))];
   const [, count, unit = ""] = /^(\d{1,5})([smhd])$/.exec(params.get("range") ?? "") ?? [];
   const length = Number(count) * (UNITS.get(unit) ?? NaN);
   // The newest event can be a moment ahead of the estimate of the agent's clock.
-  const to = end ?? Math.max(knownUntil(), eventLog.entries.at(-1)?.at ?? 0);
-  const oldest = Math.min(eventLog.since, eventLog.entries[0]?.at ?? Infinity);
+  const latest = incidents.map(({ start, end }) => Date.parse(end ?? start));
+  const to = end ?? Math.max(knownUntil(), ...latest);
+  const oldest = Math.min(Date.parse(since), ...incidents.map(({ start }) => Date.parse(start)));
   const from = start ?? (length ? to - length : oldest);
-  return { from: Math.min(from, to - MIN_SPAN_MS), to, isFixed: (start ?? end) !== null };
+  return { from: Math.min(from, to - MIN_SPAN_MS), to };
 }
 
 /** @param {string | null} value RFC 3339, or milliseconds since 1970 as Grafana writes them. */
 function parseTime(value) {
   const at = new Date(/^\d+$/.test(value ?? "") ? Number(value) : (value ?? "")).getTime();
-  return at > 0 ? at : null;
-}
-
-/** Says how far back the history goes. */
-function coverage() {
-  const { backlog, since } = eventLog;
-  if (backlog === "loading") return "Loading this agent's history…";
-  const reason = {
-    complete: ", when the agent started.",
-    truncated: ". Older events were dropped from its buffer.",
-    failed: ". Earlier events could not be loaded.",
-  }[backlog];
-  return ["This agent's history goes back to ", time(since), ` (${age(since)} ago)`, reason];
+  return at > 0 && at < MAX_TIME ? at : null;
 }
 
 /**
@@ -147,6 +149,6 @@ function filters(params, fixedRange) {
     }),
     selectField("Event type", value("kind"), KINDS, (kind) => setParams({ kind })),
     selectField("Zone", value("zone"), zones, (zone) => setParams({ zone })),
-    searchField("Filter events", "Filter by member, lock, group or app"),
+    searchField("Filter events", "Filter by member, service, lock or group"),
   );
 }

@@ -18,6 +18,12 @@
  * @property {string | null} awaits
  * @property {string | null} waits_for
  * @property {number} uptime_ms
+ * @property {string[]} [removed]
+ * @property {string[]} [held_back_by]
+ * @property {boolean} [draining]
+ * @property {boolean} [draining_locks]
+ * @property {number} [outage_tolerance_ms]
+ * @property {string[]} [tolerance_warnings]
  */
 
 /**
@@ -43,33 +49,48 @@
  */
 
 /**
- * @typedef {object} EventDetails
+ * @typedef {object} StreamEvent
  * @property {string} type
- * @property {number} [view]
- * @property {number} [epoch]
- * @property {string} [cause]
- * @property {string} [silence]
- * @property {{ reason: string, took_ms: number }} [grounds]
- * @property {string} [app]
- * @property {string} [health]
+ * @property {Member} member
  * @property {string} [lock]
- * @property {number} [token]
  * @property {string} [group]
  * @property {string} [worker]
  * @property {number[]} [shards]
  */
 
 /**
- * @typedef {EventDetails & Exit & { cursor: string, time: string, member: Member }} StreamEvent
- * @typedef {Members & { time: string, reason: string }} Reset
+ * @typedef {object} History
+ * @property {string} since
+ * @property {boolean} stored
+ * @property {{ from: string, to: string }[]} gaps
+ * @property {string[]} silent
+ * @property {boolean} truncated
+ * @property {Incident[]} incidents
  */
 
 /**
- * An event as the page stores it: with the member's name and zone instead of its whole record.
- * `earlierView` is the view of the verdict on a member that started before this agent.
- * `tags` is a comparable form of the member's tags, in `member-*` events.
- * @typedef {EventDetails & Exit & { id: string, at: number, name: string, zone: string | null,
- *   earlierView?: number, tags?: string }} Entry
+ * @typedef {object} Incident
+ * @property {string} id
+ * @property {string} type
+ * @property {string} kind
+ * @property {boolean} failure
+ * @property {string} start
+ * @property {string | null} end
+ * @property {{ text: string, link?: string }[]} parts
+ * @property {string[]} members
+ * @property {string} [cause]
+ * @property {number} [outage_ms]
+ * @property {number} [tolerance_ms]
+ * @property {MemberPeriod[]} periods
+ * @property {HistoryRecord[]} records
+ */
+
+/**
+ * @typedef {{ member: string, zone?: string, state: string, from: string, to: string | null }}
+ *   MemberPeriod
+ * @typedef {Exit & { time: string, type: string, member: string, zone?: string, app?: string,
+ *   service?: string, lock?: string, group?: string, cause?: string, evidence?: Case }}
+ *   HistoryRecord
  */
 
 /**
@@ -128,6 +149,7 @@
 
 /**
  * @typedef {{ member: string, app: string | null }} Waiter
+ * @typedef {{ reason: string, detail: string }} Failure
  * @typedef {object} Lock
  * @property {string} name
  * @property {{ member: string, app: string | null } | null} holder
@@ -136,6 +158,7 @@
  * @property {string} value
  * @property {number} waiting
  * @property {string} known_since
+ * @property {(Failure & { token: number })[]} [failures]
  * @property {PastHolder[]} [past]
  */
 
@@ -152,10 +175,12 @@
 
 /**
  * @typedef {{ name: string, count: number, workers: number, owned: number, moving: number,
- *   reserved: number, unowned: number }} ShardGroup
+ *   reserved: number, unowned: number, failing?: number }} ShardGroup
  * @typedef {{ name: string, member: string, state: string, shards: number }} ShardWorker
  * @typedef {{ name: string, count: number, workers: ShardWorker[], shards: Shard[],
- *   known_since: string }} ShardTable
+ *   known_since: string, failing?: FailingShard[] }} ShardTable
+ * @typedef {Failure & { shard: number, failures: number, member: string, time: string }}
+ *   FailingShard
  */
 
 /**

@@ -5,9 +5,11 @@
 
 import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
-import { dayAndTime, printable } from "./format.js";
+import { compareNames, dayAndTime, number, printable } from "./format.js";
 import { icon, toneOf } from "./icons.js";
 import { href } from "./route.js";
+
+const MAX_NAMES = 4;
 
 /**
  * Text from the cluster. It is isolated, so that it cannot reorder the text around it.
@@ -38,6 +40,21 @@ export function nameLink(view, name) {
 /** @param {string} name */
 export function memberLink(name) {
   return nameLink("members", name);
+}
+
+/** @param {string} name */
+export function serviceLink(name) {
+  return h("a", { href: href("services", "", { q: name }) }, text(name));
+}
+
+/**
+ * "n1, n2, n3, n4 and 7 more".
+ * @param {string[]} names
+ */
+export function nameList(names, link = memberLink) {
+  const links = names.slice(0, MAX_NAMES).sort(compareNames).map(link);
+  const rest = names.length - MAX_NAMES;
+  return [joined(links), rest > 0 && ` and ${number(rest)} more`];
 }
 
 /** @param {string | null} zone */

@@ -31,8 +31,8 @@ browserTest("a page that opens after an incident shows its cause", async (sessio
 browserTest("the timeline's filters and range are in the URL", async (session) => {
   const page = await session.open((await damaged()).first, "timeline?kind=failures");
   const [main, incidents] = [page.getByRole("main"), section(page, "Incidents")];
-  await shows(main, /history goes back to .*, when the agent started/);
-  await shows(incidents, /in zone b (crashed|failed)/, /^(?!.*joined)/);
+  await shows(main, /history goes back to \d/);
+  await shows(incidents, /db-2 and web-2 in zone b declared dead/, /^(?!.*joined)/);
 
   await page.getByLabel("Event type").selectOption("members");
   await page.getByLabel("Zone", { exact: true }).selectOption("c");
@@ -42,7 +42,7 @@ browserTest("the timeline's filters and range are in the URL", async (session) =
   assert.equal(await incidents.count(), 0);
   assert.equal(await page.getByLabel("Zone", { exact: true }).inputValue(), "c");
 
-  await visit(page, "timeline?kind=failures&q=web-2", /verdict after/);
+  await visit(page, "timeline?kind=failures&q=web-2", /declared dead/);
   await incidents.getByRole("link", { name: /^Zoom/ }).first().click();
   assert.match(page.url(), /[?&]from=.*&to=/);
   await visit(page, "timeline?q=nobody", /No events/);

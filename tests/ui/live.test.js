@@ -6,6 +6,7 @@ import { Cluster } from "./lib/cluster.js";
 import { browserTest } from "./lib/harness.js";
 import { assertAccessible, banner, heading, section, shows, tile, visit } from "./lib/page.js";
 import { startProxy } from "./lib/proxy.js";
+import { until } from "./lib/wait.js";
 
 /** Three voters, `n1` to `n3`, and other members from `n4` on. */
 async function startCluster(session, size, flags = []) {
@@ -50,7 +51,7 @@ browserTest("a killed member shows without waiting for a poll", async (session) 
   await shows(page.getByRole("status"), /dead/);
 });
 
-browserTest("the page resumes from its cursor after a broken connection", async (session) => {
+browserTest("the page catches up after a broken connection", async (session) => {
   const cluster = await startCluster(session, 4);
   const proxy = session.own(await startProxy(cluster.first, "/muster"));
   const page = await session.open(proxy);
@@ -64,22 +65,16 @@ browserTest("the page resumes from its cursor after a broken connection", async 
   // The other views still show the last known state.
   await visit(page, "timeline");
   await visit(page, "", /Cluster state unknown/);
-  const { cursor } = await cluster.first.get("/v1/members");
-  // The member list will not reveal this failure. Only the events have it.
+  // The member list will not reveal this failure. Only the history has it.
   await cluster.agent("n4").kill();
   await cluster.first.sees("n4", "dead");
   await cluster.agent("n4").start();
   await cluster.first.sees("n4", "alive");
-  proxy.requests.length = 0;
   proxy.restore();
 
   await assertLive(page);
-  const { path } = proxy.requests.find(({ path }) => path.startsWith("/v1/events"));
-  const since = new URL(path, proxy.url).searchParams.get("since").split(".");
-  assert.equal(since[0], cursor.split(".")[0]);
-  assert.ok(Number(since[1]) <= Number(cursor.split(".")[1]), `${path} skips events`);
-  await visit(page, "timeline?kind=failures&q=n4", /n4 in zone a \w+, verdict .*, back after/);
-  assert.equal(await section(page, "Incidents").getByText("verdict after").count(), 1);
+  await visit(page, "timeline?kind=failures&q=n4", /n4 in zone a declared dead.*, back after/);
+  assert.equal(await section(page, "Incidents").getByText("declared dead").count(), 1);
 });
 
 browserTest("a paused agent is reported, although its connections stay open", async (session) => {
@@ -128,24 +123,19 @@ browserTest("a removed agent reports an unknown state until it is readmitted", a
     new MutationObserver(record).observe(document, { subtree: true, attributes: true });
   });
   await cluster.first.request("DELETE", "/v1/members/n4?force=true");
-  await shows(section(page, "Recent incidents"), /n4 \(this agent\) was removed, back after/);
+  await shows(section(page, "Recent incidents"), /this agent, n4, was removed, back after/);
   await assertLive(page);
   const texts = await page.evaluate(() => window.whileStale);
   const waiting = texts.filter((text) => text.includes("This agent is waiting for admission to"));
   assert.ok(waiting.length > 0, `the page showed: ${texts}`);
   for (const text of waiting) assert.match(text, /Not a member.*Cluster state unknown/s);
 
-  // Its tags did not change, and its app started only once.
-  for (const tab of [page, await session.open(cluster.first)]) {
-    await visit(tab, "timeline?q=n4", /history goes back to.* back after/);
-    await shows(section(tab, "Other events"), /^(?!.*tags changed)/, /app web started/);
-    assert.equal(await tab.getByText(/app web started/).count(), 1);
-  }
+  await visit(page, "timeline");
   await agent.tag("build", "2");
   await shows(section(page, "Other events"), /tags changed on n4/);
 });
 
-browserTest("the page follows a restarted agent, and marks the gap", async (session) => {
+browserTest("the page follows a restarted agent, which has no data directory", async (session) => {
   const cluster = await startCluster(session, 4);
   const agent = cluster.agent("n4");
   const page = await session.open(agent);
@@ -156,13 +146,23 @@ browserTest("the page follows a restarted agent, and marks the gap", async (sess
   await agent.start();
   await tile(page, "n5", "alive").waitFor();
   await assertLive(page);
-  await visit(page, "timeline?kind=failures", /this agent restarted, so events may be missing/);
+  await visit(page, "timeline", /does not store its history/);
+  await shows(section(page, "Incidents"), /n4 in zone a declared dead/);
+  await visit(page, "members/n2", /n2 was already alive when this agent joined/);
 });
 
-browserTest("the timeline says when older events were dropped", async (session) => {
-  const cluster = session.own(new Cluster(["--event-buffer", "16"]));
+browserTest("a burst of events causes one query of the history a second", async (session) => {
+  const cluster = session.own(new Cluster());
   const agent = await cluster.add("n1");
-  for (let number = 0; number < 20; number++) await agent.tag("build", `${number}`);
   const page = await session.open(agent, "timeline");
-  await shows(page.getByRole("main"), /history goes back to .* Older events were dropped/);
+  await visit(page, "timeline");
+  const queries = () => page.requested.filter((url) => url.includes("routine=true")).length;
+  const [before, start] = [queries(), performance.now()];
+  let build = 0;
+  await until("four queries", async () => {
+    await agent.tag("build", `${build++}`);
+    return queries() >= before + 4;
+  });
+  // The first may have been sent just before the start.
+  assert.ok(performance.now() - start > 2000);
 });

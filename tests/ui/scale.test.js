@@ -8,7 +8,7 @@ import Ajv from "ajv/dist/2020.js";
 
 import { Cluster } from "./lib/cluster.js";
 import { browserTest, lazy } from "./lib/harness.js";
-import { section, shows, tile, visit } from "./lib/page.js";
+import { shows, tile, visit } from "./lib/page.js";
 import { startSimulated } from "./lib/simulated.js";
 import { TEST_LIMIT_MS } from "./lib/wait.js";
 
@@ -54,7 +54,7 @@ test("the simulation follows the API's schemas", LIMIT, async (context) => {
   simulation.fail(5);
   simulation.recover();
   const [{ name }] = simulation.fail(5);
-  const lists = ["status", "members", "ring", "services", "locks", "shards"];
+  const lists = ["status", "members", "history", "ring", "services", "locks", "shards"];
   for (const path of [...lists, `members/${name}`, "shards/jobs"]) {
     check(...simulation.answer(new URL(`/v1/${path}`, first.url)));
   }
@@ -83,19 +83,9 @@ browserTest("5,000 members and bursts of events stay responsive", async (session
   await measure("the timeline", () => visit(page, "timeline"));
   await measure("1,000 restarts", async () => {
     simulation.recover();
-    await shows(page.locator("main"), /1,000 members in five zones failed, verdict .*, back after/);
+    await shows(page.locator("main"), /1000 members declared dead, and back/);
   });
   await measure("5,000 endpoints", () => visit(page, "services", /5,000 endpoints/));
   await measure("4,096 shards", () => visit(page, "shards", /1,024 workers/));
   await visit(page, "", /Cluster is healthy/);
-});
-
-browserTest("failures at the same time read as one line", async (session) => {
-  const server = session.own(await startSimulated((await real()).first, 500));
-  const page = await session.open(server, "timeline?kind=failures");
-  await shows(page.getByRole("main"), /No events/);
-  const failed = server.simulation.fail(2, "b").map(({ name }) => new RegExp(name));
-  const lines = section(page, "Incidents").getByRole("listitem");
-  await shows(lines, /\d\d:\d\d, two members in zone b failed, verdict after \d/, ...failed);
-  assert.equal(await lines.count(), 1);
 });

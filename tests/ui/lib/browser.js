@@ -13,5 +13,7 @@ export function launch() {
   const executablePath = process.env.MUSTER_CHROMIUM ?? candidates.find(existsSync);
   if (!executablePath) throw new Error("chromium is missing: install it, or set MUSTER_CHROMIUM");
   const args = ["--disable-gpu", "--disable-quic", "--disable-background-networking"];
+  // Browsers send fewer headers to a host name without TLS than to a loopback address.
+  args.push("--host-resolver-rules=MAP *.test 127.0.0.1", "--no-proxy-server");
   return chromium.launch({ executablePath, args, timeout: PATIENCE_MS });
 }

@@ -17,20 +17,20 @@ const PROGRAM =
   process.env.MUSTER_BIN ?? fileURLToPath(new URL("../../../target/debug/muster", import.meta.url));
 
 /** Runs a command that the kernel kills when its parent exits, so that nothing is left behind. */
-const WITH_PARENT = ["setpriv", "--pdeathsig", "KILL"];
-const IDLE = ["--", ...WITH_PARENT, "sleep", "infinity"];
+export const WITH_PARENT = ["setpriv", "--pdeathsig", "KILL"];
+export const IDLE = [...WITH_PARENT, "sleep", "infinity"];
 
 /** An agent reads its settings from `MUSTER_*` variables, and rejects the unknown ones. */
 const ENVIRONMENT = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !name.startsWith("MUSTER_")),
 );
 
-function run(args, output = "ignore") {
-  const [command, ...rest] = [...WITH_PARENT, PROGRAM, ...args];
-  return spawn(command, rest, { env: ENVIRONMENT, stdio: ["ignore", output, output] });
+function run(args, output = "ignore", prefix = []) {
+  const [command, ...rest] = [...prefix, ...WITH_PARENT, PROGRAM, ...args];
+  return spawn(command, rest, { env: ENVIRONMENT, stdio: ["pipe", output, output] });
 }
 
-async function terminate(child, signal = "SIGKILL") {
+export async function terminate(child, signal = "SIGKILL") {
   if (child.exitCode !== null || child.signalCode !== null) return;
   child.kill(signal);
   await within(`${child.spawnargs.join(" ")} to exit`, once(child, "exit"));
@@ -42,10 +42,13 @@ export class Agent {
   #process;
   #clients = [];
 
-  constructor(name, path, ip, flags) {
+  /** `host` has the `ip`, and may have a `prefix` for commands that enters its network. */
+  constructor(name, path, host, flags) {
     this.name = name;
+    this.host = host;
     this.socket = `${path}.sock`;
-    this.addr = this.http = `${ip}:0`;
+    this.addr = `${host.ip}:0`;
+    this.http = `${host.prefix ? "127.0.0.1" : host.ip}:0`;
     const storage = flags.includes("--non-voting") ? [] : ["--data-dir", path];
     this.#flags = ["--name", name, "--socket", this.socket, ...storage, ...flags];
   }
@@ -58,7 +61,8 @@ export class Agent {
   /** Starts the agent. After a restart it has the same addresses. */
   async start() {
     const addresses = ["--bind", this.addr, "--http", this.http];
-    this.#process = run(["agent", "--log-format", "json", ...addresses, ...this.#flags], "pipe");
+    const args = ["agent", "--log-format", "json", ...addresses, ...this.#flags];
+    this.#process = run(args, "pipe", this.host.prefix);
     const log = [];
     for (const output of [this.#process.stdout, this.#process.stderr]) {
       createInterface(output).on("line", (line) => log.push(line));
@@ -87,6 +91,14 @@ export class Agent {
     return this.request("GET", path);
   }
 
+  /** Waits until the history has a failure of this type that meets a condition. */
+  records(type, condition = () => true) {
+    return until(`${this.name} to record an incident of the type ${type}`, async () => {
+      const { incidents } = await this.get("/v1/history");
+      return incidents.find((incident) => incident.type === type && condition(incident));
+    });
+  }
+
   /** Waits until this agent lists a member in one of the states. */
   sees(name, ...states) {
     return until(`${this.name} to list ${name} as ${states}`, async () =>
@@ -104,6 +116,20 @@ export class Agent {
     await until(`${app} to attach`, () => this.report(app, "passing").then(() => true));
   }
 
+  /** Attaches an endpoint. Returns a function that makes its process run a shell command. */
+  async serveUntilCrash(app, port, command) {
+    const flags = ["--name", app, "--port", `${port}`, "--check", "none"];
+    const script = `read -r line; ${command}`;
+    const child = this.spawn("attach", ...flags, "--", "sh", "-c", script);
+    await until(`${app} to be listed`, async () => {
+      return (await this.get(`/v1/services/${app}`)).endpoints.length > 0;
+    });
+    return () => {
+      child.stdin.end();
+      return within(`${app} to end`, once(child, "exit"));
+    };
+  }
+
   report(app, health, note = "") {
     const path = `/v1/apps/${encodeURIComponent(app)}/health`;
     return this.request("PUT", path, JSON.stringify({ health, note }));
@@ -119,11 +145,23 @@ export class Agent {
     this.#client("shard", group, "--count", `${count}`, "--worker", worker);
   }
 
+  /** Starts a subcommand, and returns its process. It ends with the agent at the latest. */
+  spawn(...args) {
+    const child = run(["--socket", this.socket, ...args]);
+    this.#clients.push(child);
+    return child;
+  }
+
+  /** Runs a subcommand, and resolves to its exit status. */
+  async command(...args) {
+    const [status] = await within(`muster ${args.join(" ")}`, once(this.spawn(...args), "exit"));
+    return status;
+  }
+
   #client(...args) {
     const clients = this.#clients;
-    const child = run(["--socket", this.socket, ...args, ...IDLE]);
+    const child = this.spawn(...args, "--", ...IDLE);
     child.on("exit", () => clients === this.#clients && this.#client(...args));
-    clients.push(child);
   }
 
   pause() {
@@ -152,9 +190,11 @@ export class Cluster {
   #folder = mkdtempSync(join(tmpdir(), "muster-ui-"));
   #ip = `127.48.${randomInt(256)}.${randomInt(1, 255)}`;
   #flags;
+  #network;
 
   /** The long stall timeout keeps an agent that is starved of CPU from being declared dead. */
-  constructor(flags = []) {
+  constructor(flags = [], network) {
+    this.#network = network;
     this.#flags = ["--cluster", "shop", "--stall-timeout", "5m", ...flags];
     Cluster.running.add(this);
   }
@@ -173,7 +213,8 @@ export class Cluster {
     const seed = this.first ? ["--join", this.first.addr] : [];
     const tag = zone ? ["--tag", `zone=${zone}`] : [];
     const path = join(this.#folder, `${this.agents.size}`);
-    const agent = new Agent(name, path, this.#ip, [...this.#flags, ...seed, ...tag, ...flags]);
+    const host = (await this.#network?.addHost()) ?? { ip: this.#ip };
+    const agent = new Agent(name, path, host, [...this.#flags, ...seed, ...tag, ...flags]);
     this.agents.set(name, agent);
     await agent.start();
     await until(`${name} to join`, async () => {

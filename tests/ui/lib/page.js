@@ -47,7 +47,7 @@ export async function visit(page, route, pattern = VIEWS.get(route)) {
     await new Promise((resolve) => addEventListener("hashchange", resolve, { once: true }));
   }, `#/${route}`);
   await within(`the URL to change to #/${route}`, changed);
-  await shows(page.getByRole("main"), pattern, /^(?!.*Loading)/);
+  await shows(page.getByRole("main"), pattern, /^(?!.*(Loading|Checking))/);
 }
 
 /** Runs all rules that axe enables by default, in the light and in the dark theme. */

@@ -31,11 +31,12 @@ export async function listen(handler) {
 }
 
 /** Passes a request to the agent at `origin`. With MUSTER_UI_DIR, the page comes from there. */
-export function forward(origin, path, request, response) {
+export function forward(origin, path, request, response, socketPath) {
   if (process.env.MUSTER_UI_DIR && path.startsWith("/ui/")) {
     return sendFile(basename(path.slice("/ui/".length)) || "index.html", response);
   }
-  const upstream = http.get(origin + path, { headers: request.headers, agent: false }, (answer) => {
+  const options = { headers: request.headers, agent: false, socketPath };
+  const upstream = http.get(origin + path, options, (answer) => {
     response.writeHead(answer.statusCode, answer.headers).flushHeaders();
     answer.on("error", () => response.destroy()).pipe(response);
   });
@@ -59,7 +60,7 @@ export async function startProxy(agent, prefix = "") {
     if (!request.url.startsWith(`${prefix}/`)) return response.writeHead(404).end();
     const path = request.url.slice(prefix.length);
     requests.push({ path, response });
-    forward(agent.url, path, request, response);
+    forward(agent.url, path, request, response, agent.tunnel);
   });
   return {
     url: server.url + prefix,

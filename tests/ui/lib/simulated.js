@@ -15,9 +15,14 @@ function generator(seed) {
   return (limit) => (seed = (seed * 48_271) % 2_147_483_647) % limit;
 }
 
+function toRecord({ time, type, member }) {
+  return { time, type, member: member.name, zone: member.zone, instance: member.instance };
+}
+
 /** The state and the events of the cluster, in the format of the API. */
 class Simulation {
   events = [];
+  incidents = [];
   streams = new Set();
   view = 1;
 
@@ -27,6 +32,7 @@ class Simulation {
     this.started = new Date(Date.now() - 3_600_000).toISOString();
     this.members = Array.from({ length: count }, (_, index) => this.#member(index));
     for (const member of this.members) this.#emit("member-up", member, {}, this.started);
+    this.#addIncident("joined", "members", "joined", this.events);
   }
 
   #member(index) {
@@ -61,10 +67,23 @@ class Simulation {
     for (const send of this.streams) send(event);
   }
 
+  #addIncident(type, kind, verb, events) {
+    const records = events.map(toRecord);
+    const members = [...new Set(records.map(({ member }) => member))];
+    const [start, end] = [records[0].time, type === "dead" ? null : records.at(-1).time];
+    const deaths = records.filter((record) => record.type === "member-dead");
+    const periods = deaths.map(({ member, zone, time }) => {
+      return { member, zone, state: "dead", from: time, to: null };
+    });
+    const summary = `${members.length} members ${verb}`;
+    const text = { summary, parts: [{ text: summary }] };
+    const header = { id: this.cursor, type, kind, failure: kind === "failures", start, end };
+    this.incidents.unshift({ ...header, ...text, members, periods, records });
+  }
+
   /** Fails this many members that are not voters, with two events each, and returns them. */
-  fail(count, zone) {
-    const inZone = this.members.filter((member) => !zone || member.zone === zone);
-    const alive = inZone.filter((member) => member.state === "alive" && !member.voter);
+  fail(count) {
+    const alive = this.members.filter((member) => member.state === "alive" && !member.voter);
     const failed = Array.from({ length: count }, () => alive.splice(this.random(alive.length), 1));
     const unreached = this.members.slice(0, 2).map((member) => member.name);
     for (const member of failed.flat()) {
@@ -80,16 +99,22 @@ class Simulation {
         grounds: { ...grounds, took_ms: 200 + this.random(700) },
       });
     }
+    this.#addIncident("dead", "failures", "declared dead", this.events.slice(-2 * count));
     return failed.flat();
   }
 
-  /** Restarts all dead members. */
+  /** Restarts the members of the last failure. */
   recover() {
     for (const member of this.members.filter(({ state }) => state === "dead")) {
       const instance = member.instance + this.members.length;
       Object.assign(member, { state: "alive", verdict: "up", view: ++this.view, instance });
       this.#emit("member-up", member, {});
+      this.incidents[0].records.push(toRecord(this.events.at(-1)));
     }
+    const [incident] = this.incidents;
+    incident.end = new Date().toISOString();
+    for (const period of incident.periods) period.to = incident.end;
+    incident.parts.push({ text: ", and back" });
   }
 
   /** The name of the schema and the document for a request, or undefined. */
@@ -102,6 +127,7 @@ class Simulation {
       return ["Members", { view, epoch: EPOCH, cursor, members }];
     }
     if (route === "members" && member && !detail) return ["Member", member];
+    if (route === "history") return ["History", this.#history(url.searchParams)];
     if (route === "ring") return ["Rings", this.#ring()];
     if (route === "services" && !name) return ["Services", this.#services()];
     if (route === "locks" && !name) return ["Locks", { locks: [] }];
@@ -125,6 +151,14 @@ class Simulation {
       uptime_ms: Date.now() - Date.parse(this.started),
       members: Object.fromEntries(STATES.map((state) => [state, count(state)])),
     };
+  }
+
+  #history(query) {
+    const incidents = this.incidents.filter(({ failure, members }) => {
+      const isSelected = !query.has("member") || members.includes(query.get("member"));
+      return isSelected && (failure || query.get("routine") === "true");
+    });
+    return { since: this.started, stored: true, gaps: [], silent: [], truncated: false, incidents };
   }
 
   #ring() {
