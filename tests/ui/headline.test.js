@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { Cluster, IDLE, terminate } from "./lib/cluster.js";
 import { browserTest } from "./lib/harness.js";
 import { assertAccessible, heading, section, shows, tile, visit } from "./lib/page.js";
+import { listen } from "./lib/proxy.js";
 import { until } from "./lib/wait.js";
 
 const HEALTHY = /^Cluster is healthy$/;
@@ -72,7 +73,9 @@ browserTest("a start, a drain, a deploy and a graceful stop are no incidents", a
   const attach = (check) => {
     return agent.spawn("attach", "--name", "web", "--port", "80", "--check", check, "--", ...IDLE);
   };
-  const starting = attach("exec:sleep 60");
+  // The server never responds, so the endpoint stays in its start.
+  const { url } = session.own(await listen(() => {}));
+  const starting = attach(url);
   await shows(service, /1 unlisted/, /It is starting/);
   await terminate(starting, "SIGTERM");
   await shows(service, /1 ended/);

@@ -73,7 +73,8 @@ async function loseQuorum(cluster) {
 
 browserTest("five incidents can be explained after all agents have restarted", async (session) => {
   const network = session.own(new Network());
-  const cluster = session.own(new Cluster(["--voters", "3", "--outage-tolerance", "4s"], network));
+  const flags = ["--voters", "3", "--outage-tolerance", "4s", "--plaintext", "send"];
+  const cluster = session.own(new Cluster(flags, network));
   for (const [index, name] of VOTERS.entries()) await cluster.add(name, "abc"[index]);
   await cluster.settled(3);
   for (const name of ["web-1", "web-2"]) {

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { Cluster } from "./lib/cluster.js";
 import { browserTest, lazy } from "./lib/harness.js";
 import { assertNoOverflow, heading, PHONE, section, shows, visit } from "./lib/page.js";
-import { SIGNED_IN, startNginx } from "./lib/nginx.js";
+import { startNginx } from "./lib/nginx.js";
 import { listen, startProxy } from "./lib/proxy.js";
 import { until } from "./lib/wait.js";
 
@@ -30,12 +30,12 @@ const odd = lazy(async () => {
 });
 
 /** Opens a page of another site that links to `target`. */
-async function openWiki(session, target, host = "localhost", options = {}) {
+async function openWiki(session, target, host = "localhost") {
   const wiki = await listen((_, response) => {
     response.writeHead(200, { "content-type": "text/html" }).end(`<a href="${target}">Muster</a>`);
   });
   session.own(wiki);
-  const page = await session.tab(options);
+  const page = await session.tab();
   await page.goto(wiki.url.replace("127.0.0.1", host));
   return page;
 }
@@ -70,23 +70,20 @@ browserTest("the page works behind nginx, and other sites stay locked out", asyn
   // Only the requests to an address have `Sec-Fetch-Site`.
   for (const host of ["127.0.0.1", "muster.test"]) {
     const url = `http://${host}:${nginx.port}/muster`;
-    const page = await session.open({ url }, "", SIGNED_IN);
+    const page = await session.open({ url });
     await shows(heading(page), /^Cluster is healthy$/);
     await visit(page, "members/n1", /Tags/);
     // No poll fetches tags, so this needs the event stream.
     await agent.tag("via", host);
     await shows(section(page, "Tags"), new RegExp(`via ${host}`));
 
-    const wiki = await openWiki(session, `${url}/ui/`, "wiki.test", SIGNED_IN);
+    const wiki = await openWiki(session, `${url}/ui/`, "wiki.test");
     const path = `/v1/members?tag.via=${host}`;
-    // The operator has signed in, and then visits the other site.
-    const other = wiki.url();
-    await wiki.getByRole("link").click();
-    await shows(heading(wiki), /^Cluster is healthy$/);
-    await wiki.goto(other);
-    const read = (url) => fetch(url, { credentials: "include" }).then(() => true, () => false);
+    const read = (url) => fetch(url).then(() => true, () => false);
     assert.equal(await wiki.evaluate(read, url + path), false);
     assert.equal(await nginx.statusOf(`/muster${path}`), 403);
+    await wiki.getByRole("link").click();
+    await shows(heading(wiki), /^Cluster is healthy$/);
   }
 });
 

@@ -2,30 +2,31 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import net from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { pipeline } from "node:stream";
 
 import { terminate, WITH_PARENT } from "./cluster.js";
 import { until } from "./wait.js";
 
 const MANUAL = new URL("../../../docs/ui.md", import.meta.url);
 
-/** The options of a browser context that nginx admits. */
-export const SIGNED_IN = { httpCredentials: { username: "operator", password: "test" } };
-
 /** Serves the agent at `origin` under `/muster/`. */
 export async function startNginx(origin) {
   const folder = mkdtempSync(join(tmpdir(), "muster-nginx-"));
-  // nginx inherits the socket, so no other process can take the port.
-  const server = net.createServer().listen(0, "127.0.0.1");
+  // nginx cannot pick a free port, so a port is forwarded to its socket.
+  const socket = join(folder, "socket");
+  const server = net.createServer((client) => {
+    pipeline(client, net.connect(socket), client, () => {});
+  });
+  server.listen(0, "127.0.0.1");
   await once(server, "listening");
   const { port } = server.address();
-  const { username, password } = SIGNED_IN.httpCredentials;
-  writeFileSync(join(folder, "muster.htpasswd"), `${username}:{PLAIN}${password}\n`);
   const [, example] = /```nginx\n(.*?)```/s.exec(readFileSync(MANUAL, "utf8"));
-  const location = example.replace("http://127.0.0.1:7980", origin).replace("/etc/nginx", folder);
+  // Without a password, only the agent keeps other sites out.
+  const location = example.replace("http://127.0.0.1:7980", origin).replace(/auth_basic.*/g, "");
   const kinds = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
   const config = `
     daemon off; master_process off; pid nginx.pid; events {}
@@ -34,27 +35,27 @@ export async function startNginx(origin) {
       log_format brief "$request_uri $upstream_status";
       access_log access.log brief;
       server {
-        listen 127.0.0.1:${port};
+        listen unix:${socket};
         ${location}
       }
     }`;
   writeFileSync(join(folder, "nginx.conf"), config);
   const [command, ...args] = [...WITH_PARENT, "nginx", "-p", folder, "-c", "nginx.conf"];
-  const env = { PATH: `${process.env.PATH}:/usr/sbin`, NGINX: "3;" };
-  const stdio = ["ignore", "ignore", "inherit", server._handle.fd];
+  const env = { PATH: `${process.env.PATH}:/usr/sbin` };
+  const stdio = ["ignore", "ignore", "inherit"];
   const child = spawn(command, [...args, "-e", "error.log"], { env, stdio });
-  server.close();
+  await until("nginx to start", () => existsSync(join(folder, "nginx.pid")));
   return {
     port,
-    /** Waits for a request that nginx has forwarded, and returns the status of the response. */
+    /** Waits for a request, and returns the status of the agent's response. */
     statusOf(path) {
       return until(`nginx to log ${path}`, () => {
         const lines = readFileSync(join(folder, "access.log"), "utf8").split("\n");
-        const statuses = lines.filter((line) => line.startsWith(`${path} `));
-        return statuses.map((line) => Number(line.split(" ")[1])).find(Boolean);
+        return Number(lines.find((line) => line.startsWith(`${path} `))?.split(" ")[1]);
       });
     },
     async stop() {
+      server.close();
       await terminate(child);
       rmSync(folder, { recursive: true, force: true });
     },
