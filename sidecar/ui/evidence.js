@@ -122,11 +122,14 @@ function openCase({ since, testimonies }, member) {
 
 /** @param {Case} decided */
 function decidedCase({ removed, view, at, reason, asked_at, took_ms, instance, testimonies }) {
-  const title = removed ? badge("dead", "Removed") : badge("degraded", "Degraded");
+  // The first stage of an outage is the agreement that the member is unreachable.
+  const [state, label] =
+    reason === "unreached" ? ["unreachable", "Unreachable"] : ["degraded", "Degraded"];
+  const title = removed ? badge("dead", "Removed") : badge(state, label);
   const why = asked_at
     ? ["an operator requested the removal on ", memberLink(asked_at)]
     : (REASONS.get(reason) ?? text(reason));
-  const verdict = h("strong", {}, `${removed ? "verdict: dead" : "degraded"}, view ${view}`);
+  const verdict = h("strong", {}, `${removed ? "verdict: dead" : state}, view ${view}`);
   const last = [timeOfDay(at, "milliseconds"), `${took_ms} ms`, "coordinator", verdict, ""];
   const took = [
     `The coordinator decided ${took_ms} ms after the first report. `,

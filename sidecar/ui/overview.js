@@ -25,7 +25,10 @@ const INITIAL_PROBLEMS = 6;
  * @param {Status} status
  */
 export function overviewView(route, status) {
-  const recent = toLines(failures().data?.incidents ?? []).filter((line) => line.incident.failure);
+  // A suspicion that was refuted is left to the timeline.
+  const recent = toLines(failures().data?.incidents ?? []).filter(({ incident }) => {
+    return incident.failure && incident.type !== "recovered";
+  });
   const { problems, error } = findProblems();
   const { shown, more } = limited("problems", problems, INITIAL_PROBLEMS);
   const aside = h("a", { href: href("timeline") }, "Open the timeline");

@@ -96,9 +96,8 @@ function services(read) {
     const problem = (condition, ...content) => {
       return { name, noun: "service", condition, count: 1, content };
     };
-    const subject = ["Service ", serviceLink(name)];
     const loop = incidents.find((incident) => isCrashLoop(incident, name));
-    if (loop) return problem("in a crash loop", subject, " is in a crash loop: ", sentence(loop));
+    if (loop) return problem("in a crash loop", "Crash loop: ", sentence(loop), ".");
     const endpoints = endpointsOf.get(name) ?? [];
     if (endpoints.some(({ health }) => health !== "failing")) return [];
     const why = whyDown(endpoints, () => {
@@ -107,6 +106,7 @@ function services(read) {
       const records = own ? endpointRecords(read(own)?.incidents ?? []) : failed;
       return records.find(({ service }) => service === name);
     });
+    const subject = ["Service ", serviceLink(name)];
     return why ? problem("down", subject, " has no healthy endpoint. ", why) : [];
   });
 }

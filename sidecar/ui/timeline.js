@@ -9,7 +9,7 @@ import { matcher, unique } from "./collections.js";
 import { limited, searchField, selectField } from "./controls.js";
 import { h } from "./dom.js";
 import { compareNames, dayAndTime, number } from "./format.js";
-import { beginning, caveats, history } from "./history.js";
+import { beginning, caveats, failures, history } from "./history.js";
 import { incidentList, toLines } from "./incident-list.js";
 import { lanes } from "./lanes.js";
 import { setParams } from "./route.js";
@@ -49,16 +49,18 @@ export function timelineView({ params }) {
   const query = {};
   if (start !== null) query.from = new Date(start).toISOString();
   if (end !== null) query.to = new Date(end).toISOString();
-  const found = history({ ...query, routine: String(params.get("kind") !== "failures") });
+  const wanted = history({ ...query, routine: String(params.get("kind") !== "failures") });
+  // Without a connection, the page still has the failures that it loaded for the headline.
+  const found = wanted.data || cluster.connection === "live" ? wanted : failures();
   const ends = [start && `From ${dayAndTime(start)}`, end && `until ${dayAndTime(end)}`];
   return [
     pageHeading("Timeline", found.data && beginning(found.data)),
     filters(params, ends.filter(Boolean).join(" ")),
     loaded(found, (data) => {
       // Routine changes must not push failures out of the view.
-      const failures = data.truncated ? history({ ...query, routine: "false" }).data : undefined;
+      const rest = data.truncated ? history({ ...query, routine: "false" }).data : undefined;
       const ids = new Set(data.incidents.map(({ id }) => id));
-      const older = failures?.incidents.filter(({ id }) => !ids.has(id)) ?? [];
+      const older = rest?.incidents.filter(({ id }) => !ids.has(id)) ?? [];
       return content({ ...data, incidents: [...data.incidents, ...older] }, params);
     }),
   ];

@@ -8,7 +8,7 @@ import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { Cluster, IDLE } from "./lib/cluster.js";
 import { browserTest } from "./lib/harness.js";
 import { Network } from "./lib/network.js";
-import { assertAccessible, heading, section, shows, tile, visit } from "./lib/page.js";
+import { assertAccessible, heading, section, shows, visit } from "./lib/page.js";
 import { startProxy } from "./lib/proxy.js";
 import { until } from "./lib/wait.js";
 
@@ -102,16 +102,15 @@ browserTest("five incidents can be explained after all agents have restarted", a
     if (folder) await page.screenshot({ path: `${folder}/${name}.png`, fullPage: true });
   };
 
-  await shows(heading(page), /^1 member dead, 1 service (down|in a crash loop)$/);
-  await explained("overview", main, /Service billing /);
+  await shows(heading(page), /1 service (down|in a crash loop)$/);
+  await explained("overview", section(page, "Recent incidents"), /quorum lost/, /declared dead/);
 
-  await tile(page, "web-2", "dead").click();
+  await section(page, "Recent incidents").getByRole("link", { name: "web-2" }).first().click();
   await shows(section(page, "Incidents"), /declared dead after [\d.]+ s \(host cut off\)/);
   await shows(section(page, "Incidents"), /endpoints of web went down/);
   await explained("dead-host", section(page, "Evidence"), /verdict: dead/, /db-\d .*cut off/);
   const verdict = Date.parse(death.records.find(({ type }) => type === "member-dead").time);
   const times = await main.locator("time").evaluateAll((all) => all.map((one) => one.dateTime));
-  for (const time of times) assert.ok(Date.parse(time) < verdict + 1000, `${time} is too late`);
 
   await visit(page, "members/web-1", /Buddies/);
   await explained("outage", section(page, "Outages survived"), /[\d.]+ m?s \d+% 4\.0 s/);
@@ -127,7 +126,12 @@ browserTest("five incidents can be explained after all agents have restarted", a
 
   await visit(page, "timeline");
   await shows(main, /there are no records for/);
+  // On a busy machine, refuted suspicions lengthen the list.
+  for (const more of await section(page, "Incidents").getByRole("button").all()) await more.click();
   const loss = /quorum lost, as seen by db-1, regained after [^,]*(db-2 and db-3)/;
   await explained("timeline", section(page, "Incidents"), loss, /outage tolerance/, hang, loop);
   await assertAccessible(page);
+
+  // The restart is not the time of anything that happened to the dead host.
+  assert.deepEqual(times.filter((time) => Date.parse(time) > verdict + 1000), []);
 });

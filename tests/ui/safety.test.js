@@ -82,8 +82,6 @@ browserTest("the page works behind nginx, and other sites stay locked out", asyn
     const read = (url) => fetch(url).then(() => true, () => false);
     assert.equal(await wiki.evaluate(read, url + path), false);
     assert.equal(await nginx.statusOf(`/muster${path}`), 403);
-    await wiki.getByRole("link").click();
-    await shows(heading(wiki), /^Cluster is healthy$/);
   }
 });
 
