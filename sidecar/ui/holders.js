@@ -53,6 +53,6 @@ export function pastHolders(past, currentSince, knownSince, failures = []) {
       tokenCell(token),
     ];
   });
-  const none = past.length === 0 && "No earlier holders. ";
-  return [!none && rows, note(none, "The coordinator's records begin at ", time(knownSince), ".")];
+  const begin = ["The coordinator's records begin at ", time(knownSince)];
+  return past.length > 0 ? [rows, note(begin, ".")] : note(begin, ", and have no earlier holder.");
 }

@@ -45,11 +45,11 @@ export function servicesView({ params }) {
   const latest = history({ routine: "true", limit: "200" }).data?.incidents ?? [];
   const problems = findProblems().problems.filter(({ noun }) => noun === "service");
   const content = loaded(list, ({ services: current }) => {
-    const down = new Set(problems.map(({ name }) => name));
-    const ended = recentlyEnded([...failed, ...latest], down);
+    const troubled = new Set(problems.map(({ name }) => name));
+    const ended = recentlyEnded([...failed, ...latest], troubled);
     const incidents = incidentsByService(failed);
     const listed = new Set(current.map(({ name }) => name));
-    const names = unique([...down, ...ended.keys(), ...incidents.keys()]);
+    const names = unique([...troubled, ...ended.keys(), ...incidents.keys()]);
     const gone = names.filter((name) => !listed.has(name));
     const services = [...current, ...gone.map((name) => ({ name, endpoints: [], stale: false }))];
     if (services.length === 0) {
@@ -62,7 +62,9 @@ export function servicesView({ params }) {
       });
       return endpoints.length > 0 || matches(() => [service.name]) ? [{ service, endpoints }] : [];
     });
-    const rank = (/** @type {Service} */ one) => (down.has(one.name) ? 0 : isFaulty(one) ? 1 : 2);
+    const rank = (/** @type {Service} */ one) => {
+      return troubled.has(one.name) ? 0 : isFaulty(one) ? 1 : 2;
+    };
     found.sort((a, b) => rank(a.service) - rank(b.service));
     const { shown, more } = limited("services", found, 20);
     const filter = searchField("Filter services", "Filter by service, member, tag or health");
@@ -80,7 +82,8 @@ export function servicesView({ params }) {
       more,
     ];
   });
-  return [pageHeading("Services", list.data && summary(list.data.services)), content];
+  const down = problems.length > 0 && ` ${plural(problems.length, "service")} down or crashing.`;
+  return [pageHeading("Services", list.data && summary(list.data.services), down), content];
 }
 
 /**
