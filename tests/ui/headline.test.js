@@ -70,16 +70,16 @@ browserTest("a start, a drain, a deploy and a graceful stop are no incidents", a
   });
   await visit(page, "services", /No services/);
   const service = section(page, "Service web");
-  const attach = (check) => {
-    return agent.spawn("attach", "--name", "web", "--port", "80", "--check", check, "--", ...IDLE);
+  const attach = (...check) => {
+    return agent.spawn("attach", "--name", "web", "--port", "80", ...check, "--", ...IDLE);
   };
   // The server never responds, so the endpoint stays in its start.
   const { url } = session.own(await listen(() => {}));
-  const starting = attach(url);
+  const starting = attach("--check", url, "--check-timeout", "5m");
   await shows(service, /1 unlisted/, /It is starting/);
   await terminate(starting, "SIGTERM");
   await shows(service, /1 ended/);
-  const next = attach("none");
+  const next = attach("--check", "none");
   await shows(service, /1 passing/);
   assert.equal(await agent.command("drain"), 0);
   await shows(service, /Its member is drained/);
