@@ -8,6 +8,7 @@ import { cluster, countStates, replaceMembers, updateMember } from "./cluster.js
 import { redraw } from "./redraw.js";
 import { refresh } from "./resources.js";
 import { recordRelease } from "./shard-owners.js";
+import { recordStart } from "./starts.js";
 import { readEvents } from "./stream.js";
 
 const POLL_MS = 1000;
@@ -78,6 +79,7 @@ async function follow(signal) {
 function applyEvent(event) {
   lastEventAt = performance.now();
   refresh("history");
+  if (event.type === "app-up") recordStart(event);
   if (event.type === "shard-free") recordRelease(event);
   if (event.lock !== undefined) refresh("locks");
   else if (event.group !== undefined) refresh("shards");

@@ -111,7 +111,7 @@ export function ranges(numbers) {
  * @param {import("./types.js").App} app
  */
 export function appHealth({ health = "passing", note = "" }) {
-  return (health === "failing" && /^(starting|draining)(?=:|$)/.exec(note)?.[0]) || health;
+  return health === "failing" && (note === "starting" || note === "draining") ? note : health;
 }
 
 /**

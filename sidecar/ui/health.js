@@ -4,7 +4,7 @@
 
 import { cluster, countStates, isExcluded, STATES } from "./cluster.js";
 import { groupBy } from "./collections.js";
-import { appHealth, number, plural } from "./format.js";
+import { number, plural } from "./format.js";
 import { findProblems } from "./problems.js";
 
 /** The most conditions in the headline. */
@@ -18,7 +18,7 @@ const MAX_PARTS = 4;
 export function health(status) {
   const counts = countStates(cluster.members.values());
   const count = (/** @type {string} */ state) => counts.get(state) ?? 0;
-  const { problems, isLoading, error } = findProblems();
+  const { problems, failing, isLoading, error } = findProblems();
   const total = cluster.members.size - count("left") - count("removed");
   const states = STATES.slice(0, STATES.indexOf("alive")).filter(count);
   const alive = `${number(count("alive"))} of ${plural(total, "member")} alive`;
@@ -55,9 +55,9 @@ export function health(status) {
   if ((status.fault_tolerance ?? Infinity) < fullTolerance(status)) {
     return answer("suspect", "Fault tolerance is reduced", `A voter is not working. ${alive}.`);
   }
-  const failing = failingMembers().length;
-  if (failing > 0) {
-    return answer("suspect", `An app is failing on ${plural(failing, "member")}`, `${alive}.`);
+  if (failing.length > 0) {
+    const title = `An app is failing on ${plural(failing.length, "member")}`;
+    return answer("suspect", title, `${alive}.`);
   }
   if (isLoading) return answer("loading", "Checking services, locks and shards…", `${alive}.`);
   if (error) {
@@ -66,13 +66,6 @@ export function health(status) {
   }
   const all = total === 1 ? "Its only member is" : `All ${number(total)} members are`;
   return answer("alive", "Cluster is healthy", `${all} alive.`);
-}
-
-/** The members on which a running app is failing. */
-export function failingMembers() {
-  return [...cluster.members.values()].filter(({ apps }) => {
-    return Object.values(apps).some((app) => appHealth(app) === "failing");
-  });
 }
 
 /**

@@ -36,7 +36,7 @@ export function outagesCard(name, incidents) {
     return type === "outage" && members.includes(name);
   });
   if (outages.length === 0) return null;
-  const headings = ["Began", ">Lasted", "Share of the tolerance", ">Tolerance", "Together with"];
+  const headings = ["Began", ">Lasted about", "Share of tolerance", ">Tolerance", "Together with"];
   /** @type {(outage: Incident) => [string, ...import("./dom.js").Content[]]} */
   const row = (outage) => {
     const { id, start, outage_ms, tolerance_ms, members } = outage;

@@ -8,7 +8,7 @@ import { cluster } from "./cluster.js";
 import { limited } from "./controls.js";
 import { h } from "./dom.js";
 import { duration, number, plural } from "./format.js";
-import { failingMembers, fullTolerance, health } from "./health.js";
+import { fullTolerance, health } from "./health.js";
 import { failures } from "./history.js";
 import { icon, toneOf } from "./icons.js";
 import { incidentList, toLines } from "./incident-list.js";
@@ -29,7 +29,7 @@ export function overviewView(route, status) {
   const recent = toLines(failures().data?.incidents ?? []).filter(({ incident }) => {
     return incident.failure && incident.type !== "recovered";
   });
-  const { problems, error } = findProblems();
+  const { problems, failing, error } = findProblems();
   const { shown, more } = limited("problems", problems, INITIAL_PROBLEMS);
   const aside = h("a", { href: href("timeline") }, "Open the timeline");
   return [
@@ -37,7 +37,7 @@ export function overviewView(route, status) {
     shown.map(({ content }) => notice("dead", content)),
     more,
     error && cluster.connection === "live" && notice("unknown", text(error.message)),
-    warnings(status),
+    warnings(status, failing),
     recent.length > 0 &&
       card("Recent incidents", { aside }, incidentList(recent.slice(0, RECENT_INCIDENTS))),
     memberTiles(route.params, status),
@@ -116,12 +116,14 @@ function figure(name, value, detail) {
   return h("div", {}, h("dt", {}, name), values);
 }
 
-/** @param {Status} status */
-function warnings(status) {
+/**
+ * @param {Status} status
+ * @param {string[]} failing The members with a failing app.
+ */
+function warnings(status, failing) {
   const { conflict, memory_failed, awaits, waits_for, name, held_back_by = [] } = status;
   const disk = "A write to the data directory failed. This member does not vote until that works.";
   const twin = "This agent found a separate cluster with the same name. Dissolve one of the two.";
-  const failing = failingMembers().map((member) => member.name);
   const drained = status.draining_locks ? "its endpoints and locks" : "its endpoints";
   const older = "Some features are disabled until these voters are upgraded: ";
   const isAlone = cluster.members.size === 1 && cluster.members.get(name);

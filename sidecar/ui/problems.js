@@ -7,11 +7,12 @@
 import { now } from "./clock.js";
 import { cluster, isRemoved } from "./cluster.js";
 import { unique } from "./collections.js";
-import { age, appEnding, number, plural } from "./format.js";
+import { age, appEnding, appHealth, number, plural } from "./format.js";
 import { endpointRecords, failures, history } from "./history.js";
 import { failureText } from "./holders.js";
 import { sentence } from "./incident-list.js";
 import { resource } from "./resources.js";
+import { isStarting, latestChanges } from "./starts.js";
 import { memberLink, nameLink, serviceLink, text, time } from "./widgets.js";
 
 /**
@@ -38,6 +39,9 @@ const MAX_DETAILS = 6;
 /** The reasons for which an endpoint is unlisted although nothing has failed. */
 const PLANNED = ["starting", "draining", "member-draining", "not-holder"];
 
+/** The reasons for which a worker gives up its shards on purpose. */
+const STOPPED = ["left", "leaving", "drained"];
+
 export const REASONS = new Map([
   ["passing", ""],
   ["warning", "It reports a warning"],
@@ -53,11 +57,17 @@ export const REASONS = new Map([
 let hasLoaded = false;
 
 /** @param {Endpoint} endpoint */
-export function isPlanned({ health, reason }) {
-  return health === "failing" && PLANNED.includes(reason);
+export function isPlanned({ health, reason, member, app }) {
+  if (health !== "failing") return false;
+  if (reason !== "check-failed") return PLANNED.includes(reason);
+  const { data, error } = latestChanges();
+  return (!data && !error) || isStarting(member, app, data);
 }
 
-/** `isLoading` is true only before the first answer. `error` is that of a failed request. */
+/**
+ * `failing` names the members with a failing app. `isLoading` is true only before the first answer.
+ * `error` is that of a failed request.
+ */
 export function findProblems() {
   /** @type {Resource<unknown>[]} */
   const used = [];
@@ -68,10 +78,33 @@ export function findProblems() {
   };
   const hasQuorum = cluster.status?.quorum === "held";
   const problems = [services(read), hasQuorum ? [locks(read), shards(read)] : []].flat(2);
+  const failing = failingMembers(read);
   hasLoaded ||= used.every(({ data, error }) => data !== undefined || error);
   const errors = used.flatMap(({ error }) => error ?? []);
   const error = errors.find(({ kind }) => !kind.startsWith("no-such-"));
-  return { problems, isLoading: !hasLoaded, error };
+  return { problems, failing, isLoading: !hasLoaded, error };
+}
+
+/** @param {Read} read */
+function listServices(read) {
+  /** @type {Resource<{ services: Service[] }>} */
+  const list = resource("services?all=true", INTERVAL_MS);
+  return read(list)?.services;
+}
+
+/** @param {Read} read */
+function failingMembers(read) {
+  const endpoints = listServices(read)?.flatMap(({ endpoints }) => endpoints) ?? [];
+  const reporting = endpoints.filter(({ reason }) => reason === "reported-failing");
+  const reported = new Set(reporting.map(({ member, app }) => `${member}\n${app}`));
+  const members = [...cluster.members.values()].filter(({ name, apps }) => {
+    return Object.entries(apps).some(([app, details]) => {
+      if (appHealth(details) !== "failing") return false;
+      const changes = read(latestChanges());
+      return reported.has(`${name}\n${app}`) || (changes && !isStarting(name, app, changes));
+    });
+  });
+  return members.map(({ name }) => name);
 }
 
 /**
@@ -79,9 +112,7 @@ export function findProblems() {
  * @returns {Problem[]}
  */
 function services(read) {
-  /** @type {Resource<{ services: Service[] }>} */
-  const list = resource("services?all=true", INTERVAL_MS);
-  const [current, past] = [read(list)?.services, read(failures(HISTORY_INTERVAL_MS))];
+  const [current, past] = [listServices(read), read(failures(HISTORY_INTERVAL_MS))];
   if (!current) return [];
   const endpointsOf = new Map(current.map(({ name, endpoints }) => [name, endpoints]));
   const incidents = (past?.incidents ?? []).filter(({ failure }) => failure);
@@ -138,8 +169,8 @@ function whyDown(endpoints, latestRecord) {
   const { record, incident } = latest;
   const process = ["Its process on ", memberLink(record.member)];
   if (record.type === "app-up") {
-    const isStarting = endpoints.some(({ reason }) => reason === "starting");
-    const isLate = isStarting && !isWithin(record.time, START_MS);
+    const isPending = endpoints.some(({ reason }) => reason === "starting");
+    const isLate = isPending && !isWithin(record.time, START_MS);
     return isLate && [process, ` has been starting for ${age(record.time)}.`];
   }
   const hasFailed = incident.failure && !isRemoved(record.member);
@@ -194,11 +225,26 @@ function shards(read) {
       const hasNoOwner = state === "free" || state === "unknown";
       return hasNoOwner && !numbers.has(shard) && !isWithin(since, HANDOVER_MS);
     });
+    const isIdle = table.workers.every(({ state }) => STOPPED.includes(state));
+    if (isIdle && unowned.length > 0 && wasStopped(read, table, unowned[0].shard)) return [];
     const [first] = failing;
     const how = first && [" On ", memberLink(first.member), ", ", failureText(first)];
     const why = !table.workers.some(({ state }) => state === "active") && " No worker is active.";
     return problem(failing.length, "failing", how).concat(problem(unowned.length, "unowned", why));
   });
+}
+
+/**
+ * Whether the last workers of a group were drained or stopped gracefully.
+ * @param {Read} read
+ * @param {ShardTable} table
+ * @param {number} shard A shard without an owner.
+ */
+function wasStopped(read, { name, workers }, shard) {
+  if (workers.length > 0) return true;
+  /** @type {ShardTable | undefined} */
+  const found = read(resource(`shards/${encodeURIComponent(name)}?shard=${shard}`, INTERVAL_MS));
+  return !found || STOPPED.includes(found.shards[0]?.past?.[0]?.reason ?? "");
 }
 
 /**

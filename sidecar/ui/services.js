@@ -10,10 +10,11 @@ import { groupBy, matcher, unique } from "./collections.js";
 import { limited, searchField } from "./controls.js";
 import { h } from "./dom.js";
 import { age, appEnding, number, plural } from "./format.js";
-import { endpointRecords, failures, history } from "./history.js";
+import { endpointRecords, failures } from "./history.js";
 import { incidentList, toLines } from "./incident-list.js";
 import { findProblems, isPlanned, REASONS } from "./problems.js";
 import { resource } from "./resources.js";
+import { latestChanges } from "./starts.js";
 import { table } from "./table.js";
 import {
   badge,
@@ -42,7 +43,7 @@ export function servicesView({ params }) {
   const list = resource("services?all=true");
   const matches = matcher(params.get("q") ?? "");
   const failed = failures().data?.incidents ?? [];
-  const latest = history({ routine: "true", limit: "200" }).data?.incidents ?? [];
+  const latest = latestChanges().data?.incidents ?? [];
   const problems = findProblems().problems.filter(({ noun }) => noun === "service");
   const content = loaded(list, ({ services: current }) => {
     const troubled = new Set(problems.map(({ name }) => name));

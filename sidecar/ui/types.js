@@ -28,7 +28,8 @@
 
 /**
  * @typedef {{ status?: number, signal?: string }} Exit
- * @typedef {Exit & { state: string, ended?: string, health?: string, note?: string }} App
+ * @typedef {Exit & { state: string, attachment: number, ended?: string, health?: string,
+ *   note?: string }} App
  * @typedef {{ cursor: string, members: Member[] }} Members
  * @typedef {{ buddies: string[], links?: { name: string, state: string }[] }} Rings
  */
@@ -52,6 +53,8 @@
  * @typedef {object} StreamEvent
  * @property {string} type
  * @property {Member} member
+ * @property {string} [app]
+ * @property {number} [attachment]
  * @property {string} [lock]
  * @property {string} [group]
  * @property {string} [worker]
@@ -89,8 +92,8 @@
  * @typedef {{ member: string, zone?: string, state: string, from: string, to: string | null }}
  *   MemberPeriod
  * @typedef {Exit & { time: string, type: string, member: string, zone?: string, app?: string,
- *   service?: string, lock?: string, group?: string, cause?: string, evidence?: Case }}
- *   HistoryRecord
+ *   service?: string, lock?: string, group?: string, cause?: string, evidence?: Case,
+ *   attachment?: number }} HistoryRecord
  */
 
 /**

@@ -48,9 +48,15 @@ browserTest("the headline names a stuck lock, and shards that do not work", asyn
   const { cluster, agent, page, main } = await open(session);
   assert.equal(await agent.command("drain", "--locks"), 0);
   agent.lock("scheduler");
-  agent.work("idle", 2);
+  for (const [group, signal] of Object.entries({ stopped: "SIGTERM", idle: "SIGKILL" })) {
+    const worker = cluster.first.spawn("shard", group, "--count", "2", "--", ...IDLE);
+    await until(`${group} to have an owner`, async () => {
+      return (await cluster.first.get(`/v1/shards/${group}`)).shards.every(({ token }) => token);
+    });
+    await terminate(worker, signal);
+  }
   cluster.first.spawn("shard", "orders", "--count", "1", "--", "sh", "-c", "exit 3");
-  await shows(heading(page), /1 lock without a holder/, /2 shards unowned/, /1 shard failing/);
+  await shows(heading(page), /1 lock without a holder/, / 2 shards unowned/, /1 shard failing/);
   await shows(
     main,
     /Lock scheduler has 1 waiter and no holder/,
@@ -73,14 +79,19 @@ browserTest("a start, a drain, a deploy and a graceful stop are no incidents", a
   const attach = (...check) => {
     return agent.spawn("attach", "--name", "web", "--port", "80", ...check, "--", ...IDLE);
   };
-  // The server never responds, so the endpoint stays in its start.
-  const { url } = session.own(await listen(() => {}));
-  const starting = attach("--check", url, "--check-timeout", "5m");
-  await shows(service, /1 unlisted/, /It is starting/);
-  await terminate(starting, "SIGTERM");
+  let status = 503;
+  const { url } = session.own(await listen((_, response) => response.writeHead(status).end()));
+  const deploy = async () => {
+    status = 503;
+    const wrapper = attach("--check", url, "--check-interval", "100ms");
+    await shows(service, /1 unlisted/, /503/);
+    status = 200;
+    await shows(service, /1 passing/);
+    return wrapper;
+  };
+  await terminate(await deploy(), "SIGTERM");
   await shows(service, /1 ended/);
-  const next = attach("--check", "none");
-  await shows(service, /1 passing/);
+  const next = await deploy();
   assert.equal(await agent.command("drain"), 0);
   await shows(service, /Its member is drained/);
   await terminate(next, "SIGTERM");

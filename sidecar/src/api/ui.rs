@@ -55,6 +55,7 @@ const ASSETS: &[(&str, &[u8])] = assets![
     "shard-strip.js",
     "shards.css",
     "shards.js",
+    "starts.js",
     "stream.js",
     "table.js",
     "theme.css",
