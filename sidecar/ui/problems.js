@@ -89,6 +89,8 @@ export function findProblems() {
 function listServices(read) {
   /** @type {Resource<{ services: Service[] }>} */
   const list = resource("services?all=true", INTERVAL_MS);
+  // Just after the cluster has formed, the agent refuses to return an empty list.
+  if (list.error?.kind === "not-synchronized") return [];
   return read(list)?.services;
 }
 

@@ -74,7 +74,7 @@ browserTest("a start, a drain, a deploy and a graceful stop are no incidents", a
     const record = () => window.titles.add(document.title);
     new MutationObserver(record).observe(document.head, { subtree: true, childList: true });
   });
-  await visit(page, "services", /No services/);
+  await visit(page, "services", /^Services/);
   const service = section(page, "Service web");
   const attach = (...check) => {
     return agent.spawn("attach", "--name", "web", "--port", "80", ...check, "--", ...IDLE);
