@@ -38,6 +38,7 @@ impl Publisher {
             handle.read(|node| self.prune(node));
             let shown = shapes::event(&event, handle.clock());
             handle.read(|node| (handle.recorder()).observe((&event, &shown), node, handle.clock()));
+            handle.look_up_death(&event.member);
             let mut log = handle.log().borrow_mut();
             let event = log.publish(shown);
             if self.log_limit.allow(event, now) {

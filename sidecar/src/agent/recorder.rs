@@ -153,7 +153,7 @@ impl Recorder {
             }
             EventKind::Dead { .. } | EventKind::Left => {
                 self.troubled.remove(&member.name);
-                true
+                self.admitted.is_some()
             }
             EventKind::QuorumLost
             | EventKind::QuorumRegained { .. }

@@ -195,9 +195,7 @@ async fn run_instance(
     let (handle, requests) = Handle::new(node, Rc::new(events.into()), clock);
     handle.set_paths(agent::paths(&settings, store.as_ref().map(Store::dir)));
     handle.set_executor(&executor);
-    // A member that never votes opens no store, but may have a directory.
-    let history_dir = store.as_ref().map(Store::dir);
-    handle.start_history(&settings, history_dir.or(settings.data_dir.as_deref()));
+    handle.start_history(&settings, store.as_ref().map(Store::dir));
     handle.start_services(&settings, drain_file, log.is_none());
     handle.set_listeners(Listeners {
         http: http.as_ref().map(HttpListener::addr),

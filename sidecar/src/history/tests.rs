@@ -108,7 +108,8 @@ fn a_failed_check_is_routine_only_around_a_start_or_a_graceful_stop() {
     let failures = |steps: &[(Millis, &str)]| {
         let records = steps.iter().map(|(seconds, step)| {
             let (kind, mut more) = match *step {
-                "up" => ("app-up", json!({})),
+                "up" => ("app-up", json!({"health": "failing", "note": "starting"})),
+                "ready" => ("app-up", json!({"health": "passing"})),
                 "stopped" => ("app-down", json!({"cause": "exited", "status": 0})),
                 health => ("app-health", json!({"health": health, "note": "refused"})),
             };
@@ -120,6 +121,7 @@ fn a_failed_check_is_routine_only_around_a_start_or_a_graceful_stop() {
     let start = [(0, "up"), (1, "failing"), (20, "passing")];
     let then = |more: &[(Millis, &str)]| failures(&[&start, more].concat());
     assert_eq!(then(&[]), 0);
+    assert_eq!(failures(&[(0, "ready"), (1, "failing"), (2, "passing")]), 1);
     assert_eq!(then(&[(200, "failing"), (205, "stopped")]), 0);
     assert_eq!(then(&[(200, "failing"), (205, "passing")]), 1);
     assert_eq!(then(&[(200, "failing"), (400, "stopped")]), 1);

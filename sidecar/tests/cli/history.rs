@@ -56,7 +56,11 @@ fn a_death_and_its_evidence_survive_a_restart_and_reach_a_later_member() {
     let second = start(&dir, "n2", Some(&first), &one_voter);
     start(&dir, "n3", Some(&first), &one_voter).running.kill();
     let began = wait_for_incident(&first, "n3 declared dead");
-    let died = client(&first).member("n3").unwrap().since;
+    let mut records = history(&first)
+        .incidents
+        .into_iter()
+        .flat_map(|of| of.records);
+    let died = records.find(|of| of.kind == "member-dead").unwrap().time;
     let evidence = client(&first).evidence("n3").unwrap().cases;
     assert!(!evidence[0].testimonies.is_empty());
 
@@ -88,15 +92,23 @@ fn a_death_and_its_evidence_survive_a_restart_and_reach_a_later_member() {
 fn a_member_that_finds_no_record_of_a_death_says_so() {
     let dir = TestDir::new();
     let one_voter = ["--voters", "1"];
-    let first = start(&dir, "n1", None, &one_voter);
+    let mut first = start(&dir, "n1", None, &one_voter);
     let second = start(&dir, "n2", Some(&first), &one_voter);
     start(&dir, "n3", Some(&first), &one_voter).running.kill();
     wait_for_incident(&first, "n3 declared dead");
-    [second, first].into_iter().for_each(stop);
+    // A voter that stops gracefully would pass on its role, and with it the record.
+    first.running.kill();
     fs::remove_file(dir.path().join("n1/history.log")).unwrap();
-    let first = start(&dir, "n1", None, &one_voter);
+    let first = start(&dir, "n1", Some(&second), &one_voter);
+    wait_for("the dead member", String::new, || {
+        client(&first)
+            .member("n3")
+            .ok()
+            .filter(|of| of.state == "dead")
+    });
     let explained = stdout(&mut first.ask(&["explain", "n3"]));
-    assert!(!explained.contains("dead since 2"), "{explained}");
+    assert!(explained.contains("dead since before 2"), "{explained}");
+    assert!(!explained.contains("received at"), "{explained}");
     let mut incidents = history(&first).incidents.into_iter();
     assert!(incidents.all(|of| of.what != "dead"));
 }
@@ -105,7 +117,9 @@ fn a_member_that_finds_no_record_of_a_death_says_so() {
 fn moves_of_a_lock_are_recorded_unwatched_and_are_not_events() {
     let dir = TestDir::new();
     let voter = start(&dir, "n1", None, &[]);
-    let other = start(&dir, "n2", Some(&voter), &["--non-voting"]);
+    let seed = client(&voter).status().unwrap().addr.to_string();
+    let other = Agent::start_with(&dir, "n2", &["--non-voting", "--join", &seed]);
+    other.wait_for_metrics(&["muster_ready 1"]);
     acquire_and_release(&other, "db");
     let began = wait_for_incident(&other, "lock db acquired by n2");
     assert!(!voter.running.stdout.get().contains("lock-held"));

@@ -57,9 +57,16 @@ fn prometheus_scrapes_every_metric_of_the_page() {
     std::thread::spawn(move || std::io::copy(&mut worker, &mut std::io::sink()));
     let prometheus = Prometheus::start(&agents);
     // A histogram appears under suffixed names, and a single agent has no round trips to measure.
+    // The metrics that name a service or a lock have samples only while it has a problem.
     let expected: Vec<String> = documented()
         .into_iter()
         .filter(|name| !name.contains("_round_trip_"))
+        .filter(|name| {
+            !matches!(
+                &**name,
+                "muster_service_down" | "muster_lock_vacant_waiters"
+            )
+        })
         .map(|name| match name.as_str() {
             "muster_store_save_seconds" => format!("{name}_bucket"),
             _ => name,

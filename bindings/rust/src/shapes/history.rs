@@ -83,8 +83,8 @@ pub struct Incident {
     /// The `id` of the incident that led to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
-    /// For an `outage`: its estimated length. That is the longest time from the first suspicion of a
-    /// member to its return, plus `unnoticed_ms`.
+    /// For an `outage`: its estimated length. That is the longest time from the first suspicion of
+    /// a member to its return, plus `unnoticed_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage_ms: Option<u64>,
     /// For an `outage`: the `outage_tolerance` at that time.

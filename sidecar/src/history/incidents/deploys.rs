@@ -29,7 +29,9 @@ pub(super) fn mark_failures(records: &mut [Timed], now: Millis) {
         let (first, last) = (&records[own[0]], &records[own[own.len() - 1]]);
         let starting = own[1..].iter().take_while(|at| is_failing(at)).count();
         let started = own.get(starting + 1).map_or(now, |at| records[*at].at);
-        let is_ordinary_start = first.kind == "app-up" && started <= first.at + START;
+        let is_ordinary_start = first.kind == "app-up"
+            && first.health.as_deref() == Some("failing")
+            && started <= first.at + START;
         let mut excused = own[1..][..if is_ordinary_start { starting } else { 0 }].to_vec();
         if last.kind == "app-down" && !last.is_failure {
             let failing = own.iter().rev().skip(1).take_while(|at| is_failing(at));
