@@ -133,6 +133,7 @@ impl Shared {
         &'a mut self,
         members: (&'a Record, &'a Table),
         seeds: &'a dyn SeedHosts,
+        agenda: &'a mut agreement::Agenda,
         local: Local,
     ) -> agreement::Context<'a> {
         agreement::Context {
@@ -143,6 +144,7 @@ impl Shared {
             rates: &mut self.rates,
             crypto: &mut self.crypto,
             last_seq: &mut self.counters.seq,
+            agenda,
         }
     }
 }

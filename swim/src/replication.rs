@@ -79,7 +79,10 @@ impl Replication {
         cx: &mut Context<'_>,
     ) {
         let is_peer = head.cluster == *cx.cluster && head.from != cx.me.name;
-        let Some(voter) = is_peer.then(|| cx.agreed.sender_of(head)).flatten() else {
+        let Some(voter) = is_peer
+            .then(|| cx.agreed.voter().sender_of(head, cx.agreed))
+            .flatten()
+        else {
             return cx.streams().reject(stream);
         };
         let voter = voter.place();

@@ -18,10 +18,12 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::epochs::vacancy;
-use super::surroundings::{Context, Listing, SeedHosts, Surroundings};
-use super::{Output, Replica, Timer};
-use crate::history::{Epoch, Lineage, Roster, Voter, VoterId};
+use super::agenda::Timer;
+use super::context::{Context, Listing, SeedHosts, Surroundings};
+use super::learner::Learner;
+use super::output::Output;
+use super::voter::LocalVoter;
+use crate::history::VoterId;
 use crate::lifecycle::Lifecycle;
 use crate::members::{Name, NameHash, Status};
 use crate::time::Time;
@@ -29,7 +31,7 @@ use crate::wire::CoordinatorMessage;
 
 /// This node's progress in forming a cluster, or in supporting another founder.
 #[derive(Debug, Default)]
-pub(crate) struct Founding {
+pub(crate) struct Formation {
     /// When this node started looking for others.
     since: Option<Time>,
     /// When it last had its seeds resolved.
@@ -106,60 +108,84 @@ const RESOLVE: Duration = Duration::from_secs(3);
 /// Trying all of them takes up to a second, and a lost SYN another.
 const SWEEP: Duration = Duration::from_secs(2);
 
-impl Replica {
+impl Formation {
     /// Whether this node knows of no cluster that a new one would compete with.
-    fn is_free(&self, cx: &Surroundings<'_>, seeds: &dyn SeedHosts) -> bool {
-        if self.history.is_some() {
-            return self.is_orphan(cx, seeds);
+    pub(crate) fn is_free(
+        &self,
+        learner: &Learner,
+        voter: &LocalVoter,
+        cx: &Surroundings<'_>,
+        seeds: &dyn SeedHosts,
+    ) -> bool {
+        if learner.roster().is_some() {
+            return learner.is_orphan(voter.status(cx), cx, seeds);
         }
         let is_sweeping = |listing: &&Listing| {
             let is_new = cx.now.since(listing.grew) < SWEEP;
             is_new && listing.addresses.len() > 1 && !listing.is_complete(cx)
         };
         let listings = seeds.listings().unwrap_or_default();
-        cx.config.expect == 1 || !(listings.iter().any(is_sweeping) || self.knows_a_history(cx))
+        cx.config.expect == 1 || !(listings.iter().any(is_sweeping) || learner.knows_a_history(cx))
     }
 
     /// Whether this node is able to start a history.
-    fn may_found(&self, cx: &Surroundings<'_>, seeds: &dyn SeedHosts) -> bool {
+    fn may_found(
+        &self,
+        learner: &Learner,
+        voter: &LocalVoter,
+        cx: &Surroundings<'_>,
+        seeds: &dyn SeedHosts,
+    ) -> bool {
         cx.config.parts.verdicts
-            && self.is_free(cx, seeds)
-            && self.voter != VoterId::NEVER
-            && !self.saves.failed
+            && self.is_free(learner, voter, cx, seeds)
+            && voter.id() != VoterId::NEVER
+            && !voter.memory_failed()
             && cx.lifecycle == Lifecycle::Member
     }
 
-    pub(super) fn on_found_timeout(&mut self, cx: &mut Context<'_>) {
-        let never = self.voter == VoterId::NEVER || !cx.config.parts.verdicts;
-        if never || self.history.is_some() && !self.is_newcomer {
-            return;
+    /// Returns the members that have agreed, if this node is to form the cluster now.
+    pub(crate) fn on_found_timeout(
+        &mut self,
+        learner: &Learner,
+        voter: &LocalVoter,
+        cx: &mut Context<'_>,
+    ) -> Option<BTreeSet<Name>> {
+        let never = voter.id() == VoterId::NEVER || !cx.config.parts.verdicts;
+        if never || learner.roster().is_some() && !learner.is_newcomer() {
+            return None;
         }
-        let since = *self.founding.since.get_or_insert(cx.now);
-        let resolved = self.founding.resolved.unwrap_or(since);
-        if cx.now.since(resolved) >= RESOLVE && self.seeks_cluster(cx) {
-            self.founding.resolved = Some(cx.now);
-            self.emit(Output::ResolveSeeds);
+        let since = *self.since.get_or_insert(cx.now);
+        let resolved = self.resolved.unwrap_or(since);
+        if cx.now.since(resolved) >= RESOLVE && learner.seeks_cluster(voter.status(cx), cx) {
+            self.resolved = Some(cx.now);
+            cx.emit(Output::ResolveSeeds);
         }
-        let round = self.founding.asking.take();
-        if !self.may_found(cx, cx.seeds) {
-            return self.set_timer(Timer::Found, cx.now + CHECK_INTERVAL, cx);
+        let round = self.asking.take();
+        if !self.may_found(learner, voter, cx, cx.seeds) {
+            cx.set_timer(Timer::Found, cx.now + CHECK_INTERVAL);
+            return None;
         }
         if let Some(round) = round.filter(|round| round.granted.len() >= round.enough) {
-            return self.found(round.granted, cx);
+            return Some(round.granted);
         }
         let Some(founders) = self.founders(cx, cx.seeds) else {
-            return self.set_timer(Timer::Found, cx.now + CHECK_INTERVAL, cx);
+            cx.set_timer(Timer::Found, cx.now + CHECK_INTERVAL);
+            return None;
         };
         if founders.quota == 1 {
             // No retry is armed in this case. A change in what the seeds resolve to triggers a new
             // check.
-            return self.found(BTreeSet::new(), cx);
+            return Some(BTreeSet::new());
         }
-        self.set_timer(Timer::Found, cx.now + CHECK_INTERVAL, cx);
+        cx.set_timer(Timer::Found, cx.now + CHECK_INTERVAL);
         let enough = founders.present.len() + 1 >= founders.quota;
-        if enough && self.is_turn(&founders, since, cx, cx.seeds) && self.may_grant(None, cx) {
+        if enough
+            && self.is_turn(&founders, since, learner, cx, cx.seeds)
+            && self.may_grant(None, cx)
+        {
             self.ask_founders(founders, cx);
         }
+        None
     }
 
     /// The members that this node would form a cluster with, or `None` if its seeds do not
@@ -201,6 +227,7 @@ impl Replica {
         &self,
         founders: &Founders,
         since: Time,
+        learner: &Learner,
         cx: &Surroundings<'_>,
         seeds: &dyn SeedHosts,
     ) -> bool {
@@ -211,7 +238,7 @@ impl Replica {
         }
         let looked = cx.now.since(since);
         let searched = looked >= SEARCH || !seeds.is_any_silent();
-        searched && !self.knows_a_history(cx) && (first || looked >= 2 * SEARCH)
+        searched && !learner.knows_a_history(cx) && (first || looked >= 2 * SEARCH)
     }
 
     fn ask_founders(&mut self, founders: Founders, cx: &mut Context<'_>) {
@@ -220,17 +247,17 @@ impl Replica {
             match &founders.list {
                 Some(list) => {
                     for list in list.hashes() {
-                        self.send_to(name, CoordinatorMessage::Form { seq, list }, cx);
+                        cx.send_to(name, CoordinatorMessage::Form { seq, list });
                     }
                 }
-                None => self.send_to(name, CoordinatorMessage::Found { seq }, cx),
+                None => cx.send_to(name, CoordinatorMessage::Found { seq }),
             }
         }
         let enough = match founders.list {
             Some(_) => founders.quota - 1,
             None => founders.present.len(),
         };
-        self.founding.asking = Some(GrantRound {
+        self.asking = Some(GrantRound {
             seq,
             asked: founders.present,
             granted: BTreeSet::new(),
@@ -240,118 +267,123 @@ impl Replica {
 
     /// Whether this node has no unexpired grant to anyone but `founder`.
     fn may_grant(&self, founder: Option<&str>, cx: &Surroundings<'_>) -> bool {
-        match &self.founding.granted {
+        match &self.granted {
             Some((name, until)) => *until <= cx.now || Some(name.as_str()) == founder,
             None => true,
         }
     }
 
-    pub(super) fn on_found(&mut self, seq: u32, from: &str, at: SocketAddr, cx: &mut Context<'_>) {
+    pub(crate) fn on_found(
+        &mut self,
+        seq: u32,
+        from: &str,
+        at: SocketAddr,
+        learner: &Learner,
+        voter: &LocalVoter,
+        cx: &mut Context<'_>,
+    ) {
         let candidates = self.candidates(|_| true, cx);
         let first = candidates.first().map(Name::as_str) == Some(from);
         if first && from < cx.me.name.as_str() {
-            self.grant_founder(seq, from, at, cx);
+            self.grant_founder(seq, from, at, learner, voter, cx);
         }
     }
 
     /// Handles a request to form a cluster by seed list. If this node has the same list but also
     /// has `expect` set, it agrees only once that many members are present.
-    pub(super) fn on_form(
+    pub(crate) fn on_form(
         &mut self,
-        seq: u32,
-        list: u64,
+        (seq, list): (u32, u64),
         from: &str,
         at: SocketAddr,
+        learner: &Learner,
+        voter: &LocalVoter,
         cx: &mut Context<'_>,
     ) {
         let own = cx.seeds.hosts(cx.me.addr);
         let own = own.map(|hosts| SeedList::new(&hosts, cx, cx.seeds));
-        let are_here = cx.config.expect == 1 || self.founders_missing(cx, cx.seeds) == Some(0);
+        let are_here =
+            cx.config.expect == 1 || self.founders_missing(learner, voter, cx, cx.seeds) == Some(0);
         let same = are_here && own.is_some_and(|own| own.hashes().any(|own| own == list));
         // If two members ask each other, the one with the first name continues.
-        let asks = self.founding.asking.is_some();
-        if same && !self.knows_a_history(cx) && !(asks && cx.me.name.as_str() < from) {
-            self.grant_founder(seq, from, at, cx);
+        let asks = self.asking.is_some();
+        if same && !learner.knows_a_history(cx) && !(asks && cx.me.name.as_str() < from) {
+            self.grant_founder(seq, from, at, learner, voter, cx);
         }
     }
 
-    fn grant_founder(&mut self, seq: u32, from: &str, at: SocketAddr, cx: &mut Context<'_>) {
+    fn grant_founder(
+        &mut self,
+        seq: u32,
+        from: &str,
+        at: SocketAddr,
+        learner: &Learner,
+        voter: &LocalVoter,
+        cx: &mut Context<'_>,
+    ) {
         let Ok(founder) = Name::new(from) else {
             return;
         };
         let joins = matches!(cx.lifecycle, Lifecycle::Joining | Lifecycle::Member);
-        let free = self.is_free(cx, cx.seeds) && joins;
-        let votes = self.voter != VoterId::NEVER;
+        let free = self.is_free(learner, voter, cx, cx.seeds) && joins;
+        let votes = voter.id() != VoterId::NEVER;
         if !free || !votes || !self.may_grant(Some(from), cx) {
             return;
         }
-        self.founding.asking = None;
-        self.founding.granted = Some((founder, cx.now + GRANT));
-        self.send((NameHash::of(from), at), CoordinatorMessage::Grant { seq });
+        self.asking = None;
+        self.granted = Some((founder, cx.now + GRANT));
+        cx.send((NameHash::of(from), at), CoordinatorMessage::Grant { seq });
     }
 
-    pub(super) fn on_grant(&mut self, seq: u32, from: &str, cx: &mut Context<'_>) {
-        let may_found = self.may_found(cx, cx.seeds);
-        let Some(round) = &mut self.founding.asking else {
-            return;
-        };
-        let Some(name) = round.asked.get(from).filter(|_| round.seq == seq) else {
-            return;
-        };
+    /// Returns the same as [`Formation::on_found_timeout`].
+    pub(crate) fn on_grant(
+        &mut self,
+        seq: u32,
+        from: &str,
+        learner: &Learner,
+        voter: &LocalVoter,
+        cx: &mut Context<'_>,
+    ) -> Option<BTreeSet<Name>> {
+        let may_found = self.may_found(learner, voter, cx, cx.seeds);
+        let round = self.asking.as_mut()?;
+        let name = round.asked.get(from).filter(|_| round.seq == seq)?;
         round.granted.insert(name.clone());
-        if round.granted == round.asked && may_found {
-            let partners = std::mem::take(&mut round.granted);
-            self.found(partners, cx);
-        }
-    }
-
-    /// Starts the cluster's history with this node as the only voter. The `partners` that agreed to
-    /// it can become voters as soon as they are admitted.
-    fn found(&mut self, partners: BTreeSet<Name>, cx: &mut Context<'_>) {
-        let lineage = Lineage::new(cx.me.instance, cx.rng);
-        let founder = Voter {
-            name: cx.me.name.clone(),
-            id: self.voter,
-        };
-        let mut roster = Roster::genesis(lineage, founder);
-        let is_first = self.history.is_none();
-        let clock = self.epochs.wall_clock(cx);
-        let epoch = self.epochs.take_from_clock(clock).max(self.epoch().next());
-        // Without a leader, the first epoch follows from the time at which this process started.
-        if !is_first || epoch != Epoch::first(cx.me.instance) {
-            roster.head.leader = Some(vacancy(epoch, cx));
-        }
-        self.adopt(roster, cx);
-        self.epochs.first = is_first.then_some(epoch);
-        self.partners = partners;
-        self.schedule_work();
+        (round.granted == round.asked && may_found).then(|| std::mem::take(&mut round.granted))
     }
 
     /// Stops trying to form a cluster, because this node now has a history.
-    pub(super) fn stop_founding(&mut self) {
-        self.founding = Founding::default();
-        self.timers.cancel(&Timer::Found);
+    pub(crate) fn stop_founding(&mut self, cx: &mut Context<'_>) {
+        *self = Formation::default();
+        cx.cancel_timer(Timer::Found);
     }
 
     /// Whether enough time has passed for some member to have formed a cluster.
     pub(crate) fn formation_timed_out(&self, cx: &Surroundings<'_>) -> bool {
-        let since = self.founding.since;
+        let since = self.since;
         since.is_some_and(|since| cx.now.since(since) >= 2 * SEARCH + GRANT)
     }
 
     /// Whether this node could form a cluster, but cannot determine how many members that takes.
-    pub(crate) fn lacks_quota(&self, cx: &Surroundings<'_>, seeds: &dyn SeedHosts) -> bool {
-        self.may_found(cx, seeds) && self.founders(cx, seeds).is_none()
+    pub(crate) fn lacks_quota(
+        &self,
+        learner: &Learner,
+        voter: &LocalVoter,
+        cx: &Surroundings<'_>,
+        seeds: &dyn SeedHosts,
+    ) -> bool {
+        self.may_found(learner, voter, cx, seeds) && self.founders(cx, seeds).is_none()
     }
 
     /// How many more members must appear before a cluster forms, or `None` if this node is not
     /// waiting for that.
     pub(crate) fn founders_missing(
         &self,
+        learner: &Learner,
+        voter: &LocalVoter,
         cx: &Surroundings<'_>,
         seeds: &dyn SeedHosts,
     ) -> Option<usize> {
-        if self.voter == VoterId::NEVER || self.history.is_some() {
+        if voter.id() == VoterId::NEVER || learner.roster().is_some() {
             return None;
         }
         let founders = self.founders(cx, seeds)?;

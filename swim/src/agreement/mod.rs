@@ -12,72 +12,41 @@
 //! 3. The voters commit the cut through `Consensus`, which produces the next view.
 //! 4. The cut is pushed to every member's `History`. A member that misses it pulls it later.
 
+mod agenda;
 mod api;
-mod arbitration;
-mod catch_up;
-mod configuration;
+mod client;
 mod consensus;
+mod context;
 mod coordinator;
-mod epochs;
-mod failure_reports;
-mod flapping;
 mod formation;
-mod handover;
-mod input;
-mod lock_ceiling;
-mod newcomer;
-mod next_cut;
-mod outbox;
+mod learner;
 mod output;
-mod prospects;
-mod protocol_floor;
-mod queries;
-mod recovery;
 mod replica;
-mod requests;
-mod storage;
-mod storage_failure;
-mod surroundings;
-mod term;
-mod timers;
-mod views;
-mod visible_state;
-mod voter_slots;
-mod voters;
-
 #[cfg(test)]
 mod tests;
+mod voter;
 
+pub(crate) use agenda::Agenda;
 pub use api::{
     Agreement, AskError, CaseFile, Mark, Memory, NewError, Quorum, RecoverError, Role, SaveTicket,
     Ticket, Write,
 };
 #[cfg(feature = "sim")]
-pub(crate) use arbitration::readmission_wait;
-pub(crate) use arbitration::{
-    Arbitration, FIRST_REPORTERS, Order, ProbePlan, Report, Ruling, removals_after,
-};
-pub(crate) use catch_up::RosterParts;
-#[cfg(feature = "sim")]
 pub(crate) use consensus::shortest_lease;
-pub(crate) use consensus::{
-    Consensus, ConsensusSettings, LockTiming, Outgoing, VoterNumber, is_short_lease, nominal_lease,
-};
-pub(crate) use formation::FORMS_BY_LIST;
-pub(crate) use input::Input;
+pub(crate) use consensus::{LockTiming, is_short_lease};
+pub(crate) use context::{Context, Listing, SeedHosts, Surroundings};
+pub(crate) use coordinator::LockLimits;
 #[cfg(test)]
-pub(crate) use next_cut::encoded_size_bound;
-pub(crate) use output::{Adopted, Applied, Output};
+pub(crate) use coordinator::encoded_size_bound;
 #[cfg(feature = "sim")]
-pub(crate) use queries::VoterLog;
-pub(crate) use replica::Replica;
-pub(crate) use requests::Outcome;
+pub(crate) use coordinator::readmission_wait;
+pub(crate) use formation::FORMS_BY_LIST;
 #[cfg(test)]
-pub(crate) use storage::{ROSTER, encode_roster};
-pub(crate) use surroundings::{Context, Listing, SeedHosts, Surroundings};
-pub(crate) use term::LockLimits;
-use timers::Timer;
-pub(crate) use visible_state::{VisibleState, state_with_verdict};
-pub(crate) use voters::{
-    Candidate, Presence, choose as choose_voters, suitable as suitable_voters,
-};
+pub(crate) use learner::encode_roster;
+pub(crate) use learner::{RosterParts, state_with_verdict};
+pub(crate) use output::{Adopted, Applied, Outcome, Output, VisibleState};
+pub(crate) use replica::{Input, Replica};
+#[cfg(test)]
+pub(crate) use voter::ROSTER;
+#[cfg(feature = "sim")]
+pub(crate) use voter::VoterLog;

@@ -3,11 +3,10 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::api::{SaveTicket, Ticket, Write};
-use super::requests::Outcome;
-use super::visible_state::VisibleState;
-use crate::history::{Cut, Leader, Signature, Transition, VoterId};
+use super::api::{AskError, SaveTicket, Ticket, Write};
+use crate::history::{Cut, Leader, Signature, Transition, Verdict, View, VoterId};
 use crate::members::{Instance, MemberId, Name, NameHash};
+use crate::state::State;
 use crate::wire::CoordinatorMessage;
 use crate::wire::wiped::Wiped;
 
@@ -101,4 +100,22 @@ pub(crate) struct Adopted {
     pub(crate) leader: Option<Leader>,
     /// What clients saw of all members before.
     pub(crate) before: Vec<VisibleState>,
+}
+
+/// The result of a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    /// The coordinator has committed this view, and this node now knows it or a later one.
+    Current(View),
+    /// The member was removed in this view, which this node now knows.
+    Removed(View),
+    Failed(AskError),
+}
+
+/// A member's state and verdict as local clients see them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct VisibleState {
+    pub(crate) id: MemberId,
+    pub(crate) state: State,
+    pub(crate) verdict: Option<Verdict>,
 }

@@ -43,7 +43,11 @@ pub(crate) enum Barrier {
 impl LeaseContext<'_> {
     pub(crate) fn new<'a>(cx: &'a mut Context<'_>) -> LeaseContext<'a> {
         let leader = cx.coordinator();
-        let leading = cx.agreed.lock_limits(&cx.around()).map(|limits| Leading {
+        let agreed = cx.agreed;
+        let limits = agreed
+            .coordinator()
+            .lock_limits(agreed, agreed.voter(), &cx.around());
+        let leading = limits.map(|limits| Leading {
             epoch: cx.agreed.epoch(),
             previous: cx.agreed.previous_epoch(),
             limits,

@@ -181,7 +181,7 @@ impl Membership {
             .tags
             .with_summary(summary)
             .map_err(|_| ServiceError::NoRoom)?
-            .with_profile(cx.agreed.profile(cx.config));
+            .with_profile(cx.agreed.coordinator().profile(cx.config));
         self.local_apps = draft;
         // The record of a leaving member is final.
         if self.stays(cx) && (&self.me.apps, &self.me.tags) != (&self.local_apps.apps, &tags) {

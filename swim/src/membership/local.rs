@@ -27,7 +27,8 @@ impl Membership {
     /// The record of a leaving member is final.
     pub(crate) fn set_tags(&mut self, tags: Tags, cx: &mut Context<'_>) {
         let tags = self.me.tags.replaced_by(&tags);
-        if let Ok(tags) = tags.map(|tags| tags.with_profile(cx.agreed.profile(cx.config)))
+        if let Ok(tags) =
+            tags.map(|tags| tags.with_profile(cx.agreed.coordinator().profile(cx.config)))
             && self.stays(cx)
             && self.me.tags != tags
         {
@@ -39,7 +40,7 @@ impl Membership {
 
     /// Publishes the profile, if it has changed.
     pub(super) fn refresh_profile(&mut self, cx: &mut Context<'_>) {
-        let profile = cx.agreed.profile(cx.config);
+        let profile = cx.agreed.coordinator().profile(cx.config);
         let tags = self.me.tags.clone().with_profile(profile);
         if self.stays(cx) && self.me.tags != tags {
             self.me.tags = tags;

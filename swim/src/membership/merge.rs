@@ -175,7 +175,7 @@ impl Membership {
                 && before.record.incarnation < held.record.incarnation
                 && status == Status::Alive
         });
-        if is_refutation && cx.agreed.has_term() {
+        if is_refutation && cx.agreed.coordinator().has_term() {
             cx.emit(ToReplica::Refuted(name.clone()));
         }
         notify_coordinator(&name, cx);

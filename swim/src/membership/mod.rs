@@ -248,7 +248,7 @@ fn with_verdict(mut info: MemberInfo, agreed: &Replica) -> MemberInfo {
 
 /// Lets the coordinator review a member, if this node is that.
 fn notify_coordinator(name: &Name, cx: &mut Context<'_>) {
-    if cx.agreed.has_term() {
+    if cx.agreed.coordinator().has_term() {
         cx.emit(ToReplica::MemberChanged(name.clone()));
     }
 }

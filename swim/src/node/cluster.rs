@@ -473,7 +473,9 @@ impl Node {
     /// How many more voters may fail before the quorum is lost. A voter that is suspected, stopped
     /// or without a working disk counts as failed. See the example of [`Node::agreement`].
     pub fn fault_tolerance(&self, now: Time) -> usize {
-        self.replica.fault_tolerance(&self.around(now))
+        let around = self.around(now);
+        self.replica
+            .fault_tolerance(self.replica.voter().status(&around), &around)
     }
 
     /// Whether this node is the coordinator and currently holds its lease. See the example of
@@ -503,7 +505,10 @@ impl Node {
     /// [`Node::agreement`] to name a coordinator. That usually takes milliseconds. See the example
     /// of [`Node::epoch_may_go_on`].
     pub fn handover_left(&self, now: Time) -> Option<Duration> {
-        self.replica.handover_left(&self.around(now))
+        let replica = &self.replica;
+        replica
+            .coordinator()
+            .handover_left(replica, replica.voter(), &self.around(now))
     }
 
     /// This node's history and its position in it, or `None` if it belongs to no history yet. See
@@ -523,7 +528,7 @@ impl Node {
     /// The evidence so far in the open case about a member. Only the coordinator has it. See the
     /// example of [`CaseFile`].
     pub fn open_case(&self, name: &str) -> Option<OpenCase> {
-        self.replica.open_case(name)
+        self.replica.coordinator().open_case(name)
     }
 
     /// The most recent case files about a member, newest first, even if the member was forgotten.
@@ -552,20 +557,20 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn memory_failed(&self) -> bool {
-        self.replica.memory_failed()
+        self.replica.voter().memory_failed()
     }
 
     /// Whether this node stopped voting because it had to accept agreed state that none of the
     /// voters known to it had signed. It votes again after a restart.
     pub fn is_unverified(&self) -> bool {
-        self.replica.is_unverified()
+        self.replica.voter().is_unverified()
     }
 
     /// Whether an [`Action::Save`](crate::Action::Save) contains the whole state. The caller should
     /// write it to a new file, because the old one cannot be trusted after a failed write. See the
     /// example of [`Node::handle_saved`].
     pub fn replaces_storage(&self, ticket: SaveTicket) -> bool {
-        self.replica.replaces_storage(ticket)
+        self.replica.voter().replaces_storage(ticket)
     }
 
     /// Reports whether an [`Action::Save`](crate::Action::Save) reached the disk. After a failure,

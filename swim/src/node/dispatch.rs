@@ -27,7 +27,7 @@ impl Node {
             while let Some(effect) = queue::pop(&mut self.shared.outputs.effects) {
                 self.deliver(effect);
             }
-            if !self.replica.has_work() || !self.with_replica(Replica::step) {
+            if !self.replica.has_work(&self.agenda) || !self.with_replica(Replica::step) {
                 return;
             }
         }
@@ -48,11 +48,14 @@ impl Node {
             (self.membership.me(), self.membership.table()),
             self.local(),
         );
-        let cx = &mut self
-            .shared
-            .replica_context(members, self.participation.seeds(), local);
+        let cx = &mut self.shared.replica_context(
+            members,
+            self.participation.seeds(),
+            &mut self.agenda,
+            local,
+        );
         let result = act(&mut self.replica, cx);
-        while let Some(output) = self.replica.next_output() {
+        while let Some(output) = self.agenda.next_output() {
             self.route(output);
         }
         result

@@ -46,11 +46,11 @@ mod tests;
 pub use crate::action::{Action, Answer, Deadline, Speaker, Stop};
 use std::net::SocketAddr;
 
+use crate::agreement::{Agenda, Input as ToReplica, Replica, Surroundings};
 pub use crate::agreement::{
     Agreement, AskError, CaseFile, Mark, Memory, NewError, Quorum, RecoverError, Role, SaveTicket,
     Ticket, Write,
 };
-use crate::agreement::{Input as ToReplica, Replica, Surroundings};
 use crate::config::{Config, ConfigError, ProtocolSettings};
 use crate::context::{Local, Shared};
 pub use crate::detection::ContactInfo;
@@ -140,6 +140,7 @@ pub struct Node {
     keys: Keys,
     versions: Versions,
     replica: Replica,
+    agenda: Agenda,
     replication: Replication,
     features: Features,
     /// The buffer into which datagrams are decrypted.
@@ -224,6 +225,7 @@ impl Node {
             keys: Keys::default(),
             versions: Versions::default(),
             replica: Replica::new(&memory, now),
+            agenda: Agenda::default(),
             replication: Replication::default(),
             features: Features::new(identity.instance),
             plaintext: Vec::new(),
@@ -336,7 +338,7 @@ impl Node {
         if let Some(late) = late.filter(|late| *late > limit) {
             self.shared.stats.late += 1;
             self.caught_up = now;
-            self.replica.handle_lateness(late, now);
+            self.with_replica(|replica, cx| replica.handle_lateness(late, cx));
             deliver!(self.membership.handle_lateness(late));
             step!(self.detection.handle_lateness(late));
         }
@@ -371,7 +373,7 @@ impl Node {
                 deliver!(node.features.handle_timeout(&node.versions))
             }),
             (
-                self.replica
+                self.agenda
                     .poll_timeout()
                     .map(|(at, reason)| Deadline { at, reason }),
                 |node| {

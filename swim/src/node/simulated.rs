@@ -63,7 +63,7 @@ impl Node {
     /// Shares equal records and rosters with other nodes, which saves memory.
     pub(crate) fn share(&mut self, records: Records, rosters: RosterCache) {
         self.membership.share_records(records);
-        self.replica.share(rosters);
+        self.replica.learner_mut().share(rosters);
     }
 
     /// Makes room for this many members.

@@ -97,12 +97,13 @@ impl Participation {
             return (!names.is_empty()).then_some(Awaited::Voters(names));
         }
         let silent: Vec<String> = self.seeds.silent().map(str::to_owned).collect();
-        match agreed.founders_missing(around, &self.seeds) {
-            Some(0) => agreed
+        let (formation, voter) = (agreed.formation(), agreed.voter());
+        match formation.founders_missing(agreed, voter, around, &self.seeds) {
+            Some(0) => formation
                 .formation_timed_out(around)
                 .then_some(Awaited::SameSeeds),
-            None if silent.is_empty() => agreed
-                .lacks_quota(around, &self.seeds)
+            None if silent.is_empty() => formation
+                .lacks_quota(agreed, voter, around, &self.seeds)
                 .then_some(Awaited::Expected),
             more => Some(Awaited::Members { more, silent }),
         }

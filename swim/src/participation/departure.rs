@@ -75,6 +75,7 @@ impl Participation {
         let may_return = self.departure.retires_until.is_none();
         if let Some(voter) = cx
             .agreed
+            .voter()
             .voter_id_to_restore(&cx.around())
             .filter(|_| may_return)
         {
@@ -100,7 +101,7 @@ impl Participation {
             .departure
             .retires_until
             .is_some_and(|until| cx.now < until);
-        if may_wait && cx.agreed.votes() && cx.agreed.has_spare(&cx.around()) {
+        if may_wait && cx.agreed.votes() && cx.agreed.voter().has_spare(cx.agreed, &cx.around()) {
             self.set_timer(Timer::Leave, cx.now + POLL);
         } else {
             self.drain(cx);
@@ -140,8 +141,13 @@ impl Participation {
             return;
         };
         let mut waiting = unaware(&farewell.acked, cx);
-        waiting.extend(cx.agreed.unaware_successors(&cx.around()));
-        let is_done = waiting.is_empty() && !cx.agreed.leaves_as_voter(&cx.around());
+        waiting.extend(
+            cx.agreed
+                .voter()
+                .unaware_successors(cx.agreed, &cx.around()),
+        );
+        let is_done =
+            waiting.is_empty() && !cx.agreed.voter().leaves_as_voter(cx.agreed, &cx.around());
         if is_done || cx.now >= farewell.until {
             return self.halt(Lifecycle::Left, Some(Stop::Left), cx);
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::name;
 use crate::agreement::{
-    Context, Memory, Output, Quorum, Replica, RosterParts, SeedHosts, Surroundings,
+    Agenda, Context, Input, Memory, Output, Quorum, Replica, RosterParts, SeedHosts, Surroundings,
 };
 use crate::config::ProtocolSettings;
 use crate::history::{Finding, key_of};
@@ -61,6 +61,7 @@ impl SeedHosts for SameSeeds {
 /// A replica, and the state that a node would share with it.
 struct Member {
     replica: Replica,
+    agenda: Agenda,
     me: Record,
     table: Table,
     rng: Rng,
@@ -94,6 +95,7 @@ impl Cluster {
             }
             Member {
                 replica: Replica::new(&Memory::volatile(key_of(NAMES[of])), now),
+                agenda: Agenda::default(),
                 me: record(of),
                 table,
                 rng: Rng::new(of as u64),
@@ -112,7 +114,7 @@ impl Cluster {
             cut_off: BTreeSet::new(),
         };
         for of in 0..3 {
-            cluster.call(of, Replica::look_for_founders);
+            cluster.call(of, |replica, cx| replica.handle(Input::LookForFounders, cx));
         }
         cluster
     }
@@ -147,13 +149,14 @@ impl Cluster {
             rates: &mut member.rates,
             crypto: &mut member.crypto,
             last_seq: &mut member.last_seq,
+            agenda: &mut member.agenda,
         };
         act(&mut member.replica, &mut context)
     }
 
     fn carry_out(&mut self, of: usize) {
         let outputs: Vec<Output> =
-            std::iter::from_fn(|| self.members[of].replica.next_output()).collect();
+            std::iter::from_fn(|| self.members[of].agenda.next_output()).collect();
         for output in outputs {
             match output {
                 Output::Message { to, message } => self.send(of, to.1, message),
@@ -167,11 +170,11 @@ impl Cluster {
                     for other in (0..3).filter(|other| *other != of) {
                         self.send(of, addr(other), message.clone());
                     }
-                    self.ask(of, Replica::follow);
+                    self.ask(of, |replica, cx| replica.handle(Input::FollowView, cx));
                     self.carry_out(of);
                 }
                 Output::Adopted(_) => {
-                    self.ask(of, Replica::follow);
+                    self.ask(of, |replica, cx| replica.handle(Input::FollowView, cx));
                     self.carry_out(of);
                 }
                 Output::Witness {
@@ -190,7 +193,15 @@ impl Cluster {
                         Finding::Reached
                     };
                     self.ask(of, |replica, cx| {
-                        replica.report_probe(&subject, instance, finding, asker, cx);
+                        replica.handle(
+                            Input::Testimony {
+                                subject,
+                                instance,
+                                finding,
+                                asker,
+                            },
+                            cx,
+                        );
                     });
                     self.carry_out(of);
                 }
@@ -229,9 +240,8 @@ impl Cluster {
         let other = (0..3)
             .find(|of| addr(*of) == from)
             .expect("one of the three");
-        self.members[of]
-            .replica
-            .on_catch_up_opened(Some(StreamId(1)));
+        let opened = Input::CatchingUp(Some(StreamId(1)));
+        self.ask(of, |replica, cx| replica.handle(opened, cx));
         let (lineage, view) = {
             let replica = &self.members[of].replica;
             (replica.lineage(), replica.view())
@@ -248,7 +258,9 @@ impl Cluster {
                     lineage,
                     first,
                     cuts,
-                } => self.ask(of, |replica, _| replica.on_cuts(lineage, first, cuts)),
+                } => self.ask(of, |replica, cx| {
+                    replica.handle(Input::Cuts(lineage, first, cuts), cx)
+                }),
                 Frame::Roster {
                     head,
                     standings,
@@ -279,7 +291,7 @@ impl Cluster {
             }
         }
         self.ask(of, |replica, cx| {
-            replica.on_catch_up_closed(StreamId(1), cx)
+            replica.handle(Input::CaughtUp(StreamId(1)), cx)
         });
         self.carry_out(of);
     }
@@ -296,7 +308,7 @@ impl Cluster {
                 replica.on_message(message, by, tag, at, cx)
             });
         }
-        let due = |of: usize| Some((self.members[of].replica.poll_timeout()?.0, of));
+        let due = |of: usize| Some((self.members[of].agenda.poll_timeout()?.0, of));
         let (at, of) = (0..3)
             .filter_map(due)
             .min()
@@ -409,7 +421,10 @@ fn a_cut_off_coordinator_is_replaced_and_removed() {
     let others: Vec<usize> = (0..3).filter(|of| *of != old).collect();
     for of in &others {
         cluster.call(*of, |replica, cx| {
-            replica.report(&subject, instance, Silence::CutOff, cx);
+            replica.handle(
+                Input::Report(subject.clone(), instance, Silence::CutOff),
+                cx,
+            );
         });
     }
     cluster.run_until(Duration::from_secs(10), "it is removed", |cluster| {

@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::agreement::{Candidate, Presence, choose_voters, suitable_voters};
+use crate::agreement::coordinator::{Candidate, Presence, choose_voters, suitable_voters};
 
 /// Parses one candidate per word: a name, an optional zone in brackets, and the view that admitted
 /// it. Suffixes: `v` votes, `*` leads, `~` is not steady, `?` stopped a moment ago, `!` died.

@@ -387,11 +387,14 @@ fn a_voter_accepts_an_unsigned_roster_if_too_few_voters_remain() {
     node.receive(&b, Message::Gossip, &[gone]);
     assert_eq!(considers(&mut node), VIEW, "too soon");
     node.wait_among(&[&a, &c], secs(20));
-    assert!(node.node.replica.voting().is_some());
+    assert!(node.node.replica.voter().voting().is_some());
     assert_eq!(considers(&mut node), View(VIEW.0 + 900));
     // The roster may be forged, and others would trust this node's signature on it.
-    assert!(node.node.replica.voting().is_none(), "it no longer votes");
-    assert_eq!(node.node.replica.voter_id(), VoterId::NEVER);
+    assert!(
+        node.node.replica.voter().voting().is_none(),
+        "it no longer votes"
+    );
+    assert_eq!(node.node.replica.voter().id(), VoterId::NEVER);
     let me = node
         .node
         .membership
@@ -485,9 +488,9 @@ fn a_voter_keeps_its_id_for_the_instance_that_was_appointed() {
         head.base = base;
         let standings = roster.standings().to_vec();
         let roster = Roster::from_parts(head, standings, Vec::new());
-        node.node.replica.forget_history();
+        node.node.replica.learner_mut().forget_history();
         let roster = roster.expect("it fits together");
-        node.node.replica.begin_history(roster);
+        node.node.replica.learner_mut().begin_history(roster);
         let record = Record {
             instance: Instance(instance),
             incarnation: Incarnation(incarnation),

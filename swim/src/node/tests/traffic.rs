@@ -247,7 +247,12 @@ fn with_unacknowledged_reports() -> (TestNode, [Peer; 4]) {
     let mut node = following_among(&others);
     for accused in &peers[1..] {
         let (subject, instance) = (name(accused.name), Instance(accused.instance));
-        node.with_replica(|replica, cx| replica.report(&subject, instance, Silence::CutOff, cx));
+        node.with_replica(|replica, cx| {
+            replica.handle(
+                crate::agreement::Input::Report(subject, instance, Silence::CutOff),
+                cx,
+            )
+        });
         let first = reported(&mut node);
         assert_eq!(first.len(), 1, "only the new one: {first:?}");
         assert_eq!(first[0].0, accused.name);

@@ -467,7 +467,10 @@ fn after_abandoning_its_history() -> (TestNode, Roster) {
     let hash = SignedHash::roster(alone.head.lineage, alone.head.view, &encode_roster(&alone));
     let signature = Some(key_of("a").sign(&hash));
     node.with_replica(|replica, cx| replica.consider(alone, signature, cx));
-    assert!(node.node.replica.voting().is_none(), "it no longer votes");
+    assert!(
+        node.node.replica.voter().voting().is_none(),
+        "it no longer votes"
+    );
     assert_ne!(node.node.replica.tag(), LineageTag::of(own.head.lineage));
     (node, own)
 }
@@ -485,7 +488,7 @@ fn a_former_sole_voter_resumes_its_history() {
     node.wait_among(&[&c], secs(1));
     assert!(node.is_in_view("c"), "its decisions count again");
     assert!(node.view() > before);
-    let voting = node.node.replica.voting().expect("it votes");
+    let voting = node.node.replica.voter().voting().expect("it votes");
     assert_eq!(voting.reached(), node.view());
 }
 

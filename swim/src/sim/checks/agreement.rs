@@ -69,7 +69,7 @@ impl AgreementCheck {
             if let Some(before) = self.shown.get(&pid).filter(|of| of.lineage != mark.lineage) {
                 self.logs.leave(pid, before.lineage);
             }
-            let log = node.replica().voter_log();
+            let log = node.replica().voter().voter_log();
             let lost = log.and_then(|log| self.logs.see((&me.name, pid), mark.lineage, log));
             if let Some(text) = lost {
                 report(Property::NothingForgotten, text);

@@ -159,7 +159,7 @@ fn is_newest_instance(process: &Process, processes: &[Process]) -> bool {
 }
 
 fn votes(process: &Process, electorate: &Voters) -> bool {
-    let memory = process.node.replica().memory();
+    let memory = process.node.replica().voter().memory();
     let mut voters = electorate.voters.iter();
     voters.any(|voter| voter.name == process.launch.name && Some(voter.id) == memory)
 }

@@ -60,7 +60,7 @@ impl Cluster {
         let votes = |voter: &&Voter| {
             up().any(|process| {
                 process.launch.name == voter.name
-                    && process.node.replica().memory() == Some(voter.id)
+                    && process.node.replica().voter().memory() == Some(voter.id)
             })
         };
         electorate.voters.iter().filter(votes).count() > electorate.voters.len() / 2
@@ -91,7 +91,7 @@ impl Cluster {
             let process = up.find(|process| process.launch.name == voter.name);
             match process {
                 Some(process) => {
-                    process.node.replica().memory() == Some(voter.id) && knows(&process)
+                    process.node.replica().voter().memory() == Some(voter.id) && knows(&process)
                 }
                 None => self.disks.holds(voter.name.as_str(), voter.id),
             }

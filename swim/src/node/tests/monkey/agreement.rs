@@ -404,7 +404,7 @@ pub(super) fn fit_message(message: &mut CoordinatorMessage, from: &str, node: &N
         } => {
             if let Some(roster) = node.replica.roster() {
                 *configuration = roster.head.voters.configuration;
-                let (lineage, to) = (roster.head.lineage, node.replica.voter_id());
+                let (lineage, to) = (roster.head.lineage, node.replica.voter().id());
                 let hash = SignedHash::message(lineage, *configuration, to, *message_id, bytes);
                 *signature = key_of(from).sign(&hash);
             }
@@ -494,7 +494,7 @@ pub(super) fn fit_frame(frame: &mut Frame, node: &Node) {
         } => {
             *tag = LineageTag::of(ours.lineage);
             *configuration = ours.voters.configuration;
-            let to = node.replica.voter_id();
+            let to = node.replica.voter().id();
             let hash = SignedHash::message(ours.lineage, *configuration, to, *message_id, bytes);
             *signature = key_of(from.as_str()).sign(&hash);
         }

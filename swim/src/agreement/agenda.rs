@@ -1,0 +1,63 @@
+//! What a replica has yet to do: its timers, its pending work, and the outputs for its node.
+
+use std::collections::VecDeque;
+
+use super::output::Output;
+use crate::time::Time;
+use crate::timers::Timers;
+
+/// The node keeps it, and lends it to the replica with each call.
+#[derive(Debug, Default)]
+pub(crate) struct Agenda {
+    pub(super) timers: Timers<Timer>,
+    /// The number of decision rounds run so far, or `None` if no consensus work is pending.
+    pub(super) round: Option<usize>,
+    pub(super) outputs: VecDeque<Output>,
+}
+
+impl Agenda {
+    /// The next output. The caller must perform them in order.
+    #[must_use]
+    pub(crate) fn next_output(&mut self) -> Option<Output> {
+        crate::queue::pop(&mut self.outputs)
+    }
+
+    /// When the next timer is due, and its name.
+    pub(crate) fn poll_timeout(&self) -> Option<(Time, &'static str)> {
+        let (at, timer) = self.timers.first()?;
+        Some((at, timer.reason()))
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Timer {
+    /// The consensus has a deadline.
+    Voting,
+    /// The coordinator has work that is due.
+    Govern,
+    /// Unacknowledged reports are resent.
+    Reports,
+    /// Unanswered requests are resent.
+    Ask,
+    /// Checks whether enough members are present to form a cluster.
+    Found,
+    /// A save is overdue, or it is time to test the disk with a write.
+    Disk,
+    /// There has been no sign of a quorum for too long.
+    Quorum,
+}
+
+impl Timer {
+    /// The timer's name in logs and traces.
+    pub(crate) fn reason(self) -> &'static str {
+        match self {
+            Timer::Voting => "voting",
+            Timer::Govern => "govern",
+            Timer::Reports => "reports",
+            Timer::Ask => "ask",
+            Timer::Found => "found",
+            Timer::Disk => "disk",
+            Timer::Quorum => "quorum",
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! Compares the member table with the view: who is to be admitted, has left, or must be probed.
+
+use std::time::Duration;
+
+use super::term::ActiveTerm;
+use crate::agreement::agenda::Timer;
+use crate::agreement::context::Context;
+use crate::agreement::output::Output;
+use crate::history::Change;
+use crate::members::{Instance, Name, Status};
+use crate::state::Silence;
+use crate::time::Time;
+
+/// The time window in which new members are collected into one batch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Window {
+    first: Time,
+    pub(super) until: Time,
+    /// The number of arrivals since the window was last extended.
+    fresh: usize,
+}
+
+/// How long a new member waits for others to be admitted with it (design: Dissemination).
+const BATCH_WINDOW: Duration = Duration::from_millis(50);
+
+/// The window is extended up to this while many members keep arriving, because every view is sent
+/// to all members.
+const BATCH_WINDOW_MAX: Duration = Duration::from_secs(1);
+
+/// How often absent members are reviewed.
+pub(super) const REVIEW_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How long a new coordinator waits for a member that it knows only by name.
+const UNKNOWN_MEMBER_WAIT: Duration = Duration::from_secs(30);
+
+impl ActiveTerm<'_> {
+    /// Schedules a review of a member whose state has changed, if this node is the coordinator.
+    pub(crate) fn schedule_review(&mut self, name: &Name, cx: &mut Context<'_>) {
+        self.term.review.insert(name.clone());
+        cx.set_timer(Timer::Govern, cx.now);
+    }
+
+    pub(super) fn review_members(&mut self, cx: &mut Context<'_>) {
+        let mut names = std::mem::take(&mut self.term.review);
+        if self.term.next_review <= cx.now {
+            self.term.next_review = cx.now + REVIEW_INTERVAL;
+            names.extend(self.term.absent.iter().cloned());
+        }
+        for name in self.term.flapping.take_due(cx.now) {
+            cx.emit(Output::Probe { name });
+        }
+        for name in names {
+            self.review(&name, cx);
+        }
+    }
+
+    pub(super) fn review(&mut self, name: &Name, cx: &mut Context<'_>) {
+        let Some(roster) = self.learner.roster() else {
+            return;
+        };
+        let standing = roster.standing(name.as_str()).cloned();
+        let removals = roster
+            .removal(name.as_str())
+            .map(|removal| removal.removals)
+            .or(standing.as_ref().map(|standing| standing.removals));
+        let held = cx.members.get(name.as_str()).map(|member| {
+            let held = &member.statement;
+            let record = &held.record;
+            (held.status, record.instance, record.returns)
+        });
+        let by_itself = cx.left_directly(name);
+        let condemned =
+            held.is_some_and(|(_, instance, _)| roster.is_condemned(name.as_str(), instance));
+        let since = self.term.since;
+        let unheard_of = cx.now.since(since) >= UNKNOWN_MEMBER_WAIT;
+        let is_present = matches!(held, Some((Status::Alive | Status::Suspect, ..)));
+        let is_ahead = is_present && self.pass_abandoned_epoch(name, cx);
+        let mut absent = false;
+        match (held, standing) {
+            (Some((Status::Alive | Status::Suspect, instance, _)), Some(standing))
+                if standing.instance == instance => {}
+            (Some((Status::Alive | Status::Suspect, ..)), _) if condemned => {}
+            (Some((status @ (Status::Alive | Status::Suspect), instance, returns)), standing) => {
+                let removals = removals.unwrap_or(0);
+                if self.may_be_of_another_history(name, standing.is_some(), cx) {
+                    absent = true;
+                } else if status == Status::Alive {
+                    // Keep reviewing a returning member: arbitration may drop it as unreachable,
+                    // and it may respond again later.
+                    absent = returns > 0;
+                    self.on_newcomer(name, instance, returns, removals, standing.is_some(), cx);
+                } else if standing.is_none() {
+                    // One of its buddies cannot reach it, so its readmission wait restarts.
+                    self.term.arbitration.on_gone(name, cx.now);
+                }
+            }
+            (Some((Status::Left, instance, _)), Some(standing))
+                if standing.instance <= instance && by_itself =>
+            {
+                self.queue_urgent(Change::Left {
+                    name: name.clone(),
+                    instance: standing.instance,
+                });
+            }
+            (Some((Status::Unreachable | Status::Left, instance, _)), Some(standing)) => {
+                absent = true;
+                if instance > standing.instance || instance < standing.instance && unheard_of {
+                    // Either a newer instance came and went without being admitted, or this node
+                    // never saw the instance in the view. Probe for it at the other instance's
+                    // address.
+                    let me = cx.me.name.clone();
+                    let silence = Silence::CutOff;
+                    self.on_report(name, standing.instance, &me, silence, 0, cx);
+                } else if instance == standing.instance {
+                    cx.emit(Output::Probe { name: name.clone() });
+                }
+            }
+            (None, Some(standing)) => {
+                absent = true;
+                if unheard_of {
+                    let me = cx.me.name.clone();
+                    let silence = Silence::CutOff;
+                    self.on_report(name, standing.instance, &me, silence, 0, cx);
+                }
+            }
+            (Some((Status::Unreachable | Status::Left, ..)) | None, None) => {}
+        }
+        if !is_present {
+            self.term.prospects.forget(name);
+        }
+        if absent || is_ahead {
+            self.term.absent.insert(name.clone());
+        } else {
+            self.term.absent.remove(name);
+        }
+    }
+
+    /// Handles a live instance that is not in the view yet.
+    fn on_newcomer(
+        &mut self,
+        name: &Name,
+        instance: Instance,
+        returns: u32,
+        removals: u8,
+        replaces: bool,
+        cx: &mut Context<'_>,
+    ) {
+        let member = cx.members.get(name.as_str());
+        if member.is_some_and(|member| !cx.can_send(member.statement.record.addr)) {
+            // The coordinator cannot send to that address, so it could never check on the member.
+            return;
+        }
+        let crowd = self
+            .learner
+            .roster()
+            .map_or(0, |roster| roster.standings().len() / 8);
+        if *name == cx.me.name {
+            // A majority of the voters can reach the coordinator, so it needs no checks.
+            return self.queue_urgent(Change::Up {
+                name: name.clone(),
+                instance,
+                removals,
+            });
+        }
+        if returns > 0 {
+            // A removed process that is still running waits for readmission (design: Verdicts).
+            let removals = removals.max(1);
+            if self
+                .term
+                .arbitration
+                .on_candidate(name, instance, removals, cx.now)
+            {
+                self.plan_probes(name, cx);
+            }
+            return;
+        }
+        if replaces {
+            return self.queue_urgent(Change::Up {
+                name: name.clone(),
+                instance,
+                removals: 0,
+            });
+        }
+        if self.term.newcomers.insert(name.clone(), instance) == Some(instance) {
+            return;
+        }
+        match &mut self.term.window {
+            Some(window) => {
+                window.fresh += 1;
+                if window.fresh > crowd.max(8) {
+                    window.fresh = 0;
+                    let longest = window.first + BATCH_WINDOW_MAX;
+                    window.until = (cx.now + 2 * BATCH_WINDOW).min(longest).max(window.until);
+                }
+            }
+            None => {
+                self.term.window = Some(Window {
+                    first: cx.now,
+                    until: cx.now + BATCH_WINDOW,
+                    fresh: 1,
+                });
+            }
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Chooses epochs, so that they increase within a history and from one history to the next (design:
+//! Epochs).
+
+use std::sync::Arc;
+
+use super::Coordinator;
+use super::term::ActiveTerm;
+use crate::agreement::context::{Context, Surroundings};
+use crate::agreement::learner::Learner;
+use crate::agreement::voter::LocalVoter;
+use crate::config::ProtocolSettings;
+use crate::history::{Cut, Epoch, Leader};
+use crate::limits;
+use crate::members::{Instance, Name, Profile, Status};
+use crate::time::Time;
+
+/// What this node knows about epochs, beyond the current one.
+#[derive(Debug)]
+pub(super) struct Epochs {
+    /// When this node started. Its instance is the wall clock at that time.
+    started: Time,
+    /// The epoch that began this history, if this node saw that. No earlier leases exist.
+    first: Option<Epoch>,
+    /// The last epoch that this node took from the clock, and the time at which it did.
+    clocked: Option<(Epoch, Instance)>,
+    /// As the coordinator, this node must commit an epoch after this one.
+    wanted_after: Option<Epoch>,
+    /// The highest epoch of a history that this node left for one with no higher epoch.
+    abandoned: Option<Epoch>,
+}
+
+impl Epochs {
+    pub(super) fn new(now: Time) -> Epochs {
+        Epochs {
+            started: now,
+            first: None,
+            clocked: None,
+            wanted_after: None,
+            abandoned: None,
+        }
+    }
+
+    pub(super) fn is_first(&self, epoch: Epoch) -> bool {
+        self.first == Some(epoch)
+    }
+
+    pub(super) fn is_wanted(&self) -> bool {
+        self.wanted_after.is_some()
+    }
+
+    /// The Unix time in microseconds.
+    fn wall_clock(&self, cx: &Surroundings<'_>) -> Instance {
+        let running = cx.now.since(self.started).as_micros();
+        let running = u64::try_from(running).unwrap_or(u64::MAX);
+        cx.me.instance.later_by(running)
+    }
+
+    /// Records that the epoch after this time is about to be committed.
+    fn take_from_clock(&mut self, clock: Instance) -> Epoch {
+        let epoch = Epoch::first(clock);
+        self.clocked = Some((epoch, clock));
+        epoch
+    }
+
+    /// Where the tokens of an epoch begin. Two histories that start within one second share their
+    /// first epoch, so the later one starts with higher tokens.
+    pub(super) fn first_token(&self, epoch: Epoch) -> u64 {
+        let clocked = self.clocked.filter(|(of, _)| *of == epoch);
+        clocked.map_or(0, |(_, clock)| clock.micros())
+    }
+
+    /// This node has left a history in the epoch `old`, for one in the epoch `new`.
+    pub(super) fn on_new_history(&mut self, old: Epoch, new: Epoch) {
+        self.wanted_after = None;
+        self.first = None;
+        if old >= new && old != Epoch(0) {
+            self.abandoned = self.abandoned.max(Some(old));
+        }
+    }
+}
+
+/// A leader that no instance matches, so that whoever leads next commits the epoch `next`.
+pub(crate) fn vacancy(next: Epoch, cx: &Surroundings<'_>) -> Leader {
+    Leader {
+        epoch: next.previous(),
+        coordinator: cx.me.name.clone(),
+        instance: Instance(0),
+    }
+}
+
+impl Coordinator {
+    /// What this member publishes about itself.
+    pub(crate) fn profile(&self, settings: &ProtocolSettings) -> Option<Arc<Profile>> {
+        Profile::of(settings, self.epochs.abandoned)
+    }
+
+    /// An epoch for a new history, from the wall clock.
+    pub(crate) fn epoch_from_clock(&mut self, cx: &Surroundings<'_>) -> Epoch {
+        self.epochs.take_from_clock(self.epochs.wall_clock(cx))
+    }
+
+    /// Records the epoch that began this history.
+    pub(crate) fn set_first_epoch(&mut self, epoch: Option<Epoch>) {
+        self.epochs.first = epoch;
+    }
+
+    /// Asks the voters to commit a new epoch for this coordinator.
+    pub(crate) fn begin_epoch(&mut self, learner: &Learner, cx: &mut Context<'_>) {
+        self.epochs.wanted_after = self.epochs.wanted_after.max(Some(learner.epoch()));
+        cx.schedule_work();
+    }
+
+    /// Proposes a new epoch, with this node as its coordinator.
+    pub(super) fn take_the_lead(
+        &mut self,
+        learner: &Learner,
+        voter: &mut LocalVoter,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        let Some(roster) = learner.roster() else {
+            return false;
+        };
+        let before = roster.head.leader.as_ref().map(|leader| leader.epoch);
+        let wanted_after = self.epochs.wanted_after.take();
+        let epoch = match before {
+            Some(before) => before.max(wanted_after.unwrap_or_default()).next(),
+            None => self.epochs.take_from_clock(cx.me.instance),
+        };
+        let leader = Leader {
+            epoch,
+            coordinator: cx.me.name.clone(),
+            instance: cx.me.instance,
+        };
+        let cut = Cut {
+            leader: Some(leader),
+            ..Cut::default()
+        };
+        voter.propose(cut, cx)
+    }
+}
+
+impl ActiveTerm<'_> {
+    /// Begins a new epoch if this member has seen one elsewhere that is not lower than the current
+    /// one. Returns whether it has, in which case it must be reviewed again.
+    pub(super) fn pass_abandoned_epoch(&mut self, name: &Name, cx: &Surroundings<'_>) -> bool {
+        let record = match cx.members.get(name.as_str()) {
+            _ if *name == cx.me.name => cx.me,
+            Some(member) => &*member.statement.record,
+            None => return false,
+        };
+        let abandoned = record.tags.profile().and_then(Profile::abandoned_epoch);
+        let is_ahead = |epoch: &Epoch| (self.learner.epoch().0..limits::EPOCHS).contains(&epoch.0);
+        let Some(abandoned) = abandoned.filter(is_ahead) else {
+            return false;
+        };
+        if abandoned == self.learner.epoch() || self.may_skip_epochs(cx) {
+            self.epochs.wanted_after = self.epochs.wanted_after.max(Some(abandoned));
+        }
+        true
+    }
+
+    /// Releases before 0.4 reject a cut that skips an epoch. Their members have no profile.
+    fn may_skip_epochs(&self, cx: &Surroundings<'_>) -> bool {
+        let mut all = cx.members.iter().map(|member| &member.statement);
+        let is_voter = |name: &Name| {
+            self.learner
+                .roster()
+                .is_some_and(|of| of.is_voter(name.as_str()))
+        };
+        all.all(|held| {
+            let is_present = matches!(held.status, Status::Alive | Status::Suspect);
+            held.record.tags.profile().is_some() || !(is_present || is_voter(&held.record.name))
+        })
+    }
+}

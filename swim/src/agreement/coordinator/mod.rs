@@ -1,0 +1,314 @@
+//! The coordinator: it admits members, receives reports, asks witnesses to probe, and proposes cuts
+//! (design: Verdicts, Voters).
+
+mod admission;
+mod arbitration;
+mod epochs;
+mod flapping;
+mod link;
+mod next_cut;
+mod prospects;
+mod protocol_floor;
+mod reports;
+mod term;
+mod voter_choice;
+mod voter_slots;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use self::admission::REVIEW_INTERVAL;
+use self::arbitration::Arbitration;
+use self::epochs::Epochs;
+use self::flapping::Flapping;
+use self::prospects::Prospects;
+use self::protocol_floor::ProtocolFloor;
+use self::term::{Term, all_names};
+use self::voter_slots::VotersChecked;
+use crate::agreement::agenda::Timer;
+use crate::agreement::consensus::nominal_lease;
+use crate::agreement::context::{Context, Surroundings};
+use crate::agreement::learner::Learner;
+use crate::agreement::output::Output;
+use crate::agreement::voter::LocalVoter;
+use crate::history::{Epoch, OpenCase};
+use crate::members::Name;
+use crate::time::Time;
+
+pub(crate) use arbitration::FIRST_REPORTERS;
+#[cfg(feature = "sim")]
+pub(crate) use arbitration::readmission_wait;
+pub(crate) use epochs::vacancy;
+pub(crate) use link::CoordinatorLink;
+#[cfg(test)]
+pub(crate) use next_cut::encoded_size_bound;
+pub(crate) use term::ActiveTerm;
+#[cfg(test)]
+pub(crate) use voter_choice::{Candidate, Presence, choose_voters, suitable_voters};
+
+#[derive(Debug)]
+pub(crate) struct Coordinator {
+    /// Set while this node is the coordinator.
+    term: Option<Term>,
+    epochs: Epochs,
+    floor: ProtocolFloor,
+    /// The members that agreed to this node forming the cluster.
+    partners: BTreeSet<Name>,
+    /// Members that an operator abandoned in a recovery.
+    abandoned: Vec<Name>,
+    /// The epoch for which [`Output::Decides`] was emitted, while this node still decides.
+    announced_epoch: Option<Epoch>,
+}
+
+/// A planned handover may take the longest lease divided by this, enough for a few saves and round
+/// trips.
+const HANDOVER: u32 = 3;
+
+/// The limits within which a coordinator may grant locks.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LockLimits {
+    /// When its term started.
+    pub(crate) since: Time,
+    /// The time by which every lock lease that it grants now must expire.
+    pub(crate) until: Time,
+    /// When all lock leases granted by earlier coordinators have expired.
+    pub(crate) former_until: Time,
+    /// Where the tokens of this epoch begin.
+    pub(crate) micros: u64,
+}
+
+impl Coordinator {
+    pub(crate) fn new(now: Time) -> Coordinator {
+        Coordinator {
+            term: None,
+            epochs: Epochs::new(now),
+            floor: ProtocolFloor::default(),
+            partners: BTreeSet::new(),
+            abandoned: Vec::new(),
+            announced_epoch: None,
+        }
+    }
+
+    /// The current term, even if it has no lease right now.
+    pub(crate) fn active<'a>(&'a mut self, learner: &'a Learner) -> Option<ActiveTerm<'a>> {
+        Some(ActiveTerm {
+            term: self.term.as_mut()?,
+            epochs: &mut self.epochs,
+            floor: &mut self.floor,
+            partners: &self.partners,
+            learner,
+        })
+    }
+
+    /// Whether this node has a coordinator's state, even if it has no lease right now.
+    pub(crate) fn has_term(&self) -> bool {
+        self.term.is_some()
+    }
+
+    pub(crate) fn has_resigned(&self) -> bool {
+        self.term
+            .as_ref()
+            .is_some_and(|term| term.resigned.is_some())
+    }
+
+    /// Whether this node may decide now: it holds the lease, its epoch is committed, and it has not
+    /// resigned.
+    pub(crate) fn decides(
+        &self,
+        learner: &Learner,
+        voter: &LocalVoter,
+        cx: &Surroundings<'_>,
+    ) -> bool {
+        let term = self.term.as_ref();
+        let stays = term.is_some_and(|term| term.resigned.is_none());
+        stays && voter.leads(cx) && learner.is_leader(cx)
+    }
+
+    /// How much longer the lack of a coordinator counts as a planned handover. That applies if this
+    /// node has resigned, or is about to lead a new configuration.
+    pub(crate) fn handover_left(
+        &self,
+        learner: &Learner,
+        voter: &LocalVoter,
+        cx: &Surroundings<'_>,
+    ) -> Option<Duration> {
+        let resigned = self.term.as_ref().and_then(|term| term.resigned);
+        let began = resigned.max(voter.voting()?.since)?;
+        let left = (nominal_lease(cx.config.lease) / HANDOVER).checked_sub(cx.now.since(began))?;
+        (learner.is_leader(cx) && !self.decides(learner, voter, cx)).then_some(left)
+    }
+
+    /// The limits on granting locks in the current epoch, or `None` while this node cannot decide.
+    pub(crate) fn lock_limits(
+        &self,
+        learner: &Learner,
+        voter: &LocalVoter,
+        cx: &Surroundings<'_>,
+    ) -> Option<LockLimits> {
+        let term = self
+            .term
+            .as_ref()
+            .filter(|_| self.decides(learner, voter, cx))?;
+        let until = voter.voting()?.consensus.lock_deadline(cx.now)?;
+        let is_first = self.epochs.is_first(term.epoch);
+        Some(LockLimits {
+            since: term.since,
+            until,
+            former_until: match is_first {
+                true => term.since,
+                false => term.earlier_locks_end.max(term.since),
+            },
+            micros: self.epochs.first_token(term.epoch),
+        })
+    }
+
+    /// The evidence so far in an open case about a member. Only the coordinator has it.
+    pub(crate) fn open_case(&self, name: &str) -> Option<OpenCase> {
+        let term = self.term.as_ref()?;
+        term.arbitration.open_case(&Name::new(name).ok()?)
+    }
+
+    pub(crate) fn check_invariants(&self) {
+        if let Some(term) = &self.term {
+            term.arbitration.check_invariants();
+        }
+    }
+
+    /// Does the coordinator's pending work. Returns true if it proposed a cut.
+    pub(crate) fn coordinate(
+        &mut self,
+        learner: &Learner,
+        voter: &mut LocalVoter,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        if !voter.leads(cx) {
+            self.pause_term(learner, cx);
+            return false;
+        }
+        let idle = voter.is_idle();
+        let is_due = !learner.is_leader(cx) || self.epochs.is_wanted();
+        if idle && is_due {
+            return self.take_the_lead(learner, voter, cx);
+        }
+        if !self.continue_term(learner, cx) && learner.is_leader(cx) {
+            self.begin_term(learner, voter, cx);
+        }
+        self.active(learner)
+            .is_some_and(|mut term| term.work(voter, cx))
+    }
+
+    fn begin_term(&mut self, learner: &Learner, voter: &LocalVoter, cx: &mut Context<'_>) {
+        let voting = voter.voting();
+        let earlier_locks_end = voting.map(|voting| voting.consensus.earlier_locks_end());
+        self.term = Some(Term {
+            arbitration: Arbitration::new(cx.config, &cx.me.name, cx.now),
+            since: cx.now,
+            earlier_locks_end: earlier_locks_end.unwrap_or(cx.now),
+            epoch: learner.epoch(),
+            resigned: None,
+            paused_since: None,
+            review: all_names(learner, cx),
+            absent: BTreeSet::new(),
+            next_review: cx.now + REVIEW_INTERVAL,
+            urgent: BTreeMap::new(),
+            newcomers: BTreeMap::new(),
+            window: None,
+            rulings: VecDeque::new(),
+            admitted: BTreeMap::new(),
+            prospects: Prospects::default(),
+            flapping: Flapping::default(),
+            stopped: BTreeMap::new(),
+            few_since: None,
+            surplus_since: None,
+            voters_checked: VotersChecked::default(),
+        });
+        let abandoned = std::mem::take(&mut self.abandoned);
+        if let Some(mut term) = self.active(learner) {
+            term.monitor_all_degraded(cx);
+            let me = cx.me.name.clone();
+            for name in abandoned {
+                term.remove_on_request(&name, false, &me, cx);
+            }
+        }
+    }
+
+    /// Pauses the term while there is no lease, which is usually a brief gap during a change of
+    /// voters. Ends it if the gap is too long or another leader is committed.
+    fn pause_term(&mut self, learner: &Learner, cx: &mut Context<'_>) {
+        let (holds, longest) = (learner.is_leader(cx), nominal_lease(cx.config.lease));
+        if let Some(term) = &mut self.term {
+            cx.cancel_timer(Timer::Govern);
+            let since = *term.paused_since.get_or_insert(cx.now);
+            if !holds || cx.now.since(since) > longest {
+                self.end_term();
+            }
+        }
+    }
+
+    /// Continues the current term, and returns false if there is none to continue. After a pause of
+    /// at most one lease, open cases are rechecked instead of dropped, which would restart
+    /// `stall_timeout`.
+    fn continue_term(&mut self, learner: &Learner, cx: &mut Context<'_>) -> bool {
+        let (epoch, longest) = (learner.epoch(), nominal_lease(cx.config.lease));
+        let Some(term) = &mut self.term else {
+            return false;
+        };
+        let paused = term.paused_since.take();
+        if term.epoch != epoch || paused.is_some_and(|since| cx.now.since(since) > longest) {
+            self.end_term();
+            return false;
+        }
+        if let Some((since, mut term)) = paused.zip(self.active(learner)) {
+            term.resume_term(cx.now.since(since), cx);
+        }
+        true
+    }
+
+    pub(crate) fn end_term(&mut self) {
+        self.term = None;
+    }
+
+    /// This node has left a history in the epoch `old`, for one in the epoch `new`.
+    pub(crate) fn on_new_history(&mut self, old: Epoch, new: Epoch) {
+        self.epochs.on_new_history(old, new);
+        self.abandoned.clear();
+        self.end_term();
+    }
+
+    /// This node has formed a cluster with these members, which can become voters at once.
+    pub(crate) fn set_partners(&mut self, partners: BTreeSet<Name>) {
+        self.partners = partners;
+    }
+
+    /// Removes these members when this node's term starts, after an operator's recovery.
+    pub(crate) fn abandon(&mut self, members: Vec<Name>) {
+        self.abandoned = members;
+    }
+
+    /// Notifies local clients each time this node starts deciding, even in the same epoch. A client
+    /// that was refused while there was no lease is waiting for that.
+    pub(crate) fn announce_deciding(
+        &mut self,
+        learner: &Learner,
+        voter: &LocalVoter,
+        cx: &mut Context<'_>,
+    ) {
+        let epoch = self.decides(learner, voter, cx).then(|| learner.epoch());
+        if epoch.is_some() && self.announced_epoch != epoch {
+            cx.emit(Output::Decides);
+        }
+        self.announced_epoch = epoch;
+    }
+
+    /// Notices a lease that expired while the replica was idle, so that its return is announced.
+    pub(crate) fn notice_lapse(
+        &mut self,
+        learner: &Learner,
+        voter: &LocalVoter,
+        cx: &mut Context<'_>,
+    ) {
+        if self.announced_epoch.is_some() && !self.decides(learner, voter, cx) {
+            self.announced_epoch = None;
+        }
+    }
+}

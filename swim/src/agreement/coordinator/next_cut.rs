@@ -1,0 +1,273 @@
+//! Builds the coordinator's next cut.
+
+use std::sync::Arc;
+
+use super::arbitration::{Ruling, removals_after};
+use super::term::ActiveTerm;
+use crate::agreement::context::{Context, Surroundings};
+use crate::agreement::voter::LocalVoter;
+use crate::history::{Change, Cut, Evidence, History, Impairment, Reason};
+use crate::limits;
+use crate::members::{Instance, Name, Status};
+
+/// The space that is left in a cut.
+struct Capacity {
+    changes: usize,
+    bytes: usize,
+}
+
+impl Capacity {
+    fn new() -> Capacity {
+        Capacity {
+            changes: limits::CUT_CHANGES,
+            bytes: limits::CUT_BYTES,
+        }
+    }
+
+    fn reserve(&mut self, change: &Change) -> bool {
+        let bytes = encoded_size_bound(change);
+        let fits = self.changes > 0 && self.bytes >= bytes;
+        if fits {
+            self.changes -= 1;
+            self.bytes -= bytes;
+        }
+        fits
+    }
+}
+
+/// An upper bound on the encoded size of a change.
+pub(crate) fn encoded_size_bound(change: &Change) -> usize {
+    let evidence = match change {
+        Change::Dead { evidence, .. } | Change::Degraded { evidence, .. } => {
+            let operator = match &evidence.reason {
+                Reason::Operator { at } => at.as_str().len() + 2,
+                Reason::Unreached | Reason::Disputed | Reason::DegradedTooLong => 0,
+            };
+            let names = evidence.testimonies.iter();
+            16 + operator + names.map(|said| said.by.as_str().len() + 12).sum::<usize>()
+        }
+        Change::Up { .. } | Change::Left { .. } | Change::Restored { .. } => 0,
+    };
+    change.subject().0.as_str().len() + 16 + evidence
+}
+
+impl ActiveTerm<'_> {
+    /// The next cut to propose, if anything needs deciding.
+    pub(crate) fn next_cut(&mut self, voter: &mut LocalVoter, cx: &mut Context<'_>) -> Option<Cut> {
+        let changes = self.next_changes(cx);
+        if !changes.is_empty() {
+            return Some(Cut {
+                changes,
+                ..Cut::default()
+            });
+        }
+        let voters = self.next_voters(voter, cx)?;
+        Some(Cut {
+            leader: self.successor_as_leader(&voters, cx),
+            voters: Some(voters),
+            ..Cut::default()
+        })
+    }
+
+    fn next_changes(&mut self, cx: &mut Context<'_>) -> Vec<Change> {
+        let mut capacity = Capacity::new();
+        let mut changes = self.urgent_changes(&mut capacity, cx);
+        self.ruled_changes(&mut changes, &mut capacity, cx);
+        self.admissions(&mut changes, &mut capacity, cx);
+        if changes.iter().any(|of| matches!(of, Change::Up { .. })) {
+            self.repeat_unreachable(&mut changes, &mut capacity);
+        }
+        changes
+    }
+
+    /// A new member has received the whole roster, which does not say why a member is degraded.
+    fn repeat_unreachable(&self, changes: &mut Vec<Change>, capacity: &mut Capacity) {
+        for name in self
+            .learner
+            .history()
+            .into_iter()
+            .flat_map(History::unreachable)
+        {
+            let is_changed = changes.iter().any(|change| change.subject().0 == name);
+            let Some(instance) = self.learner.admitted_instance(name).filter(|_| !is_changed)
+            else {
+                continue;
+            };
+            let evidence = Arc::new(Evidence {
+                reason: Reason::Unreached,
+                testimonies: Vec::new(),
+                took_ms: 0,
+            });
+            let change = Change::Degraded {
+                name: name.clone(),
+                instance,
+                evidence,
+            };
+            if capacity.reserve(&change) {
+                changes.push(change);
+            }
+        }
+    }
+
+    /// Leaves, restarts, readmissions and requested removals.
+    fn urgent_changes(&mut self, capacity: &mut Capacity, cx: &mut Context<'_>) -> Vec<Change> {
+        let mut changes = Vec::new();
+        while let Some((name, change)) = self.term.urgent.pop_first() {
+            if !self.still_holds(&change, cx) {
+                continue;
+            }
+            if !capacity.reserve(&change) {
+                self.term.urgent.insert(name, change);
+                break;
+            }
+            changes.push(change);
+        }
+        changes
+    }
+
+    /// Adds the next batch of rulings. A batch is split only if it does not fit into one cut.
+    fn ruled_changes(
+        &mut self,
+        changes: &mut Vec<Change>,
+        capacity: &mut Capacity,
+        cx: &mut Context<'_>,
+    ) {
+        let rulings = self.term.rulings.pop_front();
+        let mut rest = Vec::new();
+        for ruling in rulings.unwrap_or_default() {
+            let change = self.change_for(&ruling, cx);
+            let Some(change) = change.filter(|change| self.still_holds(change, cx)) else {
+                continue;
+            };
+            if capacity.reserve(&change) {
+                changes.push(change);
+            } else {
+                rest.push(ruling);
+            }
+        }
+        if !rest.is_empty() {
+            self.term.rulings.push_front(rest);
+        }
+    }
+
+    /// Adds new members, once their batching window has ended.
+    fn admissions(
+        &mut self,
+        changes: &mut Vec<Change>,
+        capacity: &mut Capacity,
+        cx: &mut Context<'_>,
+    ) {
+        if self.term.window.is_none_or(|window| window.until > cx.now) {
+            return;
+        }
+        loop {
+            let Some((name, instance)) = self.term.newcomers.pop_first() else {
+                self.term.window = None;
+                break;
+            };
+            let change = Change::Up {
+                name: name.clone(),
+                instance,
+                removals: 0,
+            };
+            if !self.still_holds(&change, cx) {
+                continue;
+            }
+            if !capacity.reserve(&change) {
+                self.term.newcomers.insert(name, instance);
+                break;
+            }
+            changes.push(change);
+        }
+    }
+
+    fn change_for(&self, ruling: &Ruling, cx: &Surroundings<'_>) -> Option<Change> {
+        Some(match ruling {
+            // Its leave message arrived only through other members, and witnesses found it gone.
+            Ruling::Convict { name, instance, .. }
+                if self.has_relayed_leave(name, *instance, cx) =>
+            {
+                Change::Left {
+                    name: name.clone(),
+                    instance: *instance,
+                }
+            }
+            Ruling::Convict {
+                name,
+                instance,
+                evidence,
+            } => Change::Dead {
+                name: name.clone(),
+                instance: *instance,
+                removals: self.removals_after(name, cx),
+                evidence: evidence.clone(),
+            },
+            Ruling::Degrade {
+                name,
+                instance,
+                evidence,
+            } => Change::Degraded {
+                name: name.clone(),
+                instance: *instance,
+                evidence: evidence.clone(),
+            },
+            Ruling::Restore { name, instance } => Change::Restored {
+                name: name.clone(),
+                instance: *instance,
+            },
+        })
+    }
+
+    fn has_relayed_leave(&self, name: &Name, instance: Instance, cx: &Surroundings<'_>) -> bool {
+        let held = cx.members.get(name.as_str());
+        let held = held.map(|member| &member.statement);
+        held.is_some_and(|held| held.status == Status::Left && held.record.instance == instance)
+    }
+
+    /// A member's count of recent removals, including the one that is about to be committed.
+    fn removals_after(&self, name: &Name, cx: &Surroundings<'_>) -> u8 {
+        let standing = self
+            .learner
+            .roster()
+            .and_then(|roster| roster.standing(name.as_str()));
+        let before = standing.map_or(0, |standing| standing.removals);
+        let since = self
+            .term
+            .admitted
+            .get(name)
+            .copied()
+            .unwrap_or(self.term.since);
+        removals_after(before, cx.now.since(since))
+    }
+
+    /// Whether a change would have an effect, and its preconditions still hold.
+    fn still_holds(&self, change: &Change, cx: &Surroundings<'_>) -> bool {
+        let Some(roster) = self.learner.roster() else {
+            return false;
+        };
+        let (name, instance) = change.subject();
+        let standing = roster.standing(name.as_str());
+        let is_member = standing.is_some_and(|standing| standing.instance == instance);
+        match change {
+            Change::Up { .. } => {
+                let held = cx
+                    .members
+                    .get(name.as_str())
+                    .map(|member| &member.statement);
+                let present = held.is_some_and(|held| {
+                    held.record.instance == instance
+                        && matches!(held.status, Status::Alive | Status::Suspect)
+                });
+                present && !is_member && !roster.is_condemned(name.as_str(), instance)
+            }
+            Change::Dead { .. } | Change::Left { .. } => is_member,
+            Change::Degraded { evidence, .. } => {
+                let wanted = Impairment::of(&evidence.reason);
+                is_member && self.learner.impairment(name.as_str(), instance) != Some(wanted)
+            }
+            Change::Restored { .. } => {
+                standing.is_some_and(|standing| is_member && standing.degraded)
+            }
+        }
+    }
+}

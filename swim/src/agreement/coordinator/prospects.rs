@@ -1,0 +1,122 @@
+//! Checks that a member belongs to this cluster's history, before it is admitted or may vote.
+//!
+//! Two clusters that meet share their member lists, but keep their own histories. A member of the
+//! other one does not obey this cluster's verdicts or locks (design: Voters).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::term::ActiveTerm;
+use crate::agreement::context::Context;
+use crate::agreement::output::Output;
+use crate::history::is_alone;
+use crate::members::Name;
+use crate::time::Time;
+use crate::wire::LineageTag;
+
+/// How often a member is asked until it has answered.
+pub(super) const PROBE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// After this long without an answer, other members are preferred.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// The members that the coordinator has considered as new members or voters.
+#[derive(Debug, Default)]
+pub(crate) struct Prospects(BTreeMap<Name, Prospect>);
+
+#[derive(Debug)]
+struct Prospect {
+    since: Time,
+    probed: Option<Time>,
+    /// The history on its last datagram.
+    history: Option<LineageTag>,
+}
+
+/// What is known of a member's history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Check {
+    Pending,
+    Confirmed,
+    Foreign,
+    Unanswered,
+}
+
+impl Prospects {
+    pub(super) fn check(&self, name: &Name, ours: LineageTag, now: Time) -> Check {
+        match self.0.get(name) {
+            Some(prospect) if prospect.history == Some(ours) => Check::Confirmed,
+            Some(prospect) if prospect.history.is_some_and(|of| !of.is_none()) => Check::Foreign,
+            Some(prospect) if now.since(prospect.since) >= PATIENCE => Check::Unanswered,
+            Some(_) | None => Check::Pending,
+        }
+    }
+
+    /// Whether the member has shown that it is in no history yet.
+    fn is_free(&self, name: &Name) -> bool {
+        let shown = self.0.get(name).and_then(|prospect| prospect.history);
+        shown.is_some_and(LineageTag::is_none)
+    }
+
+    /// Starts or continues the check of a member. Returns whether to probe it now.
+    pub(super) fn consider(&mut self, name: &Name, now: Time) -> bool {
+        let prospect = self.0.entry(name.clone()).or_insert(Prospect {
+            since: now,
+            probed: None,
+            history: None,
+        });
+        let is_due = prospect.probed.is_none_or(|at| at + PROBE_INTERVAL <= now);
+        if is_due {
+            prospect.probed = Some(now);
+        }
+        is_due
+    }
+
+    /// Records the history on a datagram. Returns whether that is news about a prospect.
+    pub(super) fn observe(&mut self, from: &str, history: LineageTag) -> bool {
+        let prospect = self.0.get_mut(from);
+        prospect.is_some_and(|known| known.history.replace(history) != Some(history))
+    }
+
+    pub(super) fn forget(&mut self, name: &Name) {
+        self.0.remove(name);
+    }
+}
+
+impl ActiveTerm<'_> {
+    /// Whether an instance outside the view may belong to another history. If so, it is asked.
+    ///
+    /// A member that does not answer, or `replaces` one of the view, gets the benefit of the doubt
+    /// unless another cluster is known to exist.
+    pub(super) fn may_be_of_another_history(
+        &mut self,
+        name: &Name,
+        replaces: bool,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        let (ours, is_wary) = (self.learner.tag(), self.learner.conflict(cx).is_some());
+        if *name == cx.me.name {
+            return false;
+        }
+        if self.learner.roster().is_none_or(is_alone) {
+            // With a second member, this history could no longer yield.
+            let shown = self.learner.catch_up_state().tag_of(name);
+            return !shown.is_some_and(|tag| tag.is_none() || tag == ours);
+        }
+        if replaces && !is_wary {
+            return false;
+        }
+        match self.term.prospects.check(name, ours, cx.now) {
+            Check::Confirmed => return false,
+            Check::Unanswered if !is_wary => return false,
+            Check::Pending if !is_wary && self.term.prospects.is_free(name) => return false,
+            Check::Pending => {
+                self.term.next_review = self.term.next_review.min(cx.now + PROBE_INTERVAL)
+            }
+            Check::Foreign | Check::Unanswered => {}
+        }
+        if self.term.prospects.consider(name, cx.now) {
+            cx.emit(Output::Ping { name: name.clone() });
+        }
+        true
+    }
+}

@@ -1,0 +1,148 @@
+//! The learner: this member's copy of the agreed views, and what it knows of the quorum.
+
+mod adoption;
+mod catch_up;
+mod newcomer;
+mod queries;
+mod quorum;
+mod transfer;
+mod views;
+mod visible_state;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use self::catch_up::CatchUpState;
+use crate::agreement::context::Context;
+use crate::history::{
+    Epoch, History, Lineage, Roster, RosterCache, Signature, SignedHash, View, VoterKey,
+};
+use crate::time::Time;
+use crate::wire::LineageTag;
+
+pub(crate) use adoption::Adoption;
+pub(crate) use quorum::VoteStatus;
+pub(crate) use transfer::{RosterParts, decode_roster, encode_roster};
+pub(crate) use visible_state::state_with_verdict;
+
+#[derive(Debug, Default)]
+pub(crate) struct Learner {
+    history: Option<History>,
+    /// A cache that the replicas of a simulation share.
+    rosters: RosterCache,
+    /// When this node started, or last switched to another history.
+    since: Time,
+    /// Whether it has yet to be admitted to the cluster whose history it knows.
+    is_newcomer: bool,
+    catch_up_state: CatchUpState,
+    /// When the last sign of the quorum arrived, and how old it was then. The quorum may have been
+    /// held before this node's clock started, which a single [`Time`] could not express.
+    quorum_heard: Option<(Time, Duration)>,
+    /// Set while this node waits for the first sign of the quorum of a history that it has loaded
+    /// or adopted: when it reports the quorum as lost.
+    quorum_due: Option<Time>,
+    /// Whether [`Output::QuorumLost`] was emitted and still applies.
+    announced_lost: bool,
+    /// A conflicting history under the same cluster name, and when a member of it was last heard.
+    conflict: Option<(Lineage, Time)>,
+}
+
+impl Learner {
+    pub(crate) fn new(now: Time) -> Learner {
+        Learner {
+            since: now,
+            ..Learner::default()
+        }
+    }
+
+    pub(crate) fn history(&self) -> Option<&History> {
+        self.history.as_ref()
+    }
+
+    pub(crate) fn roster(&self) -> Option<&Roster> {
+        self.history.as_ref().map(History::roster)
+    }
+
+    pub(crate) fn view(&self) -> View {
+        self.history.as_ref().map_or(View(0), History::view)
+    }
+
+    pub(crate) fn tag(&self) -> LineageTag {
+        let lineage = self.history.as_ref().map(History::lineage);
+        lineage.map_or(LineageTag::NONE, LineageTag::of)
+    }
+
+    /// The history that this node belongs to.
+    pub(crate) fn lineage(&self) -> Option<Lineage> {
+        self.history.as_ref().map(History::lineage)
+    }
+
+    /// The current epoch, or zero if there is none yet.
+    pub(crate) fn epoch(&self) -> Epoch {
+        self.roster().map_or(Epoch(0), |roster| roster.epoch())
+    }
+
+    /// The epoch that the current one replaced.
+    pub(crate) fn previous_epoch(&self) -> Epoch {
+        let history = self.history.as_ref();
+        history.map_or(Epoch(0), History::previous_epoch)
+    }
+
+    pub(crate) fn is_newcomer(&self) -> bool {
+        self.is_newcomer
+    }
+
+    /// A handle to the cache, for decoding cuts from streams.
+    pub(crate) fn rosters(&self) -> RosterCache {
+        self.rosters.clone()
+    }
+
+    pub(crate) fn cache(&self) -> &RosterCache {
+        &self.rosters
+    }
+
+    /// Uses the same cache as the other nodes of a simulation.
+    #[cfg(feature = "sim")]
+    pub(crate) fn share(&mut self, rosters: RosterCache) {
+        if let Some(history) = &mut self.history {
+            history.share(&rosters);
+        }
+        self.rosters = rosters;
+    }
+
+    /// Installs this node's first roster.
+    pub(crate) fn begin_history(&mut self, roster: impl Into<Arc<Roster>>) {
+        let mut history = History::new(roster);
+        history.share(&self.rosters);
+        self.history = Some(history);
+    }
+
+    /// Continues with a stored roster.
+    pub(crate) fn resume(
+        &mut self,
+        roster: Roster,
+        is_newcomer: bool,
+        vote: VoteStatus,
+        cx: &mut Context<'_>,
+    ) {
+        self.begin_history(roster);
+        self.expect_quorum(vote, cx);
+        self.is_newcomer = is_newcomer;
+    }
+
+    /// Signs a statement about the current history .
+    pub(crate) fn sign(
+        &self,
+        key: &VoterKey,
+        signed_hash: impl FnOnce(Lineage) -> SignedHash,
+    ) -> Option<Signature> {
+        let lineage = self.history.as_ref()?.lineage();
+
+        Some(self.rosters.sign(key, signed_hash(lineage)))
+    }
+
+    #[cfg(test)]
+    pub(crate) fn forget_history(&mut self) {
+        self.history = None;
+    }
+}

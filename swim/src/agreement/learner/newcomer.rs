@@ -1,0 +1,83 @@
+//! A newcomer knows of a cluster, but has never been a member of it (design: Voters).
+//!
+//! When all pods of a Deployment are replaced, the new ones may learn of the cluster from old ones
+//! that can no longer admit them. A newcomer has promised nothing, so once the old cluster is gone
+//! it may form another, as it could have done if it had started a little later.
+//!
+//! Silence does not show that a cluster is gone: it may be running behind a partition. So every
+//! address that the seeds resolve to must also belong to a live member that is not part of it.
+
+use super::Learner;
+use super::quorum::VoteStatus;
+use crate::agreement::api::Quorum;
+use crate::agreement::context::{SeedHosts, Surroundings};
+use crate::history::Roster;
+use crate::members::{Record, Status};
+
+/// Whether this instance is a member of the view, or has the storage of one of its voters.
+fn belongs_to(roster: &Roster, record: &Record) -> bool {
+    let standing = roster.standing(record.name.as_str());
+    let mut voters = roster.head.voters.voters.iter();
+    standing.is_some_and(|standing| standing.instance == record.instance)
+        || voters.any(|voter| voter.id == record.voter)
+}
+
+/// Whether no member of that cluster is known to be running.
+fn is_deserted(roster: &Roster, cx: &Surroundings<'_>) -> bool {
+    let mut members = cx.members.iter().map(|member| &member.statement);
+    !members.any(|held| {
+        matches!(held.status, Status::Alive | Status::Suspect) && belongs_to(roster, &held.record)
+    })
+}
+
+impl Learner {
+    /// Whether this node still looks for a cluster to join, or for members to form one with.
+    pub(crate) fn seeks_cluster(&self, vote: VoteStatus, cx: &Surroundings<'_>) -> bool {
+        let is_unattached = match self.quorum(vote, cx) {
+            Quorum::Forming => true,
+            Quorum::Lost => self.is_newcomer,
+            Quorum::Held => false,
+        };
+        is_unattached && cx.config.expect > 1 && cx.config.parts.verdicts
+    }
+
+    /// Whether this node is a newcomer to a cluster that no longer exists.
+    pub(crate) fn is_orphan(
+        &self,
+        vote: VoteStatus,
+        cx: &Surroundings<'_>,
+        seeds: &dyn SeedHosts,
+    ) -> bool {
+        // The wait also outlasts the leases that the old cluster granted before this node met it.
+        self.seeks_cluster(vote, cx)
+            && self.has_looked(vote, cx)
+            && self.roster().is_some_and(|ours| is_deserted(ours, cx))
+            && seeds.listings().is_some_and(|listings| {
+                !listings.is_empty() && listings.iter().all(|listing| listing.is_complete(cx))
+            })
+    }
+
+    /// Whether to switch to an unrelated cluster; `None` if the usual rules decide that.
+    pub(super) fn prefers(
+        &self,
+        theirs: &Roster,
+        vote: VoteStatus,
+        cx: &Surroundings<'_>,
+    ) -> Option<bool> {
+        if cx.config.expect > 1 && is_deserted(theirs, cx) {
+            // Only newcomers remember it.
+            return Some(false);
+        }
+        let is_gone = self.roster().is_some_and(|ours| is_deserted(ours, cx));
+        (is_gone && self.seeks_cluster(vote, cx)).then_some(true)
+    }
+
+    /// There is a new view. Returns whether it is the first that includes this node, which is bound
+    /// to its cluster from now on.
+    pub(crate) fn note_admission(&mut self, cx: &Surroundings<'_>) -> bool {
+        let is_admitted =
+            self.is_newcomer && self.roster().is_some_and(|ours| belongs_to(ours, cx.me));
+        self.is_newcomer &= !is_admitted;
+        is_admitted
+    }
+}

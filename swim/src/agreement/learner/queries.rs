@@ -1,0 +1,180 @@
+//! What the latest view says about members, voters and the coordinator.
+
+use std::sync::Arc;
+
+use super::Learner;
+use crate::agreement::api::{CaseFile, Mark};
+use crate::agreement::context::Surroundings;
+use crate::history::{Verdict, View, Voter, Voters};
+use crate::members::{Instance, Name, Rank, Record, Status};
+
+impl Learner {
+    /// This node's position in its history, or `None` if it has none.
+    pub(crate) fn mark(&self) -> Option<Mark> {
+        let roster = self.roster()?;
+        let leader = roster.head.leader.as_ref();
+        Some(Mark {
+            lineage: roster.head.lineage,
+            view: roster.head.view,
+            epoch: roster.epoch(),
+            chain: roster.head.chain,
+            coordinator: leader.map(|leader| (leader.coordinator.clone(), leader.instance)),
+        })
+    }
+
+    /// The leader named in the latest view.
+    pub(crate) fn leader_name(&self) -> Option<Name> {
+        let leader = self.roster()?.head.leader.as_ref()?;
+        Some(leader.coordinator.clone())
+    }
+
+    /// The leader named in the latest view, unless another instance of it is known. The placeholder
+    /// that [`Replica::recover`] leaves in the roster does not count.
+    pub(crate) fn coordinator_name(&self, cx: &Surroundings<'_>) -> Option<Name> {
+        let leader = self.roster()?.head.leader.as_ref()?;
+        let known = cx.members.get(leader.coordinator.as_str());
+        let instance = known.map(|member| member.statement.record.instance);
+        let is_same_instance = instance.is_none_or(|instance| instance == leader.instance);
+        (is_same_instance && leader.instance != Instance(0)).then(|| leader.coordinator.clone())
+    }
+
+    pub(crate) fn is_leader(&self, cx: &Surroundings<'_>) -> bool {
+        let roster = self.roster();
+        let leader = roster.and_then(|roster| roster.head.leader.as_ref());
+        leader.is_some_and(|leader| {
+            leader.coordinator == cx.me.name && leader.instance == cx.me.instance
+        })
+    }
+
+    /// The instance of a member that is in the view.
+    pub(crate) fn admitted_instance(&self, name: &Name) -> Option<Instance> {
+        Some(self.roster()?.standing(name.as_str())?.instance)
+    }
+
+    /// The newest instance of this node's name that is in the view or was removed from it.
+    pub(crate) fn newest_agreed_instance(&self, cx: &Surroundings<'_>) -> Option<Instance> {
+        let roster = self.roster()?;
+        let name = cx.me.name.as_str();
+        let standing = roster.standing(name).map(|standing| standing.instance);
+        let removed = roster.removed().find(|removal| removal.name == cx.me.name);
+        standing.max(removed.map(|removal| removal.instance))
+    }
+
+    /// The instance of this name in the view, if it is newer than `instance`.
+    pub(crate) fn newer_instance(&self, name: &str, instance: Instance) -> Option<Instance> {
+        let standing = self.roster()?.standing(name)?;
+        (standing.instance > instance).then_some(standing.instance)
+    }
+
+    /// Whether this instance was removed or replaced, and so can never be in the view again.
+    pub(crate) fn is_condemned(&self, name: &str, instance: Instance) -> bool {
+        let roster = self.roster();
+        roster.is_some_and(|roster| roster.is_condemned(name, instance))
+    }
+
+    /// Whether this instance, or an older one of the same name, is in the view.
+    pub(crate) fn succeeds_a_member(&self, name: &str, instance: Instance) -> bool {
+        let roster = self.roster();
+        let standing = roster.and_then(|roster| roster.standing(name));
+        standing.is_some_and(|standing| standing.instance <= instance)
+    }
+
+    /// The effective status of a record. A removed instance is unreachable, whatever gossip says.
+    pub(crate) fn status_under_verdict(&self, name: &str, rank: Rank) -> Status {
+        let present = matches!(rank.status, Status::Alive | Status::Suspect);
+        if present && self.is_condemned(name, rank.instance) {
+            Status::Unreachable
+        } else {
+            rank.status
+        }
+    }
+
+    /// Whether this member must get no traffic, because it may belong to a conflicting cluster.
+    pub(crate) fn may_be_foreign(&self, record: &Record, cx: &Surroundings<'_>) -> bool {
+        let Record { name, instance, .. } = record;
+        self.conflict(cx).is_some()
+            && *name != cx.me.name
+            && !self.succeeds_a_member(name.as_str(), *instance)
+    }
+
+    /// The recently decided cases about a member, newest first, even if the member is forgotten.
+    pub(crate) fn case_files(&self, name: &str) -> Vec<CaseFile> {
+        let history = self.history.as_ref();
+        let files = history.into_iter().flat_map(|history| history.files(name));
+        files
+            .map(|file| CaseFile {
+                name: file.name.clone(),
+                instance: file.instance,
+                view: file.view,
+                at: file.at,
+                removed: file.removed,
+                evidence: Arc::clone(&file.evidence),
+            })
+            .collect()
+    }
+
+    /// The names of the voters of the latest view.
+    pub(crate) fn voter_names(&self) -> impl Iterator<Item = &Name> {
+        let voters = self.roster().map(|roster| &roster.head.voters.voters);
+        voters.into_iter().flatten().map(|voter| &voter.name)
+    }
+
+    /// The voters of the current configuration other than this node.
+    pub(crate) fn other_voters(&self, cx: &Surroundings<'_>) -> Vec<Name> {
+        let voters = self
+            .roster()
+            .map(|roster| roster.head.voters.voters.clone());
+        let others = voters.unwrap_or_default().into_iter();
+        others
+            .map(|voter| voter.name)
+            .filter(|name| *name != cx.me.name)
+            .collect()
+    }
+
+    /// The other voters and this node.
+    pub(crate) fn all_voters(&self, cx: &Surroundings<'_>) -> Vec<Name> {
+        let mut voters = self.other_voters(cx);
+        voters.push(cx.me.name.clone());
+        voters
+    }
+
+    pub(super) fn peer_voters(&self, cx: &Surroundings<'_>) -> impl Iterator<Item = &Voter> {
+        let roster = self.roster().into_iter();
+        let voters = roster.flat_map(|roster| &roster.head.voters.voters);
+        voters.filter(|voter| voter.name != cx.me.name)
+    }
+
+    /// The other voters that are not known to be running.
+    pub(crate) fn missing_voters(&self, cx: &Surroundings<'_>) -> Vec<Name> {
+        let missing = self
+            .peer_voters(cx)
+            .filter(|voter| !self.is_present(voter, cx));
+        missing.map(|voter| voter.name.clone()).collect()
+    }
+
+    /// Whether a voter is alive or suspect, and still has the voter id that it was appointed with.
+    pub(super) fn is_present(&self, voter: &Voter, cx: &Surroundings<'_>) -> bool {
+        let member = cx.members.get(voter.name.as_str());
+        member.is_some_and(|member| {
+            let held = &member.statement;
+            let answers = match held.status {
+                Status::Alive | Status::Suspect => true,
+                Status::Unreachable | Status::Left => false,
+            };
+            answers && held.record.voter == voter.id
+        })
+    }
+
+    /// The voters of the latest view that this node knows.
+    #[cfg(feature = "sim")]
+    pub(crate) fn electorate(&self) -> Option<&Voters> {
+        let roster = self.roster()?;
+        Some(&roster.head.voters)
+    }
+
+    /// The verdict on an instance and the view that contains it, as far as this node knows.
+    #[cfg(feature = "sim")]
+    pub(crate) fn verdict_on(&self, name: &str, instance: Instance) -> Option<(Verdict, View)> {
+        self.roster()?.verdict(name, instance)
+    }
+}

@@ -1,0 +1,185 @@
+//! Tracks whether a majority of the voters is working.
+
+use std::time::Duration;
+
+use super::Learner;
+use crate::agreement::agenda::Timer;
+use crate::agreement::api::Quorum;
+use crate::agreement::consensus::nominal_lease;
+use crate::agreement::context::{Context, Surroundings};
+use crate::agreement::output::Output;
+use crate::history::Voter;
+use crate::members::Status;
+
+/// This node's own part in the vote, which decides how soon it would notice a lost quorum.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct VoteStatus {
+    /// Whether it belongs to the current configuration, even if its disk has failed.
+    pub(crate) is_in_configuration: bool,
+    pub(crate) votes: bool,
+    /// Whether it knows who holds the lease.
+    pub(crate) knows_leader: bool,
+    pub(crate) leads: bool,
+}
+
+impl Learner {
+    /// How long the quorum counts as held after the last sign of it. A voter sees one at each lease
+    /// renewal. Other members learn of it through pings, which takes longer than a period.
+    pub(super) fn quorum_patience(&self, vote: VoteStatus, cx: &Surroundings<'_>) -> Duration {
+        let lease = nominal_lease(cx.config.lease);
+        if vote.votes {
+            return lease * 3 / 2;
+        }
+        2 * lease + cx.config.period * 3 / 2
+    }
+
+    /// How long ago the quorum was last known to be held. For the lease holder, that is zero.
+    pub(crate) fn quorum_age(&self, vote: VoteStatus, cx: &Surroundings<'_>) -> Option<Duration> {
+        if vote.leads {
+            return Some(Duration::ZERO);
+        }
+        self.quorum_heard.map(|(at, age)| age + cx.now.since(at))
+    }
+
+    pub(crate) fn quorum(&self, vote: VoteStatus, cx: &Surroundings<'_>) -> Quorum {
+        if self.history.is_none() {
+            return Quorum::Forming;
+        }
+        match self.quorum_age(vote, cx) {
+            Some(age) if age <= self.quorum_patience(vote, cx) => Quorum::Held,
+            Some(_) | None => Quorum::Lost,
+        }
+    }
+
+    /// The quorum as it is reported to users. Every start and formation passes through a moment
+    /// without a sign of the quorum, which is not a loss.
+    pub(crate) fn reported_quorum(&self, vote: VoteStatus, cx: &Surroundings<'_>) -> Quorum {
+        match self.quorum(vote, cx) {
+            Quorum::Lost if self.quorum_due.is_some() => Quorum::Forming,
+            quorum @ (Quorum::Forming | Quorum::Held | Quorum::Lost) => quorum,
+        }
+    }
+
+    /// Starts the wait for the first sign of the quorum. It is long enough for an election that
+    /// must first outlast an earlier lease.
+    pub(super) fn expect_quorum(&mut self, vote: VoteStatus, cx: &mut Context<'_>) {
+        if !self.announced_lost {
+            self.quorum_due = Some(cx.now + 3 * nominal_lease(cx.config.lease));
+            self.set_quorum_timer(vote, cx);
+        }
+    }
+
+    /// Sets the timer to the moment from which the quorum is reported as lost.
+    pub(crate) fn set_quorum_timer(&mut self, vote: VoteStatus, cx: &mut Context<'_>) {
+        let lapses = self.quorum_heard.map(|(at, age)| {
+            at + self.quorum_patience(vote, cx).saturating_sub(age) + Duration::from_nanos(1)
+        });
+        if let Some(at) = self.quorum_due.or(lapses).filter(|_| !self.announced_lost) {
+            cx.set_timer(Timer::Quorum, at.max(cx.now));
+        }
+    }
+
+    /// The node ran late, and could not have heard of the quorum meanwhile.
+    pub(crate) fn postpone_quorum(&mut self, late: Duration) {
+        self.quorum_due = self.quorum_due.map(|due| due + late);
+    }
+
+    /// Records that the quorum was held `age` ago.
+    pub(crate) fn on_quorum_heard(
+        &mut self,
+        age: Duration,
+        vote: VoteStatus,
+        cx: &mut Context<'_>,
+    ) {
+        let known = self.quorum_heard.map(|(at, age)| age + cx.now.since(at));
+        if known.is_some_and(|known| known <= age) {
+            return;
+        }
+        self.quorum_heard = Some((cx.now, age));
+        if self.quorum(vote, cx) != Quorum::Held {
+            return;
+        }
+        self.quorum_due = None;
+        if self.announced_lost {
+            let before = self.states_of_unreachable(cx);
+            self.announced_lost = false;
+            cx.emit(Output::QuorumRegained(before));
+        }
+        self.set_quorum_timer(vote, cx);
+    }
+
+    pub(crate) fn on_quorum_timeout(&mut self, vote: VoteStatus, cx: &mut Context<'_>) {
+        if vote.leads {
+            return self.on_quorum_heard(Duration::ZERO, vote, cx);
+        }
+        self.quorum_due.take_if(|due| *due <= cx.now);
+        if self.reported_quorum(vote, cx) != Quorum::Lost {
+            // The node ran late, or has stopped voting and so waits longer.
+            self.set_quorum_timer(vote, cx);
+        } else if !self.announced_lost {
+            let before = self.states_of_unreachable(cx);
+            self.announced_lost = true;
+            cx.emit(Output::QuorumLost(before));
+        }
+    }
+
+    /// Whether this node has been in its history long enough to have heard of any quorum.
+    pub(super) fn has_looked(&self, vote: VoteStatus, cx: &Surroundings<'_>) -> bool {
+        cx.now.since(self.since) > self.quorum_patience(vote, cx)
+    }
+
+    /// Tracks since when no majority of the known voters has been present. Their last decision may
+    /// have been to appoint other voters, and the remaining ones may be as far behind as this node.
+    /// A sole voter never counts as missing, because nobody else can decide in its history.
+    pub(crate) fn check_voter_presence(&mut self, vote: VoteStatus, cx: &mut Context<'_>) {
+        let others = self.peer_voters(cx);
+        let (others, present) = others.fold((0, 0), |(all, present), voter| {
+            (all + 1, present + usize::from(self.is_present(voter, cx)))
+        });
+        // The only known voter may be an earlier instance of this node, or one whose storage is
+        // lost.
+        let own = usize::from(vote.votes);
+        let missed = 2 * (present + own) <= others + own;
+        let since = self.catch_up_state.voters_missing_since.unwrap_or(cx.now);
+        self.catch_up_state.voters_missing_since = missed.then_some(since);
+    }
+
+    /// How many more voters may fail before the quorum is lost, as far as this member knows.
+    pub(crate) fn fault_tolerance(&self, vote: VoteStatus, cx: &Surroundings<'_>) -> usize {
+        let Some(roster) = self
+            .roster()
+            .filter(|_| self.quorum(vote, cx) == Quorum::Held)
+        else {
+            return 0;
+        };
+        let works = |voter: &&Voter| {
+            let held = cx.members.get(voter.name.as_str());
+            held.is_some_and(|held| {
+                held.statement.status == Status::Alive && held.statement.record.voter == voter.id
+            })
+        };
+        let voters = &roster.head.voters.voters;
+        let working = voters.iter().filter(works).count();
+        working.saturating_sub(voters.len() / 2 + 1)
+    }
+
+    /// Whether a healthy coordinator is there to decide about suspects.
+    pub(crate) fn expects_verdicts(
+        &self,
+        decides: bool,
+        vote: VoteStatus,
+        cx: &Surroundings<'_>,
+    ) -> bool {
+        match self
+            .coordinator_name(cx)
+            .filter(|_| self.quorum(vote, cx) == Quorum::Held)
+        {
+            Some(coordinator) if coordinator == cx.me.name => decides,
+            Some(coordinator) => {
+                let held = cx.members.get(coordinator.as_str());
+                held.is_some_and(|member| member.statement.status == Status::Alive)
+            }
+            None => false,
+        }
+    }
+}

@@ -1,0 +1,417 @@
+//! Passes each input, timer and message to the role that it is for.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Replica;
+use crate::agreement::agenda::Timer;
+use crate::agreement::api::{SaveTicket, Ticket};
+use crate::agreement::context::Context;
+use crate::agreement::output::Output;
+use crate::history::{Cut, Finding, Lineage, MessageId, Roster, Signature, Signed, View, VoterId};
+use crate::limits;
+use crate::members::{Instance, Name, NameHash};
+use crate::state::Silence;
+use crate::stream::StreamId;
+use crate::time::Time;
+use crate::wire::{CoordinatorMessage, LineageTag, Outlook, Question};
+
+/// An input for [`Replica::handle`].
+#[derive(Debug)]
+pub(crate) enum Input {
+    /// An instance has not acknowledged a ping, and this node's probe round continues.
+    MissedAck(Name, Instance),
+    /// This node's probe round for an instance failed. It is reported to the coordinator.
+    Report(Name, Instance, Silence),
+    /// The result of a probe that the coordinator asked for. `asker` is `None` if that is this
+    /// node.
+    Testimony {
+        subject: Name,
+        instance: Instance,
+        finding: Finding,
+        asker: Option<(NameHash, SocketAddr)>,
+    },
+    /// This node hears others again, so reports that it held back are sent.
+    ResumeReports,
+    /// The kernel of an instance's host has shown that its process is gone.
+    ProcessGone(Name, Instance),
+    /// A member's entry has changed, and the coordinator should review it.
+    MemberChanged(Name),
+    /// A member has refuted a suspicion.
+    Refuted(Name),
+    /// This member continues as a new instance.
+    NewInstance,
+    /// Once a period: check whether a majority of the voters is present.
+    LookForVoters,
+    /// Check whether a cluster can be formed.
+    LookForFounders,
+    /// The member table reflects the new view, so this node may take up its role in it.
+    FollowView,
+    /// Store the history that was adopted.
+    SaveHistory,
+    /// A member at this address has shown how far it knows the history.
+    PeerView(Name, SocketAddr, Outlook),
+    /// Fetch the history from this address.
+    CatchUp(SocketAddr),
+    /// The stream for [`Output::CatchUp`](Output::CatchUp), unless there was no room for
+    /// one.
+    CatchingUp(Option<StreamId>),
+    /// Consecutive cuts of a history, from this view on.
+    Cuts(Lineage, View, Vec<Signed>),
+    /// A whole roster, and a voter's signature of it.
+    Roster(Box<(Roster, Option<Signature>)>),
+    /// The stream for catching up is closed.
+    CaughtUp(StreamId),
+    /// A message that holds up later ones to this voter is on this stream.
+    Sending(VoterId, StreamId),
+    /// The stream of a message is closed.
+    Sent(StreamId),
+    /// Ask the coordinator. [`Output::Answered`](Output::Answered) follows.
+    Ask(Ticket, Question),
+    /// As the coordinator, commit a new epoch.
+    NewEpoch,
+    /// As the coordinator, this member has answered a request for the lease of a lock or shard.
+    LeaseRequested,
+    /// Until this time, only members that support this protocol version may become voters.
+    RequireProtocol(u8, Time),
+    /// The answer to [`Output::AskProtocol`](Output::AskProtocol), if there was one.
+    Protocol(Name, Instance, Option<u8>),
+    /// The caller has stored the writes of [`Output::Save`](Output::Save), or failed to.
+    Saved(SaveTicket, bool),
+    /// The node has halted: decide nothing more, and fail all questions.
+    Halt,
+}
+
+impl Replica {
+    pub(crate) fn handle(&mut self, input: Input, cx: &mut Context<'_>) {
+        let Replica {
+            learner,
+            voter,
+            coordinator,
+            client,
+            ..
+        } = self;
+        match input {
+            Input::MissedAck(subject, instance) => client.notify_missed_ack(
+                subject,
+                instance,
+                &mut coordinator.link(learner, voter, cx),
+                cx,
+            ),
+            Input::Report(subject, instance, silence) => client.report(
+                &subject,
+                instance,
+                silence,
+                &mut coordinator.link(learner, voter, cx),
+                cx,
+            ),
+            Input::Ask(ticket, question) => client.ask(
+                ticket,
+                question,
+                &mut coordinator.link(learner, voter, cx),
+                cx,
+            ),
+            Input::ResumeReports => client.resume_reports(cx),
+            Input::Testimony {
+                subject,
+                instance,
+                finding,
+                asker,
+            } => self.report_probe(&subject, instance, finding, asker, cx),
+            Input::LookForVoters => learner.check_voter_presence(voter.status(cx), cx),
+            Input::CatchUp(from) => drop(learner.catch_up(from, Duration::ZERO, cx)),
+            Input::CatchingUp(stream) => learner.on_catch_up_opened(stream),
+            Input::Cuts(lineage, first, cuts) => learner.on_cuts(lineage, first, cuts, cx),
+            Input::CaughtUp(stream) => learner.on_catch_up_closed(stream, cx),
+            Input::ProcessGone(name, instance) => voter.on_process_gone(&name, instance, cx),
+            Input::NewInstance => voter.on_new_instance(cx),
+            Input::SaveHistory => voter.save_history(learner, cx),
+            Input::Sending(to, stream) => voter.on_stream_message_opened(to, stream),
+            Input::Sent(stream) => voter.on_stream_message_closed(stream, learner, cx),
+            Input::LeaseRequested => voter.on_lease_requested(cx),
+            Input::Saved(ticket, is_stored) => self
+                .change_vote(|voter, learner| voter.handle_saved(ticket, is_stored, learner, cx)),
+            Input::NewEpoch => coordinator.begin_epoch(learner, cx),
+            Input::RequireProtocol(version, until) => {
+                coordinator.require_protocol(version, until, cx)
+            }
+            Input::Protocol(name, instance, version) => {
+                coordinator.observe_protocol(name, instance, version, cx)
+            }
+            Input::MemberChanged(name) => self.in_term(|term| term.schedule_review(&name, cx)),
+            Input::Refuted(name) => self.in_term(|term| term.note_refutation(&name, cx)),
+            Input::LookForFounders => cx.set_timer(Timer::Found, cx.now),
+            Input::FollowView => self.follow(cx),
+            Input::PeerView(name, addr, outlook) => {
+                self.on_outlook(outlook, name.as_str(), addr, cx)
+            }
+            Input::Roster(signed) => self.consider(signed.0, signed.1, cx),
+            Input::Halt => self.halt(cx),
+        }
+    }
+
+    /// Handles the earliest timer that is due. Returns false if none is.
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) -> bool {
+        let Some(timer) = cx.agenda.timers.take_due(cx.now) else {
+            return false;
+        };
+        let Replica {
+            learner,
+            voter,
+            coordinator,
+            formation,
+            client,
+        } = self;
+        match timer {
+            Timer::Quorum => learner.on_quorum_timeout(voter.status(cx), cx),
+            Timer::Voting => voter.on_voting_timeout(cx),
+            Timer::Disk => self.change_vote(|voter, learner| voter.on_disk_timeout(learner, cx)),
+            Timer::Govern => cx.schedule_work(),
+            Timer::Found => {
+                if let Some(partners) = formation.on_found_timeout(learner, voter, cx) {
+                    self.found(partners, cx);
+                }
+            }
+            Timer::Reports => client.send_reports(&mut coordinator.link(learner, voter, cx), cx),
+            Timer::Ask => client.on_ask_timeout(&mut coordinator.link(learner, voter, cx), cx),
+        }
+        true
+    }
+
+    /// The node ran `late`. Shifts the deadlines, so that the delay is not blamed on the disk or on
+    /// other members.
+    pub(crate) fn handle_lateness(&mut self, late: Duration, cx: &mut Context<'_>) {
+        self.voter.postpone_saves(late);
+        self.learner.postpone_quorum(late);
+        cx.agenda.timers.catch_up(cx.around.now);
+    }
+
+    /// Begins every call of the node; see [`Coordinator::notice_lapse`](super::Coordinator).
+    pub(crate) fn notice_lapse(&mut self, cx: &mut Context<'_>) {
+        self.coordinator
+            .notice_lapse(&self.learner, &self.voter, cx);
+    }
+
+    /// Handles the history, view and quorum age that another member advertises in a header.
+    pub(crate) fn on_outlook(
+        &mut self,
+        theirs: Outlook,
+        from: &str,
+        at: SocketAddr,
+        cx: &mut Context<'_>,
+    ) {
+        if !cx.config.parts.verdicts {
+            return;
+        }
+        if let Some(name) = self.learner.note_tag(theirs.lineage, from) {
+            self.in_term(|term| term.schedule_review(&name, cx));
+        }
+        self.in_term(|term| term.observe_prospect(from, theirs.lineage, cx));
+        if theirs.lineage.is_none() {
+            return;
+        }
+        let Replica { learner, voter, .. } = self;
+        if theirs.lineage != learner.tag() {
+            return learner.on_other_history(theirs.lineage, at, cx);
+        }
+        if theirs.quorum_age < u8::MAX {
+            let age = limits::QUORUM_AGE_STEP * u32::from(theirs.quorum_age);
+            learner.on_quorum_heard(age, voter.status(cx), cx);
+        }
+        if theirs.view.0 > learner.max_plausible_view() {
+            cx.stats.dropped.absurd += 1;
+            return;
+        }
+        voter.note_successor_view(from, theirs.view, learner, cx);
+        learner.on_advertised_view(theirs.view, from, at, cx);
+    }
+
+    pub(crate) fn on_consensus_message(
+        &mut self,
+        from: &str,
+        tag: LineageTag,
+        configuration: u32,
+        message: (MessageId, &[u8], &Signature),
+        cx: &mut Context<'_>,
+    ) {
+        let Replica { learner, voter, .. } = self;
+        voter.on_consensus_message(from, (tag, configuration), message, learner, cx);
+    }
+
+    /// Dispatches a coordinator message from the member `from` at the address `at`.
+    pub(crate) fn on_message(
+        &mut self,
+        message: CoordinatorMessage,
+        from: &str,
+        tag: LineageTag,
+        at: SocketAddr,
+        cx: &mut Context<'_>,
+    ) {
+        if !cx.config.parts.verdicts {
+            return;
+        }
+        let same_history = tag == self.tag() && !tag.is_none();
+        let (learner, voter) = (&self.learner, &self.voter);
+        match message {
+            CoordinatorMessage::Found { seq } => {
+                self.formation.on_found(seq, from, at, learner, voter, cx)
+            }
+            CoordinatorMessage::Form { seq, list } => {
+                self.formation
+                    .on_form((seq, list), from, at, learner, voter, cx)
+            }
+            CoordinatorMessage::Grant { seq } => {
+                if let Some(partners) = self.formation.on_grant(seq, from, learner, voter, cx) {
+                    self.found(partners, cx);
+                }
+            }
+            // Its only content is the header, which is already handled.
+            CoordinatorMessage::View => {}
+            CoordinatorMessage::Cut {
+                view,
+                cut,
+                signature,
+            } => self.on_cut(tag, view, (&cut, signature), cx),
+            CoordinatorMessage::Consensus {
+                configuration,
+                message_id,
+                bytes,
+                signature,
+            } => {
+                let message = (message_id, &*bytes, &signature);
+                self.on_consensus_message(from, tag, configuration, message, cx);
+            }
+            CoordinatorMessage::Report { .. }
+            | CoordinatorMessage::Reported { .. }
+            | CoordinatorMessage::ProbeRequest { .. }
+            | CoordinatorMessage::ProbeReport { .. }
+            | CoordinatorMessage::Ask { .. }
+            | CoordinatorMessage::Told { .. }
+                if !same_history =>
+            {
+                cx.stats.dropped.unexpected += 1;
+            }
+            CoordinatorMessage::Report {
+                seq,
+                subject,
+                instance,
+                silence,
+                health,
+            } => {
+                if let Ok(by) = Name::new(from)
+                    && let Some(mut term) = self.coordinator.link(learner, voter, cx).local
+                {
+                    let reported = CoordinatorMessage::Reported { seq };
+                    cx.send((NameHash::of(from), at), reported);
+                    term.on_report(&subject, instance, &by, silence, health, cx);
+                }
+            }
+            CoordinatorMessage::Reported { seq } => self.client.on_reported(seq, cx),
+            CoordinatorMessage::ProbeRequest {
+                subject, instance, ..
+            } if self.decides(cx) => {
+                if let Ok(by) = Name::new(from) {
+                    self.in_term(|term| term.on_missed_ack(&subject, instance, &by, cx));
+                }
+            }
+            CoordinatorMessage::ProbeRequest {
+                subject,
+                instance,
+                addr,
+            } => {
+                let asker = (NameHash::of(from), at);
+                self.on_probe_request(&subject, instance, addr, asker, cx);
+            }
+            CoordinatorMessage::ProbeReport {
+                subject,
+                instance,
+                finding,
+                health,
+            } => {
+                if let Ok(by) = Name::new(from) {
+                    self.in_term(|term| {
+                        term.on_probe_report(&subject, instance, &by, finding, health, cx)
+                    });
+                }
+            }
+            CoordinatorMessage::Ask { seq, question } => {
+                if let Ok(by) = Name::new(from) {
+                    self.coordinator
+                        .link(learner, voter, cx)
+                        .on_ask(seq, &question, &by, at, cx);
+                }
+            }
+            CoordinatorMessage::Told { seq, reply } => {
+                self.client.on_reply(seq, reply, learner, cx)
+            }
+        }
+    }
+
+    /// Handles a pushed cut. If it is not the next one, it is ignored: the message header triggers
+    /// a pull for anything that is missing.
+    pub(crate) fn on_cut(
+        &mut self,
+        tag: LineageTag,
+        view: View,
+        (bytes, signature): (&[u8], Signature),
+        cx: &mut Context<'_>,
+    ) {
+        if tag != self.tag() || view != self.view().next() {
+            return;
+        }
+        match postcard::take_from_bytes::<Cut>(bytes) {
+            Ok((cut, [])) => {
+                self.take_cut(&(Arc::new(cut), signature), cx);
+                cx.schedule_work();
+            }
+            Ok(_) | Err(_) => cx.stats.dropped.malformed += 1,
+        }
+    }
+
+    /// Handles the coordinator's request to probe a member as a witness.
+    fn on_probe_request(
+        &mut self,
+        subject: &Name,
+        instance: Instance,
+        addr: Option<SocketAddr>,
+        asker: (NameHash, SocketAddr),
+        cx: &mut Context<'_>,
+    ) {
+        if *subject == cx.me.name {
+            // A member that is asked about itself is evidently reachable.
+            let finding = Finding::Reached;
+            return self.report_probe(subject, instance, finding, Some(asker), cx);
+        }
+        cx.emit(Output::Witness {
+            subject: subject.clone(),
+            instance,
+            addr,
+            asker: Some(asker),
+        });
+    }
+
+    /// Reports the result of a witness probe to `asker`, or to this replica if that is `None`.
+    fn report_probe(
+        &mut self,
+        subject: &Name,
+        instance: Instance,
+        finding: Finding,
+        asker: Option<(NameHash, SocketAddr)>,
+        cx: &mut Context<'_>,
+    ) {
+        let health = cx.health;
+        let Some(asker) = asker else {
+            let me = cx.me.name.clone();
+            return self
+                .in_term(|term| term.on_probe_report(subject, instance, &me, finding, health, cx));
+        };
+        let message = CoordinatorMessage::ProbeReport {
+            subject: subject.clone(),
+            instance,
+            finding,
+            health,
+        };
+        cx.send(asker, message);
+    }
+}

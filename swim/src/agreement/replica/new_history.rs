@@ -1,0 +1,184 @@
+//! Replaces the whole agreed state: with another member's roster, by forming a cluster, or by a
+//! recovery, which happens only on an operator's explicit request (design: Voters).
+
+use std::collections::BTreeSet;
+
+use super::Replica;
+use crate::agreement::agenda::Timer;
+use crate::agreement::api::{Quorum, RecoverError};
+use crate::agreement::context::{Context, Surroundings};
+use crate::agreement::coordinator::vacancy;
+use crate::agreement::learner::Adoption;
+use crate::agreement::output::Output;
+use crate::history::{Epoch, Lineage, Roster, Signature, View, Voter, VoterId};
+use crate::members::{Name, Status};
+
+/// How far views skip ahead, to pass anything that the lost voters may have committed. It is
+/// multiplied by the member's position in the view, so that independent recoveries in two parts of
+/// a cluster do not use the same numbers. Epochs skip as far if the clock is of no use.
+const JUMP: u64 = 1000;
+
+impl Replica {
+    /// Adopts a roster that another member sent, if it should replace this node's.
+    pub(crate) fn consider(
+        &mut self,
+        theirs: Roster,
+        signature: Option<Signature>,
+        cx: &mut Context<'_>,
+    ) {
+        if self.lineage() != Some(theirs.head.lineage) && !self.voter.may_return_to(&theirs) {
+            return;
+        }
+        match self
+            .learner
+            .judge(&theirs, signature, self.voter.status(cx), cx)
+        {
+            Adoption::No => return,
+            Adoption::Unverified => self.change_vote(|voter, _| voter.stop_voting(&theirs, cx)),
+            Adoption::Yes => {}
+        }
+        self.adopt(theirs, cx);
+        cx.schedule_work();
+    }
+
+    pub(crate) fn adopt(&mut self, roster: Roster, cx: &mut Context<'_>) {
+        if self.lineage() != Some(roster.head.lineage) {
+            // Consensus state and leases from another history mean nothing in this one.
+            self.voter
+                .leave_history(self.lineage().zip(Some(self.view())));
+            self.coordinator
+                .on_new_history(self.epoch(), roster.epoch());
+        }
+        let adopted = self.learner.adopt(roster, self.voter.status(cx), cx);
+        self.formation.stop_founding(cx);
+        if self.is_newcomer() {
+            cx.set_timer(Timer::Found, cx.now);
+        }
+        self.on_changes(&adopted.transitions, adopted.leader.is_some(), cx);
+        cx.emit(Output::Adopted(Box::new(adopted)));
+    }
+
+    /// Starts the cluster's history with this node as the only voter.
+    pub(super) fn found(&mut self, partners: BTreeSet<Name>, cx: &mut Context<'_>) {
+        let lineage = Lineage::new(cx.me.instance, cx.rng);
+        let founder = Voter {
+            name: cx.me.name.clone(),
+            id: self.voter.id(),
+        };
+        let mut roster = Roster::genesis(lineage, founder);
+        let is_first = self.roster().is_none();
+        let epoch = self
+            .coordinator
+            .epoch_from_clock(cx)
+            .max(self.epoch().next());
+        // Without a leader, the first epoch follows from the time at which this process started.
+        if !is_first || epoch != Epoch::first(cx.me.instance) {
+            roster.head.leader = Some(vacancy(epoch, cx));
+        }
+        self.adopt(roster, cx);
+        self.coordinator.set_first_epoch(is_first.then_some(epoch));
+        self.coordinator.set_partners(partners);
+        cx.schedule_work();
+    }
+
+    /// Recovers a lost quorum. This node becomes the only voter, in a new generation of the
+    /// lineage. `survivors` must list every member that responds, including this one. Views and
+    /// epochs skip ahead, so that none is used twice.
+    pub(crate) fn recover(
+        &mut self,
+        survivors: &[Name],
+        cx: &mut Context<'_>,
+    ) -> Result<(), RecoverError> {
+        self.check_recovery(survivors, cx)?;
+        let Some(mut roster) = self.roster().cloned() else {
+            return Err(RecoverError::NoHistory);
+        };
+        let members = roster.standings().iter();
+        let place = members.filter(|member| member.name < cx.me.name).count();
+        let place = u16::try_from(place).unwrap_or(u16::MAX);
+        let jump = JUMP * (u64::from(place) + 1);
+        let head = &mut roster.head;
+        head.lineage = head.lineage.recovered(place);
+        head.view = View(head.view.0.saturating_add(jump));
+        head.base = head.view;
+        head.voters.configuration = head.voters.configuration.saturating_add(1);
+        head.voters.voters = vec![Voter {
+            name: cx.me.name.clone(),
+            id: self.voter.id(),
+        }];
+        // Even if this node knows of no coordinator, there may have been one.
+        let instances = cx.members.iter().map(|held| held.statement.record.instance);
+        let latest = instances.max().unwrap_or(cx.me.instance);
+        let known = head.leader.as_ref().map(|leader| leader.epoch);
+        let known = known.unwrap_or(Epoch::first(latest));
+        let epoch = match self.coordinator.epoch_from_clock(cx) {
+            epoch if epoch > known.next() => epoch,
+            _ => Epoch(known.0.saturating_add(jump)).next(),
+        };
+        head.leader = Some(vacancy(epoch, cx));
+        // The other members are removed on the operator's authority, because a lone survivor has no
+        // witnesses to confirm their failure.
+        let standings = roster.standings().iter();
+        let abandoned = standings.map(|standing| &standing.name);
+        let abandoned = abandoned.filter(|name| !survivors.contains(name));
+        let abandoned = abandoned.filter(|name| **name != cx.me.name);
+        let abandoned = abandoned.cloned().collect();
+        self.adopt(roster, cx);
+        self.coordinator.abandon(abandoned);
+        cx.schedule_work();
+        Ok(())
+    }
+
+    fn check_recovery(
+        &self,
+        survivors: &[Name],
+        cx: &Surroundings<'_>,
+    ) -> Result<(), RecoverError> {
+        if !cx.lifecycle.stays() {
+            return Err(RecoverError::Stopped);
+        }
+        let roster = self.roster().ok_or(RecoverError::NoHistory)?;
+        if self.voter.id() == VoterId::NEVER || self.voter.memory_failed() {
+            return Err(RecoverError::NonVoting);
+        }
+        let voters = &roster.head.voters.voters;
+        // A voter that has moved to another cluster does not count, although it responds. One in a
+        // later generation of this history does count, because this node will follow it.
+        let ours = roster.head.lineage.family;
+        let other = self.conflict(cx).filter(|other| other.family != ours);
+        let votes = |voter: &&Voter| {
+            if other.is_some_and(|other| self.catch_up_state().advertised(other, &voter.name)) {
+                return false;
+            }
+            let member = cx.members.get(voter.name.as_str());
+            member.is_some_and(|member| {
+                let held = &member.statement;
+                held.status == Status::Alive && held.record.voter == voter.id
+            })
+        };
+        let alive = voters.iter().filter(votes).count();
+        let voters = voters.len();
+        if alive > voters / 2 || self.quorum(cx) == Quorum::Held {
+            return Err(RecoverError::QuorumHeld { alive, voters });
+        }
+        if let Some((name, view)) = self.catch_up_state().ahead(self.view()) {
+            let name = name.to_owned();
+            return Err(RecoverError::Behind { name, view });
+        }
+        let answers = |name: &str| {
+            let member = cx.members.get(name);
+            member.is_some_and(|member| member.statement.status == Status::Alive)
+        };
+        if let Some(missing) = survivors.iter().find(|name| !answers(name.as_str())) {
+            return Err(RecoverError::NoSuchSurvivor(missing.to_string()));
+        }
+        let unnamed = cx
+            .members
+            .iter()
+            .map(|member| &member.statement)
+            .filter(|held| held.status == Status::Alive && !survivors.contains(&held.record.name))
+            .map(|held| held.record.name.to_string())
+            .min();
+        unnamed.map_or(Ok(()), |name| Err(RecoverError::Unnamed(name)))
+    }
+}

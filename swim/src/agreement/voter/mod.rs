@@ -1,0 +1,171 @@
+//! The voter: this member's part in the consensus, and the storage that its promises depend on.
+
+mod configuration;
+mod handover;
+mod lock_ceiling;
+mod messages;
+mod storage;
+mod storage_failure;
+
+use self::configuration::Voting;
+use self::handover::Handover;
+use self::messages::Outbox;
+use self::storage::Saves;
+use crate::agreement::agenda::Timer;
+use crate::agreement::api::Memory;
+use crate::agreement::context::{Context, Surroundings};
+use crate::agreement::learner::VoteStatus;
+use crate::agreement::output::Output;
+use crate::history::{Lineage, Roster, View, VoterId, VoterKey};
+use crate::wire::encryption::Windows;
+
+pub(crate) use configuration::Performed;
+#[cfg(feature = "sim")]
+pub(crate) use configuration::VoterLog;
+#[cfg(test)]
+pub(crate) use storage::ROSTER;
+
+#[derive(Debug)]
+pub(crate) struct LocalVoter {
+    id: VoterId,
+    /// The key that signs cuts, rosters and consensus messages.
+    key: Option<VoterKey>,
+    /// This node's part in the current voter configuration, if it is a voter.
+    voting: Option<Voting>,
+    saves: Saves,
+    outbox: Outbox,
+    /// Replay windows for consensus messages: one for datagrams, one for streams.
+    replay_windows: [Windows; 2],
+    /// Whether this node stopped voting because it adopted a roster that it could not verify.
+    is_unverified: bool,
+    handover: Option<Handover>,
+    /// The last history that this node voted in and then abandoned along with its log, and the view
+    /// that it had reached there.
+    left: Option<(Lineage, View)>,
+}
+
+/// Whether an input has ended this node's vote. A coordinator's term ends with it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[must_use]
+pub(crate) enum Participation {
+    Unchanged,
+    Ceased,
+}
+
+impl LocalVoter {
+    pub(crate) fn new(memory: &Memory) -> LocalVoter {
+        LocalVoter {
+            id: memory.id(),
+            key: memory.key.clone(),
+            voting: None,
+            saves: Saves::new(memory),
+            outbox: Outbox::new(),
+            replay_windows: Default::default(),
+            is_unverified: false,
+            handover: None,
+            left: None,
+        }
+    }
+
+    /// This node's voter id, or [`VoterId::NEVER`] if it cannot vote.
+    pub(crate) fn id(&self) -> VoterId {
+        self.id
+    }
+
+    pub(crate) fn key(&self) -> Option<&VoterKey> {
+        self.key.as_ref()
+    }
+
+    pub(crate) fn voting(&self) -> Option<&Voting> {
+        self.voting.as_ref()
+    }
+
+    /// Whether this node votes in the current configuration.
+    pub(crate) fn votes(&self) -> bool {
+        self.voting.is_some() && !self.saves.failed
+    }
+
+    pub(crate) fn leads(&self, cx: &Surroundings<'_>) -> bool {
+        let voting = self.voting.as_ref();
+        voting.is_some_and(|voting| voting.consensus.leads(cx.now))
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.voting.as_ref().is_some_and(Voting::is_idle)
+    }
+
+    pub(crate) fn status(&self, cx: &Surroundings<'_>) -> VoteStatus {
+        let leader = self
+            .voting
+            .as_ref()
+            .and_then(|of| of.consensus.leader(cx.now));
+        VoteStatus {
+            is_in_configuration: self.voting.is_some(),
+            votes: self.votes(),
+            knows_leader: leader.is_some(),
+            leads: self.leads(cx),
+        }
+    }
+
+    /// Whether a save failed or timed out.
+    pub(crate) fn memory_failed(&self) -> bool {
+        self.saves.failed
+    }
+
+    pub(crate) fn is_unverified(&self) -> bool {
+        self.is_unverified
+    }
+
+    /// This node's voter id, while it is able to vote.
+    #[cfg(feature = "sim")]
+    pub(crate) fn memory(&self) -> Option<VoterId> {
+        let fails = self.saves.failed || self.id == VoterId::NEVER;
+        (!fails).then_some(self.id)
+    }
+
+    pub(crate) fn halt(&mut self) {
+        self.voting = None;
+    }
+
+    /// Stops voting until restart, before this node adopts a roster that it could not verify. The
+    /// roster may be forged and other members trust this node's key, so a node that votes now or
+    /// would vote in that roster must not sign anything that builds on it.
+    pub(crate) fn stop_voting(&mut self, theirs: &Roster, cx: &mut Context<'_>) -> Participation {
+        let voters = &theirs.head.voters.voters;
+        // A voter whose disk has failed may resume with its key.
+        let own = self.key.as_ref().map(VoterKey::id);
+        let named = voters.iter().any(|voter| Some(voter.id) == own);
+        if self.voting.is_none() && !named {
+            return Participation::Unchanged;
+        }
+        (self.id, self.is_unverified) = (VoterId::NEVER, true);
+
+        self.voting = None;
+        cx.cancel_timer(Timer::Voting);
+        cx.emit(Output::VoterId(VoterId::NEVER));
+        Participation::Ceased
+    }
+
+    /// Discards the consensus state of a history that this node leaves at this view.
+    pub(crate) fn leave_history(&mut self, at: Option<(Lineage, View)>) {
+        if self.voting.take().is_some() {
+            self.left = at.or(self.left);
+        }
+    }
+
+    /// Whether this node may adopt a history that it abandoned earlier.
+    ///
+    /// Two single-member clusters can each abandon their history for the other's, which leaves both
+    /// without a voter. So a sole voter may return, if the roster includes all that it had decided.
+    /// One of several voters may not, because it has forgotten its promises to the others.
+    pub(crate) fn may_return_to(&self, theirs: &Roster) -> bool {
+        let known = self.left.filter(|(left, _)| *left == theirs.head.lineage);
+        let Some((_, view)) = known else {
+            return true;
+        };
+        let voters = &theirs.head.voters.voters;
+        let own = self.key.as_ref().map(VoterKey::id);
+        let votes = voters.iter().any(|voter| Some(voter.id) == own);
+        !votes || voters.len() == 1 && theirs.head.view >= view
+    }
+}

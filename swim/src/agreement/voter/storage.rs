@@ -1,0 +1,340 @@
+//! Saves a voter's state, and restores it after a restart (design: Voters).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::configuration::Voting;
+use super::storage_failure::Retries;
+use super::{LocalVoter, Participation};
+use crate::agreement::agenda::Timer;
+use crate::agreement::api::{Memory, NewError, SaveTicket, Write};
+use crate::agreement::consensus::{Consensus, LEASE, StoredError};
+use crate::agreement::context::{Context, Surroundings};
+use crate::agreement::learner::{Learner, decode_roster, encode_roster};
+use crate::agreement::output::Output;
+use crate::history::{Voter, VoterId};
+use crate::limits;
+use crate::members::Name;
+use crate::time::Time;
+use crate::wire::is_reachable;
+
+/// Tracks what is stored and which saves are in progress.
+#[derive(Debug)]
+pub(crate) struct Saves {
+    pub(super) durable: bool,
+    pub(super) failed: bool,
+    pub(super) retries: Retries,
+    last: u64,
+    /// All stored keys.
+    keys: BTreeSet<Vec<u8>>,
+    /// The keys whose deletion may not have reached the disk.
+    deleted: BTreeSet<Vec<u8>>,
+    /// The stored addresses of the other voters.
+    addresses: Vec<(Name, SocketAddr)>,
+    /// For each save that consensus is waiting for, the configuration and its own ticket.
+    waiting: BTreeMap<SaveTicket, (u32, u64)>,
+    /// When each unfinished save started.
+    in_flight: BTreeMap<SaveTicket, Time>,
+}
+
+impl Saves {
+    pub(crate) fn new(memory: &Memory) -> Saves {
+        Saves {
+            durable: memory.durable,
+            failed: false,
+            retries: Retries::default(),
+            last: 0,
+            deleted: BTreeSet::new(),
+            keys: memory.stored.iter().map(|(key, _)| key.clone()).collect(),
+            addresses: Vec::new(),
+            waiting: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
+        }
+    }
+
+    fn addresses_write(&self) -> Write {
+        let value = postcard::to_allocvec(&self.addresses);
+        Write {
+            key: ADDRESSES.to_vec(),
+            value: Some(value.expect("addresses serialize into memory")),
+        }
+    }
+}
+
+impl LocalVoter {
+    /// Restores the stored roster and this node's consensus state. Returns the last known addresses
+    /// of the other voters.
+    pub(crate) fn restore(
+        &mut self,
+        memory: &Memory,
+        learner: &mut Learner,
+        cx: &mut Context<'_>,
+    ) -> Result<Vec<SocketAddr>, NewError> {
+        let mut known = Vec::new();
+        if memory.stored.is_empty() {
+            return Ok(known);
+        }
+        let corrupt = |what| NewError::Stored { what };
+        let stored: BTreeMap<&[u8], &[u8]> = memory
+            .stored
+            .iter()
+            .map(|(key, value)| (key.as_slice(), value.as_slice()))
+            .collect();
+        let roster = stored
+            .get(ROSTER)
+            .ok_or(corrupt("the member list is missing"))?;
+        let roster = decode_roster(roster).ok_or(corrupt("the member list is corrupt"))?;
+        if let Some(addresses) = stored.get(ADDRESSES) {
+            let addresses = postcard::from_bytes(addresses);
+            let addresses: Vec<(Name, SocketAddr)> =
+                addresses.map_err(|_| corrupt("the voter addresses are corrupt"))?;
+            known.extend(addresses.iter().map(|(_, addr)| *addr));
+            known.retain(|addr| is_reachable(*addr));
+            self.saves.addresses = addresses;
+        }
+        learner.resume(roster, stored.contains_key(NEWCOMER), self.status(cx), cx);
+        let log: Vec<(Vec<u8>, Vec<u8>)> = stored
+            .iter()
+            .filter_map(|(key, value)| {
+                Some((key.strip_prefix(CONSENSUS)?.to_vec(), value.to_vec()))
+            })
+            .collect();
+        self.restart_voting(&log, learner, cx)
+            .map_err(|_| corrupt("the consensus log is corrupt"))?;
+        Ok(known)
+    }
+
+    /// Continues from a stored log, if this node is a voter of the roster's configuration.
+    pub(super) fn restart_voting(
+        &mut self,
+        log: &[(Vec<u8>, Vec<u8>)],
+        learner: &Learner,
+        cx: &mut Context<'_>,
+    ) -> Result<(), StoredError> {
+        let me = Voter {
+            name: cx.me.name.clone(),
+            id: self.id,
+        };
+        let head = learner.roster().map(|roster| &roster.head);
+        let Some(head) = head.filter(|head| head.voters.voters.contains(&me)) else {
+            return Ok(());
+        };
+        let (voters, base) = (head.voters.clone(), head.base);
+        let settings = self.consensus_settings(cx);
+        let consensus = Consensus::new(&voters, &me, log, true, settings, cx.now)?;
+        // The restored consensus sends its first messages on the next timeout.
+        cx.agenda.timers.set(Timer::Voting, cx.now);
+        self.voting = Some(Voting::new(voters, base, consensus));
+        self.update_lock_ceiling(cx);
+        Ok(())
+    }
+
+    /// Saves the roster of a member that could vote but does not. Otherwise such members would form
+    /// a second cluster if they restarted without the voters.
+    pub(crate) fn save_history(&mut self, learner: &Learner, cx: &mut Context<'_>) {
+        if self.voting.is_none() && self.id != VoterId::NEVER {
+            self.save_roster(learner, cx);
+        }
+    }
+
+    /// Saves the roster on which a configuration starts, and deletes the previous configuration's
+    /// log. The bounds of its leases stay until the next log replaces them.
+    pub(super) fn save_roster(&mut self, learner: &Learner, cx: &mut Context<'_>) {
+        if !self.saves.durable || learner.roster().is_none() {
+            return;
+        }
+        let old = self.saves.keys.iter();
+        let old = old.filter(|key| *key != ADDRESSES && key.strip_prefix(CONSENSUS) != Some(LEASE));
+        let deletions = old.cloned().map(|key| Write { key, value: None });
+        let writes = deletions.chain(self.roster_writes(learner)).collect();
+        self.save(writes, None, learner, cx);
+    }
+
+    fn roster_writes(&self, learner: &Learner) -> impl Iterator<Item = Write> {
+        let roster = learner
+            .roster()
+            .map(|roster| (ROSTER, encode_roster(roster)));
+        let newcomer = learner.is_newcomer().then(|| (NEWCOMER, Vec::new()));
+        roster
+            .into_iter()
+            .chain(newcomer)
+            .map(|(key, value)| Write {
+                key: key.to_vec(),
+                value: Some(value),
+            })
+    }
+
+    /// Saves the whole state, so that nothing depends on what is stored now.
+    pub(super) fn save_all(&mut self, learner: &Learner, cx: &mut Context<'_>) -> SaveTicket {
+        let old = self.saves.keys.union(&self.saves.deleted);
+        let deletions = old.cloned().map(|key| Write { key, value: None });
+        let log = self.voting.iter().flat_map(|of| of.consensus.state());
+        let log = log.map(|(key, value)| Write {
+            key: [CONSENSUS, &key].concat(),
+            value: Some(value),
+        });
+        let mut writes: Vec<Write> = deletions
+            .chain(self.roster_writes(learner))
+            .chain(log)
+            .collect();
+        self.saves.addresses = self.voters_addresses(learner, cx);
+        writes.push(self.saves.addresses_write());
+        self.start_save(writes, cx)
+    }
+
+    /// Records that this node is no longer a newcomer.
+    pub(crate) fn save_admission(&mut self, learner: &Learner, cx: &mut Context<'_>) {
+        if self.saves.keys.contains(NEWCOMER) {
+            let key = NEWCOMER.to_vec();
+            self.save(vec![Write { key, value: None }], None, learner, cx);
+        }
+    }
+
+    /// Saves changes. After a failure they wait for [`Replica::save_all`].
+    pub(super) fn save(
+        &mut self,
+        mut writes: Vec<Write>,
+        consensus: Option<(u32, u64)>,
+        learner: &Learner,
+        cx: &mut Context<'_>,
+    ) {
+        if self.saves.failed {
+            return;
+        }
+        // Addresses do not need a save of their own, because another one follows soon after a
+        // change.
+        let addresses = self.voters_addresses(learner, cx);
+        if self.saves.addresses != addresses {
+            self.saves.addresses = addresses;
+            writes.push(self.saves.addresses_write());
+        }
+        let ticket = self.start_save(writes, cx);
+        if let Some(waiting) = consensus {
+            self.saves.waiting.insert(ticket, waiting);
+        }
+    }
+
+    fn start_save(&mut self, writes: Vec<Write>, cx: &mut Context<'_>) -> SaveTicket {
+        let saves = &mut self.saves;
+        saves.last += 1;
+        let ticket = SaveTicket(saves.last);
+        for write in &writes {
+            if write.value.is_some() {
+                saves.keys.insert(write.key.clone());
+            } else {
+                saves.deleted.extend(saves.keys.take(&write.key));
+            }
+        }
+        if saves.in_flight.is_empty() {
+            let due = cx.now + limits::SAVE_PATIENCE;
+            cx.set_timer(Timer::Disk, due);
+        }
+        self.saves.in_flight.insert(ticket, cx.now);
+        cx.emit(Output::Save { ticket, writes });
+        ticket
+    }
+
+    /// Extends the deadlines by the time that this node ran late and could not see saves complete.
+    pub(crate) fn postpone_saves(&mut self, late: Duration) {
+        for since in self.saves.in_flight.values_mut() {
+            *since += late;
+        }
+    }
+
+    /// Fails the storage if the oldest save is overdue. If a voter has saved nothing for a while,
+    /// tests its disk with a write.
+    pub(crate) fn on_disk_timeout(
+        &mut self,
+        learner: &Learner,
+        cx: &mut Context<'_>,
+    ) -> Participation {
+        let oldest = self.saves.in_flight.values().min();
+        match oldest.map(|since| *since + limits::SAVE_PATIENCE) {
+            Some(due) if due <= cx.now => return self.on_storage_failed(cx),
+            Some(due) => cx.set_timer(Timer::Disk, due),
+            None if self.saves.failed => self.retry_storage(learner, cx),
+            None if self.votes() => {
+                self.save(vec![self.saves.addresses_write()], None, learner, cx)
+            }
+            None => {}
+        }
+        Participation::Unchanged
+    }
+
+    /// The addresses of the other voters: from the member table if possible, otherwise as stored.
+    fn voters_addresses(
+        &self,
+        learner: &Learner,
+        cx: &Surroundings<'_>,
+    ) -> Vec<(Name, SocketAddr)> {
+        let known = |name: Name| {
+            let held = cx.members.get(name.as_str());
+            let held = held.map(|member| member.statement.record.addr);
+            let stored = self.saves.addresses.iter();
+            let stored = || stored.clone().find(|(of, _)| *of == name);
+            let addr = held.or_else(|| stored().map(|(_, addr)| *addr))?;
+            Some((name, addr))
+        };
+        learner
+            .other_voters(cx)
+            .into_iter()
+            .filter_map(known)
+            .collect()
+    }
+
+    /// Handles a finished save.
+    pub(crate) fn handle_saved(
+        &mut self,
+        ticket: SaveTicket,
+        done: bool,
+        learner: &Learner,
+        cx: &mut Context<'_>,
+    ) -> Participation {
+        let waiting = self.saves.waiting.remove(&ticket);
+        self.saves.in_flight.remove(&ticket);
+        let mut participation = Participation::Unchanged;
+        if !done {
+            participation = self.on_storage_failed(cx);
+        }
+        if self.saves.retries.is_attempt(ticket) && self.saves.failed {
+            self.saves.waiting.clear();
+            participation = self.on_storage_recovered(learner, cx);
+        }
+        if self.saves.failed {
+            let at = cx.now + self.saves.retries.pause();
+            cx.set_timer(Timer::Disk, at);
+            return participation;
+        }
+        if self.saves.in_flight.is_empty() {
+            self.saves.deleted.clear();
+        }
+        let oldest = self.saves.in_flight.values().min();
+        let next = oldest.map_or(cx.now + limits::SAVE_PAUSE, |since| {
+            *since + limits::SAVE_PATIENCE
+        });
+        if self.saves.durable {
+            cx.set_timer(Timer::Disk, next);
+        }
+        if let Some((configuration, saved)) = waiting
+            && let Some(voting) = &mut self.voting
+            && voting.configuration == configuration
+        {
+            voting.consensus.handle_saved(saved, cx.now);
+            cx.schedule_work();
+        }
+        participation
+    }
+}
+
+/// The key of the stored roster.
+pub(crate) const ROSTER: &[u8] = b"roster";
+
+/// The key of the other voters' addresses.
+const ADDRESSES: &[u8] = b"addresses";
+
+/// A key that is present until this node is admitted to the cluster of the stored roster.
+const NEWCOMER: &[u8] = b"newcomer";
+
+/// The prefix of the keys that consensus stores.
+pub(super) const CONSENSUS: &[u8] = b"log/";
