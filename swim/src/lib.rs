@@ -47,111 +47,78 @@
     )
 )]
 
-mod action;
-mod agreement;
-mod bounded;
-mod call_outcome;
-mod calls;
-pub mod config;
-mod context;
-mod detection;
-mod detector;
-#[doc(hidden)]
-pub mod doctest;
-mod effect;
-pub mod event;
-mod feature;
-mod features;
-#[cfg(feature = "fuzz")]
-pub mod fuzz;
-mod gossip;
-mod history;
-mod ids;
-mod inbound;
-mod key_change;
-mod keys;
-mod latency;
-mod leases;
-mod ledgers;
-#[cfg(any(feature = "sim", feature = "fuzz"))]
-#[cfg_attr(
-    not(feature = "fuzz"),
-    allow(unreachable_pub, reason = "only the `fuzz` feature exports it")
-)]
-mod lies;
-mod lifecycle;
-pub mod limits;
-mod links;
-mod locks;
+// The layers. Each imports only those before it.
+mod base;
+
 pub mod members;
-mod membership;
-pub mod node;
-mod outputs;
-mod participation;
-mod queue;
-mod rates;
-mod records;
-mod replication;
-mod ring;
-mod rng;
-mod services;
-mod shards;
-#[cfg(feature = "sim")]
-pub mod sim;
-mod state;
-pub mod stats;
-mod stream;
-mod sync;
-pub mod time;
-mod timers;
-mod token;
-mod transport;
-mod updates;
-mod versions;
+
+mod history;
+
 mod wire;
 
-pub use calls::{
+mod agreement;
+
+mod runtime;
+
+mod protocol;
+
+mod features;
+
+pub mod node;
+
+#[cfg(feature = "fuzz")]
+pub mod fuzz;
+#[cfg(feature = "sim")]
+pub mod sim;
+
+pub use base::{config, limits, time};
+#[doc(hidden)]
+pub use node::doctest;
+pub use runtime::event;
+pub use wire::stats;
+
+pub use base::config::{Config, ConfigError, Parts, ProtocolSettings, Tell};
+pub use base::rng::Seed;
+pub use base::time::Time;
+pub use features::calls::{
     CallError, CallId, CallNews, CallOutcome, ConsumerId, NewCall, NotDone, Offer, OfferError,
     OfferId, Target, Unknown,
 };
-pub use config::{Config, ConfigError, Parts, ProtocolSettings, Tell};
-pub use event::{
-    AppDownCause, DeadCause, Event, EventKind, MemberInfo, RemovedCause, Silence, State,
-    UnreachableCause,
+pub use features::latency::{LatencyRow, LatencyTicket};
+pub use features::leases::{Failure, FailureKind};
+pub use features::ledgers::{
+    LedgerAnswer, LedgerError, LedgerHistory, LedgerId, LedgerInfo, LedgerPick, LedgerTicket,
+    NewLedger,
+};
+pub use features::locks::{
+    InvalidLockSecret, LockAnswer, LockChange, LockEnding, LockError, LockHolder, LockId, LockInfo,
+    LockNews, LockSecret, LockTicket, LockWaiter, LostCause, NewLock, PastHolder, Token,
+};
+pub use features::records::RecordsMessage;
+pub use features::services::{CatalogState, Endpoint, Listing};
+pub use features::shards::{
+    FailingShard, GroupTable, GroupTotals, NewWorker, PastOwner, ShardAnswer, ShardCause,
+    ShardChange, ShardError, ShardInfo, ShardLimit, ShardOwner, ShardQuery, ShardState, ShardStats,
+    ShardTicket, WaitReason, WorkerId, WorkerInfo, WorkerSecret, WorkerUpdate,
 };
 pub use history::{
     Epoch, Evidence, Finding, Lineage, OpenCase, Reason, Standing, Testimony, Verdict, View,
     VoterId, VoterKey,
 };
-pub use latency::{LatencyRow, LatencyTicket};
-pub use leases::{Failure, FailureKind};
-pub use ledgers::{
-    LedgerAnswer, LedgerError, LedgerHistory, LedgerId, LedgerInfo, LedgerPick, LedgerTicket,
-    NewLedger,
-};
-pub use locks::{
-    InvalidLockSecret, LockAnswer, LockChange, LockEnding, LockError, LockHolder, LockId, LockInfo,
-    LockNews, LockSecret, LockTicket, LockWaiter, LostCause, NewLock, PastHolder, Token,
-};
 pub use members::{
     App, AppError, AppHealth, AppState, Apps, Attachment, Ending, EndpointState, Incarnation,
     Instance, Name, NameError, Record, Service, ServiceError, Statement, Status, TagError, Tags,
 };
-pub use membership::{CheckResult, Registration, Thresholds};
 pub use node::{
     Action, Agreement, Answer, AskError, Awaited, CaseFile, ContactInfo, Deadline, Identity,
     KeyChange, KeyHolder, KeyRefusal, KeyReport, KeyTicket, Lifecycle, LinkInfo, LinkState, Mark,
     Memory, NewError, Node, Quorum, RecoverError, RingPlace, Role, SaveTicket, SeedError, SeedInfo,
     Speaker, Stop, StreamEnd, StreamId, Ticket, Write,
 };
-pub use records::RecordsMessage;
-pub use rng::Seed;
-pub use services::{CatalogState, Endpoint, Listing};
-pub use shards::{
-    FailingShard, GroupTable, GroupTotals, NewWorker, PastOwner, ShardAnswer, ShardCause,
-    ShardChange, ShardError, ShardInfo, ShardLimit, ShardOwner, ShardQuery, ShardState, ShardStats,
-    ShardTicket, WaitReason, WorkerId, WorkerInfo, WorkerSecret, WorkerUpdate,
+pub use protocol::membership::{CheckResult, Registration, Thresholds};
+pub use runtime::event::{
+    AppDownCause, DeadCause, Event, EventKind, MemberInfo, RemovedCause, Silence, State,
+    UnreachableCause,
 };
-pub use stats::{Dropped, Stats};
-pub use time::Time;
 pub use wire::encryption::{HeldKeys, Key, KeyError, KeyId, KeyInfo, Keyring, Plaintext};
+pub use wire::stats::{Dropped, Stats};

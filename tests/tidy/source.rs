@@ -203,8 +203,10 @@ fn a_sleep_is_distinguished_from_a_wait() {
 #[test]
 fn every_limit_is_used() {
     let files = files::all();
-    let limits = files.iter().find(|file| file.path == "swim/src/limits.rs");
-    let limits = limits.expect("all limits are in swim/src/limits.rs");
+    let limits = files
+        .iter()
+        .find(|file| file.path == "swim/src/base/limits/mod.rs");
+    let limits = limits.expect("all limits are in swim/src/base/limits/mod.rs");
     let names: Vec<&str> = limits
         .text
         .lines()

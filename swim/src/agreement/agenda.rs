@@ -3,8 +3,7 @@
 use std::collections::VecDeque;
 
 use super::output::Output;
-use crate::time::Time;
-use crate::timers::Timers;
+use crate::base::{Time, Timers};
 
 /// The node keeps it, and lends it to the replica with each call.
 #[derive(Debug, Default)]
@@ -19,7 +18,7 @@ impl Agenda {
     /// The next output. The caller must perform them in order.
     #[must_use]
     pub(crate) fn next_output(&mut self) -> Option<Output> {
-        crate::queue::pop(&mut self.outputs)
+        crate::base::queue::pop(&mut self.outputs)
     }
 
     /// When the next timer is due, and its name.

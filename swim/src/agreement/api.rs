@@ -4,10 +4,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::ConfigError;
+use crate::base::{ConfigError, Time};
 use crate::history::{Epoch, Evidence, Lineage, View, VoterId, VoterKey};
 use crate::members::{Instance, Name};
-use crate::time::Time;
 
 /// A voter's persistent state, which the caller stores and passes back after a restart.
 ///

@@ -6,15 +6,12 @@ use std::ops::Deref;
 
 use super::agenda::{Agenda, Timer};
 use super::output::Output;
-use crate::config::ProtocolSettings;
-use crate::lifecycle::Lifecycle;
+use crate::base::{Lifecycle, ProtocolSettings, Rng, Time};
 use crate::members::{Name, NameHash, Record, Status, Table};
-use crate::rates::{RateKey, RateLimiter};
-use crate::rng::Rng;
-use crate::stats::Stats;
-use crate::time::Time;
 use crate::wire::CoordinatorMessage;
 use crate::wire::encryption::Crypto;
+use crate::wire::rates::{RateKey, RateLimiter};
+use crate::wire::stats::Stats;
 
 /// The node's state that a replica reads but does not change.
 #[derive(Clone, Copy)]

@@ -23,10 +23,9 @@ use super::context::{Context, Listing, SeedHosts, Surroundings};
 use super::learner::Learner;
 use super::output::Output;
 use super::voter::LocalVoter;
+use crate::base::{Lifecycle, Time};
 use crate::history::VoterId;
-use crate::lifecycle::Lifecycle;
 use crate::members::{Name, NameHash, Status};
-use crate::time::Time;
 use crate::wire::CoordinatorMessage;
 
 /// This node's progress in forming a cluster, or in supporting another founder.

@@ -31,9 +31,7 @@ pub use api::{
     Agreement, AskError, CaseFile, Mark, Memory, NewError, Quorum, RecoverError, Role, SaveTicket,
     Ticket, Write,
 };
-#[cfg(feature = "sim")]
-pub(crate) use consensus::shortest_lease;
-pub(crate) use consensus::{LockTiming, is_short_lease};
+
 pub(crate) use context::{Context, Listing, SeedHosts, Surroundings};
 pub(crate) use coordinator::LockLimits;
 #[cfg(test)]
@@ -50,3 +48,11 @@ pub(crate) use replica::{Input, Replica};
 pub(crate) use voter::ROSTER;
 #[cfg(feature = "sim")]
 pub(crate) use voter::VoterLog;
+
+use agenda::Timer;
+use client::Client;
+use consensus::{Consensus, ConsensusSettings, LEASE, Outgoing, StoredError, VoterNumber};
+use coordinator::{ActiveTerm, Coordinator, CoordinatorLink, FIRST_REPORTERS};
+use formation::Formation;
+use learner::{Adoption, Learner, VoteStatus};
+use voter::{LocalVoter, Participation, Performed};

@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::api::{AskError, SaveTicket, Ticket, Write};
+use crate::base::State;
 use crate::history::{Cut, Leader, Signature, Transition, Verdict, View, VoterId};
 use crate::members::{Instance, MemberId, Name, NameHash};
-use crate::state::State;
 use crate::wire::CoordinatorMessage;
 use crate::wire::wiped::Wiped;
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use super::script::Script;
 use super::world::{Datagram, World, address, cluster, name};
-use crate::limits;
+use crate::base::limits;
 use crate::members::{Incarnation, Instance, Name, NameHash};
 use crate::node::{Node, StreamId};
 use crate::wire::encryption::{Channel, Crypto, Keyring, Plaintext};

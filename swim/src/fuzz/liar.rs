@@ -1,9 +1,9 @@
 //! A member that has the key and sends false messages, for tests with real processes.
 
 use crate::history::{Lineage, View};
-use crate::lies::{Person, slander};
 use crate::members::{Name, NameHash};
 use crate::wire::encryption::{Crypto, Keyring, Plaintext};
+use crate::wire::lies::{Person, slander};
 use crate::wire::{self, ClusterId, Header, LineageTag, Outlook};
 
 /// Produces false messages that are encrypted with the cluster key.

@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use super::script::Script;
 use super::world::{Datagram, Setup, World, address, name};
-use crate::config::Config;
-use crate::event::State;
+use crate::base::{Config, Time};
 use crate::members::{AppHealth, Ending, Name};
 use crate::node::{KeyChange, Node, StreamEnd, StreamId};
-use crate::time::Time;
+use crate::runtime::State;
 use crate::wire::encryption::{Key, Keyring, Plaintext};
 
 /// Runs the input as a sequence of steps on a few nodes, and checks their invariants after each

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::steps::ring;
 use super::world::{Setup, World, address, cluster};
-use crate::config::Config;
+use crate::base::Config;
 use crate::members::NameHash;
 use crate::node::{Node, StreamId};
 use crate::wire::ClusterId;
@@ -44,7 +44,11 @@ pub fn decode_stream(input: &[u8]) {
 
 fn assert_decrypts_only_intact(input: &[u8]) {
     let mut encrypted = b"\x01".to_vec();
-    encrypted.extend(input.iter().take(crate::limits::PLAIN_DATAGRAM_BYTES - 1));
+    encrypted.extend(
+        input
+            .iter()
+            .take(crate::base::limits::PLAIN_DATAGRAM_BYTES - 1),
+    );
     let (plain, mut decrypted) = (encrypted.clone(), Vec::new());
     let to = NameHash::of("n2");
     seal("n1").encrypt_datagram("n1", to, &mut encrypted);

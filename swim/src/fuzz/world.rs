@@ -5,14 +5,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::insider::Insider;
-use crate::config::Config;
+use crate::base::{Config, Time, limits};
 use crate::history::VoterKey;
-use crate::limits;
 use crate::members::{Instance, Name, Tags};
 use crate::node::{
     Action, Identity, KeyTicket, Lifecycle, Memory, Node, SaveTicket, StreamEnd, StreamId,
 };
-use crate::time::Time;
 use crate::wire::encryption::{Keyring, Plaintext};
 
 /// Maximum number of datagrams in flight. Beyond it, the oldest is dropped.

@@ -8,11 +8,9 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::evidence::Evidence;
-use crate::bounded::at_most;
-use crate::ids::VoterId;
-use crate::limits;
+use crate::base::bounded::at_most;
+use crate::base::{Rng, VoterId, limits};
 use crate::members::{Instance, Name};
-use crate::rng::Rng;
 
 /// The number of a coordinator's term, usable as a fencing token.
 ///

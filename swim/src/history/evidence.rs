@@ -2,11 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::bounded::at_most;
-use crate::limits;
+use crate::base::bounded::at_most;
+use crate::base::{Silence, Time, limits};
 use crate::members::{Instance, Name};
-use crate::state::Silence;
-use crate::time::Time;
 
 /// The result of one observer's own probe of a member.
 ///

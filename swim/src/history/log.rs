@@ -9,10 +9,8 @@ use super::evidence::{Evidence, Reason};
 use super::roster::{Roster, Transition};
 use super::roster_cache::RosterCache;
 use super::signatures::Signature;
-use crate::ids::View;
-use crate::limits;
+use crate::base::{Time, View, limits};
 use crate::members::{Instance, Name};
-use crate::time::Time;
 
 /// The agreed views as one member knows them.
 #[derive(Clone, Debug)]

@@ -1,5 +1,5 @@
 //! What the voters agree on: cuts, the rosters that they produce, and their signatures. These are
-//! plain data, which the wire format and [`agreement`](crate::agreement) both use.
+//! plain data, which the wire format and the agreement both use.
 
 mod cut;
 mod evidence;
@@ -10,7 +10,7 @@ mod roster;
 mod roster_cache;
 mod signatures;
 
-pub use crate::ids::{View, VoterId};
+pub use crate::base::ids::{View, VoterId};
 pub(crate) use cut::{Change, Cut, Leader, Voter, Voters};
 pub use cut::{Epoch, Lineage, Verdict};
 pub use evidence::{Evidence, Finding, OpenCase, Reason, Testimony};

@@ -8,8 +8,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::cut::{Change, Cut, Epoch, Leader, Lineage, Verdict, Voter, Voters};
 use super::index::Index;
-use crate::ids::View;
-use crate::limits;
+use crate::base::{View, limits};
 use crate::members::{Instance, Name};
 
 /// A member of the view.

@@ -9,12 +9,12 @@ use super::cut::{Cut, Lineage};
 use super::log::Signed;
 use super::roster::{Roster, Transition};
 use super::signatures::{Signature, SignedHash, VoterKey};
-use crate::ids::View;
+use crate::base::View;
 #[cfg(feature = "sim")]
 use std::sync::{Mutex, PoisonError};
 
 #[cfg(feature = "sim")]
-use crate::ids::VoterId;
+use crate::base::ids::VoterId;
 
 /// Applies cuts to rosters. If the histories of a simulation share it, each cut is applied to each
 /// roster only once, and they all hold the same result. Rosters are compared by content, not by

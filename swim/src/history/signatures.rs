@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use super::cut::{Lineage, Voter};
-use crate::ids::{View, VoterId};
+use crate::base::{View, VoterId};
 use crate::members::Instance;
 
 /// A voter's secret key, from which its [`VoterId`] is derived. It is generated when the voter's
@@ -272,7 +272,7 @@ mod tests {
     fn a_signature_with_a_flipped_bit_is_invalid() {
         let signed_hash = SignedHash::cut(LINEAGE, View(7), b"cut");
         let bytes = postcard::to_allocvec(&key(1).sign(&signed_hash)).expect("into memory");
-        assert_eq!(bytes.len(), crate::limits::SIGNATURE_BYTES);
+        assert_eq!(bytes.len(), crate::base::limits::SIGNATURE_BYTES);
         for bit in 0..bytes.len() * 8 {
             let mut changed = bytes.clone();
             changed[bit / 8] ^= 1 << (bit % 8);

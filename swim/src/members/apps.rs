@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Serialize};
 
-use crate::limits;
+use crate::base::limits;
 
 /// The number of an attachment. It increases within a process, so an observer that compares two
 /// snapshots can see that an app ended and attached again.
@@ -543,7 +543,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for AppsRef<'a> {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<AppsRef<'a>, D::Error> {
         use serde::de::Error;
         let apps: Vec<AppRef<'a>> =
-            crate::bounded::at_most::<{ limits::APPS }, _, _>(deserializer)?;
+            crate::base::bounded::at_most::<{ limits::APPS }, _, _>(deserializer)?;
         let mut bytes = 1;
         for app in &apps {
             check_name(app.name).map_err(Error::custom)?;

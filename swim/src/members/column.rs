@@ -113,7 +113,7 @@ impl<T: Clone> IndexMut<usize> for Column<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rng::Rng;
+    use crate::base::rng::Rng;
 
     #[test]
     fn a_shared_column_behaves_as_a_vector_and_changes_no_other() {

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Name, Rank, Statement, Status};
-use crate::limits::DIGEST_BUCKETS;
+use crate::base::limits::DIGEST_BUCKETS;
 
 /// The XOR of the hashes of all members' statements, in total and per bucket of names.
 ///

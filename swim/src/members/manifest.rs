@@ -11,8 +11,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::apps::{App, AppHealth, AppState, Apps, Attachment, Ending, check_name};
 use super::service::Service;
-use crate::bounded::at_most;
-use crate::limits;
+use crate::base::bounded::at_most;
+use crate::base::limits;
 
 /// The protocol version that introduced manifests.
 pub(crate) const SINCE: usize = 5;

@@ -9,8 +9,11 @@ mod name;
 mod order;
 mod profile;
 mod records;
+pub(crate) mod ring;
+mod round_trip;
 mod service;
 mod statement;
+mod suspicion;
 mod table;
 mod tags;
 
@@ -27,9 +30,11 @@ pub use name::{Name, NameError};
 pub(crate) use name::{NameHash, NameRef, check as check_name};
 pub(crate) use profile::Profile;
 pub(crate) use records::Records;
+pub(crate) use round_trip::RoundTrip;
 pub use service::{Service, ServiceError};
 pub(crate) use statement::RecordRef;
 pub use statement::{Incarnation, Instance, Rank, Record, Statement, Status, precedence};
+pub(crate) use suspicion::Suspicion;
 pub(crate) use table::{Member, MemberId, Merge, Table};
 pub use tags::{TagError, Tags};
 #[cfg(test)]

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::limits;
+use crate::base::limits;
 
 /// The unique name of a member: 1 to 128 bytes of printable UTF-8.
 ///

@@ -1,7 +1,7 @@
 //! A list of members in random order.
 
 use super::column::Column;
-use crate::rng::Rng;
+use crate::base::Rng;
 
 /// Members in a random order, which is shuffled during the traversal. Each member is visited once
 /// per round, and a new one at a random point (SWIM section 4.3).

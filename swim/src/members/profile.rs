@@ -3,9 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::agreement::LockTiming;
-use crate::config::ProtocolSettings;
-use crate::history::Epoch;
+use crate::base::{Epoch, LockTiming, ProtocolSettings};
 
 /// A member's protocol version, and the settings that other members must know. Members of releases
 /// before 0.4 publish none, and neither does one whose tags leave no room.

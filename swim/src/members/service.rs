@@ -6,8 +6,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use super::apps::{AppError, check_name};
-use crate::limits;
-use crate::token::Token;
+use crate::base::{Token, limits};
 
 /// The definition of one endpoint of a service; see the example of
 /// [`Node::attach_service`](crate::Node::attach_service).

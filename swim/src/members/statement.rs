@@ -11,8 +11,7 @@ use super::apps::AppsRef;
 use super::name::{NameHash, NameRef};
 use super::tags::TagsRef;
 use super::{Apps, Name, Tags};
-use crate::ids::VoterId;
-use crate::limits;
+use crate::base::{VoterId, limits};
 
 /// Identifies one run of a member. A later start has a larger number. The sidecar uses the Unix
 /// time in microseconds, which JSON represents exactly.

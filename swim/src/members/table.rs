@@ -20,12 +20,9 @@ use super::column::Column;
 use super::digest::{self, Digest};
 use super::order::Order;
 use super::{Name, Statement, Status, precedence};
-use crate::detector::{RoundTrip, Suspicion};
-use crate::limits;
-use crate::ring::Rings;
-use crate::rng::Rng;
-use crate::state::State;
-use crate::time::Time;
+use crate::base::{Rng, State, Time, limits};
+use crate::members::ring::Rings;
+use crate::members::{RoundTrip, Suspicion};
 
 /// The index of a member in the table. It is stable until the member is forgotten.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

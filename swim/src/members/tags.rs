@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 
 use super::manifest::Summary;
 use super::profile::Profile;
-use crate::limits;
+use crate::base::limits;
 
 /// The tag that carries a member's [`Summary`]. Older releases relay it like any other.
 const SUMMARY_KEY: &str = "muster.services";

@@ -12,10 +12,8 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use super::{Apps, Incarnation, Instance, Merge, Name, Record, Statement, Status, Table, Tags};
-use crate::config::Config;
-use crate::detector::Suspicion;
-use crate::ids::VoterId;
-use crate::time::Time;
+use crate::base::{Config, Time, VoterId};
+use crate::members::Suspicion;
 
 pub(crate) use apps::{fullest_apps, some_apps};
 

@@ -4,26 +4,22 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::{Identity, Node};
-use crate::action::{Answer, Speaker};
 use crate::agreement::{
     Agreement, AskError, CaseFile, Input as ToReplica, Mark, RecoverError, SaveTicket, Ticket,
 };
-use crate::config::{Config, ProtocolSettings};
-use crate::detection::ContactInfo;
-use crate::event::{MemberInfo, State};
+use crate::base::{Config, Lifecycle, ProtocolSettings, Time};
 use crate::history::{OpenCase, Roster, Standing};
-use crate::key_change::{KeyChange, KeyTicket};
-use crate::lifecycle::Lifecycle;
-use crate::links::LinkInfo;
 use crate::members::{
     AppError, AppHealth, Apps, Attachment, Ending, Name, Profile, Status, TagError, Tags,
 };
-use crate::participation::{Awaited, SeedError, SeedInfo};
-use crate::stats::Stats;
-use crate::time::Time;
-use crate::versions;
+use crate::protocol::detection::ContactInfo;
+use crate::protocol::links::LinkInfo;
+use crate::protocol::participation::{Awaited, SeedError, SeedInfo};
+use crate::protocol::versions;
+use crate::runtime::{Answer, KeyChange, KeyTicket, MemberInfo, Speaker, State};
 use crate::wire::Question;
 use crate::wire::encryption::{Keyring, Plaintext};
+use crate::wire::stats::Stats;
 
 /// The neighbours of this node on one ring.
 ///
@@ -113,7 +109,7 @@ impl Node {
     }
 
     /// The local health score (Lifeguard section IV-A), from 0 (healthy) to
-    /// [`HEALTH`](crate::limits::HEALTH) (worst).
+    /// [`HEALTH`](crate::base::limits::HEALTH) (worst).
     ///
     /// ```
     /// # use muster_swim::doctest::*;
@@ -429,7 +425,7 @@ impl Node {
         self.places(&self.membership.table().rings_of(member))
     }
 
-    fn places(&self, rings: &crate::ring::Rings) -> Vec<RingPlace> {
+    fn places(&self, rings: &crate::members::ring::Rings) -> Vec<RingPlace> {
         let info = |name: Option<&Name>| self.member(name?.as_str());
         let place = |ring| RingPlace {
             predecessor: info(rings.predecessor(ring)),

@@ -3,16 +3,13 @@
 use std::time::Duration;
 
 use super::Node;
-use crate::action::Action;
 use crate::agreement::{self, Input as ToReplica, Output, Replica};
-use crate::effect::{
-    Change, Effect, Recheck, ToDetection, ToFeatures, ToGossip, ToMembership, ToParticipation,
-    ToReplication, WitnessRequest,
-};
-use crate::event::EventKind;
+use crate::base::queue;
 use crate::members::{NameHash, Record};
-use crate::queue;
-use crate::transport::StreamEvent;
+use crate::runtime::{
+    Action, Change, Effect, EventKind, Recheck, StreamEvent, ToDetection, ToFeatures, ToGossip,
+    ToMembership, ToParticipation, ToReplication, WitnessRequest,
+};
 use crate::wire::Message;
 
 /// A coordinator is the first to know that its successor was agreed. It keeps that from the other

@@ -3,28 +3,28 @@
 use std::time::Duration;
 
 use super::Node;
-use crate::call_outcome::{Binding, OfferId};
-use crate::calls::{self, CallError, CallId, CallNews, Calls, ConsumerId, NewCall, OfferError};
-use crate::feature::{self, Feature};
-use crate::latency::{Latency, LatencyRow, LatencyTicket};
-use crate::leases::{Failure, LeaseContext};
-use crate::ledgers::{
+use crate::base::{Binding, OfferId, Time, Token};
+use crate::features::calls::{
+    self, CallError, CallId, CallNews, Calls, ConsumerId, NewCall, OfferError,
+};
+use crate::features::feature::{self, Feature};
+use crate::features::latency::{Latency, LatencyRow, LatencyTicket};
+use crate::features::leases::{Failure, LeaseContext};
+use crate::features::ledgers::{
     LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, Ledgers, NewLedger,
 };
-use crate::locks::{
+use crate::features::locks::{
     LockAnswer, LockEnding, LockError, LockId, LockNews, LockSecret, LockTicket, LockWaiter, Locks,
     NewLock,
 };
-use crate::members::{AppError, AppHealth, Attachment, Name, ServiceError};
-use crate::membership::{CheckResult, Registration};
-use crate::records::{RecordsExchange, RecordsMessage};
-use crate::services::{CatalogState, Listing, Services};
-use crate::shards::{
+use crate::features::records::{RecordsExchange, RecordsMessage};
+use crate::features::services::{CatalogState, Listing, Services};
+use crate::features::shards::{
     NewWorker, ShardAnswer, ShardChange, ShardError, ShardQuery, ShardStats, ShardTicket, Shards,
     WorkerId, WorkerSecret, WorkerUpdate,
 };
-use crate::time::Time;
-use crate::token::Token;
+use crate::members::{AppError, AppHealth, Attachment, Name, ServiceError};
+use crate::protocol::membership::{CheckResult, Registration};
 
 impl Node {
     fn on_calls<T>(
@@ -870,7 +870,7 @@ impl Node {
 /// Latency.
 impl Node {
     /// Has these members measure their round-trip times to each other. Only the first
-    /// [`LATENCY_MEMBERS`](crate::limits::LATENCY_MEMBERS) are used. [`Node::poll_latency`] returns
+    /// [`LATENCY_MEMBERS`](crate::base::limits::LATENCY_MEMBERS) are used. [`Node::poll_latency`] returns
     /// one row for each, within three seconds.
     ///
     /// ```

@@ -36,6 +36,8 @@ macro_rules! step {
 
 mod cluster;
 mod dispatch;
+#[doc(hidden)]
+pub mod doctest;
 mod features;
 mod network;
 #[cfg(feature = "sim")]
@@ -43,7 +45,7 @@ pub(crate) mod simulated;
 #[cfg(test)]
 mod tests;
 
-pub use crate::action::{Action, Answer, Deadline, Speaker, Stop};
+pub use crate::runtime::action::{Action, Answer, Deadline, Speaker, Stop};
 use std::net::SocketAddr;
 
 use crate::agreement::{Agenda, Input as ToReplica, Replica, Surroundings};
@@ -51,32 +53,31 @@ pub use crate::agreement::{
     Agreement, AskError, CaseFile, Mark, Memory, NewError, Quorum, RecoverError, Role, SaveTicket,
     Ticket, Write,
 };
-use crate::config::{Config, ConfigError, ProtocolSettings};
-use crate::context::{Local, Shared};
-pub use crate::detection::ContactInfo;
-use crate::detection::Detection;
-use crate::event::Event;
+use crate::base::Time;
+pub use crate::base::lifecycle::Lifecycle;
+use crate::base::limits;
+pub use crate::base::stream::{StreamEnd, StreamId};
+use crate::base::{Config, ConfigError, ProtocolSettings};
+use crate::base::{Seed, queue};
 use crate::features::Features;
-use crate::gossip::Gossip;
 use crate::history::VoterId;
-pub use crate::key_change::{KeyChange, KeyHolder, KeyRefusal, KeyReport, KeyTicket};
-use crate::keys::Keys;
-pub use crate::lifecycle::Lifecycle;
-use crate::limits;
-use crate::links::Links;
-pub use crate::links::{LinkInfo, LinkState};
 use crate::members::{Apps, Incarnation, Instance, Name, Profile, Record, Tags};
-use crate::membership::Membership;
-use crate::outputs::Outputs;
-use crate::participation::Participation;
-pub use crate::participation::{Awaited, SeedError, SeedInfo};
-use crate::queue;
-use crate::replication::Replication;
-use crate::rng::Seed;
-pub use crate::stream::{StreamEnd, StreamId};
-use crate::sync::TableSync;
-use crate::time::Time;
-use crate::versions::Versions;
+pub use crate::protocol::detection::ContactInfo;
+use crate::protocol::detection::Detection;
+use crate::protocol::gossip::Gossip;
+use crate::protocol::keys::Keys;
+use crate::protocol::links::Links;
+pub use crate::protocol::links::{LinkInfo, LinkState};
+use crate::protocol::membership::Membership;
+use crate::protocol::participation::Participation;
+pub use crate::protocol::participation::{Awaited, SeedError, SeedInfo};
+use crate::protocol::replication::Replication;
+use crate::protocol::sync::TableSync;
+use crate::protocol::versions::Versions;
+use crate::runtime::Event;
+use crate::runtime::Outputs;
+pub use crate::runtime::key_change::{KeyChange, KeyHolder, KeyRefusal, KeyReport, KeyTicket};
+use crate::runtime::{Local, Shared};
 use crate::wire;
 pub use cluster::RingPlace;
 

@@ -3,15 +3,11 @@
 use std::net::SocketAddr;
 
 use super::Node;
-use crate::detection;
-use crate::inbound;
+use crate::base::{Role, StreamEnd, StreamId, Time};
 use crate::members::{Name, NameHash, Profile, RecordRef, Status};
-use crate::replication;
-use crate::stream::{Role, StreamEnd, StreamId};
-use crate::sync::{self, TablePart, TableSync};
-use crate::time::Time;
-use crate::transport::{Endpoints, StreamEvent};
-use crate::versions;
+use crate::protocol::sync::{self, TablePart, TableSync};
+use crate::protocol::{detection, replication, versions};
+use crate::runtime::{Endpoints, StreamEvent, inbound};
 use crate::wire::encryption::{Fault, Origin};
 use crate::wire::{
     CallMessage, CallPart, CoordinatorMessage, Datagram, DropReason, Entry, Frame, FrameKind,

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::Node;
 use crate::agreement::Replica;
+use crate::base::Time;
+use crate::features::ledgers::Ledgers;
 use crate::history::{Cut, Lineage, Roster, RosterCache, Voter, Voters};
-use crate::ledgers::Ledgers;
 use crate::members::{Record, Records, Statement, Status, Table};
-use crate::time::Time;
 
 /// What all members know at the start of a simulated cluster that skips joining.
 #[derive(Debug)]

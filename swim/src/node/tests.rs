@@ -58,8 +58,8 @@ fn claim(of: &str, instance: u64, incarnation: u32, status: Status, by: &str) ->
 
 /// The largest tags that a member may have. A record with them does not fit in a datagram.
 fn fullest_tags() -> Tags {
-    let each = crate::limits::TAGS_BYTES / crate::limits::TAGS;
+    let each = crate::base::limits::TAGS_BYTES / crate::base::limits::TAGS;
     let value = "v".repeat(each - 2);
-    let tags = Tags::new((0..crate::limits::TAGS).map(|n| (format!("{n:02}"), &value)));
+    let tags = Tags::new((0..crate::base::limits::TAGS).map(|n| (format!("{n:02}"), &value)));
     tags.expect("tags at their limits are within them")
 }

@@ -4,7 +4,7 @@ use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 use std::time::Duration;
 
-use crate::time::Time;
+use crate::base::Time;
 
 /// The simulation clock and the scheduled events, ordered by time and then by insertion.
 #[derive(Debug)]

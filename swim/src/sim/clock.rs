@@ -2,7 +2,7 @@
 
 use smallvec::SmallVec;
 
-use crate::time::Time;
+use crate::base::Time;
 
 /// A monotonic clock that runs at `1 + ppm / 1,000,000` times the rate of simulation time. The rate
 /// can change.

@@ -7,9 +7,9 @@ use std::time::Duration;
 use super::cluster::Cluster;
 use super::drive::SimEvent;
 use super::process::{Input, Pid};
+use crate::base::Time;
 use crate::history::{VoterId, VoterKey};
 use crate::node::{Memory, SaveTicket, Write};
-use crate::time::Time;
 
 /// Where a process stores its voter state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -8,9 +8,8 @@ use super::gate;
 use super::network::Packet;
 use super::process::{Condition, Input, Pid};
 use super::streams::{Arrival, Medium, Side};
-use crate::limits;
+use crate::base::{Time, limits};
 use crate::node::{Action, KeyTicket, Node, SaveTicket, Stop};
-use crate::time::Time;
 use crate::wire::ENCRYPTED;
 
 /// A scheduled event.

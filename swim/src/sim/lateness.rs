@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::dice::Dice;
-use crate::time::Time;
+use crate::base::Time;
 
 /// The ranges from which wakeup and input delays are drawn. `0..0` means no delay.
 #[derive(Clone, Debug, Default)]

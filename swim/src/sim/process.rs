@@ -10,17 +10,18 @@ use super::disks::Keeping;
 use super::gate::Gate;
 use super::lateness::Lateness;
 use super::streams::{Connection, Side};
-use crate::calls::CallNews;
-use crate::config::Config;
-use crate::event::Event;
+use crate::base::{Config, Time};
+use crate::features::calls::CallNews;
+use crate::features::latency::{LatencyRow, LatencyTicket};
+use crate::features::ledgers::{LedgerAnswer, LedgerError, LedgerTicket};
+use crate::features::locks::{LockAnswer, LockError, LockNews, LockTicket};
+use crate::features::shards::{
+    ShardAnswer, ShardChange, ShardError, ShardTicket, WorkerId, WorkerUpdate,
+};
 use crate::history::Lineage;
-use crate::latency::{LatencyRow, LatencyTicket};
-use crate::ledgers::{LedgerAnswer, LedgerError, LedgerTicket};
-use crate::locks::{LockAnswer, LockError, LockNews, LockTicket};
 use crate::members::{Instance, Name, Tags};
 use crate::node::{Answer, KeyTicket, Node, SaveTicket, Stop, StreamEnd, StreamId, Ticket};
-use crate::shards::{ShardAnswer, ShardChange, ShardError, ShardTicket, WorkerId, WorkerUpdate};
-use crate::time::Time;
+use crate::runtime::Event;
 use crate::wire::encryption::{Keyring, Plaintext};
 
 /// Identifies a process. A restart under the same name creates a new process.

@@ -9,7 +9,7 @@ use super::drive::SimEvent;
 use super::network::{Bandwidth, Faults, Network};
 use super::process::{Input, Pid};
 use super::streams::{Arrival, Connection, Medium, Side, Streams};
-use crate::time::Time;
+use crate::base::Time;
 
 const CALLER: Pid = Pid(1);
 const CALLEE: Pid = Pid(2);

@@ -6,9 +6,8 @@ use std::fmt::Display;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::process::Pid;
-use crate::event::Event;
-use crate::limits;
-use crate::time::Time;
+use crate::base::{Time, limits};
+use crate::runtime::Event;
 
 /// Covers every input, output and event of every process.
 #[derive(Debug)]

@@ -3,10 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::bounded;
-use crate::call_outcome::CallOutcome;
+use crate::base::{CallOutcome, Token, bounded};
 use crate::members::{Instance, Name};
-use crate::token::Token;
 
 /// A message about calls. `stamp` is the called member's time, and `echo` is the latest stamp that
 /// the caller received. The echo gives the called member an upper bound on the age of a message.

@@ -5,10 +5,9 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::bounded;
+use crate::base::{Silence, bounded};
 use crate::history::{Finding, MessageId, Signature, View};
 use crate::members::{Instance, Name};
-use crate::state::Silence;
 
 /// A message about verdicts, views or consensus.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 use super::message::{Header, Message, Update};
 use super::wiped::Buffer;
 use super::{ClusterId, CoordinatorMessage, VERSION};
-use crate::limits;
+use crate::base::limits;
 use crate::members::{self, NameRef, RecordRef};
 
 /// A decoded datagram; the header borrows from its bytes.

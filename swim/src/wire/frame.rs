@@ -15,11 +15,11 @@ use super::kind::{
 };
 use super::message::{Entry, LineageTag, Outlook, Refusal};
 use super::wiped::Wiped;
-use crate::bounded::at_most;
+use crate::base::bounded::at_most;
+use crate::base::limits;
 use crate::history::{
     Lineage, MessageId, Removal, RosterCache, RosterHead, Signature, Signed, Standing, View,
 };
-use crate::limits;
 use crate::members::{Instance, Name, Record, RecordRef};
 
 /// A frame on a stream. `R` is an owned record for sending, and a borrowed one for receiving.

@@ -1,6 +1,6 @@
 //! The kinds of stream frame: their numbers on the wire and their size limits.
 
-use crate::limits;
+use crate::base::limits;
 
 /// The kind of a frame, as given in its header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,6 +107,6 @@ pub(super) fn limit(kind: u8) -> Option<usize> {
 }
 
 /// Whether a joining node asks its seeds which member has its name.
-pub(crate) fn checks_names(config: &crate::config::Config) -> bool {
+pub(crate) fn checks_names(config: &crate::base::config::Config) -> bool {
     config.parts.verdicts && config.protocol >= FrameKind::WhoHas.since()
 }

@@ -12,7 +12,16 @@ mod datagram;
 pub(crate) mod encryption;
 mod frame;
 mod kind;
+#[cfg(any(feature = "sim", feature = "fuzz"))]
+#[cfg_attr(
+    not(feature = "fuzz"),
+    allow(unreachable_pub, reason = "only the `fuzz` feature exports it")
+)]
+pub(crate) mod lies;
 mod message;
+pub(crate) mod rates;
+pub mod stats;
+pub(crate) mod updates;
 pub(crate) mod wiped;
 
 #[cfg(test)]

@@ -14,8 +14,8 @@ use super::{
     ClusterId, DropReason, Entry, Frame, FrameReader, Header, Message, Update, decode,
     encode_frame, encode_update,
 };
+use crate::base::limits;
 use crate::history::{Change, Cut, VoterId, Voters};
-use crate::limits;
 use crate::members::{
     Apps, Incarnation, Instance, Name, Record, Status, Tags, fullest_apps, some_apps,
 };

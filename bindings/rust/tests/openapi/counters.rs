@@ -31,4 +31,4 @@ macro_rules! counters {
     };
 }
 
-include!("../../../../swim/src/stats/tables.rs");
+include!("../../../../swim/src/wire/stats/tables.rs");

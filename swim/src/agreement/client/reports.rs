@@ -4,14 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Client;
-use crate::agreement::agenda::Timer;
-use crate::agreement::context::{Context, Surroundings};
-use crate::agreement::coordinator::{CoordinatorLink, FIRST_REPORTERS};
-use crate::agreement::learner::Learner;
-use crate::limits;
+use crate::agreement::{Context, CoordinatorLink, FIRST_REPORTERS, Learner, Surroundings, Timer};
+use crate::base::{Silence, Time, limits};
 use crate::members::{Instance, Name, NameHash};
-use crate::state::Silence;
-use crate::time::Time;
 use crate::wire::CoordinatorMessage;
 
 /// Reports that no coordinator has acknowledged yet.

@@ -4,14 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Client;
-use crate::agreement::agenda::Timer;
-use crate::agreement::api::{AskError, Quorum, Ticket};
-use crate::agreement::context::Context;
-use crate::agreement::coordinator::CoordinatorLink;
-use crate::agreement::learner::Learner;
-use crate::agreement::output::{Outcome, Output};
-use crate::limits;
-use crate::time::Time;
+use crate::agreement::{
+    AskError, Context, CoordinatorLink, Learner, Outcome, Output, Quorum, Ticket, Timer,
+};
+use crate::base::{Time, limits};
 use crate::wire::{CoordinatorMessage, LineageTag, Question, Reply};
 
 /// Requests that have no result yet.

@@ -27,8 +27,8 @@ use std::time::Duration;
 use omnipaxos::ballot_leader_election::Ballot;
 
 use super::lock_leases::LockLeases;
+use crate::base::Time;
 use crate::members::Instance;
-use crate::time::Time;
 
 /// A voter's own lease, if it leads, and the lease that it has granted.
 #[derive(Clone, Debug)]

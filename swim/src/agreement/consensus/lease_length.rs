@@ -10,17 +10,8 @@ use std::time::Duration;
 use omnipaxos::ballot_leader_election::Ballot;
 
 use super::RENEWALS;
-use crate::config::Config;
-use crate::time::Time;
-
-/// The minimum lease, unless the `lease` setting is even shorter.
-const SHORTEST: Duration = Duration::from_millis(800);
-
-/// A `lease` setting below this selects short leases (see [`Config::lease`]).
-const SHORT_BELOW: Duration = Duration::from_millis(500);
-
-/// The minimum of a short lease.
-const SHORTEST_SHORT: Duration = Duration::from_millis(250);
+use crate::base::Time;
+use crate::base::config::shortest_lease;
 
 /// The number of round trips that a lease allows for, on top of the minimum.
 const ROUND_TRIPS: u32 = 4;
@@ -36,28 +27,6 @@ const JITTER: Duration = Duration::from_millis(20);
 
 /// How long a lease stays lengthened after a delay.
 const REMEMBERED: Duration = Duration::from_secs(300);
-
-/// Whether this `lease` setting selects short leases.
-pub(crate) fn is_short(setting: Duration) -> bool {
-    setting < SHORT_BELOW
-}
-
-/// The coordinator's lease on a calm network, for this `lease` setting.
-pub(crate) fn shortest_lease(setting: Duration) -> Duration {
-    match is_short(setting) {
-        true => SHORTEST_SHORT,
-        false => SHORTEST.min(setting),
-    }
-}
-
-/// The lease from which timeouts and upper bounds are derived. Short leases only speed up failover,
-/// so they count as the default. That also keeps the bounds true while some voters still have it.
-pub(crate) fn nominal_lease(setting: Duration) -> Duration {
-    match is_short(setting) {
-        true => Config::lan().lease,
-        false => setting,
-    }
-}
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LeaseLength {

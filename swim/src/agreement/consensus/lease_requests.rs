@@ -5,9 +5,8 @@ use smallvec::SmallVec;
 
 use super::message::ConsensusMessage;
 use super::{BEHIND, Consensus, RENEWALS, REPEATS, VoterNumber};
-use crate::limits;
+use crate::base::{Time, limits};
 use crate::members::Instance;
-use crate::time::Time;
 
 impl Consensus {
     /// Handles the leader's lease request, which also carries the length of its log.

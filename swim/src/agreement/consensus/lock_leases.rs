@@ -17,7 +17,7 @@
 use std::time::Duration;
 
 use super::{Consensus, LockTiming};
-use crate::time::Time;
+use crate::base::Time;
 
 /// Two clocks can drift apart by one part in this many.
 const DRIFT: u32 = 50;

@@ -10,7 +10,7 @@ mod lease;
 mod lease_length;
 mod lease_requests;
 mod lock_leases;
-mod lock_timing;
+
 mod message;
 mod outputs;
 mod session;
@@ -27,10 +27,9 @@ use omnipaxos::messages::ballot_leader_election::HeartbeatMsg;
 use omnipaxos::messages::sequence_paxos::PaxosMsg;
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
 
+use crate::base::{Time, limits};
 use crate::history::{Cut, MessageId, Voter, Voters};
-use crate::limits;
 use crate::members::Instance;
-use crate::time::Time;
 use crate::wire::DropReason;
 use election_pace::Pace;
 use lease::Leases;
@@ -40,14 +39,10 @@ use message::{ConsensusMessage, Facts};
 use session::{Order, Session};
 use storage::Log;
 
-pub(crate) use lease_length::{is_short as is_short_lease, nominal_lease};
-pub(crate) use lock_timing::LockTiming;
+use crate::base::LockTiming;
 pub(crate) use outputs::{Outgoing, Output};
 pub(super) use storage::LEASE;
 pub(crate) use storage::StoredError;
-
-#[cfg(feature = "sim")]
-pub(crate) use lease_length::shortest_lease;
 
 /// A voter's position in its configuration, counted from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

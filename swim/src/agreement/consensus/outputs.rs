@@ -9,9 +9,8 @@ use omnipaxos::messages::ballot_leader_election::HeartbeatMsg;
 use super::message::ConsensusMessage;
 use super::{Consensus, VoterNumber};
 use crate::agreement::Write;
+use crate::base::{Time, limits};
 use crate::history::Cut;
-use crate::limits;
-use crate::time::Time;
 
 /// A message to another voter.
 #[derive(Clone, Debug, PartialEq)]

@@ -8,10 +8,10 @@ use std::time::Duration;
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::storage::{Entry, NoSnapshot, StopSign, Storage, StorageOp, StorageResult};
 
-use super::lock_timing::longest_under;
 use crate::agreement::Write;
+use crate::base::config::longest_under;
+use crate::base::limits;
 use crate::history::Cut;
-use crate::limits;
 
 impl Entry for Cut {
     type Snapshot = NoSnapshot;

@@ -14,9 +14,9 @@ use std::time::Duration;
 use super::message::ConsensusMessage;
 use super::{Consensus, ConsensusSettings, Output, VoterNumber};
 use crate::agreement::Write;
+use crate::base::Time;
 use crate::history::{Cut, Epoch, Leader, MessageId, Voter, VoterId, Voters};
 use crate::members::{Instance, Name};
-use crate::time::Time;
 use random::Faults;
 
 const LEASE: Duration = Duration::from_millis(2400);
@@ -483,13 +483,13 @@ impl Cluster {
 }
 
 fn settings(lease: Duration) -> ConsensusSettings {
-    let config = crate::config::Config {
+    let config = crate::base::config::Config {
         lease,
         ..Default::default()
     };
     ConsensusSettings {
         lease,
-        locks: crate::agreement::LockTiming::of(&config.into()),
+        locks: crate::base::config::LockTiming::of(&config.into()),
         durable: true,
     }
 }

@@ -3,13 +3,10 @@
 use std::time::Duration;
 
 use super::term::ActiveTerm;
-use crate::agreement::agenda::Timer;
-use crate::agreement::context::Context;
-use crate::agreement::output::Output;
+use crate::agreement::{Context, Output, Timer};
+use crate::base::{Silence, Time};
 use crate::history::Change;
 use crate::members::{Instance, Name, Status};
-use crate::state::Silence;
-use crate::time::Time;
 
 /// The time window in which new members are collected into one batch.
 #[derive(Clone, Copy, Debug)]

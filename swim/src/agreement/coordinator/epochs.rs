@@ -5,14 +5,10 @@ use std::sync::Arc;
 
 use super::Coordinator;
 use super::term::ActiveTerm;
-use crate::agreement::context::{Context, Surroundings};
-use crate::agreement::learner::Learner;
-use crate::agreement::voter::LocalVoter;
-use crate::config::ProtocolSettings;
+use crate::agreement::{Context, Learner, LocalVoter, Surroundings};
+use crate::base::{ProtocolSettings, Time, limits};
 use crate::history::{Cut, Epoch, Leader};
-use crate::limits;
 use crate::members::{Instance, Name, Profile, Status};
-use crate::time::Time;
 
 /// What this node knows about epochs, beyond the current one.
 #[derive(Debug)]

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::base::Time;
 use crate::members::Name;
-use crate::time::Time;
 
 /// For how long, and how often.
 const WATCHED_FOR: Duration = Duration::from_secs(10);

@@ -4,12 +4,9 @@ use std::net::SocketAddr;
 
 use super::Coordinator;
 use super::term::ActiveTerm;
-use crate::agreement::agenda::Timer;
-use crate::agreement::context::{Context, Surroundings};
-use crate::agreement::learner::{Learner, VoteStatus};
-use crate::agreement::voter::LocalVoter;
+use crate::agreement::{Context, Learner, LocalVoter, Surroundings, Timer, VoteStatus};
 use crate::members::{Name, NameHash};
-use crate::rates::RateKey;
+use crate::wire::rates::RateKey;
 use crate::wire::{CoordinatorMessage, Question, Reply};
 
 /// What a client needs to reach the coordinator.

@@ -25,15 +25,11 @@ use self::prospects::Prospects;
 use self::protocol_floor::ProtocolFloor;
 use self::term::{Term, all_names};
 use self::voter_slots::VotersChecked;
-use crate::agreement::agenda::Timer;
-use crate::agreement::consensus::nominal_lease;
-use crate::agreement::context::{Context, Surroundings};
-use crate::agreement::learner::Learner;
-use crate::agreement::output::Output;
-use crate::agreement::voter::LocalVoter;
+use crate::agreement::{Context, Learner, LocalVoter, Output, Surroundings, Timer};
+use crate::base::Time;
+use crate::base::config::nominal_lease;
 use crate::history::{Epoch, OpenCase};
 use crate::members::Name;
-use crate::time::Time;
 
 pub(crate) use arbitration::FIRST_REPORTERS;
 #[cfg(feature = "sim")]

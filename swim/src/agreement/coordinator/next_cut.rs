@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use super::arbitration::{Ruling, removals_after};
 use super::term::ActiveTerm;
-use crate::agreement::context::{Context, Surroundings};
-use crate::agreement::voter::LocalVoter;
+use crate::agreement::{Context, LocalVoter, Surroundings};
+use crate::base::limits;
 use crate::history::{Change, Cut, Evidence, History, Impairment, Reason};
-use crate::limits;
 use crate::members::{Instance, Name, Status};
 
 /// The space that is left in a cut.

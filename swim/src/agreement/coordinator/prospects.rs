@@ -7,11 +7,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::term::ActiveTerm;
-use crate::agreement::context::Context;
-use crate::agreement::output::Output;
+use crate::agreement::{Context, Output};
+use crate::base::Time;
 use crate::history::is_alone;
 use crate::members::Name;
-use crate::time::Time;
 use crate::wire::LineageTag;
 
 /// How often a member is asked until it has answered.

@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use super::Coordinator;
 use super::voter_slots::VotersChecked;
-use crate::agreement::agenda::Timer;
-use crate::agreement::context::Context;
+use crate::agreement::{Context, Timer};
+use crate::base::Time;
 use crate::members::{Instance, Name};
-use crate::time::Time;
 
 /// After this long, a member that has not answered is asked again.
 const ASK_AGAIN: Duration = Duration::from_secs(5);

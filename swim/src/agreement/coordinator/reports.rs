@@ -4,12 +4,10 @@ use std::sync::Arc;
 
 use super::arbitration::{Order, ProbePlan, Report};
 use super::term::ActiveTerm;
-use crate::agreement::agenda::Timer;
-use crate::agreement::context::Context;
-use crate::agreement::output::Output;
+use crate::agreement::{Context, Output, Timer};
+use crate::base::Silence;
 use crate::history::{Change, Evidence, Finding, Reason};
 use crate::members::{Instance, Name, Status};
-use crate::state::Silence;
 use crate::wire::{CoordinatorMessage, Reply};
 
 /// The number of witnesses in addition to the buddies (design: Verdicts).

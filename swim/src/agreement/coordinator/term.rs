@@ -10,13 +10,10 @@ use super::flapping::Flapping;
 use super::prospects::Prospects;
 use super::protocol_floor::ProtocolFloor;
 use super::voter_slots::VotersChecked;
-use crate::agreement::agenda::Timer;
-use crate::agreement::context::{Context, Surroundings};
-use crate::agreement::learner::Learner;
-use crate::agreement::voter::LocalVoter;
+use crate::agreement::{Context, Learner, LocalVoter, Surroundings, Timer};
+use crate::base::Time;
 use crate::history::{Change, Epoch, Transition, Verdict};
 use crate::members::{Instance, Name, Status};
-use crate::time::Time;
 
 /// The coordinator's state during one term.
 #[derive(Debug)]

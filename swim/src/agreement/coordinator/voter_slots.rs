@@ -6,14 +6,10 @@ use std::time::Duration;
 use super::prospects::{Check, PROBE_INTERVAL};
 use super::term::{ActiveTerm, Term};
 use super::voter_choice::{Candidate, Presence, choose_voters, suitable_voters};
-use crate::agreement::agenda::Timer;
-use crate::agreement::context::{Context, Surroundings};
-use crate::agreement::output::Output;
-use crate::agreement::voter::LocalVoter;
+use crate::agreement::{Context, LocalVoter, Output, Surroundings, Timer};
+use crate::base::{Lifecycle, Time};
 use crate::history::{Leader, Standing, Verdict, View, Voter, VoterId, Voters};
-use crate::lifecycle::Lifecycle;
 use crate::members::{Name, Record, Status};
-use crate::time::Time;
 use crate::wire::LineageTag;
 
 /// How long a member must have been in the view before it can become a voter.

@@ -3,8 +3,7 @@
 use super::Learner;
 use super::quorum::VoteStatus;
 use super::transfer::encode_roster;
-use crate::agreement::api::Quorum;
-use crate::agreement::context::Context;
+use crate::agreement::{Context, Quorum};
 use crate::history::{Meeting, Roster, Signature, SignedHash, meet};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

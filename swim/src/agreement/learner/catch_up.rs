@@ -6,15 +6,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Learner;
-use crate::agreement::context::{Context, Surroundings};
-use crate::agreement::output::Output;
+use crate::agreement::{Context, Output, Surroundings};
+use crate::base::{StreamId, Time, limits};
 use crate::history::{Lineage, Signed, View, is_alone};
-use crate::limits;
 use crate::members::{Name, Status};
-use crate::rates::RateKey;
-use crate::stream::StreamId;
-use crate::time::Time;
 use crate::wire::LineageTag;
+use crate::wire::rates::RateKey;
 
 /// Decides when to pull, and from whom.
 #[derive(Debug, Default)]

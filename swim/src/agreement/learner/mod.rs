@@ -13,11 +13,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::catch_up::CatchUpState;
-use crate::agreement::context::Context;
+use crate::agreement::Context;
+use crate::base::Time;
 use crate::history::{
     Epoch, History, Lineage, Roster, RosterCache, Signature, SignedHash, View, VoterKey,
 };
-use crate::time::Time;
 use crate::wire::LineageTag;
 
 pub(crate) use adoption::Adoption;

@@ -9,8 +9,7 @@
 
 use super::Learner;
 use super::quorum::VoteStatus;
-use crate::agreement::api::Quorum;
-use crate::agreement::context::{SeedHosts, Surroundings};
+use crate::agreement::{Quorum, SeedHosts, Surroundings};
 use crate::history::Roster;
 use crate::members::{Record, Status};
 

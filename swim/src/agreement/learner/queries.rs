@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use super::Learner;
-use crate::agreement::api::{CaseFile, Mark};
-use crate::agreement::context::Surroundings;
+use crate::agreement::{CaseFile, Mark, Surroundings};
 use crate::history::{Verdict, View, Voter, Voters};
 use crate::members::{Instance, Name, Rank, Record, Status};
 

@@ -3,11 +3,8 @@
 use std::time::Duration;
 
 use super::Learner;
-use crate::agreement::agenda::Timer;
-use crate::agreement::api::Quorum;
-use crate::agreement::consensus::nominal_lease;
-use crate::agreement::context::{Context, Surroundings};
-use crate::agreement::output::Output;
+use crate::agreement::{Context, Output, Quorum, Surroundings, Timer};
+use crate::base::config::nominal_lease;
 use crate::history::Voter;
 use crate::members::Status;
 

@@ -3,14 +3,14 @@
 use std::net::SocketAddr;
 
 use super::Learner;
-use crate::agreement::context::Context;
+use crate::agreement::Context;
+use crate::base::limits;
 use crate::history::{
     CatchUp, Lineage, Removal, Roster, RosterHead, Signature, Signed, SignedHash, Standing, View,
     VoterKey,
 };
-use crate::limits;
 use crate::members::NameHash;
-use crate::rates::RateKey;
+use crate::wire::rates::RateKey;
 use crate::wire::wiped::Wiped;
 use crate::wire::{CoordinatorMessage, Frame, Outlook, encode_frame};
 

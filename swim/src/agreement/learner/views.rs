@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use super::Learner;
 use super::quorum::VoteStatus;
-use crate::agreement::context::{Context, Surroundings};
-use crate::agreement::output::{Adopted, Applied, VisibleState};
+use crate::agreement::{Adopted, Applied, Context, Surroundings, VisibleState};
 use crate::history::{History, Roster, Signed, SignedHash, Transition, Verdict};
 
 impl Learner {

@@ -1,11 +1,10 @@
 //! The state of a member as clients see it, with its verdict taken into account.
 
 use super::Learner;
-use crate::agreement::context::Surroundings;
-use crate::agreement::output::VisibleState;
+use crate::agreement::{Surroundings, VisibleState};
+use crate::base::State;
 use crate::history::{History, Impairment, Verdict};
 use crate::members::{Instance, MemberId};
-use crate::state::State;
 
 impl Learner {
     /// Captures what clients see of a member, before a cut or a roster changes it.

@@ -5,16 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Replica;
-use crate::agreement::agenda::Timer;
-use crate::agreement::api::{SaveTicket, Ticket};
-use crate::agreement::context::Context;
-use crate::agreement::output::Output;
+use crate::agreement::{Context, Output, SaveTicket, Ticket, Timer};
+use crate::base::{Silence, StreamId, Time, limits};
 use crate::history::{Cut, Finding, Lineage, MessageId, Roster, Signature, Signed, View, VoterId};
-use crate::limits;
 use crate::members::{Instance, Name, NameHash};
-use crate::state::Silence;
-use crate::stream::StreamId;
-use crate::time::Time;
 use crate::wire::{CoordinatorMessage, LineageTag, Outlook, Question};
 
 /// An input for [`Replica::handle`].

@@ -9,17 +9,12 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::agreement::agenda::Agenda;
-use crate::agreement::api::{Memory, NewError};
-use crate::agreement::client::Client;
-use crate::agreement::context::Context;
-use crate::agreement::coordinator::{ActiveTerm, Coordinator};
-use crate::agreement::formation::Formation;
-use crate::agreement::learner::Learner;
-use crate::agreement::output::Output;
-use crate::agreement::voter::{LocalVoter, Participation, Performed};
+use crate::agreement::{
+    ActiveTerm, Agenda, Client, Context, Coordinator, Formation, Learner, LocalVoter, Memory,
+    NewError, Output, Participation, Performed,
+};
+use crate::base::Time;
 use crate::history::{Cut, Signed, SignedHash, Transition, View};
-use crate::time::Time;
 
 pub(crate) use dispatch::Input;
 

@@ -4,12 +4,8 @@
 use std::collections::BTreeSet;
 
 use super::Replica;
-use crate::agreement::agenda::Timer;
-use crate::agreement::api::{Quorum, RecoverError};
-use crate::agreement::context::{Context, Surroundings};
 use crate::agreement::coordinator::vacancy;
-use crate::agreement::learner::Adoption;
-use crate::agreement::output::Output;
+use crate::agreement::{Adoption, Context, Output, Quorum, RecoverError, Surroundings, Timer};
 use crate::history::{Epoch, Lineage, Roster, Signature, View, Voter, VoterId};
 use crate::members::{Name, Status};
 

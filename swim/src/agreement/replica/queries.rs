@@ -1,14 +1,9 @@
 //! The queries that involve several roles.
 
 use super::Replica;
-use crate::agreement::api::{Agreement, Quorum, Role};
-use crate::agreement::context::Surroundings;
-use crate::agreement::coordinator::Coordinator;
-use crate::agreement::formation::Formation;
-use crate::agreement::voter::LocalVoter;
+use crate::agreement::{Agreement, Coordinator, Formation, LocalVoter, Quorum, Role, Surroundings};
+use crate::base::{Lifecycle, limits};
 use crate::history::{Lineage, View, VoterId};
-use crate::lifecycle::Lifecycle;
-use crate::limits;
 use crate::members::Name;
 use crate::wire::Outlook;
 use crate::wire::wiped::Wiped;

@@ -1,7 +1,6 @@
 use super::*;
+use crate::base::{Time, limits};
 use crate::history::{CatchUp, History, Signature};
-use crate::limits;
-use crate::time::Time;
 
 fn history() -> History {
     History::new(genesis())

@@ -9,17 +9,12 @@ use super::name;
 use crate::agreement::{
     Agenda, Context, Input, Memory, Output, Quorum, Replica, RosterParts, SeedHosts, Surroundings,
 };
-use crate::config::ProtocolSettings;
+use crate::base::{Lifecycle, ProtocolSettings, Rng, Silence, StreamId, Time};
 use crate::history::{Finding, key_of};
-use crate::lifecycle::Lifecycle;
 use crate::members::{Apps, Incarnation, Instance, Name, Record, Statement, Status, Table, Tags};
-use crate::rates::RateLimiter;
-use crate::rng::Rng;
-use crate::state::Silence;
-use crate::stats::Stats;
-use crate::stream::StreamId;
-use crate::time::Time;
 use crate::wire::encryption::Crypto;
+use crate::wire::rates::RateLimiter;
+use crate::wire::stats::Stats;
 use crate::wire::{CoordinatorMessage, Frame, FrameReader};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];

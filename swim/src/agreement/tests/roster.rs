@@ -1,6 +1,6 @@
 use super::*;
+use crate::base::limits;
 use crate::history::Standing;
-use crate::limits;
 
 /// Formats a roster: members with their instance and `!` if degraded, then removals with verdicts.
 fn describe(roster: &Roster) -> String {

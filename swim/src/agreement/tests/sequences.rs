@@ -1,9 +1,8 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::base::{Time, limits};
 use crate::history::{CatchUp, History, Signature};
-use crate::limits;
-use crate::time::Time;
 
 /// Uses few names and instances, so that changes often collide.
 fn any_change() -> impl Strategy<Value = Change> {

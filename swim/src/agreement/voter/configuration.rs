@@ -4,18 +4,13 @@ use std::time::Duration;
 
 use super::storage::CONSENSUS;
 use super::{LocalVoter, Participation};
-use crate::agreement::agenda::Timer;
-use crate::agreement::api::Write;
-use crate::agreement::consensus::{
-    Consensus, ConsensusSettings, LockTiming, Output as ConsensusOutput, VoterNumber,
+use crate::agreement::consensus::Output as ConsensusOutput;
+use crate::agreement::{
+    Consensus, ConsensusSettings, Context, Learner, Surroundings, Timer, VoterNumber, Write,
 };
-use crate::agreement::context::{Context, Surroundings};
-use crate::agreement::learner::Learner;
+use crate::base::{Lifecycle, LockTiming, Time, limits};
 use crate::history::{Cut, View, Voter, VoterId, Voters};
-use crate::lifecycle::Lifecycle;
-use crate::limits;
 use crate::members::{Instance, Name};
-use crate::time::Time;
 
 /// This node's part in one configuration of voters.
 #[derive(Debug)]

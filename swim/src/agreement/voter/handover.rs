@@ -3,11 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::LocalVoter;
-use crate::agreement::context::{Context, Surroundings};
-use crate::agreement::learner::Learner;
-use crate::agreement::output::Output;
+use crate::agreement::{Context, Learner, Output, Surroundings};
+use crate::base::Lifecycle;
 use crate::history::{Verdict, View, VoterId, VoterKey};
-use crate::lifecycle::Lifecycle;
 use crate::members::{Name, Record, Status};
 
 /// Tracks which of the new voters know the configuration that was committed as this node left.

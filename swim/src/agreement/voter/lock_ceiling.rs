@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use super::LocalVoter;
-use crate::agreement::consensus::LockTiming;
-use crate::agreement::context::{Context, Surroundings};
+use crate::agreement::{Context, Surroundings};
+use crate::base::LockTiming;
 use crate::history::Voter;
 use crate::members::Profile;
 

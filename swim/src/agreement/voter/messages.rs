@@ -7,14 +7,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::LocalVoter;
-use crate::agreement::consensus::{Outgoing, VoterNumber};
-use crate::agreement::context::Context;
-use crate::agreement::learner::Learner;
-use crate::agreement::output::Output;
+use crate::agreement::{Context, Learner, Outgoing, Output, VoterNumber};
+use crate::base::{StreamId, limits};
 use crate::history::{MessageId, Signature, SignedHash, VoterId};
-use crate::limits;
 use crate::members::NameHash;
-use crate::stream::StreamId;
 use crate::wire::{ConsensusHead, CoordinatorMessage, DropReason, Frame, LineageTag, encode_frame};
 
 /// Numbers and orders this node's messages to other voters.

@@ -11,11 +11,7 @@ use self::configuration::Voting;
 use self::handover::Handover;
 use self::messages::Outbox;
 use self::storage::Saves;
-use crate::agreement::agenda::Timer;
-use crate::agreement::api::Memory;
-use crate::agreement::context::{Context, Surroundings};
-use crate::agreement::learner::VoteStatus;
-use crate::agreement::output::Output;
+use crate::agreement::{Context, Memory, Output, Surroundings, Timer, VoteStatus};
 use crate::history::{Lineage, Roster, View, VoterId, VoterKey};
 use crate::wire::encryption::Windows;
 

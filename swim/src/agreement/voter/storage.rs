@@ -7,16 +7,14 @@ use std::time::Duration;
 use super::configuration::Voting;
 use super::storage_failure::Retries;
 use super::{LocalVoter, Participation};
-use crate::agreement::agenda::Timer;
-use crate::agreement::api::{Memory, NewError, SaveTicket, Write};
-use crate::agreement::consensus::{Consensus, LEASE, StoredError};
-use crate::agreement::context::{Context, Surroundings};
-use crate::agreement::learner::{Learner, decode_roster, encode_roster};
-use crate::agreement::output::Output;
+use crate::agreement::learner::{decode_roster, encode_roster};
+use crate::agreement::{
+    Consensus, Context, LEASE, Learner, Memory, NewError, Output, SaveTicket, StoredError,
+    Surroundings, Timer, Write,
+};
+use crate::base::{Time, limits};
 use crate::history::{Voter, VoterId};
-use crate::limits;
 use crate::members::Name;
-use crate::time::Time;
 use crate::wire::is_reachable;
 
 /// Tracks what is stored and which saves are in progress.

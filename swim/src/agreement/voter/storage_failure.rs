@@ -7,13 +7,9 @@
 use std::time::Duration;
 
 use super::{LocalVoter, Participation};
-use crate::agreement::agenda::Timer;
-use crate::agreement::api::SaveTicket;
-use crate::agreement::context::Context;
-use crate::agreement::learner::Learner;
-use crate::agreement::output::Output;
+use crate::agreement::{Context, Learner, Output, SaveTicket, Timer};
+use crate::base::Time;
 use crate::history::{VoterId, VoterKey};
-use crate::time::Time;
 
 /// The pause before each attempt. It doubles each time that the disk fails again soon after it
 /// recovered, so that an unreliable disk does not keep changing the voters.

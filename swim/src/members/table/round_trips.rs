@@ -1,8 +1,8 @@
 //! Round-trip times to members.
 
 use super::Table;
-use crate::config::Config;
-use crate::detector::RoundTrip;
+use crate::base::Config;
+use crate::members::RoundTrip;
 
 impl Table {
     /// The round-trip estimate for a member. If it has never been measured, returns that of the

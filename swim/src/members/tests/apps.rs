@@ -1,7 +1,7 @@
 //! The limits and encoding of apps, and the changes reported between two snapshots.
 
 use super::super::apps::{App, AppChange, AppError, AppHealth, AppState, Apps, Attachment, Ending};
-use crate::limits;
+use crate::base::limits;
 
 fn up(attachment: u64) -> App {
     App::attached(Attachment(attachment))

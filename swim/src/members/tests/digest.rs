@@ -1,6 +1,6 @@
 use super::super::digest::{Digest, bucket, bucket_count};
 use super::*;
-use crate::limits::DIGEST_BUCKETS;
+use crate::base::limits::DIGEST_BUCKETS;
 
 fn powers() -> impl Iterator<Item = usize> {
     (0..)

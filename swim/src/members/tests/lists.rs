@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::rng::Rng;
+use crate::base::Rng;
 
 #[derive(Clone, Debug)]
 enum Operation {

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use super::super::precedence;
 use super::*;
-use crate::limits;
+use crate::base::limits;
 
 type Held = (BTreeMap<String, Statement>, u64, Vec<u64>);
 
@@ -57,7 +57,7 @@ proptest! {
         if !statements.is_empty() {
             shuffled.extend(again.iter().map(|index| index.get(&statements).clone()));
         }
-        let mut rng = crate::rng::Rng::new(seed);
+        let mut rng = crate::base::rng::Rng::new(seed);
         for last in (1..shuffled.len()).rev() {
             shuffled.swap(last, rng.below(last + 1));
         }

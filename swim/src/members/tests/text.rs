@@ -1,6 +1,6 @@
 use super::super::{NameError, TagError};
 use super::*;
-use crate::limits;
+use crate::base::limits;
 
 #[test]
 fn a_name_has_1_to_128_bytes_of_printable_text() {

@@ -6,12 +6,11 @@ use super::harness::{TestNode, identity};
 use super::peers::{KNOWS_NO_VIEW, Peer, peer};
 use super::{ms, name, secs};
 use crate::agreement::{encode_roster, encoded_size_bound};
-use crate::config::Config;
+use crate::base::{Config, limits};
 use crate::history::{
     Change, Cut, Epoch, Evidence, Leader, Lineage, Reason, Removal, Roster, RosterHead, Signed,
     SignedHash, Standing, Testimony, Verdict, View, Voter, Voters, key_of,
 };
-use crate::limits;
 use crate::members::Instance;
 use crate::node::{Memory, RecoverError, StreamId};
 use crate::wire::{CoordinatorMessage, Frame, LineageTag, Message, Outlook, Update};
@@ -227,7 +226,7 @@ fn a_cut_that_cannot_be_the_next_one_is_malformed() {
         (trailing(&Cut::default()), false),
         (encoded(&leader(3)), true),
         (encoded(&leader(4)), true),
-        (encoded(&leader(crate::limits::EPOCHS + 1)), false),
+        (encoded(&leader(crate::base::limits::EPOCHS + 1)), false),
         (encoded(&leader(u64::MAX)), false),
         (encoded(&voting(5)), true),
         (encoded(&voting(4)), false),

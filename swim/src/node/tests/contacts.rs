@@ -3,12 +3,10 @@
 use super::harness::{TestNode, identity};
 use super::peers::peer;
 use super::{ms, name};
-use crate::config::Config;
-use crate::effect::ToDetection;
-use crate::limits;
+use crate::base::{Config, Time, limits};
 use crate::members::Instance;
 use crate::node::ContactInfo;
-use crate::time::Time;
+use crate::runtime::ToDetection;
 use crate::wire::Message;
 
 fn contacts(node: &TestNode) -> [Option<Time>; 3] {

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use super::name;
 use crate::agreement::{Context, Replica};
-use crate::config::Config;
-use crate::effect::{Effect, ToDetection, WitnessRequest};
-use crate::event::{DeadCause, Event, EventKind, RemovedCause, UnreachableCause};
-use crate::limits;
+use crate::base::{Config, Time, limits};
 use crate::members::{Incarnation, Instance, Name, NameHash, Tags};
 use crate::node::{Action, Identity, Memory, Node, Stop, StreamId};
-use crate::time::Time;
+use crate::runtime::{
+    DeadCause, Effect, Event, EventKind, RemovedCause, ToDetection, UnreachableCause,
+    WitnessRequest,
+};
 use crate::wire::checks::{owned_frame, owned_update};
 use crate::wire::{ClusterId, Frame, FrameReader, Message, Update, decode};
 

@@ -7,10 +7,9 @@ use super::harness::TestNode;
 use super::peers::{Peer, pinged};
 use super::probing::crowd;
 use super::{claim, ms, secs};
-use crate::config::Config;
+use crate::base::{Config, Time};
 use crate::members::{Instance, Status};
 use crate::node::RingPlace;
-use crate::time::Time;
 use crate::wire::Message;
 
 /// A node with thirty peers, and its positions on the rings.

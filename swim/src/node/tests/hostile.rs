@@ -7,12 +7,10 @@ use super::harness::{TestNode, address, identity};
 use super::peers::{Peer, peer};
 use super::views::{VIEW, outlook, voting};
 use super::{claim, ms, secs};
-use crate::config::Config;
+use crate::base::{Config, Time, limits};
 use crate::history::View;
-use crate::limits;
 use crate::members::{Incarnation, Instance, Status};
 use crate::node::{Memory, Node, StreamEnd, StreamId};
-use crate::time::Time;
 use crate::wire::{CoordinatorMessage, Frame, Message, Question, Refusal, Update};
 
 fn open(node: &mut TestNode, from: SocketAddr) -> StreamId {

@@ -6,11 +6,9 @@ use std::time::Duration;
 use super::harness::{TestNode, address, identity};
 use super::peers::{Network, Peer, peer};
 use super::{ms, name, secs};
-use crate::config::Config;
-use crate::limits;
+use crate::base::{Config, Time, limits};
 use crate::members::Instance;
 use crate::node::{Lifecycle, Memory, NewError, SeedError, SeedInfo, StreamEnd};
-use crate::time::Time;
 use crate::wire::{Frame, Message, Refusal, Update};
 
 fn join(node: &mut TestNode, seeds: &[&str]) -> Result<(), SeedError> {

@@ -3,10 +3,10 @@
 use super::harness::{TestNode, address, identity};
 use super::peers::{Network, Peer, peer, pinged};
 use super::{claim, ms, secs};
-use crate::config::Config;
-use crate::effect::ToSync;
+use crate::base::Config;
 use crate::members::{Instance, Status, Tags};
 use crate::node::{Lifecycle, Node, SeedError, Stop};
+use crate::runtime::ToSync;
 use crate::wire::{Message, Update};
 
 /// Takes the pings, which must carry the leave message. Returns their numbers and destinations.

@@ -5,10 +5,9 @@ use std::net::SocketAddr;
 use super::harness::{Sent, TestNode, address, identity};
 use super::peers::{Peer, peer};
 use super::{claim, fullest_tags, ms, name, secs};
-use crate::config::Config;
-use crate::effect::ToDetection;
-use crate::limits;
+use crate::base::{Config, limits};
 use crate::members::{Instance, NameHash, Status};
+use crate::runtime::ToDetection;
 use crate::wire::{Frame, Message, RelayTarget, Update};
 
 fn crowd(count: usize) -> Vec<Peer> {

@@ -5,11 +5,10 @@ use std::time::Duration;
 use super::harness::{TestNode, identity, rarely_probing};
 use super::peers::{Peer, peer};
 use super::{ms, name, secs};
-use crate::config::Config;
-use crate::effect::ToDetection;
-use crate::limits;
+use crate::base::{Config, limits};
 use crate::members::Instance;
 use crate::node::{LinkState, StreamEnd, StreamId};
+use crate::runtime::ToDetection;
 use crate::wire::{Frame, Message, Refusal};
 
 fn link_frame(from: &Peer) -> Frame {

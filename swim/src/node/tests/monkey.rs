@@ -11,11 +11,11 @@ use self::steps::{Answer, LAST_OPENED, NAMES, Step, any_step, member};
 use super::harness::{TestNode, address, identity};
 use super::peers::Peer;
 use super::{fullest_tags, ms};
-use crate::config::Config;
-use crate::event::State;
+use crate::base::Config;
 use crate::history::{Lineage, View, key_of};
 use crate::members::{Incarnation, Instance, Name};
 use crate::node::{Action, Lifecycle, Memory, Node, StreamId};
+use crate::runtime::State;
 use crate::wire::{self, Frame, Message, Update};
 
 /// The node and its recent outputs, which later steps may answer.

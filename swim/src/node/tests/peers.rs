@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use super::harness::{TestNode, address, cluster};
 use super::name;
+use crate::base::Time;
 use crate::history::{View, VoterId};
 use crate::members::{Apps, Incarnation, Instance, Record, Tags};
 use crate::node::{Action, Node, StreamEnd, StreamId};
-use crate::time::Time;
 use crate::wire::{self, Frame, Header, LineageTag, Message, Outlook, Update};
 
 /// The outlook of a member that has no history.

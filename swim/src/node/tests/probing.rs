@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 use super::harness::{TestNode, address};
 use super::peers::{Peer, peer, pinged, stream_ack};
 use super::{ms, name, secs};
-use crate::config::Config;
-use crate::effect::ToDetection;
+use crate::base::{Config, limits};
 use crate::history::Finding;
-use crate::limits;
 use crate::members::{Instance, NameHash};
 use crate::node::{Action, StreamEnd, StreamId};
+use crate::runtime::ToDetection;
 use crate::wire::{CoordinatorMessage, Frame, Message, Refusal, RelayTarget};
 
 /// Makes the node ping `target` and lets the ping time out. Returns the number of the round and its

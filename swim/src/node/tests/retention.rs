@@ -7,8 +7,7 @@ use super::harness::{TestNode, identity, rarely_probing};
 use super::peers::{Network, Peer, peer};
 use super::suspicion::lose;
 use super::{ms, name, secs};
-use crate::config::Config;
-use crate::limits;
+use crate::base::{Config, limits};
 use crate::members::Status;
 use crate::wire::{Entry, Frame, Message, Update};
 

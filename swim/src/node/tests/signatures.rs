@@ -12,11 +12,11 @@ use super::views::{VIEW, founder, outlook, voting};
 use super::{claim, name, secs};
 use crate::Quorum;
 use crate::agreement::encode_roster;
+use crate::base::limits;
 use crate::history::{
     Change, Cut, Lineage, MessageId, Roster, RosterHead, Signature, SignedHash, View, VoterId,
     VoterKey, key_of,
 };
-use crate::limits;
 use crate::members::{Incarnation, Instance, Record, Status};
 use crate::node::StreamId;
 use crate::wire::{CoordinatorMessage, Frame, LineageTag, Message, Outlook, Update};

@@ -4,7 +4,7 @@ use super::harness::TestNode;
 use super::peers::{peer, stream_ack};
 use super::sync::{held, pulling, settled_among, state};
 use super::{ms, name};
-use crate::limits;
+use crate::base::limits;
 use crate::members::{Instance, Status};
 use crate::wire::{Frame, Refusal};
 

@@ -5,10 +5,10 @@ use super::harness::{TestNode, address};
 use super::peers::{Peer, peer, pinged};
 use super::traffic::following_among;
 use super::{claim, fullest_tags, ms, name, secs};
-use crate::effect::ToDetection;
+use crate::base::Time;
 use crate::members::{Incarnation, Instance, Status};
 use crate::node::StreamEnd;
-use crate::time::Time;
+use crate::runtime::ToDetection;
 use crate::wire::{Message, Outlook, Update};
 
 /// A node with the peers `a`, `b` and `c`, none of which is suspected.

@@ -3,12 +3,11 @@
 use super::harness::{TestNode, identity};
 use super::peers::{Network, Peer, peer};
 use super::{fullest_tags, ms, name, secs};
-use crate::config::Config;
-use crate::effect::ToSync;
+use crate::base::{Config, limits};
 use crate::history::VoterId;
-use crate::limits;
 use crate::members::{self, Instance, Record, Status, fullest_apps};
 use crate::node::{Action, StreamEnd, StreamId};
+use crate::runtime::ToSync;
 use crate::wire::{Entry, Frame, Message, Update};
 
 /// A digest that no table of these tests has.
@@ -303,7 +302,7 @@ fn a_large_table_is_sent_in_frames_within_the_limit() {
         addr: "[2001:db8:ffff:ffff:ffff:ffff:ffff:ffff]:65535"
             .parse()
             .expect("an address"),
-        instance: Instance(crate::limits::INSTANCES - n),
+        instance: Instance(crate::base::limits::INSTANCES - n),
         incarnation: crate::Incarnation(u32::MAX),
         tags: fullest_tags(),
         voter: VoterId(u64::MAX),

@@ -7,12 +7,11 @@ use super::peers::{Peer, peer};
 use super::suspicion::{claimed, updates_about};
 use super::views::founder;
 use super::{ms, name, secs};
-use crate::event::Silence;
+use crate::base::{Role, Time};
 use crate::history::{Change, Cut, Epoch, Leader, Roster, SignedHash, View, key_of};
 use crate::members::{Instance, Status};
 use crate::node::StreamId;
-use crate::stream::Role;
-use crate::time::Time;
+use crate::runtime::Silence;
 use crate::wire::{CoordinatorMessage, Frame, Message, Update};
 
 /// A digest that no table of these tests has.

@@ -5,9 +5,9 @@ use super::harness::TestNode;
 use super::name;
 use super::peers::peer;
 use super::views::voting;
-use crate::effect::Recheck;
-use crate::limits;
+use crate::base::limits;
 use crate::node::StreamEnd;
+use crate::runtime::Recheck;
 use crate::wire::Frame;
 
 /// A voter that has queried the only other voter, on streams that ended in these ways.

@@ -5,16 +5,13 @@ use super::peers::{Peer, peer};
 use super::{ms, name, secs};
 use crate::Quorum;
 use crate::agreement::{ROSTER, encode_roster};
-use crate::config::Config;
-use crate::effect::ToMembership;
-use crate::event::EventKind;
+use crate::base::{Config, Role, limits};
 use crate::history::{
     Change, Cut, Lineage, Roster, Signature, SignedHash, View, Voter, Voters, key_of,
 };
-use crate::limits;
 use crate::members::{Instance, Status};
 use crate::node::{Memory, RecoverError, StreamEnd, StreamId};
-use crate::stream::Role;
+use crate::runtime::{EventKind, ToMembership};
 use crate::wire::{CoordinatorMessage, Frame, LineageTag, Message, Outlook, Update};
 
 pub(super) const LINEAGE: Lineage = Lineage {

@@ -8,12 +8,12 @@ use hashbrown::HashMap;
 use super::epochs::EpochCheck;
 use super::voter_logs::Logs;
 use super::{Findings, Property, Violation};
-use crate::event::{Event, EventKind};
+use crate::base::Time;
 use crate::history::{Epoch, Lineage, View};
 use crate::members::{Instance, Name};
 use crate::node::{Answer, Mark, Node, Ticket};
+use crate::runtime::{Event, EventKind};
 use crate::sim::process::Pid;
-use crate::time::Time;
 
 /// Everything that any process has ever shown to be committed.
 #[derive(Debug, Default)]

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use hashbrown::HashMap;
 
-use crate::event::{Event, EventKind, MemberInfo, State};
 use crate::members::{App, Instance, Name};
 use crate::node::{Lifecycle, Node};
+use crate::runtime::{Event, EventKind, MemberInfo, State};
 
 /// The running apps of each member, reconstructed from events alone.
 #[derive(Debug, Default)]

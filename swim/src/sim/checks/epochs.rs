@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::Time;
 use crate::history::{Epoch, Lineage};
 use crate::members::Instance;
 use crate::node::Node;
 use crate::sim::process::Pid;
-use crate::time::Time;
 
 #[derive(Debug, Default)]
 pub(super) struct EpochCheck {

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use hashbrown::HashMap;
 
 use super::{Findings, Property, Violation};
-use crate::event::Event;
+use crate::base::Time;
 use crate::members::{Instance, Name};
 use crate::node::{KeyChange, Node};
+use crate::runtime::Event;
 use crate::sim::process::{Launch, Pid};
-use crate::time::Time;
 use crate::wire::encryption::{KeyId, Plaintext};
 
 /// A credential that lets two processes communicate: a cluster name, together with a key or with

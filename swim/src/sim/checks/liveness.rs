@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Findings, Property, Violation};
+use crate::base::Time;
 use crate::history::{Lineage, Voters};
 use crate::node::Lifecycle;
 use crate::sim::network::Network;
 use crate::sim::process::{Condition, Pid, Process};
-use crate::time::Time;
 
 /// The interval between checks.
 const EVERY: Duration = Duration::from_millis(250);

@@ -17,7 +17,7 @@ mod whole_run;
 
 use std::fmt;
 
-use crate::time::Time;
+use crate::base::Time;
 
 pub(super) use agreement::AgreementCheck;
 pub(super) use isolation::KeyGroups;

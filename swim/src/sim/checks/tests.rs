@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::*;
-use crate::event::{Event, EventKind, MemberInfo, State, UnreachableCause};
 use crate::history::{Epoch, View};
 use crate::members::{Apps, Incarnation, Instance, Name, Tags};
 use crate::node::KeyChange;
+use crate::runtime::{Event, EventKind, MemberInfo, State, UnreachableCause};
 use crate::sim::{Cluster, Launch, Options, Pid};
 use crate::wire::encryption::{Key, Keyring, Plaintext};
 

@@ -7,11 +7,11 @@ use hashbrown::HashMap;
 
 use super::apps::ReportedApps;
 use super::{Findings, Property, Violation};
-use crate::event::{Event, EventKind, MemberInfo, RemovedCause, State};
+use crate::base::Time;
 use crate::history::Verdict;
 use crate::members::{Incarnation, Instance, Name, Tags};
 use crate::node::{Lifecycle, Node};
-use crate::time::Time;
+use crate::runtime::{Event, EventKind, MemberInfo, RemovedCause, State};
 
 /// Observes one node, and checks that its events are enough to reconstruct its member table.
 #[derive(Debug)]

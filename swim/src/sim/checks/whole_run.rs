@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{Property, Violation};
-use crate::event::{DeadCause, EventKind, MemberInfo, State, UnreachableCause};
+use crate::base::Time;
 use crate::history::Verdict;
 use crate::members::Name;
+use crate::runtime::{DeadCause, EventKind, MemberInfo, State, UnreachableCause};
 use crate::sim::cluster::Cluster;
 use crate::sim::process::{Pid, Traffic};
-use crate::time::Time;
 
 /// A process that died without sending a leave message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub struct Budget {
 }
 
 /// The IPv4 and UDP headers and the encryption overhead of a datagram.
-const DATAGRAM_OVERHEAD: u64 = 28 + crate::limits::SEAL_BYTES as u64;
+const DATAGRAM_OVERHEAD: u64 = 28 + crate::base::limits::SEAL_BYTES as u64;
 
 /// Checks [`Property::Completeness`]: every observer has detected, or forgotten, each process that
 /// has been gone for at least `within`.

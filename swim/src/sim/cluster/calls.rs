@@ -1,8 +1,10 @@
 //! Commands for calls and their consumers.
 
 use super::Cluster;
-use crate::calls::{CallError, CallId, CallNews, ConsumerId, NewCall, OfferError, OfferId};
-use crate::latency::{LatencyRow, LatencyTicket};
+use crate::features::calls::{
+    CallError, CallId, CallNews, ConsumerId, NewCall, OfferError, OfferId,
+};
+use crate::features::latency::{LatencyRow, LatencyTicket};
 use crate::members::Name;
 use crate::sim::Pid;
 

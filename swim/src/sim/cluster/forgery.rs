@@ -3,12 +3,12 @@
 use std::net::SocketAddr;
 
 use super::Cluster;
-use crate::event::MemberInfo;
+use crate::base::limits;
 use crate::history::{View, VoterId};
-use crate::lies::{self, Person};
-use crate::limits;
 use crate::members::{Apps, Incarnation, Instance, Name, Record};
+use crate::runtime::MemberInfo;
 use crate::sim::process::{Input, Pid};
+use crate::wire::lies::{self, Person};
 use crate::wire::{self, ClusterId, Header, LineageTag, Message, Outlook, Update};
 
 /// A datagram to forge in the name of the member `by`.

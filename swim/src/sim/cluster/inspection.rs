@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use super::Cluster;
-use crate::event::{Event, MemberInfo, State};
+use crate::base::Time;
 use crate::history::{Lineage, View, Voter};
 use crate::members::Name;
 use crate::node::{Answer, Node, Ticket};
+use crate::runtime::{Event, MemberInfo, State};
 use crate::sim::checks::Violation;
 use crate::sim::process::{Condition, Pid, Process, Traffic};
-use crate::time::Time;
 
 impl Cluster {
     /// The highest view that any process has shown.

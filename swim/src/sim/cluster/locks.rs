@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use super::Cluster;
-use crate::history::Lineage;
-use crate::leases::Failure;
-use crate::locks::{
+use crate::base::Time;
+use crate::features::leases::Failure;
+use crate::features::locks::{
     LockAnswer, LockError, LockId, LockNews, LockSecret, LockTicket, NewLock, Token,
 };
+use crate::history::Lineage;
 use crate::members::Name;
 use crate::sim::Pid;
-use crate::time::Time;
 
 impl Cluster {
     /// Requests a lock.

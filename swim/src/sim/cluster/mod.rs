@@ -26,10 +26,10 @@ use super::network::{Faults, Network};
 use super::process::{Pid, Process};
 use super::streams::{Medium, Streams};
 use super::trace::Trace;
-use crate::config::ProtocolSettings;
-use crate::event::Event;
+use crate::base::ProtocolSettings;
 use crate::history::RosterCache;
 use crate::members::Records;
+use crate::runtime::Event;
 
 pub use faults::ClockJump;
 pub use snapshots::Snapshot;

@@ -4,13 +4,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Cluster;
+use crate::base::Time;
 use crate::members::{AppError, AppHealth, Attachment, Ending, Instance, Name, TagError};
 use crate::node::simulated::Formed;
 use crate::node::{Identity, KeyChange, Node, RecoverError, Ticket};
 use crate::sim::clock::Clock;
 use crate::sim::disks::Keeping;
 use crate::sim::process::{Condition, Launch, Pid, Process};
-use crate::time::Time;
 use crate::wire::encryption::{Keyring, Plaintext};
 
 /// The Unix time at which the simulation starts, in microseconds: 2026-01-01.

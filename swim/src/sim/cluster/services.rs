@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Cluster;
 use crate::members::{Attachment, ServiceError};
-use crate::membership::{CheckResult, Registration};
+use crate::protocol::membership::{CheckResult, Registration};
 use crate::sim::Pid;
 
 impl Cluster {

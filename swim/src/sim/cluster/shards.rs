@@ -3,17 +3,16 @@
 use std::time::Duration;
 
 use super::Cluster;
-use crate::calls::ConsumerId;
-use crate::history::Lineage;
-use crate::leases::Failure;
-use crate::members::Name;
-use crate::shards::{
+use crate::base::{Time, Token};
+use crate::features::calls::ConsumerId;
+use crate::features::leases::Failure;
+use crate::features::shards::{
     NewWorker, ShardAnswer, ShardChange, ShardError, ShardQuery, ShardTicket, WorkerId,
     WorkerSecret, WorkerUpdate,
 };
+use crate::history::Lineage;
+use crate::members::Name;
 use crate::sim::Pid;
-use crate::time::Time;
-use crate::token::Token;
 
 impl Cluster {
     /// Adds a worker to a group.

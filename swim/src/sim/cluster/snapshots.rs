@@ -6,11 +6,11 @@
 use std::net::SocketAddr;
 
 use super::Cluster;
+use crate::base::Time;
 use crate::node::{Node, StreamEnd, StreamId};
 use crate::sim::Pid;
 use crate::sim::clock::Clock;
 use crate::sim::process::{Launch, Process};
-use crate::time::Time;
 
 /// A node's state at one point in time.
 #[derive(Debug)]

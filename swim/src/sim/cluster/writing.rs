@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Cluster;
-use crate::ledgers::{
+use crate::features::ledgers::{
     LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, NewLedger,
 };
 use crate::members::{AppError, AppHealth, Attachment};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Experiment, Result, Row, Scale, SetUp, Size, row, seconds, thousands};
-use crate::config::Config;
+use crate::base::Config;
 use crate::sim::network::Latency;
 use crate::sim::scenario::{Fate, Fault, Scenario, Spread, Step, Whom};
 

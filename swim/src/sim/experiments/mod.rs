@@ -12,7 +12,7 @@ mod swim;
 use std::time::Duration;
 
 use super::scenario::{Outcome, Scenario};
-use crate::config::Config;
+use crate::base::Config;
 
 /// An experiment from a paper.
 #[derive(Debug)]

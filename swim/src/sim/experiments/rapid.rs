@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Experiment, Result, Row, Scale, SetUp, Size, row, seconds};
-use crate::config::Config;
+use crate::base::Config;
 use crate::sim::scenario::{Fault, Scenario, Settle, Spread, Start, Step, Whom};
 
 const PAPER: &str = "Rapid, USENIX ATC 2018";

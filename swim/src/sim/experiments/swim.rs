@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Experiment, Result, Scale, SetUp, Size, row};
-use crate::config::Config;
+use crate::base::Config;
 use crate::sim::scenario::{Fault, Scenario, Settle, Spread, Start, Step, Whom};
 
 const PAPER: &str = "SWIM, DSN 2002";

@@ -1,8 +1,8 @@
 //! Bursts of loss on one link, modelled as a two-state Markov chain (Gilbert 1960, Elliott 1963).
 
 use super::faults::Burst;
+use crate::base::Time;
 use crate::sim::dice::Dice;
-use crate::time::Time;
 
 /// When a link was last sampled, and whether it was in a burst then. Only packets sample it, so an
 /// idle link costs nothing.

@@ -15,7 +15,7 @@ use smallvec::SmallVec;
 pub use faults::{Bandwidth, Burst, FaultError, Faults, Latency, Quantiles};
 
 use super::dice::Dice;
-use crate::time::Time;
+use crate::base::Time;
 use burst::BurstState;
 use uplink::Uplink;
 

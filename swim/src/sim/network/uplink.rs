@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::faults::Bandwidth;
-use crate::time::Time;
+use crate::base::Time;
 
 /// Tracks when queued data will have been sent. As with Linux's TCP Small Queues, streams fill at
 /// most half of the queue. The rest of their data waits in socket buffers, which leaves room for

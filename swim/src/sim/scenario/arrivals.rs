@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Fault, Scenario, Step, Whom};
-use crate::limits;
+use crate::base::limits;
 
 /// The start times of members, relative to the start of the measured phase.
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Fault, Scenario, Start, Step, Whom};
-use crate::config::Config;
+use crate::base::Config;
 use crate::sim::network::{Burst, Faults};
 
 /// A scenario that adapts to any number of members and any settings.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use self::step::StepCheck;
 use super::arrivals::Arrivals;
 use super::{Fault, Scenario, ScenarioError, Whom};
-use crate::limits;
+use crate::base::limits;
 
 /// The maximum length of the measured phase.
 const DURATION_MAX: Duration = Duration::from_secs(366 * 24 * 3600);

@@ -8,11 +8,11 @@ use hashbrown::HashMap;
 use super::partition::PartitionTracker;
 use super::traffic::{bytes_received, bytes_sent, packets_sent, quiet_budget};
 use super::{Fate, Outcome, Scenario, Series};
-use crate::event::{DeadCause, Event, EventKind, UnreachableCause};
+use crate::base::Time;
 use crate::history::View;
+use crate::runtime::{DeadCause, Event, EventKind, UnreachableCause};
 use crate::sim::checks::{self, Gone, Property, Violation};
 use crate::sim::{Cluster, Condition, Pid, Traffic};
-use crate::time::Time;
 
 /// Collects the measurements of a run.
 #[derive(Debug)]

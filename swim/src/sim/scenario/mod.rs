@@ -26,7 +26,7 @@ pub use summary::{Spread, Summary};
 
 use super::cluster::ClockJump;
 use super::network::Faults;
-use crate::config::Config;
+use crate::base::Config;
 
 /// A description of what to simulate.
 ///

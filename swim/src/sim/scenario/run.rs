@@ -8,12 +8,11 @@ use super::faults::ActiveFault;
 use super::measure::Measure;
 use super::{Fault, Outcome, Scenario, ScenarioError, Step, Whom};
 use crate::agreement::readmission_wait;
-use crate::config::ProtocolSettings;
-use crate::event::State;
+use crate::base::{ProtocolSettings, Time};
 use crate::node::Stop;
+use crate::runtime::State;
 use crate::sim::network::Faults;
 use crate::sim::{Cluster, Condition, Launch, Options, Pid};
-use crate::time::Time;
 
 /// What a run records in addition to its outcome.
 #[derive(Clone, Copy, Debug)]

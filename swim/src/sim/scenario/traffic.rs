@@ -1,7 +1,7 @@
 //! Estimates traffic on the wire, including headers and encryption overhead.
 
-use crate::agreement::shortest_lease;
-use crate::config::Config;
+use crate::base::Config;
+use crate::base::config::shortest_lease;
 use crate::sim::Traffic;
 use crate::sim::checks::Budget;
 

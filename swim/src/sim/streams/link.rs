@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 
 use super::{Arrival, Connection, Medium, Side};
+use crate::base::Time;
 use crate::node::StreamEnd;
 use crate::sim::drive::SimEvent;
 use crate::sim::process::{Input, Pid};
-use crate::time::Time;
 
 #[derive(Debug)]
 pub(super) struct Link {

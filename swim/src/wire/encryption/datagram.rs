@@ -3,7 +3,7 @@
 use chacha20poly1305::{AeadInPlace, Tag, XNonce};
 
 use super::Crypto;
-use crate::limits;
+use crate::base::limits;
 use crate::members::{Instance, NameHash};
 use crate::wire::{DropReason, ENCRYPTED, VERSION};
 

@@ -8,9 +8,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zeroize::{Zeroize, Zeroizing};
 
 use super::Plaintext;
-use crate::bounded::at_most;
-use crate::limits;
-use crate::time::Time;
+use crate::base::bounded::at_most;
+use crate::base::{Time, limits};
 
 /// A cluster key: 32 random bytes, with base64 as its text form. Only [`Key::reveal`] exposes it,
 /// and it is zeroed when dropped. The bytes are boxed, so moving a key or resizing a list of keys

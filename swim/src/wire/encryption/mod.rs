@@ -37,8 +37,8 @@ pub use keyring::{HeldKeys, Key, KeyError, KeyId, KeyInfo, Keyring};
 pub(crate) use replay::Windows;
 pub(crate) use stream::{Channel, Fault};
 
+use crate::base::Time;
 use crate::members::Name;
-use crate::time::Time;
 
 /// How a node that has a key treats unencrypted traffic.
 ///

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::limits;
+use crate::base::limits;
 use crate::members::{Instance, NameHash};
 
 /// Identifies a sending process. It is chosen at random when the process starts.

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::limits;
+use crate::base::limits;
 use crate::members::{Instance, NameHash};
 use crate::wire::wiped::zeroed_so_far;
 use crate::wire::{DropReason, ENCRYPTED, Frame, FrameReader, VERSION, encode_frame};
@@ -366,7 +366,7 @@ fn transmitted_keys_are_zeroed_in_the_buffers_of_both_sides() {
     let frame: Frame = Frame::Keys {
         cluster: Name::new("prod").expect("a name"),
         generation: 1,
-        keys: ring.to_wire(crate::time::Time::ZERO),
+        keys: ring.to_wire(crate::base::time::Time::ZERO),
     };
     let plain = encode_frame(&frame);
     let (length, mut before) = (plain.len(), zeroed_so_far());

@@ -1,9 +1,9 @@
 //! A sample of each kind of call message.
 
 use super::name;
-use crate::calls::{CallOutcome, NotDone, Unknown};
+use crate::base::Token;
+use crate::features::calls::{CallOutcome, NotDone, Unknown};
 use crate::members::Instance;
-use crate::token::Token;
 use crate::wire::CallMessage;
 
 const STAMP: u64 = 5_000_000_000;

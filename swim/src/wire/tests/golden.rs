@@ -4,9 +4,9 @@ use std::fmt::Write;
 use std::path::PathBuf;
 
 use super::*;
+use crate::base::Time;
 use crate::history::VoterId;
 use crate::members::{NameHash, Status};
-use crate::time::Time;
 use crate::wire::encryption::{HeldKeys, Key, Keyring, Plaintext};
 use crate::wire::{CallMessage, CallPart, Entry, PartKind, Refusal, RelayTarget, Route};
 
@@ -71,11 +71,11 @@ fn vectors() -> Vec<Vector> {
             });
         }
     }
-    for (file, about, bytes) in crate::ledgers::samples() {
+    for (file, about, bytes) in crate::features::ledgers::samples() {
         let file = format!("ledger-{file}");
         vectors.push(Vector { file, about, bytes });
     }
-    let limited = crate::calls::LimitedCall {
+    let limited = crate::features::calls::LimitedCall {
         topic: crate::Name::new("resize").expect("a name"),
         wait_ms: 200,
         body: b"50%".to_vec(),
@@ -85,15 +85,15 @@ fn vectors() -> Vec<Vector> {
         about: format!("{limited:?}"),
         bytes: limited.encode(),
     });
-    for (file, about, bytes) in crate::locks::samples() {
+    for (file, about, bytes) in crate::features::locks::samples() {
         let file = format!("lock-{file}");
         vectors.push(Vector { file, about, bytes });
     }
-    for (file, about, bytes) in crate::latency::samples() {
+    for (file, about, bytes) in crate::features::latency::samples() {
         let file = format!("latency-{file}");
         vectors.push(Vector { file, about, bytes });
     }
-    for (file, about, bytes) in crate::shards::samples() {
+    for (file, about, bytes) in crate::features::shards::samples() {
         let file = format!("shard-{file}");
         vectors.push(Vector { file, about, bytes });
     }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use super::*;
+use crate::base::Silence;
 use crate::history::{
     Evidence, Finding, MessageId, Reason, RosterHead, Signature, Testimony, View, Voter,
 };
-use crate::state::Silence;
 use crate::wire::{CoordinatorMessage, LineageTag};
 
 const MESSAGE_ID: MessageId = MessageId {

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use super::{address, longest_name, name};
+use crate::base::{Silence, limits};
 use crate::history::{
     Change, Cut, Epoch, Evidence, Finding, Leader, Lineage, MessageId, Reason, Removal, RosterHead,
     Signature, Signed, Standing, Testimony, Verdict, View, Voter, VoterId, Voters,
 };
-use crate::limits;
 use crate::members::{Instance, Name};
-use crate::state::Silence;
 use crate::wire::{CoordinatorMessage, Frame, LineageTag, Outlook, Question, Reply};
 
 const INSTANCE: Instance = Instance(1_767_225_600_000_002);

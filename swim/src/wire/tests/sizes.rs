@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::*;
+use crate::base::Time;
 use crate::history::{CatchUp, Cut, History, MessageId, Roster, Signature, View, Voter};
 use crate::members::{NameHash, Status};
-use crate::time::Time;
 use crate::wire::{CoordinatorMessage, LineageTag, Outlook, Refusal, RelayTarget};
 
 fn longest_outlook() -> Outlook {
@@ -220,7 +220,7 @@ fn the_largest_message_and_cut_of_a_datagram_fit() {
             seq: u32::MAX,
             subject: longest_name(),
             instance: Instance(u64::MAX),
-            silence: crate::event::Silence::Replaced,
+            silence: crate::runtime::event::Silence::Replaced,
             health: limits::HEALTH,
         },
         CoordinatorMessage::ProbeRequest {

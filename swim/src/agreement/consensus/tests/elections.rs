@@ -1,7 +1,7 @@
 //! Tests of elections, commits and restarts.
 
 use super::*;
-use crate::agreement::consensus::StoredError;
+use crate::agreement::StoredError;
 
 /// Commits the epoch after the last one that this voter knows.
 fn take_the_lead(cluster: &mut Cluster, number: u64) -> Epoch {

@@ -10,7 +10,7 @@ use omnipaxos::util::{LogSync, SequenceNumber};
 use proptest::prelude::*;
 
 use super::*;
-use crate::limits;
+use crate::base::limits;
 use crate::wire::DropReason;
 
 fn ballot() -> impl Strategy<Value = Ballot> {

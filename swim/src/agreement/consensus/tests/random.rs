@@ -7,7 +7,7 @@
 use std::env;
 
 use super::*;
-use crate::rng::Rng;
+use crate::base::Rng;
 
 /// The random behaviour of a run's links and disks.
 pub(super) struct Faults {

@@ -5,9 +5,8 @@ use omnipaxos::storage::{Storage, StorageOp};
 use proptest::prelude::*;
 
 use super::*;
-use crate::agreement::Write;
-use crate::agreement::consensus::StoredError;
 use crate::agreement::consensus::storage::Log;
+use crate::agreement::{StoredError, Write};
 
 type Disk = BTreeMap<Vec<u8>, Vec<u8>>;
 

@@ -5,11 +5,9 @@ use std::time::Duration;
 
 use super::degraded::Degraded;
 use super::weights::{CORROBORATED, FailureKind, Tally};
+use crate::base::{Silence, Time, limits};
 use crate::history::{Evidence, Finding, Reason, Testimony};
-use crate::limits;
 use crate::members::{Instance, Name};
-use crate::state::Silence;
-use crate::time::Time;
 
 /// The progress of a case.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,9 +8,9 @@ use super::case::{Case, Cause, Stage};
 use super::inquiry::RECESS;
 use super::weights::{CORROBORATED, Outcome, Tally};
 use super::{Arbitration, Order, Ruling};
+use crate::base::Time;
 use crate::history::{Impairment, Reason};
 use crate::members::{Instance, Name};
-use crate::time::Time;
 
 /// The number of consecutive disputed inquiries that marks a member as degraded. One is not enough,
 /// because the member may have failed or recovered in the middle of it.

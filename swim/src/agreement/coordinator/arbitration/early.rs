@@ -11,10 +11,9 @@ use std::time::Duration;
 
 use super::case::Case;
 use super::{Arbitration, ProbePlan, inquiry};
+use crate::base::{Time, limits};
 use crate::history::Finding;
-use crate::limits;
 use crate::members::{Instance, Name};
-use crate::time::Time;
 
 /// The maximum number of early inquiries at one time.
 const MOST: usize = 64;

@@ -15,10 +15,9 @@ use std::time::Duration;
 use super::case::{Case, Stage};
 use super::weights::{self, FailureKind};
 use super::{Arbitration, Order, Ruling, inquiry};
+use crate::base::{Time, limits};
 use crate::history::{Impairment, Reason};
-use crate::limits;
 use crate::members::{Instance, Name};
-use crate::time::Time;
 
 /// The longest hold for a failure that was already confirmed: a refusal by the host, and a stall or
 /// an outage by an earlier inquiry.

@@ -5,10 +5,9 @@ use std::time::Duration;
 use super::case::{Case, Cause, Stage};
 use super::weights::CORROBORATED;
 use super::{Arbitration, Order, ProbePlan, hold};
+use crate::base::{Time, limits};
 use crate::history::{Finding, Impairment, Reason};
-use crate::limits;
 use crate::members::{Instance, Name};
-use crate::time::Time;
 
 /// How long to wait for reports of an exited process. Buddies with a link to it know within a round
 /// trip, and their reports suffice. One that has not reported by then had no link.

@@ -35,12 +35,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::ProtocolSettings;
+use crate::base::{ProtocolSettings, Silence, Time, limits};
 use crate::history::{Evidence, Finding, Impairment, OpenCase, Reason};
-use crate::limits;
 use crate::members::{Instance, Name};
-use crate::state::Silence;
-use crate::time::Time;
 use case::Case;
 use early::EarlyInquiries;
 use hold::Removed;

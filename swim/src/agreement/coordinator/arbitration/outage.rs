@@ -9,10 +9,9 @@ use std::time::Duration;
 use super::case::{Cause, Stage};
 use super::weights::FailureKind;
 use super::{Arbitration, inquiry};
-use crate::config::ProtocolSettings;
+use crate::base::{ProtocolSettings, Time};
 use crate::history::{Impairment, Reason};
 use crate::members::Name;
-use crate::time::Time;
 
 /// The minimum interval between the coordinator's probes of one unreachable member.
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);

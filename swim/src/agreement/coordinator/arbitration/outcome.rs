@@ -7,9 +7,9 @@ use super::case::{Case, Cause, Observation, Stage};
 use super::inquiry::RECESS;
 use super::weights::{self, CORROBORATED, Discounts, FIRST_REPORTERS, FailureKind, Outcome, Tally};
 use super::{Arbitration, Ruling, hold};
+use crate::base::Time;
 use crate::history::{Evidence, Reason};
 use crate::members::Name;
-use crate::time::Time;
 
 /// The maximum backoff between inquiries for a case that stays unclear.
 const RECESS_MAX: Duration = Duration::from_secs(4);

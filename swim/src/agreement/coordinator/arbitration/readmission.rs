@@ -8,10 +8,9 @@ use std::time::Duration;
 
 use super::Order;
 use super::weights::CORROBORATED;
+use crate::base::{Time, limits};
 use crate::history::Finding;
-use crate::limits;
 use crate::members::{Instance, Name};
-use crate::time::Time;
 
 /// The wait after 1, 2, 3 and more removals, in multiples of
 /// [`Config::readmission`](crate::Config).

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::weights::REFUTED_FOR;
-use crate::limits;
+use crate::base::{Time, limits};
 use crate::members::Name;
-use crate::time::Time;
 
 /// The minimum interval between the coordinator's probes on behalf of one untrusted accuser.
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);

@@ -7,8 +7,7 @@
 
 use std::time::Duration;
 
-use crate::limits;
-use crate::state::Silence;
+use crate::base::{Silence, limits};
 
 /// The weight of a fully trusted observer's report.
 pub(super) const FULL: u32 = 100;

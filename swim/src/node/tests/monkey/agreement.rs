@@ -8,14 +8,14 @@ use super::super::harness::address;
 use super::super::name;
 use super::super::peers::KNOWS_NO_VIEW;
 use super::steps::{NAMES, any_instance, any_of};
-use crate::event::Silence;
+use crate::base::limits;
 use crate::history::{
     Change, Cut, Epoch, Evidence, Finding, Leader, Lineage, MessageId, Reason, Removal, RosterHead,
     Signature, SignedHash, Standing, Testimony, Verdict, View, Voter, VoterId, Voters, key_of,
 };
-use crate::limits;
 use crate::members::{Instance, Name};
 use crate::node::Node;
+use crate::runtime::Silence;
 use crate::wire::{CoordinatorMessage, Frame, LineageTag, Outlook, Question, Reply};
 
 /// The outlook that a peer advertises. It is resolved against the node's state when it is sent.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::super::arrivals::Arrivals;
 use super::super::{Fault, Scenario, Step, Whom};
 use super::{Findings, written};
-use crate::limits;
+use crate::base::limits;
 use crate::sim::clock::PPM_MAX;
 use crate::sim::cluster::ClockJump;
 

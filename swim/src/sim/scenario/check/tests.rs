@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use super::super::{Fault, Scenario, Step, Whom};
-use crate::config::Config;
+use crate::base::Config;
 use crate::sim::cluster::ClockJump;
 use crate::sim::network::{Burst, Faults, Latency};
 

@@ -1,7 +1,7 @@
 use super::*;
+use crate::base::Time;
 use crate::sim::checks::Property;
 use crate::sim::scenario::Fate;
-use crate::time::Time;
 
 fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)

@@ -1,7 +1,7 @@
 //! Tests of how much accusers are trusted, and how much work a faulty one can cause.
 
 use super::harness::{Bench, Condition, at, ms, name, number};
-use crate::state::Silence;
+use crate::base::Silence;
 
 #[test]
 fn an_observer_that_reports_everybody_convicts_nobody_and_costs_little() {

@@ -2,7 +2,7 @@
 //! long.
 
 use super::harness::{Bench, Condition, at, ms};
-use crate::state::Silence;
+use crate::base::Silence;
 
 #[test]
 fn ten_killed_at_once_are_one_or_two_cuts_within_half_a_second() {

@@ -1,7 +1,7 @@
 //! Tests of inquiries that start at a missed ack, and of witnesses that do not answer.
 
 use super::harness::{Bench, Condition, at, name};
-use crate::state::Silence;
+use crate::base::Silence;
 
 /// Fifty members, of which `n0020` is cut off.
 fn cut_off() -> Bench {

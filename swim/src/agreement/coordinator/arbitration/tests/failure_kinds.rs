@@ -2,9 +2,9 @@
 
 use super::harness::{Bench, Condition, INSTANCE, at, ms, name};
 use crate::agreement::coordinator::arbitration::Ruling;
+use crate::base::Silence;
 use crate::history::{Finding, Reason, Testimony};
 use crate::members::Instance;
-use crate::state::Silence;
 
 #[test]
 fn a_killed_process_is_convicted_within_two_round_trips() {

@@ -5,11 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::agreement::coordinator::arbitration::{Arbitration, Order, ProbePlan, Report, Ruling};
-use crate::config::ProtocolSettings;
+use crate::base::{ProtocolSettings, Silence, Time};
 use crate::history::{Finding, Impairment, Reason};
 use crate::members::{Instance, Name};
-use crate::state::Silence;
-use crate::time::Time;
 
 /// How long a failed probe round takes.
 const ROUND: Duration = Duration::from_millis(450);

@@ -2,9 +2,8 @@
 
 use super::harness::{Bench, INSTANCE, at, name};
 use crate::agreement::coordinator::arbitration::{Order, ProbePlan, Report, Ruling};
-use crate::limits;
+use crate::base::{Silence, limits};
 use crate::members::{Instance, Name};
-use crate::state::Silence;
 
 fn report(by: usize, subject: usize) -> Report {
     Report {

@@ -1,7 +1,7 @@
 //! Tests that removing more than a minority needs the voters' confirmation.
 
 use super::harness::{Bench, Condition, at, ms, name, secs};
-use crate::state::Silence;
+use crate::base::Silence;
 
 /// Cuts off the members in `gone`, and schedules the reports about them.
 fn cut_off(bench: &mut Bench, gone: &[usize]) {

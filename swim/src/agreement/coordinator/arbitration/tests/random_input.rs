@@ -6,11 +6,9 @@ use proptest::prelude::*;
 
 use super::harness::name;
 use crate::agreement::coordinator::arbitration::{Arbitration, Order, ProbePlan, Report, Ruling};
-use crate::config::Config;
+use crate::base::{Config, Silence, Time};
 use crate::history::{Finding, Testimony};
 use crate::members::{Instance, Name};
-use crate::state::Silence;
-use crate::time::Time;
 
 #[derive(Clone, Debug)]
 enum Step {

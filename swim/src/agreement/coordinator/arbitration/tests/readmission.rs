@@ -3,8 +3,8 @@
 use super::harness::{Bench, Condition, INSTANCE, at, ms, name, secs};
 use crate::agreement::coordinator::arbitration::readmission::wait;
 use crate::agreement::coordinator::arbitration::{Report, removals_after};
+use crate::base::Silence;
 use crate::members::Instance;
-use crate::state::Silence;
 
 #[test]
 fn each_removal_makes_the_wait_longer() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::agreement::coordinator::arbitration::weights::{
     Discounts, FailureKind, Outcome, Tally, judge, needs_voters, voters_agree, weight,
 };
-use crate::state::Silence;
+use crate::base::Silence;
 
 #[test]
 fn weight_depends_on_health_accusations_and_refutations() {

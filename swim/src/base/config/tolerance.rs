@@ -1,0 +1,121 @@
+//! The outage tolerance, and the settings that follow from it (design: Outages).
+
+use std::ops::{Deref, DerefMut};
+use std::time::Duration;
+
+use super::{Config, ConfigError};
+use crate::base::LockTiming;
+use crate::base::config::is_short_lease;
+
+/// The outage tolerance of [`Config::lan`], [`Config::fast`] and [`Config::wan`].
+const DEFAULT: Duration = Duration::from_secs(2);
+const FAST: Duration = Duration::from_millis(100);
+const WAN: Duration = Duration::from_secs(10);
+
+/// All protocol settings: a [`Config`], and how long an outage may be.
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use muster_swim::{Config, ProtocolSettings};
+///
+/// let default = ProtocolSettings::from(Config::lan());
+/// assert_eq!(default.outage_tolerance, Duration::from_secs(2));
+/// let patient = default.clone().with_outage_tolerance(Duration::from_secs(10));
+/// assert_eq!(patient.stall_timeout, Duration::from_secs(10));
+/// assert_eq!(patient.termination_grace, default.termination_grace);
+/// ```
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct ProtocolSettings {
+    /// The settings of failure detection, gossip and consensus.
+    pub config: Config,
+    /// The longest silence of a host that has no lasting effect. A member that is silent is
+    /// unreachable at first, and is declared dead only after this time. 0 to 5 min.
+    pub outage_tolerance: Duration,
+    /// How long before its lease expires the holder of a lock or shard begins to stop. 250 ms to 5
+    /// min.
+    pub termination_grace: Duration,
+}
+
+impl Default for ProtocolSettings {
+    fn default() -> ProtocolSettings {
+        Config::default().into()
+    }
+}
+
+impl From<Config> for ProtocolSettings {
+    /// Takes the outage tolerance of the preset that the `config` resembles.
+    fn from(config: Config) -> ProtocolSettings {
+        let wan = Config::wan();
+        let is_wan = config.lease >= wan.lease && config.probe_timeout_min >= wan.probe_timeout_min;
+        let tolerance = match (is_short_lease(config.lease), is_wan) {
+            (true, _) => FAST,
+            (false, true) => WAN,
+            (false, false) => DEFAULT,
+        };
+        ProtocolSettings {
+            outage_tolerance: tolerance,
+            termination_grace: LockTiming::default_grace(config.lease),
+            config,
+        }
+    }
+}
+
+impl ProtocolSettings {
+    /// Sets the outage tolerance, and raises the timeouts that would undercut it.
+    #[must_use]
+    pub fn with_outage_tolerance(mut self, tolerance: Duration) -> ProtocolSettings {
+        self.outage_tolerance = tolerance;
+        self.config.stall_timeout = self.config.stall_timeout.max(tolerance);
+        self.config.suspicion = self.config.suspicion.max(tolerance);
+        self
+    }
+
+    /// The lease of a lock or shard on a calm network.
+    ///
+    /// ```
+    /// use muster_swim::{Config, ProtocolSettings};
+    ///
+    /// let settings = ProtocolSettings::from(Config::lan());
+    /// let lease = settings.lock_lease();
+    /// assert!(lease > settings.outage_tolerance + settings.termination_grace);
+    /// assert_eq!(settings.grace_within(lease), settings.termination_grace);
+    /// ```
+    pub fn lock_lease(&self) -> Duration {
+        LockTiming::of(self).usual()
+    }
+
+    /// How long before the end of a lease of this length its holder must begin to stop. That is
+    /// less than [`termination_grace`](Self::termination_grace) if the coordinator's settings
+    /// give a shorter lease. See the example of [`ProtocolSettings::lock_lease`].
+    pub fn grace_within(&self, lease: Duration) -> Duration {
+        LockTiming::of(self).grace_within(lease)
+    }
+
+    /// Returns an error for each setting that is out of range.
+    pub fn check(&self) -> Vec<ConfigError> {
+        let (least_grace, most) = (Duration::from_millis(250), Duration::from_secs(300));
+        let ranges = [
+            ("outage_tolerance", self.outage_tolerance, Duration::ZERO),
+            ("termination_grace", self.termination_grace, least_grace),
+        ];
+        let own = ranges.into_iter();
+        let own = own.filter_map(|(name, value, low)| super::check_range(name, value, low, most));
+        self.config.check().into_iter().chain(own).collect()
+    }
+}
+
+impl Deref for ProtocolSettings {
+    type Target = Config;
+
+    fn deref(&self) -> &Config {
+        &self.config
+    }
+}
+
+impl DerefMut for ProtocolSettings {
+    fn deref_mut(&mut self) -> &mut Config {
+        &mut self.config
+    }
+}

@@ -1,0 +1,26 @@
+//! Time, identifiers, settings, limits and small containers, which every layer uses.
+
+pub(crate) mod bounded;
+pub(crate) mod call_outcome;
+pub mod config;
+pub(crate) mod ids;
+pub(crate) mod lifecycle;
+pub mod limits;
+pub(crate) mod queue;
+pub(crate) mod rng;
+pub(crate) mod state;
+pub(crate) mod stream;
+pub mod time;
+pub(crate) mod timers;
+pub(crate) mod token;
+
+pub(crate) use call_outcome::{Binding, CallOutcome, NotDone, OfferId};
+pub(crate) use config::{Config, ConfigError, LockTiming, ProtocolSettings, Tell};
+pub(crate) use ids::{Epoch, View, VoterId};
+pub(crate) use lifecycle::Lifecycle;
+pub(crate) use rng::{Rng, Seed};
+pub(crate) use state::{Silence, State};
+pub(crate) use stream::{Role, StreamEnd, StreamId};
+pub(crate) use time::Time;
+pub(crate) use timers::Timers;
+pub(crate) use token::Token;

@@ -1,0 +1,265 @@
+//! The consumers of each topic, and the assignment of calls to them.
+
+use std::collections::VecDeque;
+
+use super::{Calls, Consumer, SLACK, Stage, Timer, TopicKey, expiry};
+use crate::base::{Binding, limits};
+use crate::features::calls::{
+    CallNews, CallOutcome, ConsumerId, Context, NotDone, Offer, OfferError, OfferId, Unknown,
+};
+use crate::members::Name;
+use crate::wire::CallMessage;
+
+impl Calls {
+    /// Registers a consumer of `topic` that accepts `room` concurrent calls.
+    pub(crate) fn attend(
+        &mut self,
+        (name, binding): (&Name, Binding),
+        capacity: usize,
+        cx: &mut Context<'_>,
+    ) -> ConsumerId {
+        let name = name.clone();
+        let topic = &TopicKey { name, binding };
+        self.callee.last += 1;
+        let id = ConsumerId(self.callee.last);
+        let consumer = Consumer {
+            topic: topic.clone(),
+            capacity: capacity.max(1),
+        };
+        self.callee.consumers.insert(id, consumer);
+        let held = self.callee.topics.entry(topic.clone()).or_default();
+        held.consumers.push_back(id);
+        self.assign_queued(topic, cx);
+        id
+    }
+
+    /// Removes a consumer. Its calls are requeued, except that a call that has begun and may not be
+    /// redelivered ends with an unknown outcome.
+    pub(crate) fn dismiss(&mut self, id: ConsumerId, cx: &mut Context<'_>) {
+        let Some(consumer) = self.callee.consumers.remove(&id) else {
+            return;
+        };
+        let topic = consumer.topic;
+        if let Some(held) = self.callee.topics.get_mut(&topic) {
+            held.consumers.retain(|known| *known != id);
+        }
+        let had = self.callee.offers.iter();
+        let had = had.filter(|(_, offer)| offer.stage.consumer() == Some(id));
+        let had: Vec<OfferId> = had.map(|(offer, _)| *offer).collect();
+        // Requeue them in their original order, ahead of all later calls.
+        for offer in had.into_iter().rev() {
+            let Some(held) = self.callee.offers.get_mut(&offer) else {
+                continue;
+            };
+            let begun = matches!(held.stage, Stage::Begun(_));
+            if begun && !held.redeliver {
+                self.close(offer, CallOutcome::Unknown(Unknown::ConsumerGone), cx);
+                continue;
+            }
+            held.stage = Stage::Queued;
+            self.callee
+                .timers
+                .set(Timer::Expire(offer), expiry(held.until));
+            if let Some(of) = self.callee.topics.get_mut(&topic) {
+                of.queue.push_front(offer);
+            }
+        }
+        self.assign_queued(&topic, cx);
+        self.refuse_queued(&topic, cx);
+    }
+
+    /// Refuses the queued calls of a topic that has no consumer left.
+    pub(super) fn refuse_queued(&mut self, topic: &TopicKey, cx: &mut Context<'_>) {
+        let Some(held) = self.callee.topics.get_mut(topic) else {
+            return;
+        };
+        if !held.consumers.is_empty() {
+            return;
+        }
+        // Calls that may be redelivered wait for the next consumer.
+        let offers = &self.callee.offers;
+        let waits = |id: &OfferId| offers.get(id).is_some_and(|offer| offer.redeliver);
+        let (kept, queue): (VecDeque<_>, VecDeque<_>) = held.queue.drain(..).partition(waits);
+        held.queue = kept;
+        if held.queue.is_empty() {
+            self.callee.topics.remove(topic);
+        }
+        for offer in queue {
+            self.close(offer, CallOutcome::NotDone(NotDone::NoConsumer), cx);
+        }
+    }
+
+    /// Returns a call to its caller if no consumer has taken it.
+    pub(super) fn return_queued(&mut self, id: OfferId, cx: &mut Context<'_>) {
+        let offer = self.callee.offers.get(&id);
+        let Some(offer) = offer.filter(|offer| offer.stage == Stage::Queued && offer.begins == 0)
+        else {
+            return;
+        };
+        let topic = offer.topic.clone();
+        if let Some(held) = self.callee.topics.get_mut(&topic) {
+            held.queue.retain(|queued| *queued != id);
+        }
+        self.close(id, CallOutcome::NotDone(NotDone::Full), cx);
+        self.refuse_queued(&topic, cx);
+    }
+
+    /// Offers queued calls to the consumers that have capacity, round-robin.
+    pub(super) fn assign_queued(&mut self, topic: &TopicKey, cx: &mut Context<'_>) {
+        while let Some(held) = self.callee.topics.get_mut(topic) {
+            let consumers = &self.callee.consumers;
+            let has_capacity =
+                |id: &ConsumerId| consumers.get(id).is_some_and(|of| of.capacity > 0);
+            let Some(at) = held.consumers.iter().position(has_capacity) else {
+                return;
+            };
+            let Some(id) = held.queue.pop_front() else {
+                return;
+            };
+            let Some(offer) = self.callee.offers.get_mut(&id) else {
+                continue;
+            };
+            let Some(consumer) = held.consumers.remove(at) else {
+                return;
+            };
+            held.consumers.push_back(consumer);
+            if let Some(taking) = self.callee.consumers.get_mut(&consumer) {
+                taking.capacity -= 1;
+            }
+            offer.stage = Stage::Offered(consumer);
+            self.news.push_back(CallNews::Offered {
+                consumer,
+                offer: Offer {
+                    id,
+                    from: offer.from.clone(),
+                    topic: topic.name.clone(),
+                    body: offer.body.clone(),
+                    left: offer.until.since(cx.now),
+                },
+            });
+        }
+    }
+
+    /// A consumer asks to begin a call. The reply is [`CallNews::Begun`]. It is immediate unless
+    /// the caller must be asked whether it is still waiting.
+    pub(crate) fn begin_offer(
+        &mut self,
+        id: OfferId,
+        cx: &mut Context<'_>,
+    ) -> Result<(), OfferError> {
+        let offer = self.callee.offers.get_mut(&id).ok_or(OfferError::Gone)?;
+        let Stage::Offered(consumer) = offer.stage else {
+            return Err(OfferError::Gone);
+        };
+        let (holder, topic) = (offer.holder.clone(), offer.topic.clone());
+        if cx.holder(holder.as_ref()).is_none() {
+            self.close(id, CallOutcome::NotDone(NotDone::NotHolder), cx);
+            self.assign_queued(&topic, cx);
+            return Err(OfferError::Gone);
+        }
+        let offer = self.callee.offers.get_mut(&id).ok_or(OfferError::Gone)?;
+        if cx.now + SLACK < offer.until {
+            self.start(id, consumer, cx);
+            return Ok(());
+        }
+        offer.stage = Stage::Confirming(consumer);
+        self.callee
+            .timers
+            .set(Timer::Expire(id), cx.now + limits::CALL_ASK);
+        self.ask_callers(id, cx);
+        Ok(())
+    }
+
+    pub(super) fn start(&mut self, id: OfferId, consumer: ConsumerId, cx: &mut Context<'_>) {
+        let Some(offer) = self.callee.offers.get_mut(&id) else {
+            return;
+        };
+        // The lock may have been lost while the caller was being asked.
+        if cx.holder(offer.holder.as_ref()).is_none() {
+            let (topic, may) = (offer.topic.clone(), false);
+            self.news.push_back(CallNews::Begun { offer: id, may });
+            self.close(id, CallOutcome::NotDone(NotDone::NotHolder), cx);
+            return self.assign_queued(&topic, cx);
+        }
+        offer.stage = Stage::Begun(consumer);
+        offer.begins += 1;
+        self.callee.timers.cancel(&Timer::Expire(id));
+        let stamp = cx.now.as_nanos();
+        for (caller_id, number) in offer.callers.clone() {
+            self.send_to_caller(&caller_id, CallMessage::Begun { number, stamp }, cx);
+        }
+        self.news.push_back(CallNews::Begun {
+            offer: id,
+            may: true,
+        });
+    }
+
+    /// Returns a begun call to the state in which it was offered.
+    pub(crate) fn undo_begin(&mut self, id: OfferId, cx: &mut Context<'_>) {
+        let Some(offer) = self.callee.offers.get_mut(&id) else {
+            return;
+        };
+        let Stage::Begun(consumer) = offer.stage else {
+            return;
+        };
+        offer.stage = Stage::Offered(consumer);
+        offer.begins -= 1;
+        if self.callee.is_leaving {
+            self.close(id, CallOutcome::NotDone(NotDone::Leaving), cx);
+        } else if offer.answers && offer.callers.is_empty() {
+            self.expire(id, cx);
+        } else {
+            let ends = expiry(offer.until);
+            self.callee.timers.set(Timer::Expire(id), ends);
+        }
+    }
+
+    /// Expires a call from this member to itself at its deadline, and returns the outcome. `None`
+    /// for any other call, and for one that is running or that another caller still waits for.
+    ///
+    /// The offer normally expires [`SLACK`] earlier, but not if the process runs late.
+    pub(in crate::features::calls) fn expire_own(
+        &mut self,
+        number: u64,
+        cx: &mut Context<'_>,
+    ) -> Option<CallOutcome> {
+        let caller = (self.callee.own.clone()?, number);
+        let id = *self.callee.numbers.get(&caller)?;
+        let offer = self.callee.offers.get(&id)?;
+        if offer.callers.len() == 1 {
+            self.expire(id, cx);
+        }
+        let Stage::Done(outcome) = &self.callee.offers.get(&id)?.stage else {
+            return None;
+        };
+        Some(outcome.clone())
+    }
+
+    /// The shard to which a call is addressed.
+    pub(crate) fn called_shard(&self, id: OfferId) -> Option<u32> {
+        self.callee.offers.get(&id)?.shard
+    }
+
+    /// Finishes a call with its consumer's answer.
+    pub(crate) fn answer_offer(
+        &mut self,
+        id: OfferId,
+        status: u8,
+        body: Vec<u8>,
+        cx: &mut Context<'_>,
+    ) -> Result<(), OfferError> {
+        if body.len() > limits::CALL_BYTES {
+            return Err(OfferError::TooLong);
+        }
+        let offer = self.callee.offers.get(&id).ok_or(OfferError::Gone)?;
+        match offer.stage {
+            Stage::Begun(_) => {}
+            Stage::Offered(_) | Stage::Confirming(_) => return Err(OfferError::NotBegun),
+            Stage::Unconfirmed | Stage::Queued | Stage::Done(_) => return Err(OfferError::Gone),
+        }
+        let topic = offer.topic.clone();
+        self.close(id, CallOutcome::Answered { status, body }, cx);
+        self.assign_queued(&topic, cx);
+        Ok(())
+    }
+}

@@ -1,0 +1,132 @@
+//! The outgoing streams to called members.
+
+use std::time::Duration;
+
+use super::{Stage, Timer};
+use crate::base::{Role, StreamEnd, StreamId, Time, limits};
+use crate::features::calls::{CallOutcome, Calls, Context, NotDone};
+use crate::members::{Name, Status};
+use crate::wire::CallMessage;
+
+/// The delay before a broken connection is reopened. It doubles with each failure.
+const RETRY: Duration = Duration::from_millis(20);
+
+/// The maximum of that delay.
+const RETRY_MAX: Duration = Duration::from_secs(1);
+
+/// A member that closes this many streams without sending anything does not support calls.
+const MAX_SILENT_CLOSES: u32 = 3;
+
+impl Calls {
+    /// Opens the waiting connections, up to the limit. At the limit, idle connections are closed to
+    /// make room.
+    pub(super) fn open_connections(&mut self, cx: &mut Context<'_>) {
+        while let Some(to) = self.caller.waiting.first().cloned() {
+            let connections = &mut self.caller.connections;
+            let open = connections
+                .values()
+                .filter(|connection| connection.stage.uses_stream());
+            if open.count() >= limits::CALL_STREAMS {
+                let mut idle = connections
+                    .values()
+                    .filter(|connection| connection.numbers.is_empty());
+                let Some(stream) = idle.find_map(|connection| connection.stage.stream()) else {
+                    return;
+                };
+                self.close_connection(stream, cx);
+                continue;
+            }
+            self.caller.waiting.remove(&to);
+            let Some(connection) = connections
+                .get_mut(&to)
+                .filter(|connection| !connection.numbers.is_empty())
+            else {
+                connections.remove(&to);
+                continue;
+            };
+            let held = cx
+                .members
+                .get(to.as_str())
+                .map(|held| held.statement.status);
+            if !matches!(held, Some(Status::Alive | Status::Suspect)) {
+                for number in connection.numbers.clone() {
+                    self.fail_unreachable(number, cx);
+                }
+                continue;
+            }
+            match cx
+                .record(&to)
+                .and_then(|record| cx.connect(record.addr, Role::CallsOut))
+            {
+                Some(stream) => {
+                    connection.stage = Stage::Opening(stream);
+                    self.expect_welcome(&to, cx);
+                }
+                None => self.retry_connection(&to, cx.now),
+            }
+        }
+    }
+
+    pub(super) fn close_connection(&mut self, stream: StreamId, cx: &mut Context<'_>) {
+        if let Some(name) = self.caller.member_of_stream(stream) {
+            self.caller.connections.remove(&name);
+            self.caller.timers.cancel(&Timer::Connection(name));
+        }
+        cx.streams().close(stream);
+    }
+
+    /// Sends the greeting on a stream that has been established.
+    pub(in crate::features::calls) fn on_callee_connected(
+        &mut self,
+        stream: StreamId,
+        cx: &mut Context<'_>,
+    ) {
+        let message = CallMessage::Hello {
+            cluster: cx.cluster.clone(),
+            from: cx.me.name.clone(),
+            instance: self.session(cx),
+        };
+        cx.send_frame(stream, message);
+    }
+
+    /// Handles a closed stream, and schedules a retry if calls are pending.
+    pub(in crate::features::calls) fn on_callee_closed(
+        &mut self,
+        stream: StreamId,
+        end: StreamEnd,
+        cx: &mut Context<'_>,
+    ) {
+        let Some(name) = self.caller.member_of_stream(stream) else {
+            return;
+        };
+        let Some(connection) = self.caller.connections.get_mut(&name) else {
+            return;
+        };
+        let closed_silently =
+            matches!(connection.stage, Stage::Opening(_)) && end == StreamEnd::Closed;
+        if closed_silently && connection.fails + 1 >= MAX_SILENT_CLOSES {
+            connection.stage = Stage::Down;
+            for number in std::mem::take(&mut connection.numbers) {
+                self.finish(number, CallOutcome::NotDone(NotDone::Earlier), cx);
+            }
+        }
+        self.retry_connection(&name, cx.now);
+        self.open_connections(cx);
+    }
+
+    fn retry_connection(&mut self, name: &Name, now: Time) {
+        let Some(connection) = self.caller.connections.get_mut(name) else {
+            return;
+        };
+        if connection.numbers.is_empty() {
+            self.caller.connections.remove(name);
+            self.caller.timers.cancel(&Timer::Connection(name.clone()));
+            return;
+        }
+        connection.stage = Stage::Down;
+        let pause = (RETRY * 2u32.pow(connection.fails.min(10))).min(RETRY_MAX);
+        connection.fails += 1;
+        let again = Timer::Connection(name.clone());
+        self.caller.timers.set(again, now + pause);
+    }
+}

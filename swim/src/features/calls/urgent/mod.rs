@@ -1,0 +1,304 @@
+//! Urgent internal calls, which keep leases alive. If the answer on the stream is late, the call is
+//! repeated in datagrams, directly and through relays (design: Outages).
+//!
+//! Datagrams overtake the stream. A late renewal does no harm. But a request for a lock must not
+//! run after its release, so the caller repeats only its oldest change, and the called member
+//! refuses whatever a change has overtaken.
+
+mod parts;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::callee::CallerId;
+use super::{CallOutcome, Calls, Context, NotDone, OfferId};
+use crate::base::{Time, limits};
+use crate::members::{Member, Name, NameHash};
+use crate::runtime::{ToFeatures, Urgency};
+use crate::wire::{CallPart, Message, PartKind, Route};
+use parts::Incomplete;
+
+/// The interval between attempts: a millisecond for each member, within these limits. All members
+/// may be repeating their calls to the coordinator at once.
+const INTERVAL_MIN: Duration = Duration::from_millis(40);
+const INTERVAL_MAX: Duration = Duration::from_millis(250);
+
+/// The number of relays after the first attempt, which uses one.
+const RELAYS: usize = 3;
+
+#[derive(Debug, Default)]
+pub(super) struct Urgent {
+    /// The numbers of the unanswered calls, by member, topic and urgency.
+    open: BTreeMap<(Name, Name, Urgency), BTreeSet<u64>>,
+    /// When they are next repeated, and whether that has happened before.
+    next: Option<(Time, bool)>,
+    incomplete: Incomplete,
+    /// The requests that a feature is about to answer.
+    serving: BTreeMap<OfferId, Serving>,
+    /// The last change that arrived in datagrams, by caller and topic.
+    changes: BTreeMap<(CallerId, Name), Change>,
+}
+
+#[derive(Debug)]
+struct Serving {
+    caller: CallerId,
+    number: u64,
+    topic: Name,
+    back: Path,
+}
+
+#[derive(Debug)]
+struct Change {
+    number: u64,
+    at: Time,
+    answer: Option<Vec<u8>>,
+}
+
+/// The next member on the way to another, which may be that member itself.
+#[derive(Debug)]
+struct Path {
+    next: (NameHash, SocketAddr),
+    route: Route,
+}
+
+impl Path {
+    fn send(&self, parts: &[CallPart], cx: &mut Context<'_>) {
+        for part in parts {
+            let route = self.route.clone();
+            cx.send(
+                self.next,
+                Message::Call(Box::new(CallPart {
+                    route,
+                    ..part.clone()
+                })),
+            );
+        }
+    }
+}
+
+impl Urgent {
+    pub(super) fn poll_timeout(&self) -> Option<Time> {
+        self.next.map(|(at, _)| at)
+    }
+
+    /// Stops repeating a call that has an outcome.
+    pub(super) fn finish(&mut self, number: u64) {
+        self.open.retain(|(.., urgency), numbers| {
+            if numbers.remove(&number) && *urgency == Urgency::Renewal {
+                numbers.retain(|other| *other > number);
+            }
+            !numbers.is_empty()
+        });
+        self.next = self.next.filter(|_| !self.open.is_empty());
+    }
+
+    /// The outcome of a call on a stream that datagrams have overtaken.
+    pub(super) fn overtaken(
+        &self,
+        caller: &CallerId,
+        topic: &Name,
+        number: u64,
+    ) -> Option<CallOutcome> {
+        if self.changes.is_empty() {
+            return None;
+        }
+        let last = self.changes.get(&(caller.clone(), topic.clone()))?;
+        let answer = last.answer.clone().filter(|_| last.number == number);
+        let refused = CallOutcome::NotDone(NotDone::Expired);
+        (number <= last.number).then(|| answer.map_or(refused, answered))
+    }
+}
+
+impl Calls {
+    /// Repeats a call that was just sent, unless its answer arrives in time.
+    pub(super) fn make_urgent(&mut self, number: u64, urgency: Urgency, cx: &Context<'_>) {
+        let Some((to, call)) = self.caller.open_call(number) else {
+            return;
+        };
+        let me = cx.members.get(cx.me.name.as_str());
+        let peer = cx.members.get(to.as_str()).filter(|_| *to != cx.me.name);
+        if me.is_some_and(has_profile) && peer.is_some_and(has_profile) {
+            let key = (to.clone(), call.topic.clone(), urgency);
+            self.urgent.open.entry(key).or_default().insert(number);
+            let round_trip = cx.members.round_trip_of(to.as_str(), cx.config);
+            let wait = round_trip.timeout(cx.config).min(INTERVAL_MAX);
+            self.urgent.next.get_or_insert((cx.now + wait, false));
+        }
+    }
+
+    pub(super) fn repeat_urgent(&mut self, cx: &mut Context<'_>) {
+        let Some((_, is_again)) = self.urgent.next.filter(|(at, _)| *at <= cx.now) else {
+            return;
+        };
+        let interval = Duration::from_millis(cx.members.present() as u64);
+        self.urgent.next = Some((cx.now + interval.clamp(INTERVAL_MIN, INTERVAL_MAX), true));
+        let session = self.session(cx);
+        for ((to, topic, urgency), numbers) in &self.urgent.open {
+            let (number, kind) = match urgency {
+                Urgency::Change => (numbers.first(), PartKind::Change(topic.clone())),
+                Urgency::Renewal => (numbers.last(), PartKind::Renewal(topic.clone())),
+            };
+            let call = number.and_then(|number| Some((*number, self.caller.open_call(*number)?.1)));
+            if let Some((number, call)) = call {
+                let parts = parts::split(&kind, (session, number), &call.body);
+                for path in paths(to, if is_again { RELAYS } else { 1 }, cx) {
+                    path.send(&parts, cx);
+                }
+            }
+        }
+    }
+
+    /// Handles a part that `sender` has sent from this address.
+    pub(crate) fn handle_part(
+        &mut self,
+        part: CallPart,
+        (sender, addr): (Name, SocketAddr),
+        cx: &mut Context<'_>,
+    ) {
+        let next = (NameHash::of(sender.as_str()), addr);
+        let (from, route) = match &part.route {
+            Route::Direct => (sender, Route::Direct),
+            Route::From(from) => (from.clone(), Route::To(from.clone())),
+            Route::To(to) => {
+                if let Some(next) = recipient(to, cx) {
+                    let route = Route::From(sender);
+                    Path { next, route }.send(&[part], cx);
+                }
+                return;
+            }
+        };
+        let Some(body) = self.urgent.incomplete.add(&from, &part) else {
+            return;
+        };
+        let (topic, urgency) = match part.kind {
+            PartKind::Change(topic) => (topic, Urgency::Change),
+            PartKind::Renewal(topic) => (topic, Urgency::Renewal),
+            PartKind::Answer => {
+                let mut open = self.urgent.open.iter();
+                let is_open = open.any(|((to, ..), of)| *to == from && of.contains(&part.number));
+                if is_open && self.session == Some(part.session) {
+                    self.finish(part.number, answered(body), cx);
+                }
+                return;
+            }
+        };
+        let request = Serving {
+            caller: (from, part.session),
+            number: part.number,
+            topic,
+            back: Path { next, route },
+        };
+        self.serve_urgent(request, urgency, body, cx);
+    }
+
+    fn serve_urgent(
+        &mut self,
+        request: Serving,
+        urgency: Urgency,
+        body: Vec<u8>,
+        cx: &mut Context<'_>,
+    ) {
+        let Some(feature) = cx
+            .feature(&request.topic)
+            .filter(|_| !self.callee.is_leaving)
+        else {
+            return;
+        };
+        if urgency == Urgency::Change {
+            let Serving {
+                caller,
+                number,
+                topic,
+                ..
+            } = &request;
+            let known = self.urgent.overtaken(caller, topic, *number);
+            match known.or_else(|| self.callee.earlier_outcome(caller, *number)) {
+                Some(CallOutcome::Answered { body, .. }) => return request.answer(&body, cx),
+                Some(_) => return,
+                None => {}
+            }
+            let changes = &mut self.urgent.changes;
+            if changes.len() >= limits::CALLERS {
+                changes.retain(|_, change| cx.now.since(change.at) < limits::CALL_KEPT);
+            }
+            let key = (caller.clone(), topic.clone());
+            if changes.len() >= limits::MEMBERS && !changes.contains_key(&key) {
+                return cx.stats.dropped.busy += 1;
+            }
+            let (number, at, answer) = (*number, cx.now, None);
+            changes.insert(key, Change { number, at, answer });
+        }
+        self.callee.last += 1;
+        let id = OfferId(self.callee.last);
+        if self.urgent.serving.len() >= limits::CALLERS {
+            self.urgent.serving.pop_first();
+        }
+        self.urgent.serving.insert(id, request);
+        cx.emit(ToFeatures::Requested(feature, id, body));
+    }
+
+    /// Sends a feature's response, if the request arrived in datagrams. Otherwise returns it.
+    pub(super) fn respond_urgently(
+        &mut self,
+        id: OfferId,
+        body: Vec<u8>,
+        cx: &mut Context<'_>,
+    ) -> Option<Vec<u8>> {
+        let Some(request) = self.urgent.serving.remove(&id) else {
+            return Some(body);
+        };
+        request.answer(&body, cx);
+        let change = self
+            .urgent
+            .changes
+            .get_mut(&(request.caller, request.topic));
+        if let Some(change) = change.filter(|change| change.number == request.number) {
+            change.answer = Some(body);
+        }
+        None
+    }
+}
+
+impl Serving {
+    fn answer(&self, body: &[u8], cx: &mut Context<'_>) {
+        let parts = parts::split(&PartKind::Answer, (self.caller.1, self.number), body);
+        self.back.send(&parts, cx);
+    }
+}
+
+fn answered(body: Vec<u8>) -> CallOutcome {
+    CallOutcome::Answered { status: 0, body }
+}
+
+fn has_profile(member: &Member) -> bool {
+    member.statement.record.tags.profile().is_some()
+}
+
+/// Where to send datagrams for another member, if it understands them.
+fn recipient(name: &Name, cx: &Context<'_>) -> Option<(NameHash, SocketAddr)> {
+    let member = cx.members.get(name.as_str());
+    let member = member.filter(|member| has_profile(member) && *name != cx.me.name)?;
+    Some(member.statement.record.recipient())
+}
+
+/// The direct path to a member, and paths through random relays.
+fn paths(to: &Name, relays: usize, cx: &mut Context<'_>) -> Vec<Path> {
+    let (members, me) = (cx.members, cx.me);
+    // A member that was cut off suspects healthy ones, so suspects are relays too.
+    let relays = members.random_present(relays, cx.rng, |member| {
+        let name = &member.statement.record.name;
+        has_profile(member) && name != to && *name != me.name
+    });
+    let relays = relays
+        .into_iter()
+        .map(|relay| (relay, Route::To(to.clone())));
+    let all = [(to.clone(), Route::Direct)].into_iter().chain(relays);
+    all.filter_map(|(name, route)| {
+        Some(Path {
+            next: recipient(&name, cx)?,
+            route,
+        })
+    })
+    .collect()
+}

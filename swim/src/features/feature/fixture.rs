@@ -1,0 +1,59 @@
+//! A member without a node or a network, for the unit tests of a feature.
+
+use std::collections::BTreeMap;
+
+use super::Context;
+use crate::agreement::{Memory, Replica};
+use crate::base::{Config, Lifecycle, Time};
+use crate::members::{Instance, Name, Record, Statement, Status, Table};
+use crate::protocol::versions::Versions;
+use crate::runtime::{Local, Shared, Topic};
+
+pub(crate) struct Fixture {
+    shared: Shared,
+    me: Record,
+    members: Table,
+    replica: Replica,
+}
+
+impl Fixture {
+    pub(crate) fn new(name: Name, instance: Instance) -> Fixture {
+        let memory = Memory::never_votes();
+        let me = Record {
+            name: name.clone(),
+            addr: "10.0.0.1:7946".parse().expect("an address"),
+            instance,
+            incarnation: Default::default(),
+            tags: Default::default(),
+            voter: memory.id(),
+            returns: 0,
+            apps: Default::default(),
+        };
+        let (record, status) = (me.clone().into(), Status::Alive);
+        Fixture {
+            shared: Shared::new(Config::lan().into(), name, &1.into(), Time::ZERO),
+            members: Table::new(Statement { record, status }, 3, Time::ZERO),
+            me,
+            replica: Replica::new(&memory, Time::ZERO),
+        }
+    }
+
+    pub(crate) fn at<T>(&mut self, now: Time, act: impl FnOnce(&mut Context<'_>) -> T) -> T {
+        let local = Local {
+            lifecycle: Lifecycle::Member,
+            health: Default::default(),
+            is_isolated: false,
+            socket: [true; 2],
+        };
+        self.shared.now = now;
+        let node = self
+            .shared
+            .context((&self.me, &self.members), &self.replica, local);
+        act(&mut Context::new(
+            node,
+            &Versions::default(),
+            Topic("test"),
+            &mut BTreeMap::new(),
+        ))
+    }
+}

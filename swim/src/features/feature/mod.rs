@@ -1,0 +1,206 @@
+//! The interface of a feature such as locks or ledgers, whose counterparts on different members
+//! talk to each other through calls.
+//!
+//! To add one, implement [`Feature`] in a folder of its own, list it in
+//! [`Features::new`](crate::features::Features::new), and add its public methods to
+//! `node/features.rs`.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::ops::{Deref, DerefMut};
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::agreement::{Input as ToReplica, Ticket};
+use crate::base::{Binding, CallOutcome, OfferId, Time, Token};
+use crate::history::Leader;
+use crate::members::{Instance, Name};
+use crate::protocol::versions::Versions;
+use crate::runtime::{Change, Deadline, Request, ToFeatures, Topic, Urgency};
+use crate::wire::Question;
+#[cfg(test)]
+pub(crate) mod fixture;
+
+/// A state machine that the node drives. It keeps the results for its local clients until they are
+/// polled.
+pub(crate) trait Feature: Any + Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
+    fn topic(&self) -> Topic;
+
+    /// The first protocol version whose members serve the topic.
+    fn since(&self) -> u8 {
+        1
+    }
+
+    /// A counterpart's request. Returns the response, or `None` to [respond](Context::respond)
+    /// later.
+    fn handle_request(
+        &mut self,
+        from: OfferId,
+        body: &[u8],
+        cx: &mut Context<'_>,
+    ) -> Option<Vec<u8>>;
+
+    /// The outcome of a [request](Context::request), or of [`Context::confirm_view`].
+    fn handle_response(&mut self, ticket: Ticket, outcome: &CallOutcome, cx: &mut Context<'_>);
+
+    fn handle_change(&mut self, change: &Change, cx: &mut Context<'_>);
+
+    fn next_timer(&self) -> Option<Deadline>;
+
+    /// Handles all timers that are due.
+    fn handle_timeout(&mut self, cx: &mut Context<'_>);
+
+    /// How long after [`Change::Stopping`] the member should wait for this feature at most. Zero
+    /// once it has finished.
+    fn drain_time(&self, now: Time) -> Duration;
+
+    /// For a call that is meant for the holder of this lock and token: its consumers, if a local
+    /// client is that holder.
+    fn holder(&self, _lock: &Name, _token: Token, _now: Time) -> Option<Binding> {
+        None
+    }
+}
+
+/// The context of the node's parts, and the means to reach other members.
+pub(crate) struct Context<'a> {
+    node: crate::runtime::context::Context<'a>,
+    versions: &'a Versions,
+    topic: Topic,
+    /// The feature that waits for each response.
+    pending: &'a mut BTreeMap<Ticket, Topic>,
+}
+
+impl<'a> Context<'a> {
+    pub(crate) fn new(
+        node: crate::runtime::context::Context<'a>,
+        versions: &'a Versions,
+        topic: Topic,
+        pending: &'a mut BTreeMap<Ticket, Topic>,
+    ) -> Context<'a> {
+        Context {
+            node,
+            versions,
+            topic,
+            pending,
+        }
+    }
+
+    /// The same context, for a shorter time.
+    pub(crate) fn reborrow(&mut self) -> Context<'_> {
+        Context::new(
+            self.node.reborrow(),
+            self.versions,
+            self.topic,
+            self.pending,
+        )
+    }
+
+    /// Sends a request to a member, or to one instance of it. It may be delivered more than once.
+    pub(crate) fn request(
+        &mut self,
+        (to, instance): (&Name, Option<Instance>),
+        body: Vec<u8>,
+        timeout: Duration,
+    ) -> Ticket {
+        self.send_request((to, instance), (body, None), timeout)
+    }
+
+    /// Sends a request that is repeated in datagrams if the response is late. The counterpart must
+    /// respond immediately.
+    pub(crate) fn request_urgently(
+        &mut self,
+        to: &Name,
+        (body, urgency): (Vec<u8>, Urgency),
+        timeout: Duration,
+    ) -> Ticket {
+        self.send_request((to, None), (body, Some(urgency)), timeout)
+    }
+
+    fn send_request(
+        &mut self,
+        (to, instance): (&Name, Option<Instance>),
+        (body, urgency): (Vec<u8>, Option<Urgency>),
+        timeout: Duration,
+    ) -> Ticket {
+        let (ticket, topic, to) = (self.expect_response(), self.topic, to.clone());
+        self.emit(ToFeatures::Request(Box::new(Request {
+            ticket,
+            topic,
+            to,
+            instance,
+            body,
+            timeout,
+            urgency,
+        })));
+        ticket
+    }
+
+    pub(crate) fn respond(&mut self, to: OfferId, body: Vec<u8>) {
+        self.emit(ToFeatures::Respond(to, body));
+    }
+
+    /// Asks the coordinator for the latest view. The outcome is [`CallOutcome::Told`] once this
+    /// node has that view.
+    pub(crate) fn confirm_view(&mut self) -> Ticket {
+        let ticket = self.expect_response();
+        self.emit(ToReplica::Ask(ticket, Question::Current));
+        ticket
+    }
+
+    /// The coordinator of the current view, which need not hold its lease.
+    pub(crate) fn coordinator(&self) -> Option<&'a Leader> {
+        self.agreed.roster()?.head.leader.as_ref()
+    }
+
+    /// Identifies the cluster's history, across recoveries.
+    pub(crate) fn family(&self) -> Option<u64> {
+        Some(self.agreed.lineage()?.family)
+    }
+
+    /// A voter that is known to support only older protocol versions than this one.
+    pub(crate) fn voter_before(&self, version: u8) -> Option<&'a Name> {
+        let voters = self.versions.voters(self.node.agreed, &self.around());
+        voters
+            .filter(|(_, known)| known.is_some_and(|known| known < version))
+            .map(|(name, _)| name)
+            .min()
+    }
+
+    /// Whether some voter has not been asked for its version yet.
+    pub(crate) fn has_new_voters(&self) -> bool {
+        self.versions.has_new_voters(self.agreed, &self.around())
+    }
+
+    fn expect_response(&mut self) -> Ticket {
+        let ticket = self.node.next_ticket();
+        self.pending.insert(ticket, self.topic);
+        ticket
+    }
+}
+
+impl<'a> Deref for Context<'a> {
+    type Target = crate::runtime::context::Context<'a>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.node
+    }
+}
+
+impl DerefMut for Context<'_> {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.node
+    }
+}
+
+pub(crate) fn encode(message: &impl Serialize) -> Vec<u8> {
+    postcard::to_allocvec(message).expect("messages serialize into memory")
+}
+
+/// Returns `None` unless `bytes` is exactly one message that this release knows.
+pub(crate) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Option<T> {
+    let (message, rest) = postcard::take_from_bytes(bytes).ok()?;
+    rest.is_empty().then_some(message)
+}

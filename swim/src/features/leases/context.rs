@@ -1,0 +1,150 @@
+//! The context of a feature, with what leases need to know about the coordinator.
+
+use std::ops::{Deref, DerefMut};
+use std::time::Duration;
+
+use super::{DRIFT_DIVISOR, Requester};
+use crate::agreement::{Input as ToReplica, LockLimits};
+use crate::base::{CallOutcome, LockTiming, NotDone, Time};
+use crate::features::feature::Context;
+use crate::history::Epoch;
+use crate::members::{Instance, Name, Profile};
+use crate::runtime::Recheck;
+
+pub(crate) struct LeaseContext<'a> {
+    feature: Context<'a>,
+    /// The coordinator that this member knows of, with its instance and epoch.
+    pub(crate) leader: Option<(Name, Instance, Epoch)>,
+    /// Identifies the history that this member belongs to.
+    pub(crate) family: Option<u64>,
+    /// Set while this member is the coordinator and may make decisions.
+    pub(crate) leading: Option<Leading>,
+}
+
+/// This member's state as the coordinator.
+#[derive(Clone, Debug)]
+pub(crate) struct Leading {
+    pub(crate) epoch: Epoch,
+    /// The epoch that this one replaced.
+    pub(crate) previous: Epoch,
+    pub(crate) limits: LockLimits,
+}
+
+/// Why the coordinator must not grant a new lease.
+#[derive(Clone, Debug)]
+pub(crate) enum Barrier {
+    /// The protocol version of some voter is still unknown.
+    Unchecked,
+    /// This voter lacks the feature.
+    TooOld(Name),
+}
+
+impl LeaseContext<'_> {
+    pub(crate) fn new<'a>(cx: &'a mut Context<'_>) -> LeaseContext<'a> {
+        let leader = cx.coordinator();
+        let agreed = cx.agreed;
+        let limits = agreed
+            .coordinator()
+            .lock_limits(agreed, agreed.voter(), &cx.around());
+        let leading = limits.map(|limits| Leading {
+            epoch: cx.agreed.epoch(),
+            previous: cx.agreed.previous_epoch(),
+            limits,
+        });
+        LeaseContext {
+            leader: leader
+                .map(|leader| (leader.coordinator.clone(), leader.instance, leader.epoch)),
+            family: cx.family(),
+            leading,
+            feature: cx.reborrow(),
+        }
+    }
+
+    /// Identifies this member in a request. `session` keeps the instance of its first request.
+    pub(crate) fn requester(&self, session: &mut Option<Instance>) -> Requester {
+        Requester {
+            name: self.me.name.clone(),
+            session: *session.get_or_insert(self.me.instance),
+            family: self.family.unwrap_or_default(),
+        }
+    }
+
+    pub(crate) fn timing(&self) -> LockTiming {
+        LockTiming::of(self.config)
+    }
+
+    /// Records that a member has asked this coordinator for a lease, or renewed one.
+    pub(crate) fn note_request(&mut self) {
+        self.emit(ToReplica::LeaseRequested);
+    }
+
+    /// The length of a lease that this coordinator grants now.
+    pub(crate) fn lease(&self) -> Duration {
+        let leading = self.leading.as_ref();
+        leading.map_or(Duration::ZERO, |of| of.limits.until.since(self.now))
+    }
+
+    /// When a lease expires that is renewed now, and of which its holder has `left_ms`. An earlier
+    /// coordinator may have granted a longer lease, and the holder's clock may be slower.
+    pub(crate) fn claim_expiry(&self, left_ms: u32) -> Time {
+        let left = Duration::from_millis(left_ms.into());
+        self.now + self.lease().max(left + left / DRIFT_DIVISOR)
+    }
+
+    /// The end of a resumed lease, which cannot be longer than any that a coordinator grants.
+    pub(crate) fn resumed_until(&self, until: Time) -> Time {
+        until.min(self.now + self.timing().longest())
+    }
+
+    /// Checks that all voters support this protocol version. One that does not could become the
+    /// coordinator, and all holders would then lose their leases.
+    pub(crate) fn barrier(&mut self, version: u8) -> Option<Barrier> {
+        let barrier = match self.has_new_voters() {
+            true => Barrier::Unchecked,
+            false => Barrier::TooOld(self.voter_before(version)?.clone()),
+        };
+        self.emit(Recheck::Doubtful);
+        Some(barrier)
+    }
+
+    /// This member, if it is set to use an earlier protocol version than this one.
+    pub(crate) fn too_old_for(&self, version: u8) -> Option<Name> {
+        (crate::protocol::versions::own(self.config) < version).then(|| self.me.name.clone())
+    }
+
+    /// This member or the coordinator, if its release is before 0.4. It then knows nothing of
+    /// failures and planned moves.
+    pub(crate) fn member_before_failures(&self) -> Option<Name> {
+        let is_old = |name: &&Name| {
+            self.record(name)
+                .is_none_or(|of| of.tags.profile().is_none())
+        };
+        let leader = self.leader.as_ref().map(|(name, ..)| name);
+        self.too_old_for(Profile::SINCE)
+            .or_else(|| leader.filter(is_old).cloned())
+    }
+
+    /// The coordinator, if a request failed because its release lacks the feature.
+    pub(crate) fn old_coordinator(&self, outcome: &CallOutcome) -> Option<Name> {
+        let is_old = matches!(
+            outcome,
+            CallOutcome::NotDone(NotDone::NoConsumer | NotDone::Earlier)
+        );
+        let leader = self.leader.as_ref().filter(|_| is_old);
+        leader.map(|(name, ..)| name.clone())
+    }
+}
+
+impl<'a> Deref for LeaseContext<'a> {
+    type Target = Context<'a>;
+
+    fn deref(&self) -> &Context<'a> {
+        &self.feature
+    }
+}
+
+impl DerefMut for LeaseContext<'_> {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.feature
+    }
+}

@@ -1,0 +1,89 @@
+//! What ledgers read from the context of a feature: the members of the view, and their order as
+//! holders.
+
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::{Holder, LedgerId};
+use crate::features::feature::Context;
+use crate::history::Standing;
+use crate::members::{Instance, Name};
+
+impl Context<'_> {
+    /// This member's current instance.
+    pub(super) fn myself(&self) -> Holder {
+        Holder {
+            name: self.me.name.clone(),
+            instance: self.me.instance,
+        }
+    }
+
+    /// The instance of `name` that is in the view.
+    pub(super) fn instance_of(&self, name: &Name) -> Option<Instance> {
+        let standing = self.agreed.roster()?.standing(name.as_str());
+        standing.map(|standing| standing.instance)
+    }
+
+    pub(super) fn is_in_view(&self, holder: &Holder) -> bool {
+        self.instance_of(&holder.name) == Some(holder.instance)
+    }
+
+    /// Whether a verdict has removed the instance that wrote a ledger.
+    pub(super) fn is_over(&self, id: &LedgerId) -> bool {
+        let roster = self.agreed.roster();
+        roster.is_some_and(|roster| roster.is_condemned(id.member.as_str(), id.instance))
+    }
+
+    /// Whether a verdict has removed this instance.
+    pub(super) fn has_ended(&self, holder: &Holder) -> bool {
+        let (name, roster) = (holder.name.as_str(), self.agreed.roster());
+        roster.is_some_and(|roster| roster.is_condemned(name, holder.instance))
+    }
+
+    /// The highest instance number of `name` that is known to have ended.
+    pub(super) fn last_gone(&self, name: &Name) -> Option<Instance> {
+        let roster = self.agreed.roster()?;
+        let before = |standing: &Standing| Instance(standing.instance.0.saturating_sub(1));
+        let removed = roster
+            .removal(name.as_str())
+            .map(|removal| removal.instance);
+        roster.standing(name.as_str()).map(before).or(removed)
+    }
+
+    /// The number of other members in the view.
+    pub(super) fn others_count(&self) -> usize {
+        let standings = self
+            .agreed
+            .roster()
+            .map_or(0, |roster| roster.standings().len());
+        standings - usize::from(self.instance_of(&self.me.name).is_some())
+    }
+
+    /// All other members, nearest to `of` first. This includes a newer instance of `of` itself.
+    /// Every member computes the same order, so a search starts where the copies are.
+    pub(super) fn others(&self, of: &Name) -> Vec<Holder> {
+        let standings = self
+            .agreed
+            .roster()
+            .map_or(&[][..], |roster| roster.standings());
+        let others = standings
+            .iter()
+            .filter(|standing| standing.name != self.me.name);
+        let mut ranked: Vec<(u64, Holder)> = others
+            .map(|standing| {
+                let holder = Holder {
+                    name: standing.name.clone(),
+                    instance: standing.instance,
+                };
+                (distance(of, &holder.name), holder)
+            })
+            .collect();
+        ranked.sort();
+        ranked.into_iter().map(|(_, holder)| holder).collect()
+    }
+}
+
+/// A pseudo-random distance between two members, which is the same on every member.
+pub(super) fn distance(of: &Name, to: &Name) -> u64 {
+    let seed = xxh3_64_with_seed(of.as_str().as_bytes(), 0);
+    xxh3_64_with_seed(to.as_str().as_bytes(), seed)
+}

@@ -1,0 +1,523 @@
+//! The coordinator's handling of lock requests.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::message::{Held, Refusal, Request, Requester, Response, Stand, Value, Want};
+use super::table::{Holder, Inherited, Sender, Table, Waiter};
+use super::{Locks, LostCause, Purpose, RESPONSE_TIMEOUT, RETRY, SINCE, Timer, Token};
+use crate::base::limits;
+use crate::features::calls::CallOutcome;
+use crate::features::leases::{Barrier, LeaseContext, millis};
+use crate::members::Name;
+
+/// The first protocol version whose coordinators check the secret of a resumed lock.
+const RESUME_SINCE: u8 = 5;
+
+/// A waiter that is offered a lock acquires it by renewing it. If it does not within this time, the
+/// lock goes to the next waiter.
+const OFFER_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// A holder that has been silent for this long has stopped renewing its lock.
+const MISSED: Duration = Duration::from_secs(1);
+
+impl Locks {
+    /// Returns the lock table, if this member may currently answer as the coordinator.
+    pub(super) fn active_table(&mut self, cx: &LeaseContext<'_>) -> Result<&mut Table, Refusal> {
+        let leading = cx.leading.as_ref().ok_or(Refusal::NotLeading)?;
+        let is_current = |table: &mut Table| table.tenure.continues(leading);
+        let mut table = match self.table.take_if(is_current) {
+            Some(table) => table,
+            None => {
+                let table = Table::new(leading);
+                self.timers.set(Timer::Known, table.settled_from);
+                table
+            }
+        };
+        let is_over = table.tenure.is_handed_over;
+        let of_last = |last: &mut Inherited| {
+            let is_ours = |held: &Held| Some(held.by.family) == cx.family;
+            last.epoch == leading.previous && last.held.iter().all(is_ours)
+        };
+        if let Some(last) = self.inherited.take_if(of_last) {
+            let ends = table.tenure.known_from;
+            for name in table.inherit(last.held, cx.now) {
+                self.timers.set(Timer::Ends(name), ends);
+            }
+        }
+        let table = self.table.insert(table);
+        if is_over {
+            return Err(Refusal::NotLeading);
+        }
+        Ok(table)
+    }
+
+    /// Drops the lock table if another member has become the coordinator.
+    pub(super) fn drop_stale_table(&mut self, cx: &mut LeaseContext<'_>) {
+        if let Some(table) = self.table.take_if(|table| table.tenure.is_over(cx)) {
+            self.timers.cancel(&Timer::Known);
+            self.dismiss_watchers(table.watchers, cx);
+        }
+    }
+
+    /// Sends the held locks to the next coordinator, and answers no more lock requests. If they do
+    /// not fit into one call, nothing is sent, and the successor waits for the leases instead.
+    pub(crate) fn resign(&mut self, successor: &Name, cx: &mut LeaseContext<'_>) {
+        let Some(table) = &mut self.table else {
+            return;
+        };
+        let epoch = table.tenure.epoch;
+        let Some(held) = table.hand_over(cx.now) else {
+            return;
+        };
+        let hand_over = Request::HandOver { epoch, held };
+        if super::message::encode(&hand_over).len() <= limits::CALL_BYTES {
+            self.call(
+                Purpose::Notification,
+                successor,
+                &hand_over,
+                RESPONSE_TIMEOUT,
+                cx,
+            );
+        }
+    }
+
+    pub(super) fn on_request(&mut self, request: Request, cx: &mut LeaseContext<'_>) -> Response {
+        if let Err(refusal) = self.active_table(cx) {
+            return Response::Refused(refusal);
+        }
+        let requester = request.requester();
+        if requester.is_some_and(|requester| Some(requester.family) != cx.family) {
+            return Response::Refused(Refusal::NotLeading);
+        }
+        if requester.is_some() {
+            cx.note_request();
+        }
+        let lease_ms = millis(cx.lease());
+        let is_drained = matches!(request, Request::WantDrained { .. });
+        match request {
+            Request::Want { from, wants } | Request::WantDrained { from, wants } => {
+                if let Some(refusal) = self.refuses_new(&wants, cx) {
+                    return Response::Refused(refusal);
+                }
+                let stands = wants.into_iter().map(|want| {
+                    let name = want.name.clone();
+                    let stand = self.on_want((&from, is_drained), want, cx);
+                    self.table().move_if_drained(&name, cx.now);
+                    stand
+                });
+                Response::Stand {
+                    lease_ms,
+                    stands: stands.collect(),
+                }
+            }
+            Request::Resume { from, wants } => {
+                let is_allowed = cx.voter_before(RESUME_SINCE).is_none();
+                let stand = |want: Want| match want.token.filter(|_| is_allowed) {
+                    Some(token) => self.on_claim((&from, false), token, want, cx),
+                    None => Stand::Lost(LostCause::Leaving),
+                };
+                Response::Stand {
+                    lease_ms,
+                    stands: wants.into_iter().map(stand).collect(),
+                }
+            }
+            Request::Renew { from, tokens } => Response::Renewed {
+                lease_ms,
+                lost: self.on_renew(&from, tokens, cx),
+            },
+            Request::Free {
+                from,
+                name,
+                request,
+            } => {
+                self.on_free(&from, &name, request, cx);
+                Response::Done
+            }
+            Request::Publish { name, token, value } => self.on_publish(&name, token, value, cx),
+            Request::Take { name, token } => self.on_take(&name, token),
+            Request::Waiters { name } => self.table().waiters(&name, cx),
+            Request::List { name, after } => self.on_list(name.as_ref(), after.as_ref(), cx),
+            Request::Explain { name } => {
+                let listed = self.on_list(Some(&name), None, cx);
+                let table = self.table();
+                let past = table.past.get(&name).into_iter().flatten();
+                table.explain(&listed, past.map(|past| (&name, past.token)))
+            }
+            Request::Fail {
+                name,
+                token,
+                failure,
+            } => self.table().fail(&name, token, failure),
+            Request::Move {
+                name,
+                token,
+                to,
+                timeout_ms,
+            } => {
+                let (table, timeout) = (self.table(), Duration::from_millis(timeout_ms.into()));
+                table.move_lock((&name, token), to.as_ref(), timeout, cx.now)
+            }
+            Request::Offer { .. }
+            | Request::Moving { .. }
+            | Request::WatchExplained { .. }
+            | Request::Published { .. }
+            | Request::HandOver { .. }
+            | Request::Watch { .. } => {
+                unreachable!("`handle_request` answers these itself")
+            }
+        }
+    }
+
+    /// Refuses new locks while a voter runs a release without locks.
+    fn refuses_new(&mut self, wants: &[Want], cx: &mut LeaseContext<'_>) -> Option<Refusal> {
+        if wants.iter().all(|want| want.token.is_some()) {
+            return None;
+        }
+        Some(match cx.barrier(SINCE)? {
+            Barrier::Unchecked => Refusal::NotLeading,
+            Barrier::TooOld(voter) => Refusal::TooOld(voter),
+        })
+    }
+
+    fn table(&mut self) -> &mut Table {
+        self.table
+            .as_mut()
+            .expect("an active coordinator has a table")
+    }
+
+    fn on_want(&mut self, sender: Sender<'_>, want: Want, cx: &mut LeaseContext<'_>) -> Stand {
+        let (from, name) = (sender.0, want.name.clone());
+        if let Some(token) = want.token {
+            return self.on_claim(sender, token, want, cx);
+        }
+        let table = self.table();
+        if !table.locks.contains_key(&name) && table.locks.len() >= limits::LOCKS {
+            return Stand::TooManyLocks;
+        }
+        let lock = table.locks.entry(name.clone()).or_default();
+        let holder = lock.holder.as_ref();
+        if let Some(holder) = holder.filter(|holder| holder.by.is(from, want.request)) {
+            // The request is repeated because the response was lost.
+            let token = holder.token;
+            return match self.on_renew(from, vec![token], cx).pop() {
+                None => Stand::Held(token),
+                Some((_, cause)) => Stand::Lost(cause),
+            };
+        }
+        lock.waiting
+            .retain(|_, waits| !waits.is(from, want.request));
+        lock.forget_silent(cx.now);
+        if want.place.is_none() && lock.waiting.len() >= limits::LOCK_WAITERS {
+            return Stand::TooManyWait;
+        }
+        let place = want.place.unwrap_or_else(|| table.next_place());
+        let lock = table.locks.entry(name.clone()).or_default();
+        lock.waiting
+            .insert(place, Waiter::new(sender, want, cx.now));
+        if let Some(token) = self.grant_next(&name, Some(place), cx) {
+            return Stand::Held(token);
+        }
+        let lock = self.table().locks.get(&name);
+        let holder = lock.and_then(|lock| lock.holder.as_ref());
+        let ahead = lock.map_or(0, |lock| lock.waiting.range(..place).count());
+        Stand::Waits {
+            place,
+            ahead: u16::try_from(ahead).unwrap_or(u16::MAX),
+            holder: holder.map(|holder| holder.by.requester.name.clone()),
+        }
+    }
+
+    /// Handles a program's claim that it holds a lock. The claim is accepted if it matches the
+    /// table, or if this coordinator is new and an earlier one may have granted the lock.
+    fn on_claim(
+        &mut self,
+        sender: Sender<'_>,
+        token: Token,
+        want: Want,
+        cx: &mut LeaseContext<'_>,
+    ) -> Stand {
+        let from = sender.0;
+        let ends = cx.claim_expiry(want.left_ms);
+        let table = self.table();
+        let name = want.name.clone();
+        let lock = table.locks.get(&name);
+        let holder = lock.and_then(|lock| lock.holder.as_ref());
+        let is_same = holder.is_some_and(|holder| holder.token == token);
+        // The token is public, and a claim of the member's previous process may arrive late.
+        let is_holder = |holder: &Holder| {
+            let requester = &holder.by.requester;
+            holder.by.request == want.request
+                && requester.name == from.name
+                && requester.session <= from.session
+        };
+        if is_same && !holder.is_some_and(is_holder) {
+            return Stand::Lost(LostCause::Unknown);
+        }
+        // Of two claims, the one with the higher token wins. The other was delayed in transit.
+        let is_later = holder.is_none_or(|holder| holder.token < token);
+        if holder.is_some_and(|holder| is_same && holder.is_taken) {
+            return Stand::Lost(LostCause::Taken);
+        }
+        if !(is_same || is_later && table.tenure.accepts_claims(cx.now)) {
+            return Stand::Lost(LostCause::Unknown);
+        }
+        let before = holder.filter(|_| is_same).map(|holder| holder.expires);
+        let ends = before.map_or(ends, |before| before.max(ends));
+        let known = holder.filter(|_| is_same).map(|holder| holder.held(cx.now));
+        let held = Duration::from_millis(want.held_ms).max(known.unwrap_or_default());
+        let lock = table.locks.entry(name.clone()).or_default();
+        lock.is_known = true;
+        let earlier = lock.holder.take().filter(|_| is_same);
+        let is_new = earlier.as_ref().is_none_or(|earlier| earlier.is_offered);
+        let (release_by, ending) = earlier.map_or((None, None), |of| (of.release_by, of.ending));
+        lock.holder = Some(Holder {
+            before: held,
+            release_by,
+            ending,
+            ..Holder::new(Waiter::new(sender, want, cx.now), token, ends, cx.now)
+        });
+        if is_new {
+            table.note(&name, token, &from.name, true);
+        }
+        self.timers.set(Timer::Ends(name), ends);
+        self.notify_watchers(cx);
+        Stand::Held(token)
+    }
+
+    /// Grants a free lock to the next waiter. If that waiter is the requester, whose queue
+    /// position is `asks`, it acquires the lock immediately and its token is returned. Any other
+    /// waiter is sent an offer.
+    fn grant_next(
+        &mut self,
+        name: &Name,
+        asks: Option<u64>,
+        cx: &mut LeaseContext<'_>,
+    ) -> Option<Token> {
+        let lease = cx.lease();
+        let table = self.table();
+        let lock = table.locks.get_mut(name)?;
+        if lock.holder.is_some() {
+            return None;
+        }
+        lock.forget_silent(cx.now);
+        if lock.waiting.is_empty() {
+            // Keep the entry until all earlier leases have expired: it records that this lock is
+            // known to be free.
+            if cx.now >= table.tenure.known_from {
+                table.locks.remove(name);
+            }
+            return None;
+        }
+        let free_from = table.free_from(&table.locks[name]);
+        if cx.now < free_from {
+            self.timers.set(Timer::Ends(name.clone()), free_from);
+            return None;
+        }
+        let place = table.next_waiter(name, cx.now)?;
+        let Some(token) = table.tenure.token() else {
+            // This epoch's tokens are exhausted, so the voters must commit a new epoch.
+            cx.emit(crate::agreement::Input::NewEpoch);
+            self.timers.set(Timer::Ends(name.clone()), cx.now + RETRY);
+            return None;
+        };
+        let lock = table.locks.get_mut(name)?;
+        let by = lock.waiting.remove(&place)?;
+        let is_asking = asks == Some(place);
+        let expires = cx.now + if is_asking { lease } else { OFFER_TIMEOUT };
+        let (to, request) = (by.requester.name.clone(), by.request);
+        (lock.is_known, lock.successor) = (true, None);
+        lock.holder = Some(Holder {
+            is_offered: !is_asking,
+            ..Holder::new(by, token, expires, cx.now)
+        });
+        self.timers.set(Timer::Ends(name.clone()), expires);
+        if is_asking {
+            self.table().note(name, token, &to, true);
+            self.notify_watchers(cx);
+            return Some(token);
+        }
+        let offer = Request::Offer {
+            name: name.clone(),
+            request,
+            token,
+        };
+        let name = name.clone();
+        self.call(
+            Purpose::Offer { name, token },
+            &to,
+            &offer,
+            RESPONSE_TIMEOUT,
+            cx,
+        );
+        None
+    }
+
+    /// Handles the response to an offer. Unless the waiter accepted, the lock goes to the next one.
+    pub(super) fn on_offered(
+        &mut self,
+        name: &Name,
+        token: Token,
+        response: Result<Response, &CallOutcome>,
+        cx: &mut LeaseContext<'_>,
+    ) {
+        if matches!(response, Ok(Response::Done)) || self.active_table(cx).is_err() {
+            return;
+        }
+        let lock = self.table().locks.get_mut(name);
+        let is_it = |holder: &mut Holder| holder.token == token && holder.is_offered;
+        if lock.is_some_and(|lock| lock.holder.take_if(is_it).is_some()) {
+            self.grant_next(name, None, cx);
+        }
+    }
+
+    /// Renews the locks with these tokens, and returns those that are lost.
+    fn on_renew(
+        &mut self,
+        from: &Requester,
+        tokens: Vec<Token>,
+        cx: &mut LeaseContext<'_>,
+    ) -> Vec<(Token, LostCause)> {
+        let expires = cx.now + cx.lease();
+        let lost = tokens.into_iter().map(|token| (token, LostCause::Unknown));
+        let mut lost: BTreeMap<Token, LostCause> = lost.collect();
+        let mut begun = Vec::new();
+        let locks = self.table().locks.iter_mut();
+        let held = locks.filter_map(|(name, lock)| Some((name, lock.holder.as_mut()?)));
+        let (mut renewed, mut moving) = (Vec::new(), Vec::new());
+        for (name, holder) in held.filter(|(_, holder)| holder.by.requester == *from) {
+            holder.is_taken |= holder.release_by.is_some_and(|at| at <= cx.now);
+            if holder.is_taken {
+                lost.entry(holder.token)
+                    .and_modify(|cause| *cause = LostCause::Taken);
+            } else if lost.remove(&holder.token).is_some() {
+                // The lease duration can shrink, but a lease that was already granted must not.
+                holder.expires = holder.expires.max(expires);
+                holder.by.heard = cx.now;
+                renewed.push((name.clone(), holder.expires));
+                moving.extend(holder.release_by.map(|_| (name.clone(), holder.token)));
+                if std::mem::replace(&mut holder.is_offered, false) {
+                    holder.since = cx.now;
+                    begun.push((name.clone(), holder.token));
+                }
+            }
+        }
+        for (name, expires) in renewed {
+            self.timers.set(Timer::Ends(name), expires);
+        }
+        // Repeated with each renewal, because the member may have restarted.
+        for (name, token) in moving {
+            let (to, moving) = (&from.name, Request::Moving { name, token });
+            self.call(Purpose::Notification, to, &moving, RESPONSE_TIMEOUT, cx);
+        }
+        for (name, token) in begun {
+            self.table().note(&name, token, &from.name, true);
+        }
+        self.notify_watchers(cx);
+        lost.into_iter().collect()
+    }
+
+    fn on_free(&mut self, from: &Requester, name: &Name, request: u64, cx: &mut LeaseContext<'_>) {
+        let table = self.table();
+        let Some(lock) = table.locks.get_mut(name) else {
+            return;
+        };
+        lock.waiting.retain(|_, waits| !waits.is(from, request));
+        let holder = lock.holder.as_ref();
+        if let Some(holder) = holder.filter(|holder| holder.by.is(from, request)) {
+            // A program that stops reading its renewals is terminated before its lease expires.
+            // Record that as a lost lock.
+            let cause = match cx.now.since(holder.by.heard) < MISSED {
+                true => LostCause::Freed,
+                false => LostCause::NotRenewed,
+            };
+            table.end(name, cause, cx.now);
+            self.timers.cancel(&Timer::Ends(name.clone()));
+        }
+        self.grant_next(name, None, cx);
+        self.notify_watchers(cx);
+    }
+
+    /// A holder's lease has expired, or a lock with an unknown holder can now be granted.
+    pub(super) fn on_lease_end(&mut self, name: &Name, cx: &mut LeaseContext<'_>) {
+        let Ok(table) = self.active_table(cx) else {
+            if self.table.is_some() {
+                self.timers.set(Timer::Ends(name.clone()), cx.now + RETRY);
+            }
+            return;
+        };
+        let lock = table.locks.get(name);
+        let expires = lock.and_then(|lock| Some(lock.holder.as_ref()?.expires));
+        if expires.is_some_and(|at| at > cx.now) {
+            return;
+        }
+        table.end(name, LostCause::NotRenewed, cx.now);
+        self.grant_next(name, None, cx);
+        self.notify_watchers(cx);
+    }
+
+    /// Runs when the waiters have had time to report to a new coordinator, and again when all
+    /// leases from earlier coordinators have expired.
+    pub(super) fn on_all_known(&mut self, cx: &mut LeaseContext<'_>) {
+        let Ok(table) = self.active_table(cx) else {
+            if self.table.is_some() {
+                self.timers.set(Timer::Known, cx.now + RETRY);
+            }
+            return;
+        };
+        let known_from = table.tenure.known_from;
+        let names: Vec<Name> = table.locks.keys().cloned().collect();
+        if cx.now < known_from {
+            self.timers.set(Timer::Known, known_from);
+        } else if !std::mem::replace(&mut table.is_complete, true) {
+            // Send the watchers the full list, so that they notice which locks are no longer held.
+            table.last_change += 1;
+            table.changes.clear();
+        }
+        for name in names {
+            self.grant_next(&name, None, cx);
+        }
+        self.notify_watchers(cx);
+    }
+
+    fn on_publish(
+        &mut self,
+        name: &Name,
+        token: Token,
+        value: Value,
+        cx: &mut LeaseContext<'_>,
+    ) -> Response {
+        let lock = self.table().locks.get_mut(name);
+        let holder = lock.and_then(|lock| lock.holder.as_mut());
+        let is_held = |holder: &&mut Holder| {
+            holder.token == token
+                && !holder.is_offered
+                && !holder.is_taken
+                && holder.expires > cx.now
+        };
+        let Some(holder) = holder.filter(is_held) else {
+            return Response::Refused(Refusal::Stale);
+        };
+        holder.by.value = value.clone();
+        let to = holder.by.requester.name.clone();
+        let name = name.clone();
+        let published = Request::Published { name, token, value };
+        self.call(Purpose::Notification, &to, &published, RESPONSE_TIMEOUT, cx);
+        Response::Done
+    }
+
+    fn on_take(&mut self, name: &Name, token: Option<Token>) -> Response {
+        let lock = self.table().locks.get_mut(name);
+        match lock.and_then(|lock| lock.holder.as_mut()) {
+            None => Response::Refused(Refusal::Free),
+            Some(holder) if token.is_some_and(|token| token != holder.token) => {
+                Response::Refused(Refusal::Stale)
+            }
+            // The holder finds out at its next renewal.
+            Some(holder) => {
+                holder.is_taken = true;
+                Response::Done
+            }
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! The failures and moves that ended earlier holders. Members of releases before 0.4 cannot decode
+//! them, so they are added to a response only on request.
+
+use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+
+use super::Token;
+use super::message::{ENDINGS, Response, decode, encode};
+use super::table::Table;
+use crate::features::leases::Failure;
+use crate::members::Name;
+
+/// How many endings a member remembers.
+const KEPT: usize = 8 * ENDINGS;
+
+/// Why a holder gave up its lock; see [`Node::lock_ending`](crate::Node::lock_ending).
+///
+/// ```
+/// assert_eq!(muster_swim::LockEnding::Moved.as_str(), "moved");
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum LockEnding {
+    /// It reported that its work had failed.
+    Failed(Failure),
+    /// An operator moved the lock, or drained its member.
+    Moved,
+}
+
+impl LockEnding {
+    /// The value used in listings and JSON.
+    pub fn as_str(&self) -> &'static str {
+        match self {
+            LockEnding::Failed(failure) => failure.kind.as_str(),
+            LockEnding::Moved => "moved",
+        }
+    }
+}
+
+/// The endings that a member has received lately.
+#[derive(Debug, Default)]
+pub(super) struct Endings(VecDeque<(Token, LockEnding)>);
+
+impl Endings {
+    pub(super) fn get(&self, token: Token) -> Option<&LockEnding> {
+        let found = self.0.iter().rfind(|(of, _)| *of == token);
+        found.map(|(_, ending)| ending)
+    }
+
+    /// Keeps the endings of a response, and returns the rest of it.
+    pub(super) fn take_from(&mut self, response: Response) -> Option<Response> {
+        let Response::Explained { endings, response } = response else {
+            return Some(response);
+        };
+        self.0.extend(endings);
+        self.0.drain(..self.0.len().saturating_sub(KEPT));
+        decode(&response).filter(|inner| !matches!(inner, Response::Explained { .. }))
+    }
+}
+
+impl Table {
+    /// Adds the endings of these holders to a response, as many as the limit allows.
+    pub(super) fn explain<'a>(
+        &self,
+        response: &Response,
+        holders: impl Iterator<Item = (&'a Name, Token)>,
+    ) -> Response {
+        let ending = |(name, token): (&Name, Token)| {
+            let past = self.past.get(name)?.iter().find(|of| of.token == token)?;
+            Some((token, past.ending.clone()?))
+        };
+        Response::Explained {
+            endings: holders.filter_map(ending).take(ENDINGS).collect(),
+            response: encode(response),
+        }
+    }
+}

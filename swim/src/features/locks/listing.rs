@@ -1,0 +1,117 @@
+//! The coordinator's responses to requests that list locks.
+
+use std::collections::VecDeque;
+use std::ops::Bound;
+use std::time::Duration;
+
+use super::message::{Listed, Response, Value};
+use super::table::{Holder, Lock, Past, Table};
+use super::{LockHolder, LockWaiter, Locks, PastHolder};
+use crate::base::{Time, limits};
+use crate::features::leases::LeaseContext;
+use crate::members::Name;
+
+/// Maximum number of locks in one response.
+const PAGE_SIZE: usize = 64;
+
+/// A lock whose last holder ended less than this long ago is just changing hands.
+const CHANGING_HANDS: Duration = Duration::from_secs(1);
+
+impl Locks {
+    /// The locks that have waiters and no holder, with the number of those waiters.
+    pub(crate) fn vacant(&self, now: Time) -> Vec<(Name, usize)> {
+        let Some(table) = &self.table else {
+            return Vec::new();
+        };
+        let vacant = table.locks.iter().filter_map(|(name, lock)| {
+            let is_held = lock.holder.as_ref().is_some_and(|of| !of.is_offered);
+            let last = table.past.get(name).and_then(VecDeque::front);
+            if is_held || last.is_some_and(|last| now.since(last.until) < CHANGING_HANDS) {
+                return None;
+            }
+            let offered = lock.holder.iter().map(|holder| &holder.by);
+            let waiters = lock.waiting.values().chain(offered);
+            let count = waiters
+                .filter(|of| !of.is_drained && !of.is_silent(now))
+                .count();
+            (count > 0).then(|| (name.clone(), count))
+        });
+        vacant.collect()
+    }
+
+    /// Returns the lock `name` with its history, or else one page of the locks that sort after
+    /// `after`.
+    pub(super) fn on_list(
+        &mut self,
+        name: Option<&Name>,
+        after: Option<&Name>,
+        cx: &LeaseContext<'_>,
+    ) -> Response {
+        let Ok(table) = self.active_table(cx) else {
+            unreachable!("`on_request` checked that this member is the coordinator")
+        };
+        let locks = table.locks.values_mut();
+        locks.for_each(|lock| lock.forget_silent(cx.now));
+        if let Some(name) = name {
+            let locks = vec![table.describe(name, table.locks.get(name), cx)];
+            return Response::Listed { locks, more: false };
+        }
+        let from = after.map_or(Bound::Unbounded, |after| Bound::Excluded(after.clone()));
+        let mut rest = table.locks.range((from, Bound::Unbounded));
+        let is_used = |lock: &Lock| lock.holder.is_some() || !lock.waiting.is_empty();
+        let used = rest.by_ref().filter(|(_, lock)| is_used(lock));
+        let locks = used.take(PAGE_SIZE).map(|(name, lock)| Listed {
+            past: Vec::new(),
+            ..table.describe(name, Some(lock), cx)
+        });
+        let locks: Vec<Listed> = locks.collect();
+        let more = rest.next().is_some();
+        Response::Listed { locks, more }
+    }
+}
+
+impl Table {
+    /// The first waiters of a lock, in the order of its queue.
+    pub(super) fn waiters(&mut self, name: &Name, cx: &LeaseContext<'_>) -> Response {
+        let mut waiters = Vec::new();
+        if let Some(lock) = self.locks.get_mut(name) {
+            lock.forget_silent(cx.now);
+            let first = lock.waiting.values().take(limits::LISTED_WAITERS);
+            waiters.extend(first.map(|waiter| LockWaiter {
+                member: waiter.requester.name.clone(),
+                app: waiter.app.clone(),
+            }));
+        }
+        Response::Waiters { waiters }
+    }
+
+    fn describe(&self, name: &Name, lock: Option<&Lock>, cx: &LeaseContext<'_>) -> Listed {
+        let holder = lock.and_then(|lock| lock.holder.as_ref());
+        let holder = holder.filter(|holder| !holder.is_offered);
+        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        let told = |holder: &Holder| LockHolder {
+            member: holder.by.requester.name.clone(),
+            instance: holder.by.requester.session,
+            app: holder.by.app.clone(),
+            token: holder.token,
+            held_ms: ms(holder.held(cx.now)),
+        };
+        let past = |past: &Past| PastHolder {
+            member: past.member.clone(),
+            token: past.token,
+            held_ms: ms(past.held),
+            ended_ms: ms(cx.now.since(past.until)),
+            cause: past.cause,
+        };
+        let waiting = lock.map_or(0, |lock| lock.waiting.len());
+        let former = self.past.get(name).map(VecDeque::iter);
+        Listed {
+            name: name.clone(),
+            holder: holder.map(told),
+            value: holder.map_or(Value::default(), |holder| holder.by.value.clone()),
+            waiting: u16::try_from(waiting).unwrap_or(u16::MAX),
+            past: former.into_iter().flatten().map(past).collect(),
+            known_ms: ms(self.tenure.age(cx.now)),
+        }
+    }
+}

@@ -1,0 +1,643 @@
+//! The lock requests of local programs: waiting, holding and renewing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::message::{Refusal, Request, Response, Stand, Value, WANTS, Want, encode};
+use super::request::{Freed, Hold, LocalRequest, Reported, Sent, Stage, WAITS};
+use super::resume::RESUMABLE;
+use super::{
+    LockError, LockId, LockNews, Locks, LostCause, NewLock, Purpose, RESPONSE_TIMEOUT, RETRY,
+    SINCE, Timer, Token,
+};
+use crate::base::{Time, limits};
+use crate::features::calls::CallOutcome;
+use crate::features::leases::{Lease, LeaseContext, RENEW_AGAIN, millis};
+use crate::history::Epoch;
+use crate::members::{Instance, Name};
+use crate::runtime::{ToMembership, Urgency};
+
+/// Waiters repeat their requests at this interval. The coordinator drops a waiter after three
+/// intervals.
+pub(super) const REMIND: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub(super) struct Local {
+    pub(super) wanted: BTreeMap<LockId, LocalRequest>,
+    /// The coordinator to which the requests were last sent.
+    told: Option<(Name, Instance, Epoch)>,
+    pub(super) family: Option<u64>,
+    /// Released requests that the coordinator has not yet acknowledged.
+    freed: BTreeMap<LockId, Freed>,
+    /// Whether a `Want` or `Resume` request is in flight.
+    is_asking: bool,
+    /// Whether this member's locks should move away, and its waiters be passed over.
+    is_drained: bool,
+}
+
+impl Local {
+    pub(super) fn is_idle(&self) -> bool {
+        self.wanted.is_empty() && self.freed.is_empty()
+    }
+
+    /// Whether a local program holds the lock with this token.
+    pub(super) fn holds(&self, name: &Name, token: Token, now: Time) -> bool {
+        let mut requests = self.wanted.values().filter(|wanted| wanted.name == *name);
+        requests.any(|wanted| match &wanted.stage {
+            Stage::Held(hold) => hold.token == token && now < hold.until,
+            Stage::Waits { .. } | Stage::Offered(_) | Stage::Lost => false,
+        })
+    }
+
+    /// Whether the only remaining locks are those that stay held while this member restarts.
+    pub(super) fn is_ready_to_stop(&self) -> bool {
+        self.wanted.values().all(LocalRequest::is_kept) && self.freed.is_empty()
+    }
+}
+
+impl Locks {
+    /// Whether one more lock may be requested here.
+    pub(super) fn check_room(&self, cx: &LeaseContext<'_>) -> Result<(), LockError> {
+        if let Some(me) = cx.too_old_for(SINCE) {
+            return Err(LockError::TooOld(me));
+        }
+        if !cx.local.lifecycle.stays() {
+            return Err(LockError::Stopped);
+        }
+        if self.local.wanted.len() >= limits::LOCKS_WANTED {
+            return Err(LockError::Busy);
+        }
+        Ok(())
+    }
+
+    /// Requests a lock for a local program. Progress is reported as [`LockNews`]. A random `nonce`
+    /// makes the lock resumable.
+    pub(crate) fn want(
+        &mut self,
+        new: NewLock,
+        nonce: Option<u64>,
+        cx: &mut LeaseContext<'_>,
+    ) -> Result<LockId, LockError> {
+        if new.value.len() > limits::LOCK_VALUE_BYTES {
+            return Err(LockError::TooLong(new.value.len()));
+        }
+        self.check_room(cx)?;
+        let (id, timeout) = (LockId(self.next()), new.timeout);
+        let request = nonce.map_or(id.0, |nonce| nonce | RESUMABLE);
+        let wanted = LocalRequest::new(new, request, nonce.is_some());
+        self.local.wanted.insert(id, wanted);
+        if let Some(timeout) = timeout {
+            let patience = if timeout.is_zero() {
+                RESPONSE_TIMEOUT
+            } else {
+                timeout
+            };
+            self.timers.set(Timer::Timeout(id), cx.now + patience);
+        }
+        if cx.leader.is_some() {
+            self.send_requests(cx);
+        } else {
+            // A coordinator may be elected in a moment.
+            self.timers.set(Timer::Retry, cx.now + RESPONSE_TIMEOUT);
+        }
+        Ok(id)
+    }
+
+    /// Records that the program has read its latest notification, which allows the next renewal.
+    pub(crate) fn note_read(&mut self, id: LockId) {
+        let wanted = self.local.wanted.get_mut(&id);
+        if let Some(Stage::Held(hold)) = wanted.map(|wanted| &mut wanted.stage) {
+            hold.is_read = true;
+        }
+    }
+
+    /// Releases a lock or cancels a request, because the program closed it or exited.
+    pub(crate) fn free(&mut self, id: LockId, cx: &mut LeaseContext<'_>) {
+        let Some(wanted) = self.forget(id) else {
+            return;
+        };
+        if let Stage::Held(hold) = &wanted.stage {
+            cx.emit(ToMembership::Holds(hold.token, false));
+        }
+        if wanted.is_sent {
+            let freed = Freed {
+                name: wanted.name,
+                request: wanted.request,
+                at: cx.now,
+                is_in_flight: false,
+            };
+            self.local.freed.insert(id, freed);
+            self.send_release(id, cx);
+        }
+    }
+
+    /// Stores the value that a holder published, so that it can be sent to the next coordinator.
+    pub(super) fn note_value(&mut self, name: &Name, token: Token, value: &str) {
+        let wanted = self.local.wanted.values_mut();
+        let mut held = wanted.filter(|held| held.name == *name && held.token() == Some(token));
+        if let Some(held) = held.next() {
+            held.value = value.to_owned();
+        }
+    }
+
+    pub(super) fn note_move(&mut self, name: &Name, token: Token) {
+        let mut wanted = self.local.wanted.values_mut();
+        if let Some(held) = wanted.find(|held| held.name == *name && held.token() == Some(token)) {
+            held.is_moving = true;
+        }
+    }
+
+    pub(crate) fn is_moving(&self, id: LockId) -> bool {
+        self.local.wanted.get(&id).is_some_and(|of| of.is_moving)
+    }
+
+    pub(crate) fn is_drained(&self) -> bool {
+        self.local.is_drained
+    }
+
+    pub(crate) fn set_drained(&mut self, is_drained: bool, cx: &mut LeaseContext<'_>) {
+        if std::mem::replace(&mut self.local.is_drained, is_drained) != is_drained {
+            let wanted = self.local.wanted.values_mut();
+            wanted.for_each(|wanted| wanted.is_known = false);
+            self.send_requests(cx);
+        }
+    }
+
+    /// Whether the requests to the present coordinator say that this member's locks are drained.
+    fn reports_drain(&self, cx: &LeaseContext<'_>) -> bool {
+        self.local.is_drained && cx.member_before_failures().is_none()
+    }
+
+    fn forget(&mut self, id: LockId) -> Option<LocalRequest> {
+        self.timers.cancel(&Timer::Lost(id));
+        self.timers.cancel(&Timer::Timeout(id));
+        self.local.wanted.remove(&id)
+    }
+
+    /// Sends the coordinator all requests and releases that it does not know yet.
+    pub(super) fn send_requests(&mut self, cx: &mut LeaseContext<'_>) {
+        if self.local.is_idle() {
+            return;
+        }
+        let before = std::mem::replace(&mut self.local.family, cx.family);
+        if before.is_some_and(|before| cx.family != Some(before)) {
+            self.forget_holds(cx);
+        }
+        self.refuse_foreign(cx);
+        if self.local.told != cx.leader {
+            // Requests in flight to the previous coordinator no longer matter.
+            self.local.told = cx.leader.clone();
+            self.local.is_asking = false;
+            for wanted in self.local.wanted.values_mut() {
+                wanted.is_known = false;
+                if matches!(wanted.stage, Stage::Offered(_)) {
+                    // The offer came from the previous coordinator.
+                    wanted.stage = WAITS;
+                }
+            }
+            for freed in self.local.freed.values_mut() {
+                freed.is_in_flight = false;
+            }
+        }
+        if cx.leader.is_none() {
+            let ids: Vec<LockId> = self.local.wanted.keys().copied().collect();
+            return self.notify_no_coordinator(&ids);
+        }
+        for id in self.local.freed.keys().copied().collect::<Vec<_>>() {
+            self.send_release(id, cx);
+        }
+        if self.local.is_asking {
+            return;
+        }
+        // Send the requests in queue order.
+        let unknown = self.local.wanted.iter();
+        let unknown =
+            unknown.filter(|(_, held)| !held.is_known && !matches!(held.stage, Stage::Lost));
+        // Resumed locks have little time left, so they go first, in a separate request.
+        let resumes = unknown.clone().any(|(_, held)| held.resumes_in().is_some());
+        let mut unknown: Vec<(u64, LockId)> = unknown
+            .filter(|(_, held)| held.resumes_in().is_some() == resumes)
+            .map(|(id, held)| (held.place.unwrap_or(u64::MAX), *id))
+            .collect();
+        unknown.sort_unstable();
+        unknown.truncate(WANTS);
+        if unknown.is_empty() {
+            return;
+        }
+        let ids: Vec<LockId> = unknown.into_iter().map(|(_, id)| id).collect();
+        for id in &ids {
+            let wanted = self.local.wanted.get_mut(id);
+            wanted.expect("the id comes from this map").is_sent = true;
+        }
+        let wants = ids.iter().map(|id| self.want_of(*id, cx)).collect();
+        let from = cx.requester(&mut self.session);
+        self.local.is_asking = true;
+        let is_drained = !resumes && self.reports_drain(cx);
+        let sent = Sent::Wants(ids, cx.now, is_drained);
+        let request = match (resumes, is_drained) {
+            (true, _) => Request::Resume { from, wants },
+            (false, true) => Request::WantDrained { from, wants },
+            (false, false) => Request::Want { from, wants },
+        };
+        self.send_to_coordinator(sent, &request, cx);
+    }
+
+    /// Drops all held locks because this member has merged into another cluster, where locks with
+    /// the same names may have other holders.
+    fn forget_holds(&mut self, cx: &mut LeaseContext<'_>) {
+        let is_local = |purpose: &Purpose| matches!(purpose, Purpose::Local(_));
+        self.pending_calls.retain(|_, purpose| !is_local(purpose));
+        let ids: Vec<LockId> = self.local.wanted.keys().copied().collect();
+        for id in ids {
+            if matches!(self.local.wanted[&id].stage, Stage::Held(_)) {
+                self.lose(id, Some(LostCause::Unknown), cx);
+            }
+        }
+    }
+
+    fn want_of(&self, id: LockId, cx: &LeaseContext<'_>) -> Want {
+        let wanted = &self.local.wanted[&id];
+        let (held, left) = match &wanted.stage {
+            Stage::Held(hold) => (cx.now.since(hold.since), hold.until.since(cx.now)),
+            Stage::Waits { .. } | Stage::Offered(_) | Stage::Lost => Default::default(),
+        };
+        Want {
+            name: wanted.name.clone(),
+            request: wanted.request,
+            place: wanted.place,
+            token: wanted.token(),
+            app: wanted.app.clone(),
+            value: Value(wanted.value.clone()),
+            held_ms: u64::try_from(held.as_millis()).unwrap_or(u64::MAX),
+            left_ms: millis(left),
+        }
+    }
+
+    fn send_release(&mut self, id: LockId, cx: &mut LeaseContext<'_>) {
+        let freed = self.local.freed.get_mut(&id);
+        let Some(freed) = freed.filter(|freed| !freed.is_in_flight) else {
+            return;
+        };
+        freed.is_in_flight = cx.leader.is_some();
+        let (name, request) = (freed.name.clone(), freed.request);
+        let from = cx.requester(&mut self.session);
+        let free = Request::Free {
+            from,
+            name,
+            request,
+        };
+        self.send_to_coordinator(Sent::Free(id), &free, cx);
+    }
+
+    fn send_to_coordinator(&mut self, sent: Sent, request: &Request, cx: &mut LeaseContext<'_>) {
+        if let Some((to, ..)) = &cx.leader.clone() {
+            let urgency = match sent {
+                Sent::Renewal(..) => Urgency::Renewal,
+                Sent::Wants(..) | Sent::Free(_) => Urgency::Change,
+            };
+            let ticket = cx.request_urgently(to, (encode(request), urgency), RESPONSE_TIMEOUT);
+            self.pending_calls.insert(ticket, Purpose::Local(sent));
+        }
+    }
+
+    /// Renews all locks that local programs hold, with one request.
+    pub(super) fn renew(&mut self, cx: &mut LeaseContext<'_>) {
+        let wanted = self.local.wanted.values();
+        let has_any = wanted.clone().any(|held| held.token().is_some());
+        if has_any {
+            self.timers
+                .set(Timer::Renew, cx.now + cx.timing().renewal());
+        }
+        let renewed = wanted.filter(|held| held.is_known && held.is_renewed());
+        let tokens: BTreeSet<Token> = renewed.filter_map(LocalRequest::token).collect();
+        if tokens.is_empty() || self.local.told != cx.leader {
+            return;
+        }
+        let from = cx.requester(&mut self.session);
+        let renew = Request::Renew {
+            from,
+            tokens: tokens.iter().copied().collect(),
+        };
+        self.send_to_coordinator(Sent::Renewal(tokens, cx.now), &renew, cx);
+    }
+
+    /// Repeats the requests of all waiters, so that the coordinator keeps them.
+    pub(super) fn remind(&mut self, cx: &mut LeaseContext<'_>) {
+        let wanted = self.local.wanted.values_mut();
+        for waits in wanted.filter(|wanted| matches!(wanted.stage, Stage::Waits { .. })) {
+            waits.is_known = false;
+            self.timers.set(Timer::Remind, cx.now + REMIND);
+        }
+        self.send_requests(cx);
+    }
+
+    /// Handles the coordinator's response, or the failure of the call.
+    pub(super) fn on_response(
+        &mut self,
+        sent: Sent,
+        response: Result<Response, &CallOutcome>,
+        cx: &mut LeaseContext<'_>,
+    ) {
+        match (sent, response) {
+            (Sent::Wants(ids, asked, was_drained), Ok(Response::Stand { lease_ms, stands })) => {
+                self.local.is_asking = false;
+                let lease = Lease::new(asked, lease_ms);
+                for (id, stand) in ids.into_iter().zip(stands) {
+                    self.on_status(id, stand, lease, cx);
+                    let is_current = was_drained == self.reports_drain(cx);
+                    if let Some(wanted) = self.local.wanted.get_mut(&id) {
+                        wanted.is_known &= is_current;
+                    }
+                }
+                self.send_requests(cx);
+            }
+            (Sent::Renewal(tokens, asked), Ok(Response::Renewed { lease_ms, lost })) => {
+                let lease = Lease::new(asked, lease_ms);
+                self.on_renewed(tokens, &lost, lease, cx);
+            }
+            (Sent::Free(id), Ok(Response::Done | Response::Refused(Refusal::Free))) => {
+                self.local.freed.remove(&id);
+            }
+            (Sent::Wants(ids, ..), response) => {
+                self.local.is_asking = false;
+                self.refuse_old(&ids, response, cx);
+                self.notify_no_coordinator(&ids);
+                self.try_again(cx);
+            }
+            (Sent::Renewal(..), Ok(_)) => self.timers.advance(Timer::Renew, cx.now + RENEW_AGAIN),
+            // The next renewal is already scheduled.
+            (Sent::Renewal(..), _) => {}
+            (Sent::Free(id), _) => {
+                // Give up once the lease must have expired anyway.
+                let longest = cx.timing().longest();
+                if let Some(freed) = self.local.freed.get_mut(&id) {
+                    freed.is_in_flight = false;
+                    if cx.now.since(freed.at) > longest {
+                        self.local.freed.remove(&id);
+                    }
+                }
+                self.try_again(cx);
+            }
+        }
+    }
+
+    fn try_again(&mut self, cx: &mut LeaseContext<'_>) {
+        if !self.local.is_idle() {
+            self.timers.set(Timer::Retry, cx.now + RETRY);
+        }
+    }
+
+    /// Fails the waiting requests if the coordinator or a voter does not support locks.
+    fn refuse_old(
+        &mut self,
+        ids: &[LockId],
+        response: Result<Response, &CallOutcome>,
+        cx: &mut LeaseContext<'_>,
+    ) {
+        let too_old = match response {
+            Ok(Response::Refused(Refusal::TooOld(name))) => Some(name),
+            Ok(_) => None,
+            Err(outcome) => cx.old_coordinator(outcome),
+        };
+        let Some(too_old) = too_old else {
+            return;
+        };
+        for id in ids {
+            let wanted = self.local.wanted.get(id);
+            if wanted.is_some_and(|wanted| wanted.token().is_none()) {
+                self.refuse(*id, LockError::TooOld(too_old.clone()));
+            }
+        }
+    }
+
+    /// Notifies each waiter, once, that no coordinator answers.
+    fn notify_no_coordinator(&mut self, ids: &[LockId]) {
+        for id in ids {
+            let waits = |wanted: &&mut LocalRequest| {
+                let waits = matches!(wanted.stage, Stage::Waits { .. }) && !wanted.is_late;
+                waits && wanted.told != Reported::NoCoordinator
+            };
+            if let Some(wanted) = self.local.wanted.get_mut(id).filter(waits) {
+                wanted.told = Reported::NoCoordinator;
+                self.news.push_back(LockNews::Waits {
+                    lock: *id,
+                    ahead: None,
+                    holder: None,
+                });
+            }
+        }
+    }
+
+    fn refuse(&mut self, id: LockId, error: LockError) {
+        self.forget(id);
+        self.news.push_back(LockNews::Refused { lock: id, error });
+    }
+
+    fn on_status(&mut self, id: LockId, stand: Stand, lease: Lease, cx: &mut LeaseContext<'_>) {
+        let Some(wanted) = self.local.wanted.get_mut(&id) else {
+            return;
+        };
+        if matches!(wanted.stage, Stage::Lost) {
+            return;
+        }
+        wanted.is_known = true;
+        let before_that = std::mem::replace(&mut wanted.told, Reported::Stand);
+        match stand {
+            Stand::Held(token) => self.on_held(id, token, lease, cx),
+            Stand::Waits {
+                place,
+                ahead,
+                holder,
+            } => {
+                wanted.place = Some(place);
+                let is_late = wanted.is_late;
+                let before = std::mem::replace(
+                    &mut wanted.stage,
+                    Stage::Waits {
+                        holder: holder.clone(),
+                        ahead: Some(ahead),
+                    },
+                );
+                let is_same = matches!(
+                    before,
+                    Stage::Waits { ahead: Some(then), holder: of } if then == ahead && of == holder
+                );
+                let is_new = !is_same || before_that == Reported::NoCoordinator;
+                if is_late {
+                    return self.on_timeout(id, cx);
+                }
+                if is_new {
+                    self.news.push_back(LockNews::Waits {
+                        lock: id,
+                        ahead: Some(ahead.into()),
+                        holder,
+                    });
+                }
+                if !self.timers.is_set(&Timer::Remind) {
+                    self.timers.set(Timer::Remind, cx.now + REMIND);
+                }
+            }
+            Stand::Lost(cause) => self.lose(id, Some(cause), cx),
+            Stand::TooManyLocks => self.refuse(id, LockError::TooManyLocks),
+            Stand::TooManyWait => {
+                let name = wanted.name.clone();
+                self.refuse(id, LockError::TooManyWait(name));
+            }
+        }
+    }
+
+    /// The coordinator has granted or renewed a lock.
+    fn on_held(&mut self, id: LockId, token: Token, lease: Lease, cx: &mut LeaseContext<'_>) {
+        let Some(wanted) = self.local.wanted.get_mut(&id) else {
+            return;
+        };
+        let (since, lease) = match &wanted.stage {
+            Stage::Lost => return,
+            Stage::Held(hold) if hold.resumes_in.is_some() => (hold.since, lease),
+            Stage::Held(hold) => match lease.following(hold.until, hold.length) {
+                Some(lease) => (hold.since, lease),
+                None => return,
+            },
+            Stage::Waits { .. } | Stage::Offered(_) => (cx.now, lease),
+        };
+        if !matches!(&wanted.stage, Stage::Held(hold) if hold.resumes_in.is_none()) {
+            cx.emit(ToMembership::Holds(token, true));
+        }
+        let until = lease.until();
+        wanted.stage = Stage::Held(Hold {
+            token,
+            since,
+            until,
+            length: lease.length,
+            is_read: false,
+            resumes_in: None,
+        });
+        self.timers.cancel(&Timer::Timeout(id));
+        let warn_at = lease.warn_at();
+        self.timers.set(Timer::Lost(id), warn_at);
+        if !self.timers.is_set(&Timer::Renew) {
+            self.timers
+                .set(Timer::Renew, cx.now + cx.timing().renewal());
+        }
+        if warn_at > cx.now {
+            self.news.push_back(LockNews::Held {
+                lock: id,
+                token,
+                until,
+                lease: lease.length,
+            });
+        }
+    }
+
+    fn on_renewed(
+        &mut self,
+        tokens: BTreeSet<Token>,
+        lost: &[(Token, LostCause)],
+        lease: Lease,
+        cx: &mut LeaseContext<'_>,
+    ) {
+        let held = self.local.wanted.iter();
+        let held: Vec<(LockId, Token)> = held
+            .filter_map(|(id, wanted)| Some((*id, wanted.token()?)))
+            .filter(|(_, token)| tokens.contains(token))
+            .collect();
+        for (id, token) in held {
+            match lost.iter().find(|(lost, _)| *lost == token) {
+                None => self.on_held(id, token, lease, cx),
+                Some((_, cause)) => self.lose(id, Some(*cause), cx),
+            }
+        }
+    }
+
+    /// The coordinator offers a lock to a local waiter, which acquires it through an immediate
+    /// renewal.
+    pub(super) fn on_offer(
+        &mut self,
+        name: &Name,
+        request: u64,
+        token: Token,
+        cx: &mut LeaseContext<'_>,
+    ) -> Response {
+        let mut wanted = self.local.wanted.values_mut();
+        let Some(wanted) = wanted.find(|of| of.request == request && of.name == *name) else {
+            return Response::Refused(Refusal::Gone);
+        };
+        if let Stage::Waits { .. } = wanted.stage {
+            wanted.stage = Stage::Offered(token);
+            wanted.is_known = true;
+            self.renew(cx);
+        }
+        Response::Done
+    }
+
+    /// Reports a lock as lost. A program that had only been offered the lock keeps waiting.
+    pub(super) fn lose(&mut self, id: LockId, cause: Option<LostCause>, cx: &mut LeaseContext<'_>) {
+        let Some(wanted) = self.local.wanted.get_mut(&id) else {
+            return;
+        };
+        let hold = match &wanted.stage {
+            Stage::Lost => return,
+            Stage::Held(hold) => hold,
+            Stage::Offered(_) | Stage::Waits { .. } => {
+                wanted.stage = WAITS;
+                wanted.is_known = false;
+                return self.try_again(cx);
+            }
+        };
+        let own = match hold.is_read {
+            true => LostCause::NotRenewed,
+            false => LostCause::Unread,
+        };
+        let cause = cause.unwrap_or(own);
+        cx.emit(ToMembership::Holds(hold.token, false));
+        self.timers.cancel(&Timer::Lost(id));
+        wanted.stage = Stage::Lost;
+        self.news.push_back(LockNews::Lost { lock: id, cause });
+    }
+
+    /// Fails a request whose timeout has passed. If the coordinator has not answered it yet, the
+    /// request first gets one short extension.
+    pub(super) fn on_timeout(&mut self, id: LockId, cx: &mut LeaseContext<'_>) {
+        let Some(wanted) = self.local.wanted.get_mut(&id) else {
+            return;
+        };
+        let (holder, ahead) = match &wanted.stage {
+            Stage::Waits { holder, ahead } => (holder.clone(), *ahead),
+            // The outcome of the offer will be known in a moment.
+            Stage::Offered(_) => return self.timers.set(Timer::Timeout(id), cx.now + RETRY),
+            Stage::Held(_) | Stage::Lost => return,
+        };
+        if ahead.is_none() && !std::mem::replace(&mut wanted.is_late, true) {
+            return self
+                .timers
+                .set(Timer::Timeout(id), cx.now + RESPONSE_TIMEOUT);
+        }
+        let name = wanted.name.clone();
+        let error = match (holder, ahead) {
+            _ if wanted.told == Reported::NoCoordinator => LockError::NoCoordinator,
+            (Some(holder), _) => LockError::Held { name, holder },
+            (None, Some(_)) => LockError::Unsure(name),
+            (None, None) => LockError::NoCoordinator,
+        };
+        self.free(id, cx);
+        self.news.push_back(LockNews::Refused { lock: id, error });
+    }
+
+    /// This member leaves. If it `may_return`, resumable locks stay held.
+    pub(super) fn stop_local(&mut self, may_return: bool, cx: &mut LeaseContext<'_>) {
+        let ids: Vec<LockId> = self.local.wanted.keys().copied().collect();
+        for id in ids {
+            let wanted = &self.local.wanted[&id];
+            match wanted.stage {
+                Stage::Held(_) if may_return && wanted.is_kept() => {}
+                Stage::Held(_) => self.lose(id, Some(LostCause::Leaving), cx),
+                Stage::Lost => {}
+                Stage::Waits { .. } | Stage::Offered(_) => {
+                    self.free(id, cx);
+                    let error = LockError::Stopped;
+                    self.news.push_back(LockNews::Refused { lock: id, error });
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,278 @@
+//! Lock messages, which are sent as the bodies of internal calls. The order of variants and fields
+//! is the wire format: append, never reorder.
+
+use serde::{Deserialize, Serialize};
+
+use super::{LockEnding, LockHolder, LockWaiter, LostCause, PastHolder, Token};
+use crate::base::bounded::at_most;
+use crate::base::limits;
+pub(super) use crate::features::feature::{decode, encode};
+use crate::features::leases::Failure;
+pub(super) use crate::features::leases::Requester;
+use crate::history::Epoch;
+use crate::members::Name;
+
+/// A request from a member to the coordinator, or from the coordinator to a member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Request {
+    /// Local programs request or hold these locks. Sent again to each new coordinator.
+    Want {
+        from: Requester,
+        #[serde(deserialize_with = "at_most::<{ WANTS }, _, _>")]
+        wants: Vec<Want>,
+    },
+    /// Renews all of the sender's locks.
+    Renew {
+        from: Requester,
+        #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
+        tokens: Vec<Token>,
+    },
+    /// Releases a lock, or cancels the request for it.
+    Free {
+        from: Requester,
+        name: Name,
+        request: u64,
+    },
+    /// From the coordinator: this waiter is next, and acquires the lock by renewing it.
+    Offer {
+        name: Name,
+        request: u64,
+        token: Token,
+    },
+    /// Changes the holder's published value.
+    Publish {
+        name: Name,
+        token: Token,
+        value: Value,
+    },
+    /// From the coordinator to the holder's member: the published value has changed.
+    Published {
+        name: Name,
+        token: Token,
+        value: Value,
+    },
+    /// Revokes a lock.
+    Take { name: Name, token: Option<Token> },
+    /// Lists the lock `name`, or else the locks that sort after `after`.
+    List {
+        name: Option<Name>,
+        after: Option<Name>,
+    },
+    /// From a resigning coordinator to its successor: the complete list of held locks.
+    HandOver {
+        epoch: Epoch,
+        #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
+        held: Vec<Held>,
+    },
+    /// Asks for the changes after `since`. The response is delayed until there are any.
+    Watch { since: Option<(Epoch, u64)> },
+    /// Resumes locks that were held through an earlier process of this member. Requires protocol 5,
+    /// because an earlier coordinator would not compare the request numbers.
+    Resume {
+        from: Requester,
+        #[serde(deserialize_with = "at_most::<{ WANTS }, _, _>")]
+        wants: Vec<Want>,
+    },
+    /// Lists the first waiters of a lock. Requires protocol 5.
+    Waiters { name: Name },
+    /// `Want`, from a member whose locks are drained. This and the following require protocol 6.
+    WantDrained {
+        from: Requester,
+        #[serde(deserialize_with = "at_most::<{ WANTS }, _, _>")]
+        wants: Vec<Want>,
+    },
+    /// Says why the holder is about to give up its lock.
+    Fail {
+        name: Name,
+        token: Token,
+        failure: Failure,
+    },
+    /// Asks the holder to release its lock for a waiter, and revokes it after the timeout.
+    Move {
+        name: Name,
+        token: Token,
+        to: Option<Name>,
+        timeout_ms: u32,
+    },
+    /// From the coordinator to the holder's member: the lock is being moved.
+    Moving { name: Name, token: Token },
+    /// `List` of one lock, with an `Explained` response.
+    Explain { name: Name },
+    /// `Watch`, with an `Explained` response.
+    WatchExplained { since: Option<(Epoch, u64)> },
+}
+
+impl Request {
+    /// The sender, if the request is made for one of its local programs.
+    pub(super) fn requester(&self) -> Option<&Requester> {
+        match self {
+            Request::Want { from, .. }
+            | Request::WantDrained { from, .. }
+            | Request::Resume { from, .. }
+            | Request::Renew { from, .. }
+            | Request::Free { from, .. } => Some(from),
+            Request::Offer { .. }
+            | Request::Publish { .. }
+            | Request::Published { .. }
+            | Request::Take { .. }
+            | Request::List { .. }
+            | Request::Waiters { .. }
+            | Request::HandOver { .. }
+            | Request::Fail { .. }
+            | Request::Move { .. }
+            | Request::Moving { .. }
+            | Request::Explain { .. }
+            | Request::WatchExplained { .. }
+            | Request::Watch { .. } => None,
+        }
+    }
+}
+
+/// The value that a holder publishes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub(super) struct Value(pub(super) String);
+
+impl<'de> Deserialize<'de> for Value {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Value, D::Error> {
+        let text = <&str>::deserialize(deserializer)?;
+        match text.len() <= limits::LOCK_VALUE_BYTES {
+            true => Ok(Value(text.to_owned())),
+            false => Err(serde::de::Error::invalid_length(
+                text.len(),
+                &"a short text",
+            )),
+        }
+    }
+}
+
+/// One program's request for a lock, which it may already hold.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Want {
+    pub(super) name: Name,
+    pub(super) request: u64,
+    /// Its position in the queue, once the coordinator has assigned one.
+    pub(super) place: Option<u64>,
+    /// Its token, if it holds the lock.
+    pub(super) token: Option<Token>,
+    pub(super) app: Option<Name>,
+    pub(super) value: Value,
+    /// How long it has held the lock.
+    pub(super) held_ms: u64,
+    /// How much of its lease is left.
+    pub(super) left_ms: u32,
+}
+
+/// A held lock, as it is handed over to the next coordinator.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Held {
+    pub(super) name: Name,
+    pub(super) by: Requester,
+    pub(super) request: u64,
+    pub(super) token: Token,
+}
+
+/// Maximum number of lock requests in one call. Further requests go in later calls.
+pub(super) const WANTS: usize = 100;
+
+/// The response to a [`Request`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Response {
+    Done,
+    Refused(Refusal),
+    /// The status of each request, in the same order, and the duration of the lease.
+    Stand {
+        lease_ms: u32,
+        #[serde(deserialize_with = "at_most::<{ WANTS }, _, _>")]
+        stands: Vec<Stand>,
+    },
+    /// All locks were renewed for `lease_ms`, except those in `lost`.
+    Renewed {
+        lease_ms: u32,
+        #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
+        lost: Vec<(Token, LostCause)>,
+    },
+    /// Locks sorted by name. `more` is set if another page follows.
+    Listed {
+        #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
+        locks: Vec<Listed>,
+        more: bool,
+    },
+    /// The changes since the requested position, or all held locks if those changes are no longer
+    /// stored.
+    Changed {
+        at: (Epoch, u64),
+        whole: bool,
+        #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
+        changes: Vec<Change>,
+    },
+    Waiters {
+        #[serde(deserialize_with = "at_most::<{ limits::LISTED_WAITERS }, _, _>")]
+        waiters: Vec<LockWaiter>,
+    },
+    /// Another encoded response, and what ended the earlier holders that it names.
+    Explained {
+        #[serde(deserialize_with = "at_most::<{ ENDINGS }, _, _>")]
+        endings: Vec<(Token, LockEnding)>,
+        response: Vec<u8>,
+    },
+}
+
+/// Maximum number of endings in one response.
+pub(super) const ENDINGS: usize = 64;
+
+/// Why a request was refused.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Refusal {
+    /// This member is not currently the coordinator.
+    NotLeading,
+    /// The token is not the current holder's.
+    Stale,
+    /// The lock is not held.
+    Free,
+    /// The waiter no longer exists.
+    Gone,
+    /// This voter does not support locks.
+    TooOld(Name),
+}
+
+/// The status of one program's request for a lock.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Stand {
+    Held(Token),
+    /// `holder` is `None` if no holder is known.
+    Waits {
+        place: u64,
+        ahead: u16,
+        holder: Option<Name>,
+    },
+    /// The program no longer holds the lock.
+    Lost(LostCause),
+    TooManyLocks,
+    TooManyWait,
+}
+
+/// One lock in a listing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Listed {
+    pub(super) name: Name,
+    pub(super) holder: Option<LockHolder>,
+    pub(super) value: Value,
+    pub(super) waiting: u16,
+    /// Earlier holders, most recent first. Included only if the lock was requested by name.
+    #[serde(deserialize_with = "at_most::<{ PAST }, _, _>")]
+    pub(super) past: Vec<PastHolder>,
+    /// How far back the coordinator's records go.
+    pub(super) known_ms: u64,
+}
+
+/// The number of earlier holders that are remembered per lock.
+pub(super) const PAST: usize = 8;
+
+/// A lock was acquired or released.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Change {
+    pub(super) name: Name,
+    pub(super) token: Token,
+    pub(super) member: Name,
+    pub(super) is_held: bool,
+}

@@ -1,0 +1,545 @@
+//! Locks and leader election (design: Locks).
+//!
+//! [`Locks`] has two sides. Local programs request locks, and hold them for as long as the
+//! coordinator renews their leases ([`local`]). The coordinator grants them, and keeps its
+//! [`table`] only in RAM. A new coordinator therefore waits until all earlier leases have expired,
+//! except for locks that their holders or the previous coordinator have reported. Tokens still
+//! increase, because each one includes the epoch, which the voters commit.
+
+mod coordinator;
+mod endings;
+mod listing;
+mod local;
+mod message;
+mod operations;
+mod request;
+mod resume;
+mod succession;
+mod table;
+mod watch;
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::agreement::Ticket;
+use crate::base::{Binding, Time, Timers, limits};
+use crate::features::calls::{CallOutcome, OfferId};
+use crate::features::feature::{Context, Feature};
+use crate::features::leases::{LeaseContext, RELEASE_TIME, RESPONSE_TIMEOUT, RETRY};
+use crate::history::Epoch;
+use crate::members::{Instance, Name};
+use crate::runtime::{Change, Deadline, Topic};
+use crate::wire::stats::Stats;
+use endings::Endings;
+use local::Local;
+use message::{Request, Response};
+use operations::Operation;
+use request::Sent;
+use table::{Inherited, Table};
+use watch::Watching;
+
+pub use crate::base::token::Token;
+pub use endings::LockEnding;
+pub use resume::{InvalidLockSecret, LockSecret};
+#[cfg(test)]
+pub(crate) use tests::samples;
+
+/// Identifies a local program's request for a lock; see the example of
+/// [`Node::lock`](crate::Node::lock).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct LockId(pub u64);
+
+/// The parameters of a lock request; see the example of [`Node::lock`](crate::Node::lock).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewLock {
+    /// The name of the lock.
+    pub name: Name,
+    /// The app that requests it. This is informational only.
+    pub app: Option<Name>,
+    /// The value that the holder publishes, at most [`limits::LOCK_VALUE_BYTES`].
+    pub value: String,
+    /// How long to wait for the lock. `None` waits indefinitely.
+    pub timeout: Option<Duration>,
+}
+
+/// A notification about a lock; see the example of [`Node::lock`](crate::Node::lock).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LockNews {
+    /// The request is waiting.
+    Waits {
+        /// The request.
+        lock: LockId,
+        /// The number of waiters ahead of it, or `None` while no coordinator answers.
+        ahead: Option<usize>,
+        /// The member on which the lock is held, if known.
+        holder: Option<Name>,
+    },
+    /// The lock was acquired or renewed. It is renewed again only if the program reads this in
+    /// time.
+    Held {
+        /// The request.
+        lock: LockId,
+        /// The fencing token.
+        token: Token,
+        /// When the lease expires.
+        until: Time,
+        /// The duration of the lease at each renewal.
+        lease: Duration,
+    },
+    /// The lock was lost, and the program must stop acting as its holder. This is the last
+    /// notification for the request.
+    Lost {
+        /// The request.
+        lock: LockId,
+        /// Why the lock was lost.
+        cause: LostCause,
+    },
+    /// The request timed out or was refused. This is the last notification for the request.
+    Refused {
+        /// The request.
+        lock: LockId,
+        /// Why it failed.
+        error: LockError,
+    },
+    /// A lock in the cluster was acquired or released. Reported only while locks are being
+    /// [watched](crate::Node::watch_locks).
+    Changed(LockChange),
+}
+
+/// A lock was acquired or released; see the example of
+/// [`Node::watch_locks`](crate::Node::watch_locks).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LockChange {
+    /// The name of the lock.
+    pub name: Name,
+    /// The token of the new holder, or of the last one if the lock is free.
+    pub token: Token,
+    /// The member on which that holder runs.
+    pub member: Name,
+    /// Whether the lock is now held.
+    pub is_held: bool,
+}
+
+/// Why a program no longer holds a lock.
+///
+/// ```
+/// use muster_swim::LostCause;
+///
+/// assert_eq!(LostCause::Unread.as_str(), "not-read");
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LostCause {
+    /// It released the lock, or exited.
+    Freed,
+    /// It did not read the renewals, because it was suspended or busy.
+    Unread,
+    /// No coordinator renewed the lease in time.
+    NotRenewed,
+    /// The lock was revoked.
+    Taken,
+    /// The coordinator does not know it as the holder.
+    Unknown,
+    /// Its member is leaving.
+    Leaving,
+}
+
+impl LostCause {
+    /// The value used in listings and JSON.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            LostCause::Freed => "freed",
+            LostCause::Unread => "not-read",
+            LostCause::NotRenewed => "not-renewed",
+            LostCause::Taken => "taken-away",
+            LostCause::Unknown => "not-known",
+            LostCause::Leaving => "leaving",
+        }
+    }
+}
+
+/// The holder of a lock; see the example of [`LockInfo`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockHolder {
+    /// The member on which the holder runs.
+    pub member: Name,
+    /// The instance that the member's process had at its first lock request.
+    pub instance: Instance,
+    /// The holder's app, if it named one.
+    pub app: Option<Name>,
+    /// Its fencing token.
+    pub token: Token,
+    /// How long it has held the lock, in milliseconds.
+    pub held_ms: u64,
+}
+
+/// A program that waits for a lock; see the example of
+/// [`Node::list_waiters`](crate::Node::list_waiters).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LockWaiter {
+    /// The member on which it runs.
+    pub member: Name,
+    /// Its app, if it named one.
+    pub app: Option<Name>,
+}
+
+/// A lock, as the coordinator knows it.
+///
+/// ```
+/// use muster_swim::LockInfo;
+///
+/// fn line(lock: &LockInfo) -> String {
+///     match &lock.holder {
+///         Some(holder) => format!("{} is held on {}", lock.name, holder.member),
+///         None => format!("{} is free, with {} waiters", lock.name, lock.waiting),
+///     }
+/// }
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LockInfo {
+    /// The name of the lock.
+    pub name: Name,
+    /// The current holder.
+    pub holder: Option<LockHolder>,
+    /// The value that the holder publishes.
+    pub value: String,
+    /// The number of waiters.
+    pub waiting: usize,
+    /// Earlier holders, most recent first. Included only if the lock was requested by name.
+    pub past: Vec<PastHolder>,
+    /// How far back the coordinator's records go. Nothing is known about earlier holders.
+    pub known_for: Duration,
+}
+
+/// An earlier holder of a lock; see the example of [`LockInfo`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PastHolder {
+    /// The member on which the holder ran.
+    pub member: Name,
+    /// Its fencing token.
+    pub token: Token,
+    /// How long it held the lock, in milliseconds.
+    pub held_ms: u64,
+    /// How many milliseconds ago it stopped holding the lock.
+    pub ended_ms: u64,
+    /// Why it stopped holding the lock.
+    pub cause: LostCause,
+}
+
+/// Identifies an operation on a lock. A node never reuses a ticket. See the example of
+/// [`Node::list_locks`](crate::Node::list_locks).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct LockTicket(pub u64);
+
+/// The result of a lock operation; see the example of
+/// [`Node::list_locks`](crate::Node::list_locks).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LockAnswer {
+    /// The locks that are held or awaited, sorted by name. A lock that was requested by name is
+    /// always included.
+    Locks(Vec<LockInfo>),
+    /// The operation succeeded.
+    Done,
+}
+
+/// Why a lock request or operation failed.
+///
+/// ```
+/// use muster_swim::LockError;
+///
+/// let error = LockError::TooLong(300);
+/// assert_eq!(error.to_string(), "the lock's value is 300 bytes; the limit is 256");
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LockError {
+    /// The value to publish is too long.
+    #[error("the lock's value is {0} bytes; the limit is {max}", max = limits::LOCK_VALUE_BYTES)]
+    TooLong(usize),
+    /// The timeout passed while another program held the lock.
+    #[error("lock {name:?} is held on {holder}, and was not released within the timeout")]
+    Held {
+        /// The name of the lock.
+        name: Name,
+        /// The member on which it is held.
+        holder: Name,
+    },
+    /// The timeout passed before a new coordinator knew whether the lock is free.
+    #[error(
+        "timed out waiting for lock {0:?}: the coordinator is new, and waits until the previous \
+         holder reports or its lease expires; try again in a few seconds"
+    )]
+    Unsure(Name),
+    /// The cluster has too many locks.
+    #[error("{max} locks are already held or awaited in the cluster: release some first", max = limits::LOCKS)]
+    TooManyLocks,
+    /// The lock has too many waiters.
+    #[error("lock {0:?} already has {max} waiters: try again later", max = limits::LOCK_WAITERS)]
+    TooManyWait(Name),
+    /// No coordinator answers.
+    #[error(
+        "no coordinator answers: a majority of the voters is unavailable, or an election is in \
+         progress; see `muster status`"
+    )]
+    NoCoordinator,
+    /// A voter runs a release that does not support locks.
+    #[error("{0} runs an earlier release that does not support locks: upgrade it first")]
+    TooOld(Name),
+    /// The token or secret is not the current holder's.
+    #[error("the fencing token for {0:?} is stale: the lock has another holder, or is free")]
+    Stale(Name),
+    /// The lock is not held.
+    #[error("lock {0:?} is not held")]
+    Free(Name),
+    /// This member is leaving.
+    #[error("this member is leaving")]
+    Stopped,
+    /// This member has too many lock requests.
+    #[error("this member already has {max} open lock requests: close some first", max = limits::LOCKS_WANTED)]
+    Busy,
+}
+
+/// The purpose of an outgoing call, which determines how its outcome is handled.
+#[derive(Clone, Debug)]
+enum Purpose {
+    /// A request on behalf of local programs.
+    Local(Sent),
+    /// A list, publish or revoke operation.
+    Operation(LockTicket),
+    /// An offer to the next waiter.
+    Offer {
+        name: Name,
+        token: Token,
+    },
+    /// A notification whose outcome is ignored.
+    Notification,
+    Watch(Epoch),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Timer {
+    /// Renew the held locks.
+    Renew,
+    /// Retry the requests and releases that failed.
+    Retry,
+    /// Repeat the requests of the waiters.
+    Remind,
+    /// A held lock was not renewed in time.
+    Lost(LockId),
+    /// A waiter's timeout has passed.
+    Timeout(LockId),
+    /// On the coordinator: a lease or an offer expires.
+    Ends(Name),
+    /// On a new coordinator: the waiters have reported, or all earlier leases have expired.
+    Known,
+    /// Retry the watch request.
+    Watch,
+    /// Retry a list, publish or revoke operation.
+    Ask(LockTicket),
+}
+
+/// The local and the coordinator's side of a member's locks.
+#[derive(Debug, Default)]
+pub(crate) struct Locks {
+    /// The instance that this process had at its first lock request. It stays the same if the
+    /// process continues as a new instance.
+    session: Option<Instance>,
+    local: Local,
+    table: Option<Table>,
+    /// The locks that the previous coordinator handed over.
+    inherited: Option<Inherited>,
+    watching: Watching,
+    /// The time between a response to a long poll and the next poll.
+    watch_pause: Duration,
+    endings: Endings,
+    operations: BTreeMap<LockTicket, Operation>,
+    timers: Timers<Timer>,
+    pending_calls: BTreeMap<Ticket, Purpose>,
+    /// The last number used for an id or a ticket.
+    last: u64,
+    news: VecDeque<LockNews>,
+    answers: VecDeque<(LockTicket, Result<LockAnswer, LockError>)>,
+    waiters: VecDeque<(LockTicket, Result<Vec<LockWaiter>, LockError>)>,
+}
+
+/// The first protocol version that has locks.
+const SINCE: u8 = 4;
+
+impl Feature for Locks {
+    fn topic(&self) -> Topic {
+        Topic("muster.locks")
+    }
+
+    fn handle_request(
+        &mut self,
+        from: OfferId,
+        body: &[u8],
+        cx: &mut Context<'_>,
+    ) -> Option<Vec<u8>> {
+        self.on_message(from, body, &mut LeaseContext::new(cx))
+    }
+
+    fn handle_response(&mut self, ticket: Ticket, outcome: &CallOutcome, cx: &mut Context<'_>) {
+        let Some(purpose) = self.pending_calls.remove(&ticket) else {
+            return;
+        };
+        let response = match outcome {
+            CallOutcome::Answered { body, .. } => message::decode::<Response>(body),
+            CallOutcome::Told | CallOutcome::NotDone(_) | CallOutcome::Unknown(_) => None,
+        };
+        let response = response.and_then(|response| self.endings.take_from(response));
+        let (response, cx) = (response.ok_or(outcome), &mut LeaseContext::new(cx));
+        match purpose {
+            Purpose::Local(sent) => self.on_response(sent, response, cx),
+            Purpose::Operation(ticket) => self.on_operation_response(ticket, response, cx),
+            Purpose::Offer { name, token } => self.on_offered(&name, token, response, cx),
+            Purpose::Notification => {}
+            Purpose::Watch(of) => self.on_watched(of, response, cx),
+        }
+    }
+
+    fn handle_change(&mut self, change: &Change, cx: &mut Context<'_>) {
+        if self.local.is_idle() && self.table.is_none() && self.watching.is_idle() {
+            return;
+        }
+        match change {
+            Change::Coordinator => {
+                let cx = &mut LeaseContext::new(cx);
+                self.drop_stale_table(cx);
+                self.send_requests(cx);
+                self.poll_changes(cx);
+            }
+            Change::Resigned(successor) => self.resign(successor, &mut LeaseContext::new(cx)),
+            // Locks are not released yet, because a program may not have read that it lost its
+            // lock.
+            Change::Stopping { may_return } | Change::Leaving { may_return } => {
+                self.stop_local(*may_return, &mut LeaseContext::new(cx));
+            }
+            Change::MemberUp
+            | Change::MemberGone(..)
+            | Change::NewInstance
+            | Change::Summary { .. }
+            | Change::Manifest(_)
+            | Change::Quorum
+            | Change::AppGone(_) => {}
+        }
+    }
+
+    fn next_timer(&self) -> Option<Deadline> {
+        Deadline::of(&self.timers, |_| "locks")
+    }
+
+    fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+        if let Some(timer) = self.timers.take_due(cx.now) {
+            self.on_timer(timer, &mut LeaseContext::new(cx));
+        }
+    }
+
+    /// A program may not have closed the request for a lost lock, or the coordinator may not have
+    /// acknowledged a release.
+    fn drain_time(&self, _: Time) -> Duration {
+        match self.local.is_ready_to_stop() {
+            true => Duration::ZERO,
+            false => RELEASE_TIME,
+        }
+    }
+
+    fn holder(&self, lock: &Name, token: Token, now: Time) -> Option<Binding> {
+        self.local
+            .holds(lock, token, now)
+            .then_some(Binding::Member)
+    }
+}
+
+impl Locks {
+    pub(crate) fn poll_news(&mut self, stats: &mut Stats) -> Option<LockNews> {
+        let news = self.news.pop_front()?;
+        stats.locks_lost += u64::from(matches!(news, LockNews::Lost { .. }));
+        stats.locks_refused += u64::from(matches!(news, LockNews::Refused { .. }));
+        Some(news)
+    }
+
+    pub(crate) fn poll_answer(&mut self) -> Option<(LockTicket, Result<LockAnswer, LockError>)> {
+        self.answers.pop_front()
+    }
+
+    pub(crate) fn poll_waiters(
+        &mut self,
+    ) -> Option<(LockTicket, Result<Vec<LockWaiter>, LockError>)> {
+        self.waiters.pop_front()
+    }
+
+    pub(crate) fn ending(&self, token: Token) -> Option<&LockEnding> {
+        self.endings.get(token)
+    }
+
+    /// Handles a request from a member. Returns the response, or `None` if it is deferred.
+    fn on_message(
+        &mut self,
+        offer: OfferId,
+        body: &[u8],
+        cx: &mut LeaseContext<'_>,
+    ) -> Option<Vec<u8>> {
+        let response = match message::decode(body) {
+            Some(Request::Offer {
+                name,
+                request,
+                token,
+            }) => self.on_offer(&name, request, token, cx),
+            Some(Request::HandOver { epoch, held }) => {
+                self.inherited = Some(Inherited { epoch, held });
+                Response::Done
+            }
+            Some(Request::Published { name, token, value }) => {
+                self.note_value(&name, token, &value.0);
+                Response::Done
+            }
+            Some(Request::Moving { name, token }) => {
+                self.note_move(&name, token);
+                Response::Done
+            }
+            Some(Request::Watch { since }) => return self.on_watch((offer, false), since, cx),
+            Some(Request::WatchExplained { since }) => {
+                return self.on_watch((offer, true), since, cx);
+            }
+            Some(request) => self.on_request(request, cx),
+            None => Response::Refused(message::Refusal::NotLeading),
+        };
+        Some(message::encode(&response))
+    }
+
+    fn on_timer(&mut self, timer: Timer, cx: &mut LeaseContext<'_>) {
+        match timer {
+            Timer::Renew => self.renew(cx),
+            Timer::Retry => self.send_requests(cx),
+            Timer::Remind => self.remind(cx),
+            Timer::Lost(id) => self.lose(id, None, cx),
+            Timer::Timeout(id) => self.on_timeout(id, cx),
+            Timer::Ends(name) => self.on_lease_end(&name, cx),
+            Timer::Known => self.on_all_known(cx),
+            Timer::Watch => self.poll_changes(cx),
+            Timer::Ask(ticket) => self.send_operation(ticket, cx),
+        }
+    }
+
+    fn next(&mut self) -> u64 {
+        self.last += 1;
+        self.last
+    }
+
+    fn call(
+        &mut self,
+        purpose: Purpose,
+        to: &Name,
+        request: &Request,
+        timeout: Duration,
+        cx: &mut LeaseContext<'_>,
+    ) {
+        let ticket = cx.request((to, None), message::encode(request), timeout);
+        self.pending_calls.insert(ticket, purpose);
+    }
+}

@@ -1,0 +1,142 @@
+//! The state of each lock request of a local program.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::{LockId, NewLock, Token};
+use crate::base::Time;
+use crate::members::Name;
+
+/// One program's request for a lock, which it may already hold.
+#[derive(Debug)]
+pub(super) struct LocalRequest {
+    pub(super) name: Name,
+    /// The request number that the coordinator sees. It is random if the lock is resumable.
+    pub(super) request: u64,
+    /// Whether its program resumes it after a restart of this member.
+    pub(super) is_resumable: bool,
+    pub(super) app: Option<Name>,
+    pub(super) value: String,
+    pub(super) place: Option<u64>,
+    pub(super) stage: Stage,
+    /// Whether it has been sent to any coordinator.
+    pub(super) is_sent: bool,
+    /// Whether the current coordinator has confirmed it.
+    pub(super) is_known: bool,
+    /// The last status that was reported to the program.
+    pub(super) told: Reported,
+    /// Whether its timeout has passed, so that it waits only for the coordinator's first response.
+    pub(super) is_late: bool,
+    /// Whether the coordinator has asked the holder to release the lock.
+    pub(super) is_moving: bool,
+}
+
+/// The last status that was reported to a waiting program.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reported {
+    Nothing,
+    /// No coordinator answers, so any earlier status may be out of date.
+    NoCoordinator,
+    /// The status from the coordinator.
+    Stand,
+}
+
+#[derive(Debug)]
+pub(super) enum Stage {
+    Waits {
+        holder: Option<Name>,
+        ahead: Option<u16>,
+    },
+    /// It has been offered the lock, and acquires it with the next renewal.
+    Offered(Token),
+    Held(Hold),
+    /// The lock was lost. It is released at the coordinator only when the program closes its
+    /// request, because the program may not have read the notification before that.
+    Lost,
+}
+
+#[derive(Debug)]
+pub(super) struct Hold {
+    pub(super) token: Token,
+    pub(super) since: Time,
+    pub(super) until: Time,
+    /// The length of the lease that the program was last sent.
+    pub(super) length: Duration,
+    /// Whether the program has read the latest renewal.
+    pub(super) is_read: bool,
+    /// The history in which the lock was granted. Set until a coordinator accepts the resumption.
+    pub(super) resumes_in: Option<u64>,
+}
+
+impl LocalRequest {
+    pub(super) fn new(new: NewLock, request: u64, is_resumable: bool) -> LocalRequest {
+        LocalRequest {
+            name: new.name,
+            request,
+            is_resumable,
+            app: new.app,
+            value: new.value,
+            place: None,
+            stage: WAITS,
+            is_sent: false,
+            is_known: false,
+            told: Reported::Nothing,
+            // A program that does not wait gets the first answer, whatever it is.
+            is_late: new.timeout == Some(Duration::ZERO),
+            is_moving: false,
+        }
+    }
+
+    /// Whether it stays held while this member restarts.
+    pub(super) fn is_kept(&self) -> bool {
+        self.is_resumable && matches!(self.stage, Stage::Held(_))
+    }
+
+    pub(super) fn resumes_in(&self) -> Option<u64> {
+        match &self.stage {
+            Stage::Held(hold) => hold.resumes_in,
+            Stage::Waits { .. } | Stage::Offered(_) | Stage::Lost => None,
+        }
+    }
+
+    pub(super) fn token(&self) -> Option<Token> {
+        match &self.stage {
+            Stage::Waits { .. } | Stage::Lost => None,
+            Stage::Offered(token) => Some(*token),
+            Stage::Held(hold) => Some(hold.token),
+        }
+    }
+
+    /// Whether the lock should be renewed. A program that does not read its renewals counts as
+    /// dead.
+    pub(super) fn is_renewed(&self) -> bool {
+        match &self.stage {
+            Stage::Waits { .. } | Stage::Lost => false,
+            Stage::Offered(_) => true,
+            Stage::Held(hold) => hold.is_read,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Freed {
+    pub(super) name: Name,
+    pub(super) request: u64,
+    pub(super) at: Time,
+    pub(super) is_in_flight: bool,
+}
+
+/// A request in flight to the coordinator, with the time when it was sent.
+#[derive(Clone, Debug)]
+pub(super) enum Sent {
+    /// And whether it said that this member's locks are drained.
+    Wants(Vec<LockId>, Time, bool),
+    Renewal(BTreeSet<Token>, Time),
+    Free(LockId),
+}
+
+/// Waiting, with no information from the coordinator.
+pub(super) const WAITS: Stage = Stage::Waits {
+    holder: None,
+    ahead: None,
+};

@@ -1,0 +1,256 @@
+//! The encoding of lock messages, and the rejection of invalid ones.
+
+use super::message::{
+    Change, Held, Listed, Refusal, Request, Requester, Response, Stand, Value, WANTS, Want, decode,
+    encode,
+};
+use super::{LockEnding, LockHolder, LockWaiter, LostCause, PastHolder, Token};
+use crate::base::limits;
+use crate::features::leases::{Failure, FailureKind};
+use crate::history::Epoch;
+use crate::members::{Instance, Name};
+
+mod coordinator;
+
+fn name(text: &str) -> Name {
+    Name::new(text).expect("a name")
+}
+
+const TOKEN: Token = Token(1_767_225_601_000_007);
+const SESSION: Instance = Instance(1_767_225_600_000_003);
+
+fn requester() -> Requester {
+    Requester {
+        name: name("m3"),
+        session: SESSION,
+        family: 0x6474_8462_0403_c505,
+    }
+}
+
+fn wants(count: usize) -> Request {
+    let want = Want {
+        name: name("broker"),
+        request: 5,
+        place: Some(3),
+        token: Some(TOKEN),
+        app: Some(name("rabbit")),
+        value: Value("10.0.0.1:5672".to_owned()),
+        held_ms: 70_000,
+        left_ms: 2_500,
+    };
+    Request::Want {
+        from: requester(),
+        wants: vec![want; count],
+    }
+}
+
+/// Enumerates all kinds of request. The exhaustive match forces a new kind to be added here.
+fn request_after(request: &Request) -> Option<Request> {
+    let lock = name("broker");
+    let value = Value("here".to_owned());
+    Some(match request {
+        Request::Want { .. } => Request::Renew {
+            from: requester(),
+            tokens: vec![TOKEN],
+        },
+        Request::Renew { .. } => Request::Free {
+            from: requester(),
+            name: lock,
+            request: 5,
+        },
+        Request::Free { .. } => Request::Offer {
+            name: lock,
+            request: 5,
+            token: TOKEN,
+        },
+        Request::Offer { .. } => Request::Publish {
+            name: lock,
+            token: TOKEN,
+            value,
+        },
+        Request::Publish { .. } => Request::Published {
+            name: lock,
+            token: TOKEN,
+            value,
+        },
+        Request::Published { .. } => Request::Take {
+            name: lock,
+            token: Some(TOKEN),
+        },
+        Request::Take { .. } => Request::List {
+            name: None,
+            after: Some(lock),
+        },
+        Request::List { .. } => Request::HandOver {
+            epoch: Epoch(1_767_225_601),
+            held: vec![Held {
+                name: lock,
+                by: requester(),
+                request: 5,
+                token: TOKEN,
+            }],
+        },
+        Request::HandOver { .. } => Request::Watch {
+            since: Some((Epoch(1_767_225_601), 9)),
+        },
+        Request::Watch { .. } => {
+            let Request::Want { from, wants } = wants(1) else {
+                unreachable!("that is what it returns");
+            };
+            Request::Resume { from, wants }
+        }
+        Request::Resume { .. } => Request::Waiters {
+            name: name("broker"),
+        },
+        Request::Waiters { .. } => {
+            let Request::Want { from, wants } = wants(1) else {
+                unreachable!("that is what it returns");
+            };
+            Request::WantDrained { from, wants }
+        }
+        Request::WantDrained { .. } => Request::Fail {
+            name: lock,
+            token: TOKEN,
+            failure: Failure::new(FailureKind::CheckFailed, "HTTP 500"),
+        },
+        Request::Fail { .. } => Request::Move {
+            name: lock,
+            token: TOKEN,
+            to: Some(name("m1")),
+            timeout_ms: 30_000,
+        },
+        Request::Move { .. } => Request::Moving {
+            name: lock,
+            token: TOKEN,
+        },
+        Request::Moving { .. } => Request::Explain { name: lock },
+        Request::Explain { .. } => Request::WatchExplained {
+            since: Some((Epoch(1_767_225_601), 9)),
+        },
+        Request::WatchExplained { .. } => return None,
+    })
+}
+
+fn response_after(response: &Response) -> Option<Response> {
+    Some(match response {
+        Response::Done => Response::Refused(Refusal::TooOld(name("m1"))),
+        Response::Refused(_) => Response::Stand {
+            lease_ms: 3000,
+            stands: vec![
+                Stand::Held(TOKEN),
+                Stand::Waits {
+                    place: 4,
+                    ahead: 2,
+                    holder: Some(name("m3")),
+                },
+                Stand::Lost(LostCause::Taken),
+                Stand::TooManyLocks,
+                Stand::TooManyWait,
+            ],
+        },
+        Response::Stand { .. } => Response::Renewed {
+            lease_ms: 3000,
+            lost: vec![(TOKEN, LostCause::Unknown)],
+        },
+        Response::Renewed { .. } => Response::Listed {
+            locks: vec![Listed {
+                name: name("broker"),
+                holder: Some(LockHolder {
+                    member: name("m3"),
+                    instance: SESSION,
+                    app: None,
+                    token: TOKEN,
+                    held_ms: 70_000,
+                }),
+                value: Value("here".to_owned()),
+                waiting: 2,
+                past: vec![PastHolder {
+                    member: name("m1"),
+                    token: Token(TOKEN.0 - 1),
+                    held_ms: 5,
+                    ended_ms: 70_001,
+                    cause: LostCause::Freed,
+                }],
+                known_ms: 80_000,
+            }],
+            more: true,
+        },
+        Response::Listed { .. } => Response::Changed {
+            at: (Epoch(1_767_225_601), 9),
+            whole: true,
+            changes: vec![Change {
+                name: name("broker"),
+                token: TOKEN,
+                member: name("m3"),
+                is_held: true,
+            }],
+        },
+        Response::Changed { .. } => Response::Waiters {
+            waiters: vec![LockWaiter {
+                member: name("m3"),
+                app: Some(name("rabbit")),
+            }],
+        },
+        Response::Waiters { .. } => Response::Explained {
+            endings: vec![
+                (TOKEN, LockEnding::Moved),
+                (
+                    TOKEN,
+                    LockEnding::Failed(Failure::new(FailureKind::Stalled, "10s")),
+                ),
+            ],
+            response: encode(&Response::Done),
+        },
+        Response::Explained { .. } => return None,
+    })
+}
+
+fn word(shown: &str) -> String {
+    let end = shown.find(|c: char| !c.is_ascii_alphabetic());
+    shown[..end.unwrap_or(shown.len())].to_ascii_lowercase()
+}
+
+/// Every message for the golden files, as (file name, description, bytes).
+pub(crate) fn samples() -> Vec<(String, String, Vec<u8>)> {
+    let mut samples = Vec::new();
+    let mut next = Some(wants(1));
+    while let Some(request) = next {
+        let shown = format!("{request:?}");
+        let file = format!("ask-{}", word(&shown));
+        samples.push((file, format!("about locks: {shown}"), encode(&request)));
+        next = request_after(&request);
+    }
+    let mut next = Some(Response::Done);
+    while let Some(response) = next {
+        let shown = format!("{response:?}");
+        let file = format!("answer-{}", word(&shown));
+        samples.push((file, format!("about locks: {shown}"), encode(&response)));
+        next = response_after(&response);
+    }
+    samples
+}
+
+#[test]
+fn truncated_and_oversized_messages_are_rejected() {
+    for (file, _, bytes) in samples() {
+        let is_one = |bytes: &[u8]| match file.starts_with("ask") {
+            true => decode::<Request>(bytes).is_some(),
+            false => decode::<Response>(bytes).is_some(),
+        };
+        assert!(is_one(&bytes), "{file}");
+        for end in 0..bytes.len() {
+            assert!(!is_one(&bytes[..end]), "{file}, {end} bytes of it");
+        }
+        assert!(!is_one(&[&bytes[..], b"x"].concat()), "{file}");
+    }
+    assert!(decode::<Request>(&encode(&wants(WANTS))).is_some());
+    assert_eq!(decode::<Request>(&encode(&wants(WANTS + 1))), None);
+    let publish = |length| Request::Publish {
+        name: name("broker"),
+        token: TOKEN,
+        value: Value("v".repeat(length)),
+    };
+    let most = limits::LOCK_VALUE_BYTES;
+    assert!(decode::<Request>(&encode(&publish(most))).is_some());
+    assert_eq!(decode::<Request>(&encode(&publish(most + 1))), None);
+}

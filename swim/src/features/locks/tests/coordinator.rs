@@ -1,0 +1,228 @@
+//! The coordinator's responses to lock requests.
+
+use std::time::Duration;
+
+use super::{name, requester};
+use crate::agreement::LockLimits;
+use crate::base::{Config, LockTiming, Time};
+use crate::features::feature::fixture::Fixture;
+use crate::features::leases::{Leading, LeaseContext};
+use crate::features::locks::message::{Refusal, Request, Requester, Response, Stand, Value, Want};
+use crate::features::locks::{Locks, LostCause, Token};
+use crate::history::Epoch;
+use crate::members::Instance;
+
+const EPOCH: Epoch = Epoch(1_767_225_601);
+
+/// The first coordinator of a cluster.
+struct Coordinator {
+    locks: Locks,
+    member: Fixture,
+    now: Time,
+    /// The duration of its own lease.
+    lease: Duration,
+}
+
+impl Coordinator {
+    fn new() -> Coordinator {
+        Coordinator {
+            locks: Locks::default(),
+            member: Fixture::new(name("m1"), Instance(5)),
+            now: Time::from_nanos(1_000_000_000),
+            lease: Duration::from_millis(800),
+        }
+    }
+
+    fn does<T>(&mut self, act: impl FnOnce(&mut Locks, &mut LeaseContext<'_>) -> T) -> T {
+        self.member.at(self.now, |cx| {
+            let mut cx = LeaseContext::new(cx);
+            cx.leader = Some((cx.me.name.clone(), cx.me.instance, EPOCH));
+            cx.family = Some(requester().family);
+            cx.leading = Some(Leading {
+                epoch: EPOCH,
+                previous: EPOCH.previous(),
+                limits: LockLimits {
+                    since: Time::ZERO,
+                    until: self.now + longest_lock_lease(self.lease),
+                    former_until: Time::ZERO,
+                    micros: 0,
+                },
+            });
+            act(&mut self.locks, &mut cx)
+        })
+    }
+
+    fn ask(&mut self, request: Request) -> Response {
+        self.does(|locks, cx| locks.on_request(request, cx))
+    }
+
+    fn want(&mut self, from: Requester) -> Response {
+        let wants = vec![want()];
+        self.ask(Request::Want { from, wants })
+    }
+
+    /// Advances the time, and returns whether another member can then acquire the lock.
+    fn other_has_it(&mut self, after: Duration) -> bool {
+        self.now += after;
+        while let Some(timer) = self.locks.timers.take_due(self.now) {
+            self.does(|locks, cx| locks.on_timer(timer, cx));
+        }
+        let other = Requester {
+            name: name("m4"),
+            ..requester()
+        };
+        held(&self.want(other)).is_some()
+    }
+}
+
+fn want() -> Want {
+    Want {
+        name: name("broker"),
+        request: 1,
+        place: None,
+        token: None,
+        app: None,
+        value: Value::default(),
+        held_ms: 0,
+        left_ms: 0,
+    }
+}
+
+fn held(response: &Response) -> Option<Token> {
+    let Response::Stand { stands, .. } = response else {
+        return None;
+    };
+    match stands[..] {
+        [Stand::Held(token)] => Some(token),
+        _ => None,
+    }
+}
+
+/// Leases are long while a cluster is new. A holder that received a long lease may be suspended
+/// just after a shorter one was granted, and still rely on the long one.
+#[test]
+fn a_shorter_lease_does_not_shorten_a_granted_one() {
+    let mut coordinator = Coordinator::new();
+    coordinator.lease = Config::lan().lease;
+    let long = longest_lock_lease(coordinator.lease);
+    let token = held(&coordinator.want(requester())).expect("it is free");
+    coordinator.lease = Duration::from_millis(800);
+    let short = longest_lock_lease(coordinator.lease);
+    assert!(short < long);
+    let from = requester();
+    let tokens = vec![token];
+    let renewed = coordinator.ask(Request::Renew { from, tokens });
+    assert!(matches!(renewed, Response::Renewed { lost, .. } if lost.is_empty()));
+    assert!(!coordinator.other_has_it(short), "the long one lasts on");
+    assert!(coordinator.other_has_it(long - short));
+}
+
+/// A suspended program counts as having lost its lock, even if its request was closed before the
+/// lease expired.
+#[test]
+fn a_release_is_distinguished_from_missed_renewals() {
+    for (millis, cause) in [(250, LostCause::Freed), (2_000, LostCause::NotRenewed)] {
+        let mut coordinator = Coordinator::new();
+        assert!(held(&coordinator.want(requester())).is_some());
+        coordinator.now += Duration::from_millis(millis);
+        let (from, name) = (requester(), name("broker"));
+        let request = want().request;
+        coordinator.ask(Request::Free {
+            from,
+            name: name.clone(),
+            request,
+        });
+        let (name, after) = (Some(name), None);
+        let Response::Listed { locks, .. } = coordinator.ask(Request::List { name, after }) else {
+            panic!("it is the coordinator");
+        };
+        let past = &locks[0].past[0];
+        assert_eq!(past.cause, cause, "after {millis} ms");
+        // The lock counts as unheld since the holder's last renewal.
+        let silent = if cause == LostCause::Freed { 0 } else { millis };
+        assert_eq!(past.ended_ms, silent, "after {millis} ms");
+    }
+}
+
+/// The coordinator is one second old, and the lock has been held for an hour.
+#[test]
+fn a_new_coordinator_learns_how_long_a_lock_was_held() {
+    let mut coordinator = Coordinator::new();
+    let token = held(&coordinator.want(requester()));
+    let from = requester();
+    let hour = Duration::from_secs(3600);
+    let wants = vec![Want {
+        token,
+        held_ms: 3_600_000,
+        ..want()
+    }];
+    let stands = coordinator.ask(Request::Want { from, wants });
+    assert_eq!(held(&stands), token);
+    coordinator.now += Duration::from_secs(1);
+    let from = requester();
+    let tokens = Vec::from_iter(token);
+    coordinator.ask(Request::Renew { from, tokens });
+    let all = Request::List {
+        name: None,
+        after: None,
+    };
+    let Response::Listed { locks, .. } = coordinator.ask(all) else {
+        panic!("it is the coordinator");
+    };
+    let holder = locks[0].holder.as_ref().expect("it is held");
+    assert_eq!(
+        Duration::from_millis(holder.held_ms),
+        hour + Duration::from_secs(1)
+    );
+}
+
+/// A host that lost its storage may form its own cluster, with locks of the same names.
+#[test]
+fn a_request_from_another_history_is_refused() {
+    let mut coordinator = Coordinator::new();
+    let outsider = Requester {
+        family: requester().family + 1,
+        ..requester()
+    };
+    let refused = coordinator.want(outsider);
+    assert_eq!(refused, Response::Refused(Refusal::NotLeading));
+    assert!(held(&coordinator.want(requester())).is_some());
+}
+
+fn longest_lock_lease(lease: Duration) -> Duration {
+    LockTiming::of(
+        &Config {
+            lease,
+            ..Config::lan()
+        }
+        .into(),
+    )
+    .longest()
+}
+
+#[test]
+fn a_lock_is_vacant_while_its_waiters_do_not_get_it() {
+    let other = Requester {
+        name: name("m4"),
+        ..requester()
+    };
+    for is_drained in [false, true] {
+        let mut coordinator = Coordinator::new();
+        let vacant = |of: &Coordinator| of.locks.vacant(of.now);
+        held(&coordinator.want(requester())).expect("it is free");
+        let (from, wants) = (other.clone(), vec![want()]);
+        coordinator.ask(match is_drained {
+            true => Request::WantDrained { from, wants },
+            false => Request::Want { from, wants },
+        });
+        assert_eq!(vacant(&coordinator), [], "it is held");
+        let table = coordinator.locks.table.as_mut().expect("it leads");
+        table.end(&name("broker"), LostCause::Taken, coordinator.now);
+        assert_eq!(vacant(&coordinator), [], "it is changing hands");
+        coordinator.now += Duration::from_secs(1);
+        let expected = Vec::from_iter((!is_drained).then(|| (name("broker"), 1)));
+        assert_eq!(vacant(&coordinator), expected);
+        coordinator.now += Duration::from_secs(600);
+        assert_eq!(vacant(&coordinator), [], "its waiter is gone");
+    }
+}

@@ -1,0 +1,230 @@
+//! Watching locks. A member whose programs watch locks long-polls the coordinator for changes.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::message::{self, Change, Refusal, Request, Response};
+use super::table::Table;
+use super::{LockChange, LockNews, Locks, Purpose, RETRY, Timer, Token};
+use crate::base::limits;
+use crate::features::calls::{CallOutcome, OfferId};
+use crate::features::leases::{LeaseContext, POLL_TIMEOUT};
+use crate::history::Epoch;
+use crate::members::{Instance, Name};
+
+/// On the coordinator: the pending long polls, each with the last change that it has seen.
+#[derive(Debug, Default)]
+pub(super) struct Watchers(Vec<(Poll, Option<u64>)>);
+
+/// A long poll, and whether it has asked for the endings.
+type Poll = (OfferId, bool);
+
+/// The watching member's copy of the held locks.
+#[derive(Debug, Default)]
+pub(super) struct Watching {
+    is_wanted: bool,
+    /// The coordinator to which a long poll is pending.
+    asked: Option<(Name, Instance, Epoch)>,
+    seen: Option<(Epoch, u64)>,
+    is_paused: bool,
+    held: BTreeMap<Name, (Token, Name)>,
+}
+
+impl Watching {
+    pub(super) fn is_idle(&self) -> bool {
+        !self.is_wanted
+    }
+}
+
+impl Locks {
+    /// Whether locks are watched, and their initial state has yet to arrive.
+    pub(crate) fn is_starting_watch(&self) -> bool {
+        self.watching.is_wanted && self.watching.seen.is_none()
+    }
+
+    /// Starts or stops watching all locks.
+    pub(crate) fn watch(&mut self, is_wanted: bool, cx: &mut LeaseContext<'_>) {
+        if !is_wanted {
+            self.watching = Watching::default();
+            let is_poll = |purpose: &Purpose| matches!(purpose, Purpose::Watch(_));
+            self.pending_calls.retain(|_, purpose| !is_poll(purpose));
+            return self.timers.cancel(&Timer::Watch);
+        }
+        if !std::mem::replace(&mut self.watching.is_wanted, true) {
+            self.poll_changes(cx);
+        }
+    }
+
+    pub(crate) fn pace_watch(&mut self, pause: Duration) {
+        if std::mem::replace(&mut self.watch_pause, pause) > pause && self.watching.is_paused {
+            self.watching = Watching::default();
+        }
+    }
+
+    /// Sends a long poll to the coordinator, unless one is pending.
+    pub(super) fn poll_changes(&mut self, cx: &mut LeaseContext<'_>) {
+        if !self.watching.is_wanted || self.watching.asked == cx.leader {
+            return;
+        }
+        (self.watching.asked, self.watching.is_paused) = (cx.leader.clone(), false);
+        if let Some((to, _, epoch)) = &cx.leader.clone() {
+            let since = self.watching.seen;
+            let watch = match cx.member_before_failures() {
+                Some(_) => Request::Watch { since },
+                None => Request::WatchExplained { since },
+            };
+            self.call(Purpose::Watch(*epoch), to, &watch, POLL_TIMEOUT, cx);
+        }
+    }
+
+    pub(super) fn on_watched(
+        &mut self,
+        of: Epoch,
+        response: Result<Response, &CallOutcome>,
+        cx: &mut LeaseContext<'_>,
+    ) {
+        let asked = self.watching.asked.as_ref();
+        if asked.is_none_or(|(.., epoch)| *epoch != of) {
+            return;
+        }
+        self.watching.asked = None;
+        let Ok(Response::Changed { at, whole, changes }) = response else {
+            return self.timers.set(Timer::Watch, cx.now + RETRY);
+        };
+        // The first response is the initial state, which is not reported as changes.
+        let is_news = self.watching.seen.replace(at).is_some();
+        if whole {
+            let gone = |name: &Name| !changes.iter().any(|change| change.name == *name);
+            let held = &self.watching.held;
+            let gone: Vec<Name> = held.keys().filter(|name| gone(name)).cloned().collect();
+            for name in gone {
+                self.note_free(name);
+            }
+        }
+        for change in changes {
+            if change.is_held {
+                self.note_held(change, is_news);
+            } else if self.watching.held.get(&change.name).map(|held| held.0) == Some(change.token)
+            {
+                self.note_free(change.name);
+            }
+        }
+        self.watching.is_paused = !self.watch_pause.is_zero();
+        match self.watching.is_paused {
+            true => self.timers.set(Timer::Watch, cx.now + self.watch_pause),
+            false => self.poll_changes(cx),
+        }
+    }
+
+    fn note_held(&mut self, change: Change, is_news: bool) {
+        let (name, token, member) = (change.name, change.token, change.member);
+        let held = (token, member.clone());
+        let before = self.watching.held.insert(name.clone(), held);
+        if is_news && before.is_none_or(|(before, _)| before != token) {
+            self.news.push_back(LockNews::Changed(LockChange {
+                name,
+                token,
+                member,
+                is_held: true,
+            }));
+        }
+    }
+
+    fn note_free(&mut self, name: Name) {
+        if let Some((token, member)) = self.watching.held.remove(&name) {
+            self.news.push_back(LockNews::Changed(LockChange {
+                name,
+                token,
+                member,
+                is_held: false,
+            }));
+        }
+    }
+
+    /// Registers a member's long poll for the changes after `since`.
+    pub(super) fn on_watch(
+        &mut self,
+        poll: Poll,
+        since: Option<(Epoch, u64)>,
+        cx: &mut LeaseContext<'_>,
+    ) -> Option<Vec<u8>> {
+        let table = match self.active_table(cx) {
+            Ok(table) => table,
+            Err(refusal) => return Some(message::encode(&Response::Refused(refusal))),
+        };
+        // Polls that have timed out would pile up while nothing changes.
+        if table.watchers.0.len() >= 2 * limits::CALLERS {
+            let ((oldest, _), _) = table.watchers.0.remove(0);
+            let refusal = Response::Refused(Refusal::NotLeading);
+            cx.respond(oldest, message::encode(&refusal));
+        }
+        let since = since.filter(|(epoch, _)| *epoch == table.epoch());
+        table.watchers.0.push((poll, since.map(|(_, seen)| seen)));
+        self.notify_watchers(cx);
+        None
+    }
+
+    /// Answers the long polls that have not seen the last change.
+    pub(super) fn notify_watchers(&mut self, cx: &mut LeaseContext<'_>) {
+        let Some(table) = &mut self.table else {
+            return;
+        };
+        let last = table.last_change;
+        let (behind, waiting) = std::mem::take(&mut table.watchers.0)
+            .into_iter()
+            .partition(|(_, seen)| *seen != Some(last));
+        table.watchers.0 = waiting;
+        let behind: Vec<(Poll, Option<u64>)> = behind;
+        for ((offer, is_explained), seen) in behind {
+            let missed = seen.map(|seen| usize::try_from(last - seen).unwrap_or(usize::MAX));
+            let missed = missed.filter(|missed| *missed <= table.changes.len());
+            let changes = match missed {
+                Some(missed) => {
+                    let seen = table.changes.len() - missed;
+                    table.changes.range(seen..).cloned().collect()
+                }
+                None => table.all_held(),
+            };
+            let whole = missed.is_none() && table.is_complete;
+            let body = table.encode_changes((whole, changes), is_explained);
+            cx.respond(offer, body);
+        }
+    }
+
+    /// Refuses the pending long polls because this member is no longer the coordinator.
+    pub(super) fn dismiss_watchers(&mut self, watchers: Watchers, cx: &mut LeaseContext<'_>) {
+        for ((offer, _), _) in watchers.0 {
+            let body = message::encode(&Response::Refused(Refusal::NotLeading));
+            cx.respond(offer, body);
+        }
+    }
+}
+
+impl Table {
+    /// Encodes a response with as many of the changes as fit into a call.
+    fn encode_changes(
+        &self,
+        (mut whole, mut changes): (bool, Vec<Change>),
+        mut is_explained: bool,
+    ) -> Vec<u8> {
+        loop {
+            let mut response = Response::Changed {
+                at: (self.epoch(), self.last_change),
+                whole,
+                changes: changes.clone(),
+            };
+            if is_explained {
+                let ended = changes.iter().filter(|change| !change.is_held);
+                response = self.explain(&response, ended.map(|of| (&of.name, of.token)));
+            }
+            let body = message::encode(&response);
+            if body.len() <= limits::CALL_BYTES {
+                return body;
+            }
+            if !std::mem::take(&mut is_explained) {
+                changes.truncate(changes.len() / 2);
+                whole = false;
+            }
+        }
+    }
+}

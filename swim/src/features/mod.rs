@@ -1,0 +1,232 @@
+//! The list of features, and the calls on which they are built.
+
+pub(crate) mod calls;
+pub(crate) mod feature;
+pub(crate) mod latency;
+pub(crate) mod leases;
+pub(crate) mod ledgers;
+pub(crate) mod locks;
+pub(crate) mod records;
+pub(crate) mod services;
+pub(crate) mod shards;
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::agreement::Ticket;
+use crate::base::{Binding, CallOutcome, NotDone, OfferId, Time, Token};
+use crate::features::calls::{self, CallNews, Calls};
+use crate::features::feature::{self, Feature};
+use crate::features::latency::Latency;
+use crate::features::ledgers::Ledgers;
+use crate::features::locks::Locks;
+use crate::features::records::RecordsExchange;
+use crate::features::services::Services;
+use crate::features::shards::Shards;
+use crate::members::{Instance, Name};
+use crate::protocol::versions::Versions;
+use crate::runtime::{Answer, Context, Deadline, ToFeatures, Topic};
+
+/// The part of a node that holds its features.
+#[derive(Debug)]
+pub(crate) struct Features {
+    calls: Calls,
+    list: List,
+    /// The feature that waits for each response.
+    pending: BTreeMap<Ticket, Topic>,
+    /// A feature may set a timer in the past, which does not mean that the node is late.
+    last_run: Time,
+}
+
+#[derive(Debug)]
+struct List(Vec<Box<dyn Feature>>);
+
+impl Features {
+    pub(crate) fn new(instance: Instance) -> Features {
+        Features {
+            calls: Calls::new(instance),
+            list: List(vec![
+                Box::new(Ledgers::default()),
+                Box::new(Locks::default()),
+                Box::new(Services::default()),
+                Box::new(Shards::default()),
+                Box::new(Latency::default()),
+                Box::new(RecordsExchange::default()),
+            ]),
+            pending: BTreeMap::new(),
+            last_run: Time::ZERO,
+        }
+    }
+
+    pub(crate) fn get<F: Feature>(&self) -> &F {
+        let mut all = self.list.0.iter();
+        let found = all.find_map(|feature| (&**feature as &dyn Any).downcast_ref());
+        found.expect("every feature is in the list")
+    }
+
+    pub(crate) fn get_mut<F: Feature>(&mut self) -> &mut F {
+        self.list.get_mut()
+    }
+
+    /// Runs a command of a local client.
+    pub(crate) fn command<F: Feature, T>(
+        &mut self,
+        command: impl FnOnce(&mut F, &mut feature::Context<'_>) -> T,
+        versions: &Versions,
+        cx: &mut Context<'_>,
+    ) -> T {
+        self.last_run = cx.now;
+        let feature: &mut F = self.list.get_mut();
+        let mut cx =
+            feature::Context::new(cx.reborrow(), versions, feature.topic(), &mut self.pending);
+        command(feature, &mut cx)
+    }
+
+    pub(crate) fn calls<T>(
+        &mut self,
+        act: impl FnOnce(&mut Calls, &mut calls::Context<'_>) -> T,
+        cx: &mut Context<'_>,
+    ) -> T {
+        self.last_run = cx.now;
+        act(
+            &mut self.calls,
+            &mut calls::Context::new(cx.reborrow(), &self.list),
+        )
+    }
+
+    /// The shard to which an incoming call is addressed.
+    pub(crate) fn called_shard(&self, offer: OfferId) -> Option<u32> {
+        self.calls.called_shard(offer)
+    }
+
+    pub(crate) fn poll_call(&mut self, cx: &mut Context<'_>) -> Option<CallNews> {
+        self.calls.poll_news(cx)
+    }
+
+    pub(crate) fn handle(&mut self, input: ToFeatures, versions: &Versions, cx: &mut Context<'_>) {
+        match input {
+            // The features first: a request to a member that is gone then fails for a known reason.
+            ToFeatures::Change(change) => {
+                self.for_each(None, versions, cx, |feature, cx| {
+                    feature.handle_change(&change, cx)
+                });
+                self.calls(|calls, cx| calls.handle_change(&change, cx), cx);
+            }
+            ToFeatures::Request(request) => self.calls(|calls, cx| calls.request(*request, cx), cx),
+            ToFeatures::Respond(offer, body) => {
+                self.calls(|calls, cx| calls.respond(offer, body, cx), cx)
+            }
+            ToFeatures::Loopback(message) => {
+                self.calls(|calls, cx| calls.handle_loopback(*message, cx), cx)
+            }
+            ToFeatures::Requested(topic, offer, body) => {
+                self.for_each(Some(topic), versions, cx, |feature, cx| {
+                    if let Some(response) = feature.handle_request(offer, &body, cx) {
+                        cx.respond(offer, response);
+                    }
+                })
+            }
+            ToFeatures::Responded(ticket, outcome) => {
+                if let Some(topic) = self.pending.remove(&ticket) {
+                    self.for_each(Some(topic), versions, cx, |feature, cx| {
+                        feature.handle_response(ticket, &outcome, cx)
+                    });
+                }
+            }
+            ToFeatures::Acked(seq) => {
+                self.command(|of: &mut Latency, cx| of.on_ack(seq, cx), versions, cx)
+            }
+            ToFeatures::Answered(ticket, answer) if self.pending.contains_key(&ticket) => {
+                let outcome = match answer {
+                    Answer::Failed(_) => CallOutcome::NotDone(NotDone::Unreached),
+                    Answer::Current(_)
+                    | Answer::Removed(_)
+                    | Answer::Keys(_)
+                    | Answer::Protocols(_) => CallOutcome::Told,
+                };
+                self.handle(ToFeatures::Responded(ticket, outcome), versions, cx);
+            }
+            ToFeatures::Answered(ticket, answer) => cx.answer(ticket, answer),
+        }
+    }
+
+    pub(crate) fn next_timer(&self) -> Option<Deadline> {
+        let all = self
+            .list
+            .0
+            .iter()
+            .filter_map(|feature| feature.next_timer());
+        let first = self
+            .calls
+            .next_timer()
+            .into_iter()
+            .chain(all)
+            .min_by_key(|deadline| deadline.at)?;
+        Some(Deadline {
+            at: first.at.max(self.last_run),
+            ..first
+        })
+    }
+
+    pub(crate) fn handle_timeout(&mut self, versions: &Versions, cx: &mut Context<'_>) {
+        self.calls(Calls::handle_timeout, cx);
+        self.for_each(None, versions, cx, |feature, cx| feature.handle_timeout(cx));
+    }
+
+    /// See [`Feature::drain_time`].
+    pub(crate) fn drain_time(&self, now: Time) -> Duration {
+        self.list
+            .0
+            .iter()
+            .map(|feature| feature.drain_time(now))
+            .max()
+            .unwrap_or_default()
+    }
+
+    /// Acts on the feature with this topic, or on all.
+    fn for_each(
+        &mut self,
+        topic: Option<Topic>,
+        versions: &Versions,
+        cx: &mut Context<'_>,
+        mut act: impl FnMut(&mut dyn Feature, &mut feature::Context<'_>),
+    ) {
+        self.last_run = cx.now;
+        for feature in &mut self.list.0 {
+            if topic.is_none_or(|topic| topic == feature.topic()) {
+                let mut cx = feature::Context::new(
+                    cx.reborrow(),
+                    versions,
+                    feature.topic(),
+                    &mut self.pending,
+                );
+                act(&mut **feature, &mut cx);
+            }
+        }
+    }
+}
+
+impl List {
+    fn get_mut<F: Feature>(&mut self) -> &mut F {
+        let found = self
+            .0
+            .iter_mut()
+            .find_map(|feature| (&mut **feature as &mut dyn Any).downcast_mut());
+        found.expect("every feature is in the list")
+    }
+}
+
+impl calls::Host for List {
+    fn feature(&self, topic: &Name, protocol: u8) -> Option<Topic> {
+        self.0
+            .iter()
+            .filter(|feature| feature.since() <= protocol)
+            .map(|feature| feature.topic())
+            .find(|known| known.0 == topic.as_str())
+    }
+
+    fn holder(&self, lock: &Name, token: Token, now: Time) -> Option<Binding> {
+        self.0.iter().find_map(|of| of.holder(lock, token, now))
+    }
+}

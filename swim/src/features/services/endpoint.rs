@@ -1,0 +1,112 @@
+//! The endpoints of a service, as clients see them.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use crate::base::Token;
+use crate::members::{EndpointState, Name, Service, Tags};
+
+/// One app of a service on one member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Endpoint {
+    /// The member on which it runs.
+    pub member: Name,
+    /// That member's address.
+    pub member_address: IpAddr,
+    /// That member's tags.
+    pub member_tags: Tags,
+    /// The app.
+    pub app: Arc<str>,
+    /// Its definition.
+    pub service: Arc<Service>,
+    /// Its health, and the reason for it.
+    pub state: EndpointState,
+    /// The note of its check or its report. Other members have it only if the app is in the record.
+    pub note: Arc<str>,
+    /// Whether this is its last state from before its agent stopped.
+    pub is_retained: bool,
+    /// Whether its member is unreachable, without a verdict.
+    pub is_unreachable: bool,
+    /// Whether clients should use it.
+    pub is_listed: bool,
+    /// Whether the voters have agreed that its member is unreachable.
+    pub(super) is_agreed_unreachable: bool,
+}
+
+/// All endpoints of a service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Listing {
+    /// Sorted by member and app, including those that are not listed.
+    pub endpoints: Vec<Endpoint>,
+    /// Whether endpoints on unreachable members are listed, because there is no quorum to decide
+    /// about them and no other endpoint is ready.
+    pub is_stale: bool,
+}
+
+/// How far this member's copy of the endpoints can be trusted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum CatalogState {
+    /// It may lack any endpoint, so nothing should be answered from it.
+    #[default]
+    Synchronizing,
+    /// The cluster has just formed or regained its quorum. Endpoints may still register, so an
+    /// empty answer cannot be trusted.
+    Settling,
+    /// It is complete.
+    Complete,
+}
+
+impl Endpoint {
+    /// Where clients connect.
+    pub fn address(&self) -> SocketAddr {
+        SocketAddr::new(
+            self.service.address.unwrap_or(self.member_address),
+            self.service.port,
+        )
+    }
+}
+
+impl Listing {
+    /// With a quorum, only the voters unlist a member's endpoints. Without one, a hint has to do.
+    pub(super) fn new(mut endpoints: Vec<Endpoint>, has_quorum: bool) -> Listing {
+        mark_former_holders(&mut endpoints);
+        let ready = || {
+            endpoints
+                .iter()
+                .filter(|endpoint| endpoint.state.is_ready())
+        };
+        let is_stale = !has_quorum
+            && ready().next().is_some()
+            && ready().all(|endpoint| endpoint.is_unreachable);
+        for endpoint in &mut endpoints {
+            let is_avoided = match has_quorum {
+                true => endpoint.is_agreed_unreachable,
+                false => endpoint.is_unreachable && !is_stale,
+            };
+            endpoint.is_listed = endpoint.state.is_ready() && !is_avoided;
+        }
+        endpoints.sort_by(|one, other| (&one.member, &one.app).cmp(&(&other.member, &other.app)));
+        Listing {
+            endpoints,
+            is_stale,
+        }
+    }
+}
+
+/// A later token proves that the lock has passed on, whatever its former holder last published.
+fn mark_former_holders(endpoints: &mut [Endpoint]) {
+    let mut latest: BTreeMap<String, Token> = BTreeMap::new();
+    for (lock, token) in endpoints.iter().filter_map(|of| of.service.lock()) {
+        let known = latest.entry(lock.to_owned()).or_insert(token);
+        *known = token.max(*known);
+    }
+    for endpoint in endpoints {
+        let lock = endpoint.service.lock();
+        if lock.is_some_and(|(lock, token)| token < latest[lock]) {
+            endpoint.state = EndpointState::NotHolder;
+        }
+    }
+}

@@ -1,0 +1,206 @@
+//! Fetches the manifests that records refer to.
+//!
+//! A member first asks the one from which it got the record. Requests thus follow the paths of
+//! gossip backwards, and the owner of a manifest serves only a few members in any cluster.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::catalog::Catalog;
+use super::message::{BATCH, RESPONSE_BYTES, Request, Response, TIMEOUT};
+use crate::agreement::Ticket;
+use crate::base::Time;
+use crate::features::feature::{Context, encode};
+use crate::members::{Manifest, Name, Status};
+
+/// The most requests in flight.
+const REQUESTS: usize = 3;
+
+/// How often the sender of the record is asked, which may still be fetching the manifest itself.
+const SENDER_ATTEMPTS: u32 = 3;
+
+/// After this many attempts, a missing manifest no longer holds up the synchronization.
+const PATIENT_ATTEMPTS: u32 = SENDER_ATTEMPTS + 3;
+
+/// The delay after the first attempt. It doubles up to the maximum.
+const RETRY: Duration = Duration::from_millis(5);
+const RETRY_MAX: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Default)]
+pub(super) struct Fetches {
+    wanted: BTreeMap<Name, Wanted>,
+    requests: BTreeMap<Ticket, Batch>,
+    next: Option<Time>,
+}
+
+#[derive(Debug)]
+struct Wanted {
+    hash: u64,
+    /// The member from which the record came.
+    sender: Option<Name>,
+    attempts: u32,
+    is_owner_unreachable: bool,
+    /// `None` while a request is in flight.
+    due: Option<Time>,
+}
+
+/// One request. Its source was chosen for the first manifest, and may have the others too.
+#[derive(Debug)]
+struct Batch {
+    source: Name,
+    manifests: Vec<(Name, u64)>,
+}
+
+impl Wanted {
+    /// When to ask next. A manifest that nobody else had can only come from its owner.
+    fn next_attempt(&self) -> Option<Time> {
+        let is_hopeless = self.is_owner_unreachable && self.attempts >= PATIENT_ATTEMPTS;
+        self.due.filter(|_| !is_hopeless)
+    }
+
+    /// The sender, and then the owner and random members in turn.
+    fn source(&self, owner: &Name, cx: &mut Context<'_>) -> Name {
+        let source = match self.attempts.checked_sub(SENDER_ATTEMPTS) {
+            None => self.sender.clone(),
+            Some(later) if later.is_multiple_of(2) => None,
+            Some(_) => cx.members.random_present(1, cx.rng, |_| true).pop(),
+        };
+        source.unwrap_or_else(|| owner.clone())
+    }
+}
+
+impl Fetches {
+    /// Sets which manifest of a member is missing, if any.
+    pub(super) fn want(&mut self, member: &Name, hash: Option<u64>, cx: &Context<'_>) {
+        let Some(hash) = hash else {
+            self.wanted.remove(member);
+            return;
+        };
+        let held = cx.members.get(member.as_str());
+        let is_owner_unreachable =
+            held.is_some_and(|held| held.statement.status == Status::Unreachable);
+        match self
+            .wanted
+            .get_mut(member)
+            .filter(|wanted| wanted.hash == hash)
+        {
+            Some(wanted) => wanted.is_owner_unreachable = is_owner_unreachable,
+            None => {
+                let wanted = Wanted {
+                    hash,
+                    sender: None,
+                    attempts: 0,
+                    is_owner_unreachable,
+                    due: Some(cx.now),
+                };
+                self.wanted.insert(member.clone(), wanted);
+            }
+        }
+        self.next = Some(cx.now);
+    }
+
+    /// A record of `member` has arrived from `sender`.
+    pub(super) fn suggest_source(&mut self, member: &Name, sender: &Name) {
+        if let Some(wanted) = self.wanted.get_mut(member) {
+            wanted.sender.get_or_insert_with(|| sender.clone());
+        }
+    }
+
+    /// Whether every manifest has arrived that can be had.
+    pub(super) fn is_settled(&self) -> bool {
+        self.wanted
+            .values()
+            .all(|wanted| wanted.attempts >= PATIENT_ATTEMPTS)
+    }
+
+    pub(super) fn next_timer(&self) -> Option<Time> {
+        self.next.filter(|_| self.requests.len() < REQUESTS)
+    }
+
+    pub(super) fn send_due(&mut self, cx: &mut Context<'_>) {
+        while self.next_timer().is_some_and(|at| at <= cx.now) {
+            let now = cx.now;
+            let due = self.wanted.iter_mut();
+            let due = due.filter(|(_, wanted)| wanted.next_attempt().is_some_and(|at| at <= now));
+            let (mut source, mut manifests) = (None, Vec::new());
+            for (member, wanted) in due.take(BATCH) {
+                source.get_or_insert_with(|| wanted.source(member, cx));
+                manifests.push((member.clone(), wanted.hash));
+                wanted.due = None;
+            }
+            if let Some(source) = source {
+                let request = encode(&Request::Manifests(manifests.clone()));
+                let ticket = cx.request((&source, None), request, TIMEOUT);
+                self.requests.insert(ticket, Batch { source, manifests });
+            }
+            self.arm();
+        }
+    }
+
+    /// Returns the manifests that were received, and schedules the others again.
+    pub(super) fn on_response(
+        &mut self,
+        ticket: Ticket,
+        response: Option<Response>,
+        now: Time,
+    ) -> Vec<(Name, Arc<Manifest>)> {
+        let Some(batch) = self.requests.remove(&ticket) else {
+            return Vec::new();
+        };
+        let (has_failed, mut returned) = match response {
+            Some(Response::Manifests(manifests)) => (false, manifests.into_iter()),
+            Some(Response::Unsupported | Response::Retained(_)) | None => {
+                (true, Vec::new().into_iter())
+            }
+        };
+        let mut received = Vec::new();
+        for (at, (member, hash)) in batch.manifests.into_iter().enumerate() {
+            let encoded = returned.next();
+            let Some(wanted) = self
+                .wanted
+                .get_mut(&member)
+                .filter(|wanted| wanted.hash == hash)
+            else {
+                continue;
+            };
+            let did_not_fit = encoded.is_none() && !has_failed;
+            let is_own_source =
+                at == 0 || wanted.sender.as_ref() == Some(&batch.source) && !did_not_fit;
+            wanted.due = Some(now);
+            match encoded
+                .and_then(Manifest::decode)
+                .filter(|manifest| manifest.hash == hash)
+            {
+                Some(manifest) => received.push((member, Arc::new(manifest))),
+                None if is_own_source => {
+                    let delay = RETRY * 2_u32.pow(wanted.attempts.min(16));
+                    wanted.due = Some(now + delay.min(RETRY_MAX));
+                    let least = if has_failed { SENDER_ATTEMPTS } else { 0 };
+                    wanted.attempts = wanted.attempts.saturating_add(1).max(least);
+                }
+                None => {}
+            }
+        }
+        self.arm();
+        received
+    }
+
+    fn arm(&mut self) {
+        self.next = self.wanted.values().filter_map(Wanted::next_attempt).min();
+    }
+}
+
+/// Answers another member's request.
+pub(super) fn serve(wanted: &[(Name, u64)], catalog: &Catalog) -> Response {
+    let mut bytes = 0;
+    let manifests = wanted
+        .iter()
+        .map(|(member, hash)| catalog.manifest(member, *hash));
+    let encoded = manifests.map(|manifest| manifest.map_or(&[][..], |manifest| &manifest.encoded));
+    let fitting = encoded.take_while(|encoded| {
+        bytes += encoded.len();
+        bytes <= RESPONSE_BYTES
+    });
+    Response::Manifests(fitting.map(<[u8]>::to_vec).collect())
+}

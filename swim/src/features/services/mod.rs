@@ -1,0 +1,158 @@
+//! Services: this member's copy of all endpoints in the cluster (design: Services).
+//!
+//! Each member's record has a summary of its services, so gossip carries every change of health.
+//! `fetch` gets the definitions that a summary refers to, `catalog` keeps the resulting endpoints,
+//! and `startup` decides when the copy is complete enough to answer from.
+
+mod catalog;
+mod endpoint;
+mod fetch;
+mod message;
+mod published;
+mod startup;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::agreement::Ticket;
+use crate::base::{CallOutcome, OfferId, Time};
+use crate::features::feature::{Context, Feature, decode, encode};
+use crate::members::{MANIFESTS_SINCE, Manifest, Name};
+use crate::runtime::{Change, Deadline, Topic};
+use catalog::Catalog;
+pub use endpoint::{CatalogState, Endpoint, Listing};
+use fetch::Fetches;
+use message::{Request, Response};
+use startup::Startup;
+
+#[derive(Debug, Default)]
+pub(crate) struct Services {
+    catalog: Catalog,
+    fetches: Fetches,
+    startup: Startup,
+    /// This member's manifest, which outlives its instance.
+    own: Option<Arc<Manifest>>,
+}
+
+impl Services {
+    /// Starts to synchronize, and to track which services change.
+    pub(crate) fn open(&mut self, grace: Duration, cx: &mut Context<'_>) {
+        self.catalog.track_changes();
+        self.startup.open(grace, cx.now);
+    }
+
+    pub(crate) fn state(&self) -> CatalogState {
+        self.startup.state()
+    }
+
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.catalog.names()
+    }
+
+    pub(crate) fn listing(&self, service: &str) -> Option<Listing> {
+        let endpoints = self.catalog.endpoints(service)?;
+        Some(Listing::new(endpoints, self.startup.has_quorum()))
+    }
+
+    pub(crate) fn poll_change(&mut self) -> Option<String> {
+        self.catalog.poll_change()
+    }
+
+    /// Brings the catalog up to date with a member's entry in the table.
+    fn refresh(&mut self, name: &Name, manifest: Option<Arc<Manifest>>, cx: &mut Context<'_>) {
+        let manifest = manifest.or_else(|| self.own.clone().filter(|_| *name == cx.me.name));
+        let missing = self.catalog.refresh(name, manifest, cx);
+        self.fetches
+            .want(name, missing.filter(|_| *name != cx.me.name), cx);
+    }
+
+    fn advance_startup(&mut self, cx: &mut Context<'_>) {
+        let had_quorum = self.startup.has_quorum();
+        self.startup.advance(self.fetches.is_settled(), cx);
+        if had_quorum != self.startup.has_quorum() {
+            self.catalog.mark_all_changed();
+        }
+    }
+}
+
+impl Feature for Services {
+    fn topic(&self) -> Topic {
+        Topic("muster.services")
+    }
+
+    fn handle_request(&mut self, _: OfferId, body: &[u8], cx: &mut Context<'_>) -> Option<Vec<u8>> {
+        let response = match decode(body).filter(|_| cx.config.protocol >= MANIFESTS_SINCE) {
+            Some(Request::Manifests(wanted)) => fetch::serve(&wanted, &self.catalog),
+            Some(Request::Retained(request)) => self.startup.serve(&request, &self.catalog, cx),
+            None => Response::Unsupported,
+        };
+        Some(encode(&response))
+    }
+
+    fn handle_response(&mut self, ticket: Ticket, outcome: &CallOutcome, cx: &mut Context<'_>) {
+        let response = match outcome {
+            CallOutcome::Answered { body, .. } => decode(body),
+            CallOutcome::Told | CallOutcome::NotDone(_) | CallOutcome::Unknown(_) => None,
+        };
+        if self.startup.is_waiting_for(ticket) {
+            self.startup.on_response(response, &mut self.catalog, cx);
+        } else {
+            for (name, manifest) in self.fetches.on_response(ticket, response, cx.now) {
+                self.refresh(&name, Some(manifest), cx);
+            }
+        }
+        self.advance_startup(cx);
+    }
+
+    fn handle_change(&mut self, change: &Change, cx: &mut Context<'_>) {
+        match change {
+            _ if cx.config.protocol < MANIFESTS_SINCE => {}
+            Change::Summary { member, from } => {
+                self.refresh(member, None, cx);
+                if let Some(from) = from {
+                    self.fetches.suggest_source(member, from);
+                }
+            }
+            Change::Manifest(manifest) => {
+                let me = cx.me;
+                self.own = Some(Arc::clone(manifest));
+                self.refresh(&me.name, None, cx);
+            }
+            Change::Coordinator | Change::Quorum => self.advance_startup(cx),
+            Change::MemberUp
+            | Change::MemberGone(..)
+            | Change::Resigned(_)
+            | Change::NewInstance
+            | Change::AppGone(_)
+            | Change::Stopping { .. }
+            | Change::Leaving { .. } => {}
+        }
+    }
+
+    fn next_timer(&self) -> Option<Deadline> {
+        let timers = [
+            self.catalog.next_timer(),
+            self.fetches.next_timer(),
+            self.startup.next_timer(),
+        ];
+        let at = timers.into_iter().flatten().min()?;
+        Some(Deadline {
+            at,
+            reason: "services",
+        })
+    }
+
+    fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+        for name in self.catalog.expire(cx.now) {
+            self.refresh(&name, None, cx);
+        }
+        self.fetches.send_due(cx);
+        if self.startup.next_timer().is_some_and(|at| at <= cx.now) {
+            self.advance_startup(cx);
+        }
+    }
+
+    fn drain_time(&self, _: Time) -> Duration {
+        Duration::ZERO
+    }
+}

@@ -1,0 +1,248 @@
+//! What one instance of a member has published about its services.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::endpoint::Endpoint;
+use crate::agreement::Quorum;
+use crate::base::{Silence, limits};
+use crate::features::feature::Context;
+use crate::history::{Evidence, Finding, Reason, Verdict};
+use crate::members::{AppState, Apps, Manifest, Record, SlotState, Statement, Status};
+
+#[derive(Debug)]
+pub(super) struct Published {
+    pub(super) record: Arc<Record>,
+    pub(super) is_unreachable: bool,
+    is_agreed_unreachable: bool,
+    pub(super) is_admitted: bool,
+    /// The latest manifest that was received. The record may already refer to another one.
+    pub(super) manifest: Option<Arc<Manifest>>,
+    /// The state of each of its slots.
+    states: Vec<SlotState>,
+}
+
+impl Published {
+    pub(super) fn new(held: &Statement) -> Published {
+        Published {
+            record: Arc::clone(&held.record),
+            is_unreachable: false,
+            is_agreed_unreachable: false,
+            is_admitted: false,
+            manifest: None,
+            states: Vec::new(),
+        }
+    }
+
+    /// Applies the instance's latest statement. `offered` is used if the record refers to it.
+    pub(super) fn update(
+        &mut self,
+        held: &Statement,
+        offered: Option<&Arc<Manifest>>,
+        cx: &Context<'_>,
+    ) {
+        self.record = Arc::clone(&held.record);
+        let Record { name, instance, .. } = &*held.record;
+        let is_other = *name != cx.me.name;
+        let is_marked = is_other && cx.agreed.is_unreachable(name.as_str(), *instance);
+        // The voters can mark only a member of the view, so a removed one must first be readmitted.
+        self.is_admitted = cx.agreed.admitted_instance(name) == Some(*instance);
+        let is_out = is_other && held.record.returns > 0 && !self.is_admitted
+            || cx.agreed.may_be_foreign(&held.record, &cx.around());
+        self.is_agreed_unreachable = is_marked || is_out;
+        self.is_unreachable = held.status == Status::Unreachable
+            || is_marked
+            || is_out && cx.agreed.quorum(&cx.around()) == Quorum::Held;
+        let Some(summary) = held.record.tags.summary() else {
+            (self.manifest, self.states) = (None, Vec::new());
+            return;
+        };
+        let mut known = offered.into_iter().chain(&self.manifest);
+        if let Some(manifest) = known.find(|known| known.hash == summary.hash()).cloned() {
+            self.states = (0..manifest.contents.slots.len())
+                .map(|slot| summary.state(slot))
+                .collect();
+            self.manifest = Some(manifest);
+            return;
+        }
+        // Bad news must not wait for the new manifest. Good news may be about another app that has
+        // taken the slot.
+        for (slot, known) in self.states.iter_mut().enumerate() {
+            let state = summary.state(slot);
+            let is_ready = matches!(state, SlotState::Up(state) if state.is_ready());
+            if !is_ready && *known != SlotState::Ended {
+                *known = state;
+            }
+        }
+    }
+
+    /// The hash of the manifest that the record refers to, if this node lacks it.
+    pub(super) fn missing(&self) -> Option<u64> {
+        let hash = self.record.tags.summary()?.hash();
+        (self.manifest.as_ref().map(|manifest| manifest.hash) != Some(hash)).then_some(hash)
+    }
+
+    /// The apps that are not in the record, unless they are not known at the moment.
+    pub(super) fn unrecorded_apps(&self) -> Option<Apps> {
+        let Some(summary) = self.record.tags.summary() else {
+            return Some(Apps::default());
+        };
+        let manifest = self
+            .manifest
+            .as_ref()
+            .filter(|_| self.missing().is_none())?;
+        manifest.unrecorded_apps(summary)
+    }
+
+    /// The running endpoints, of one service or of all.
+    pub(super) fn endpoints(&self, of: Option<&str>) -> impl Iterator<Item = Endpoint> {
+        let slots = self
+            .manifest
+            .iter()
+            .flat_map(|manifest| &manifest.contents.slots);
+        slots.zip(&self.states).filter_map(move |(slot, state)| {
+            let (Some(slot), SlotState::Up(state)) = (slot, *state) else {
+                return None;
+            };
+            let service = slot.service.as_ref();
+            let service = service.filter(|service| of.is_none_or(|of| of == service.name))?;
+            let note = match self.record.apps.get(&slot.app).map(|app| &app.state) {
+                Some(AppState::Up { note, .. }) => Arc::clone(note),
+                Some(AppState::Down(_)) | None => Arc::default(),
+            };
+            Some(Endpoint {
+                member: self.record.name.clone(),
+                member_address: self.record.addr.ip(),
+                member_tags: self.record.tags.visible(),
+                app: Arc::clone(&slot.app),
+                service: Arc::clone(service),
+                state,
+                note,
+                is_retained: false,
+                is_unreachable: self.is_unreachable,
+                is_listed: false,
+                is_agreed_unreachable: self.is_agreed_unreachable,
+            })
+        })
+    }
+
+    /// Whether this instance knows better than an earlier one how the app is.
+    pub(super) fn supersedes(&self, app: &str) -> bool {
+        let slots = self
+            .manifest
+            .iter()
+            .flat_map(|manifest| &manifest.contents.slots);
+        slots.zip(&self.states).any(|(slot, state)| {
+            let is_app = slot.as_ref().is_some_and(|slot| &*slot.app == app);
+            let is_provisional = matches!(state, SlotState::Up(state) if state.is_provisional());
+            *state == SlotState::Leaving || is_app && !is_provisional
+        })
+    }
+
+    /// Whether its endpoints are not listed, because it is unreachable.
+    pub(super) fn is_avoided(&self, cx: &Context<'_>) -> bool {
+        let has_quorum = || cx.agreed.quorum(&cx.around()) == Quorum::Held;
+        self.is_agreed_unreachable || self.is_unreachable && !has_quorum()
+    }
+
+    /// How long the endpoints stay after this instance has ended: zero unless its host is still up,
+    /// and `None` if its manifest never arrived. `was_avoided` is from before its end.
+    pub(super) fn grace(&self, was_avoided: bool, cx: &Context<'_>) -> Option<Duration> {
+        let Record { name, instance, .. } = &*self.record;
+        let held = cx
+            .members
+            .get(name.as_str())
+            .map(|member| &member.statement);
+        let agreed = cx
+            .agreed
+            .roster()
+            .and_then(|roster| roster.agreed_on(name.as_str(), *instance));
+        let has_left = matches!(agreed, Some((Verdict::Left, ..)))
+            || held.is_some_and(|held| {
+                held.status == Status::Left && held.record.instance == *instance
+            });
+        let is_replaced = held.is_some_and(|held| held.record.instance > *instance)
+            || cx.agreed.newer_instance(name.as_str(), *instance).is_some();
+        let files = cx.agreed.case_files(name.as_str());
+        let is_host_up = match files
+            .iter()
+            .find(|file| file.removed && file.instance == *instance)
+        {
+            _ if has_left => true,
+            Some(file) => shows_that_host_is_up(&file.evidence),
+            // If its endpoints were left out already, the host may have rebooted.
+            None => is_replaced && !was_avoided,
+        };
+        let grace_ms = match is_host_up {
+            true => self.manifest.as_ref()?.contents.grace_ms,
+            false => 0,
+        };
+        Some(Duration::from_millis(grace_ms.into()).min(limits::RESTART_GRACE))
+    }
+}
+
+/// Whether an instance has ended, as far as its endpoints are concerned.
+pub(super) fn is_over(held: &Statement, cx: &Context<'_>) -> bool {
+    let Record { name, instance, .. } = &*held.record;
+    let roster = cx.agreed.roster();
+    match roster.map(|roster| roster.agreed_on(name.as_str(), *instance)) {
+        _ if held.status == Status::Left => true,
+        Some(Some((verdict, ..))) => verdict != Verdict::Up,
+        // It is not in the view, so no verdict will come.
+        Some(None) => {
+            held.status == Status::Unreachable
+                && !cx.agreed.succeeds_a_member(name.as_str(), *instance)
+        }
+        None => false,
+    }
+}
+
+/// Whether the member's kernel closed a link, which only its buddies can see, or answered most
+/// observers.
+fn shows_that_host_is_up(evidence: &Evidence) -> bool {
+    let silences = || {
+        evidence
+            .testimonies
+            .iter()
+            .filter_map(|testimony| match testimony.finding {
+                Finding::Unreached(silence) => Some(silence),
+                Finding::Reached | Finding::NoTestimony => None,
+            })
+    };
+    let cut_off = silences()
+        .filter(|silence| *silence == Silence::CutOff)
+        .count();
+    let has_exited = silences().any(|silence| silence == Silence::Refused);
+    evidence.reason == Reason::Unreached && (has_exited || 2 * cut_off < silences().count())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::Testimony;
+    use crate::members::Name;
+
+    fn is_host_up(silences: &[Silence]) -> bool {
+        let testimony = |silence: &Silence| Testimony {
+            by: Name::new("n0").expect("a valid name"),
+            asked: true,
+            finding: Finding::Unreached(*silence),
+            after_ms: 0,
+            weight: 100,
+        };
+        shows_that_host_is_up(&Evidence {
+            reason: Reason::Unreached,
+            testimonies: silences.iter().map(testimony).collect(),
+            took_ms: 0,
+        })
+    }
+
+    #[test]
+    fn one_closed_link_or_a_majority_of_answers_shows_that_the_host_is_up() {
+        use Silence::{CutOff, Refused, Stalled};
+        assert!(is_host_up(&[Refused, CutOff, CutOff]));
+        assert!(is_host_up(&[Stalled, Stalled, CutOff]));
+        assert!(!is_host_up(&[Stalled, CutOff, CutOff]));
+        assert!(!is_host_up(&[CutOff]));
+    }
+}

@@ -1,0 +1,426 @@
+//! Failure detection: whom to probe when, and what an unanswered probe leads to (design: Watching).
+//! The algorithms that it uses are in [`detector`](crate::detector).
+
+mod contacts;
+mod expected;
+mod heartbeats;
+#[cfg(feature = "sim")]
+mod held;
+mod isolation;
+mod probes;
+mod reconnect;
+mod relay;
+mod relayed;
+mod rounds;
+#[cfg(test)]
+mod tests;
+mod witness;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use self::expected::Expected;
+use self::probes::{Answer, Probes};
+use self::relayed::Relays;
+use crate::agreement::Input as ToReplica;
+use crate::base::{Config, Lifecycle, Rng, StreamId, Tell, Time, Timers};
+use crate::members::{Instance, Name, NameHash, Table};
+use crate::runtime::{Context, Deadline, Effect, Health, LinkBreak, ToDetection};
+use crate::wire::updates::Notice;
+use crate::wire::{Frame, Header, Message, Refusal};
+pub use contacts::ContactInfo;
+use contacts::Contacts;
+use isolation::Isolation;
+
+/// For this long after it closed a link, a process that was not heard since may be gone.
+const CLOSED: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Timer {
+    /// The next probe of a random member.
+    Tick,
+    /// The next heartbeat on a ring.
+    Beat(usize),
+    /// A predecessor's heartbeat is overdue.
+    Overdue,
+    /// A stage of a probe round ends.
+    Round(u32),
+    /// A ping on behalf of another member has had its time.
+    Relay(u32),
+    /// The next attempt to reach a lost member.
+    Reconnect,
+}
+
+/// An instance that closed a link cleanly.
+#[derive(Clone, Copy, Debug)]
+struct Closed {
+    instance: Instance,
+    at: Time,
+    by_kernel: bool,
+}
+
+/// The part of a node that watches other members.
+#[derive(Debug)]
+pub(crate) struct Detection {
+    health: Health,
+    probes: Probes,
+    /// The stream probes of rounds, by the round's number.
+    streams: BTreeMap<u32, StreamId>,
+    relays: Relays,
+    expected: Expected,
+    contacts: Contacts,
+    isolation: Isolation,
+    /// The members that closed a link and have not answered since. Usually there are none.
+    closed: BTreeMap<Name, Closed>,
+    /// The earliest time for the next probe ahead of a heartbeat.
+    next_early_probe: Time,
+    /// The earliest time for the next notice of a missed ack.
+    next_notice: Time,
+    #[cfg(feature = "sim")]
+    held: held::HeldProber,
+    timers: Timers<Timer>,
+}
+
+impl Detection {
+    /// All phases are random, so that members that start together do not ping in step.
+    pub(crate) fn new(config: &Config, rng: &mut Rng, now: Time) -> Detection {
+        // An idle member must not allocate when its rounds happen to overlap.
+        let mut timers = Timers::with_capacity(2 * config.rings + 4);
+        timers.set(Timer::Tick, now + rng.up_to(config.period));
+        for ring in 0..config.rings {
+            timers.set(Timer::Beat(ring), now + rng.up_to(config.period));
+        }
+        timers.set(Timer::Reconnect, now + rng.up_to(config.reconnect_interval));
+        Detection {
+            health: Health::default(),
+            probes: Probes::default(),
+            streams: BTreeMap::new(),
+            relays: Relays::default(),
+            expected: Expected::new(config.rings),
+            contacts: Contacts::default(),
+            isolation: Isolation::default(),
+            closed: BTreeMap::new(),
+            next_early_probe: now,
+            next_notice: now,
+            #[cfg(feature = "sim")]
+            held: held::HeldProber::default(),
+            timers,
+        }
+    }
+
+    pub(crate) fn health(&self) -> Health {
+        self.health
+    }
+
+    pub(crate) fn is_isolated(&self) -> bool {
+        self.isolation.is_isolated()
+    }
+
+    pub(crate) fn contacts(&self, members: &Table) -> Vec<ContactInfo> {
+        self.contacts.list(members.rings())
+    }
+
+    pub(crate) fn handle(&mut self, input: ToDetection, cx: &mut Context<'_>) {
+        match input {
+            ToDetection::Probe(name) => self.probe(&name, cx),
+            ToDetection::Witness(request) => self.witness(*request, cx),
+            ToDetection::Suspected {
+                name,
+                is_own,
+                is_silent,
+            } => self.on_suspected(&name, is_own, is_silent, cx),
+            ToDetection::HostFailed(name) => self.probe_early(&name, cx),
+            ToDetection::SuccessorLost(rings) => self.on_successor_lost(&rings, cx),
+            ToDetection::Refuted => self.doubt_self(1, cx),
+            ToDetection::LinkBroken(name, instance, how) => {
+                self.on_link_broken(&name, instance, how, cx)
+            }
+            ToDetection::QuorumLost => self.timers.set(Timer::Reconnect, cx.now),
+        }
+    }
+
+    /// A datagram of `from` has arrived, whatever it says; `None` if its sender is superseded, or
+    /// it is a frame.
+    pub(crate) fn note_traffic(&mut self, from: Option<&str>, cx: &mut Context<'_>) {
+        if self.isolation.end(cx.now) {
+            self.recheck_suspects(cx);
+            cx.emit(ToReplica::ResumeReports);
+        }
+        if let Some(from) = from {
+            self.contacts.note_heard(from, cx.members.rings(), cx.now);
+        }
+    }
+
+    /// `is_superseded`: the sender has restarted since.
+    pub(crate) fn handle_message(
+        &mut self,
+        message: &Message,
+        (header, from): (&Header<'_>, SocketAddr),
+        is_superseded: bool,
+        cx: &mut Context<'_>,
+    ) {
+        match *message {
+            Message::Beat { seq, target, ring } if !is_superseded => {
+                let next_ms = self.schedule_predecessor(ring, header, cx);
+                answer_ping(
+                    (seq, target),
+                    Message::BeatAck { seq, next_ms },
+                    (header, from),
+                    cx,
+                );
+            }
+            Message::Ping { seq, target } | Message::Beat { seq, target, .. } => {
+                answer_ping((seq, target), Message::Ack { seq }, (header, from), cx);
+            }
+            Message::Ack { seq } => self.on_ack(seq, header, cx),
+            Message::BeatAck { seq, next_ms } => {
+                self.reschedule_heartbeat(seq, header.from, next_ms, cx);
+                self.on_ack(seq, header, cx);
+            }
+            Message::Nack { seq } => {
+                if matches!(self.probes.nacked(seq, header.from), Answer::Exhausted) {
+                    self.fail_round(seq, None, cx);
+                }
+            }
+            Message::PingRequest { seq, target } if !is_superseded => {
+                self.relay(seq, target, (NameHash::of(header.from), from), cx);
+            }
+            Message::Wrong { seq } => self.on_wrong_instance(seq, header, from, cx),
+            Message::PingRequest { .. }
+            | Message::Gossip
+            | Message::Coordinator(_)
+            | Message::Call(_) => {}
+        }
+    }
+
+    pub(crate) fn next_timer(&self) -> Option<Deadline> {
+        Deadline::of(&self.timers, |timer| match timer {
+            Timer::Tick => "tick",
+            Timer::Beat(_) => "beat",
+            Timer::Overdue => "overdue",
+            Timer::Round(_) => "round",
+            Timer::Relay(_) => "relay",
+            Timer::Reconnect => "reconnect",
+        })
+    }
+
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+        let Some(timer) = self.timers.take_due(cx.now) else {
+            return;
+        };
+        #[cfg(feature = "sim")]
+        if self.held.defers(&timer, &self.probes) {
+            return;
+        }
+        self.on_timer(timer, cx);
+    }
+
+    /// This node ran late. What it failed to hear meanwhile counts against nobody (Lifeguard,
+    /// section IV-A).
+    pub(crate) fn handle_lateness(&mut self, late: Duration, cx: &mut Context<'_>) {
+        self.doubt_self(1, cx);
+        for seq in self.probes.void() {
+            cx.stats.probes_void += 1;
+            self.clean_up_round(seq, cx);
+        }
+        self.expected.postpone(late);
+        self.timers.catch_up(cx.now);
+    }
+
+    pub(crate) fn check_invariants(&self, me: &Name, config: &Config) {
+        self.timers.check_invariants();
+        self.expected.check_invariants(me, config.rings);
+        self.contacts.check_invariants();
+        self.probes.check_invariants(|seq| {
+            #[cfg(feature = "sim")]
+            if self.held.is_deferred(&Timer::Round(seq)) {
+                return true;
+            }
+            self.timers.is_set(&Timer::Round(seq))
+        });
+    }
+
+    fn on_timer(&mut self, timer: Timer, cx: &mut Context<'_>) {
+        match timer {
+            Timer::Tick => self.on_tick(cx),
+            Timer::Beat(ring) => self.on_heartbeat_due(ring, cx),
+            Timer::Overdue => self.on_overdue(cx),
+            Timer::Round(seq) => self.on_round_timeout(seq, cx),
+            Timer::Relay(seq) => self.on_relay_timeout(seq, cx),
+            Timer::Reconnect => self.reconnect(cx),
+        }
+    }
+
+    /// Once a period, a random member is probed.
+    fn on_tick(&mut self, cx: &mut Context<'_>) {
+        cx.emit(ToReplica::LookForVoters);
+        let interval = match cx.config.parts.stretch_period {
+            true => self.health.stretch(cx.config.period),
+            false => cx.config.period,
+        };
+        self.timers
+            .set(Timer::Tick, cx.now + cx.rng.around(interval));
+        if cx.local.lifecycle != Lifecycle::Leaving {
+            cx.emit(Effect::ProbeNext);
+        }
+    }
+
+    /// Something speaks against this node's own judgement.
+    fn doubt_self(&mut self, by: u8, cx: &Context<'_>) {
+        if cx.config.parts.local_health {
+            self.health.worsen(by);
+        }
+    }
+
+    /// Probes the members that this node suspected while it could not send or receive. They may not
+    /// know of the suspicion, and would not refute it.
+    fn recheck_suspects(&mut self, cx: &mut Context<'_>) {
+        let members = cx.members;
+        for member in members.iter().filter(|member| member.is_suspect()) {
+            let name = &member.statement.record.name;
+            let is_own = member
+                .suspicion
+                .as_ref()
+                .is_some_and(|of| of.accusers().contains(&cx.me.name));
+            if is_own || members.rings().is_buddy(name) {
+                self.probe(name, cx);
+            }
+        }
+    }
+
+    /// Nothing is concluded from the link alone: the member is probed by datagram and by stream.
+    fn on_link_broken(
+        &mut self,
+        name: &Name,
+        instance: Instance,
+        how: LinkBreak,
+        cx: &mut Context<'_>,
+    ) {
+        if how != LinkBreak::Inconclusive {
+            self.on_link_closed(name, instance, how, cx);
+        }
+        let held = cx
+            .members
+            .get(name.as_str())
+            .map(|member| &member.statement);
+        let is_present =
+            held.is_some_and(|held| held.record.instance == instance && held.status.is_present());
+        if is_present && cx.local.lifecycle.stays() {
+            self.probe(name, cx);
+            if let Some(seq) = self.probes.number_for(name) {
+                self.start_stream_probe(seq, cx);
+            }
+        }
+    }
+
+    fn on_link_closed(
+        &mut self,
+        name: &Name,
+        instance: Instance,
+        how: LinkBreak,
+        cx: &mut Context<'_>,
+    ) {
+        // Either of the two links with one instance may be the one without a proxy.
+        let before = self.closed_link(name, instance, cx.now);
+        let by_kernel = how == LinkBreak::ClosedByKernel || before.is_some_and(|of| of.by_kernel);
+        self.closed
+            .retain(|_, closed| cx.now.since(closed.at) < CLOSED);
+        self.closed.insert(
+            name.clone(),
+            Closed {
+                instance,
+                at: cx.now,
+                by_kernel,
+            },
+        );
+        for seq in self.probes.ended(name, instance) {
+            self.on_stream_refused(name, instance, cx);
+            self.fail_round(seq, None, cx);
+        }
+    }
+
+    fn closed_link(&self, name: &Name, instance: Instance, now: Time) -> Option<&Closed> {
+        let closed = self.closed.get(name);
+        closed.filter(|closed| closed.instance == instance && now.since(closed.at) < CLOSED)
+    }
+
+    /// Whether a refusal proves that this instance is gone. Without links it always does.
+    fn trusts_refusal(&self, name: &Name, instance: Instance, cx: &Context<'_>) -> bool {
+        !cx.config.parts.links || self.closed_link(name, instance, cx.now).is_some()
+    }
+
+    /// A host refuses streams. If its kernel also closed the links, the process is gone, and with
+    /// it any lease that this voter granted it.
+    fn on_stream_refused(&self, name: &Name, instance: Instance, cx: &mut Context<'_>) {
+        if self
+            .closed_link(name, instance, cx.now)
+            .is_some_and(|closed| closed.by_kernel)
+        {
+            cx.emit(ToReplica::ProcessGone(name.clone(), instance));
+        }
+    }
+}
+
+#[cfg(test)]
+impl Detection {
+    pub(crate) fn probes(&self) -> &Probes {
+        &self.probes
+    }
+
+    pub(crate) fn void_probes(&mut self) {
+        self.probes.void();
+    }
+
+    pub(crate) fn postpone_heartbeats(&mut self, by: Duration) {
+        self.expected.postpone(by);
+    }
+
+    /// Records a closed link, without the probe that normally follows.
+    pub(crate) fn close_link(&mut self, name: &Name, instance: Instance, cx: &mut Context<'_>) {
+        self.on_link_closed(name, instance, LinkBreak::Closed, cx);
+    }
+}
+
+/// Sends `ack`, unless the ping is for another instance. First comes what the sender must hear
+/// about itself.
+fn answer_ping(
+    (seq, target): (u32, Instance),
+    ack: Message,
+    (header, from): (&Header<'_>, SocketAddr),
+    cx: &mut Context<'_>,
+) {
+    let message = if target == cx.me.instance {
+        ack
+    } else {
+        Message::Wrong { seq }
+    };
+    let sender = cx
+        .members
+        .get(header.from)
+        .filter(|_| cx.config.parts.tell_suspects == Tell::Everything);
+    let shown = (header.instance, header.incarnation);
+    let notice =
+        sender.and_then(|sender| Notice::correction(&sender.statement, shown, &cx.me.name));
+    cx.send_with((NameHash::of(header.from), from), message, notice);
+}
+
+/// Answers a ping on an inbound stream.
+pub(crate) fn answer_stream_ping(
+    stream: StreamId,
+    cluster: &Name,
+    (seq, target): (u32, Instance),
+    cx: &mut Context<'_>,
+) {
+    if cx.check_cluster(stream, cluster) {
+        let answer = match target == cx.me.instance {
+            true => Frame::Ack {
+                seq,
+                digest: cx.members.digest().total(),
+                outlook: cx.agreed.outlook(&cx.around()),
+            },
+            false => Frame::Refuse(Refusal::Instance),
+        };
+        cx.streams().send(stream, &answer);
+    }
+}

@@ -1,0 +1,60 @@
+//! Attempts to reach lost members, at a constant low rate and forever (design: Healing).
+
+use std::time::Duration;
+
+use super::probes::Purpose;
+use super::{Detection, Timer};
+use crate::agreement::Quorum;
+use crate::base::Lifecycle;
+use crate::runtime::{Context, ToParticipation};
+
+/// How often a voter without a quorum looks for the other voters. There are few of them, and
+/// nothing is decided until they meet.
+const VOTER_INTERVAL: Duration = Duration::from_secs(1);
+
+/// This many of the non-voters look in each such interval.
+const SEEKERS: u32 = 8;
+
+impl Detection {
+    pub(super) fn reconnect(&mut self, cx: &mut Context<'_>) {
+        let is_lost = cx.agreed.quorum(&cx.around()) == Quorum::Lost;
+        let interval = if is_lost {
+            interval_without_quorum(cx)
+        } else {
+            cx.config.reconnect_interval
+        };
+        self.timers
+            .set(Timer::Reconnect, cx.now + cx.rng.around(interval));
+        if cx.local.lifecycle == Lifecycle::Leaving {
+            return;
+        }
+        let mut targets = if is_lost {
+            cx.agreed.missing_voters(&cx.around())
+        } else {
+            Vec::new()
+        };
+        let retry_silent = !targets.is_empty();
+        if targets.is_empty() {
+            // Every other time it is the member that was lost last, which may have restarted.
+            let latest = cx.config.parts.verdicts && cx.rng.below(2) == 0;
+            targets.extend(cx.members.random_lost(latest, cx.rng));
+        }
+        for target in targets {
+            self.start_round(&target, Purpose::Reconnect, None, cx);
+        }
+        cx.emit(ToParticipation::CheckSeeds { retry_silent });
+    }
+}
+
+/// Non-voters look too: restarted voters may know nobody else, and their last decision may have
+/// made this member a voter.
+fn interval_without_quorum(cx: &Context<'_>) -> Duration {
+    if cx.agreed.votes() {
+        return VOTER_INTERVAL;
+    }
+    let present = u32::try_from(cx.members.present()).unwrap_or(u32::MAX);
+    let interval = VOTER_INTERVAL.saturating_mul(present) / SEEKERS;
+    interval
+        .max(VOTER_INTERVAL)
+        .min(cx.config.reconnect_interval)
+}

@@ -1,0 +1,369 @@
+//! Links: one idle stream for each edge of a ring, whose end says more than silence does (design:
+//! Watching). JGroups' `FD_SOCK2` is a ring of such sockets.
+//!
+//! A member opens links to its successors, and a voter also to the voters whose names follow its
+//! own. An established link carries nothing. When a process dies, its kernel closes its links, and
+//! all buddies know within a round trip. They conclude nothing yet, but probe it. Links also break
+//! for other reasons, and are then opened again with a growing pause.
+//!
+//! A process that is only stopped keeps its links, and a firewall can forge a reset or a refusal,
+//! but not a clean close. A proxy can do even that. So voters tell each other the endpoints that
+//! they see, and only if those match does a closed link end a coordinator's lease early.
+
+mod info;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use smallvec::SmallVec;
+
+use crate::base::{Role, StreamEnd, StreamId, Time, limits};
+use crate::members::{Instance, Name, Record};
+use crate::protocol::versions::Versions;
+use crate::runtime::{
+    Context, Endpoints, LinkBreak, Recheck, StreamEvent, ToDetection, ToLinks, Transport,
+};
+use crate::wire::{Frame, FrameKind, Refusal};
+pub use info::{LinkInfo, LinkState};
+
+/// The pause before a broken link is opened again. It doubles with each break.
+const RETRY: Duration = Duration::from_secs(1);
+const RETRY_MAX: Duration = Duration::from_secs(300);
+
+/// A link that stayed up this long starts again with the shortest pause.
+const STEADY: Duration = Duration::from_secs(600);
+
+/// A link from an unknown instance is kept this long, because that may have just joined.
+const UNKNOWN_PEER: Duration = Duration::from_secs(10);
+
+/// The part of a node that keeps its links, by the member at the other end.
+#[derive(Debug, Default)]
+pub(crate) struct Links {
+    outgoing: BTreeMap<Name, Link>,
+    /// At most [`limits::LINKS`], all of them up.
+    incoming: BTreeMap<Name, Link>,
+}
+
+#[derive(Debug)]
+struct Link {
+    instance: Instance,
+    /// `None` while it is down.
+    stream: Option<StreamId>,
+    state: LinkState,
+    since: Time,
+    /// How often in a row it broke or could not be opened.
+    breaks: u32,
+    sent_endpoints: bool,
+    /// Whether the peer sees the same endpoints.
+    is_direct: bool,
+}
+
+impl Link {
+    fn new(instance: Instance, stream: StreamId, state: LinkState, since: Time) -> Link {
+        Link {
+            instance,
+            stream: Some(stream),
+            state,
+            since,
+            breaks: 0,
+            sent_endpoints: false,
+            is_direct: false,
+        }
+    }
+
+    fn needs_opening(&self, now: Time) -> bool {
+        matches!(self.state, LinkState::Down { again } if again <= now)
+    }
+
+    fn set_down(&mut self, again: Time, now: Time) {
+        (self.stream, self.state, self.since) = (None, LinkState::Down { again }, now);
+    }
+
+    fn broken_by(&self, end: StreamEnd) -> LinkBreak {
+        match end {
+            StreamEnd::Closed if self.is_direct => LinkBreak::ClosedByKernel,
+            StreamEnd::Closed => LinkBreak::Closed,
+            StreamEnd::Reset | StreamEnd::Refused | StreamEnd::Failed => LinkBreak::Inconclusive,
+        }
+    }
+}
+
+impl Links {
+    /// The outgoing links first.
+    pub(crate) fn list(&self) -> Vec<LinkInfo> {
+        let outgoing = self.outgoing.iter().map(|link| (link, true));
+        let all = outgoing.chain(self.incoming.iter().map(|link| (link, false)));
+        let info = |((name, link), ours): ((&Name, &Link), bool)| LinkInfo {
+            name: name.clone(),
+            ours,
+            state: link.state,
+            since: link.since,
+        };
+        all.map(info).collect()
+    }
+
+    pub(crate) fn handle(&mut self, input: ToLinks, versions: &Versions, cx: &mut Context<'_>) {
+        if cx.config.parts.links {
+            self.send_endpoints(versions, cx);
+            if matches!(input, ToLinks::Tend) {
+                self.tend(cx);
+            }
+        }
+    }
+
+    /// A peer wants an inbound stream to become a link.
+    pub(crate) fn accept(
+        &mut self,
+        stream: StreamId,
+        cluster: &Name,
+        (from, instance): (Name, Instance),
+        target: Instance,
+        cx: &mut Context<'_>,
+    ) {
+        let known = self.incoming.get(&from);
+        let refusal = if cluster != cx.cluster {
+            cx.stats.dropped.cluster += 1;
+            Refusal::Cluster
+        } else if target != cx.me.instance || from == cx.me.name {
+            Refusal::Instance
+        } else if known.is_some_and(|known| known.instance > instance) {
+            cx.stats.dropped.stale += 1;
+            Refusal::Instance
+        } else if known.is_none() && self.incoming.len() >= limits::LINKS || !cx.config.parts.links
+        {
+            cx.stats.dropped.busy += 1;
+            Refusal::Full
+        } else {
+            let replaced = self
+                .incoming
+                .insert(from, Link::new(instance, stream, LinkState::Up, cx.now));
+            let mut streams = cx.streams();
+            if let Some(old) = replaced.and_then(|old| old.stream) {
+                streams.close(old);
+            }
+            streams.assign(stream, Role::LinkIn);
+            streams.keep_open(stream);
+            streams.send(stream, &Frame::Linked);
+            return cx.emit(ToLinks::SendEndpoints);
+        };
+        cx.streams().refuse(stream, refusal);
+    }
+
+    pub(crate) fn handle_stream(
+        &mut self,
+        role: Role,
+        stream: StreamId,
+        event: StreamEvent<'_>,
+        cx: &mut Context<'_>,
+    ) {
+        let is_outgoing = role == Role::LinkOut;
+        let links = if is_outgoing {
+            &mut self.outgoing
+        } else {
+            &mut self.incoming
+        };
+        let Some((peer, link)) = links
+            .iter_mut()
+            .find(|(_, link)| link.stream == Some(stream))
+        else {
+            return;
+        };
+        let peer = peer.clone();
+        match event {
+            StreamEvent::Connected | StreamEvent::KeyRejected => {}
+            StreamEvent::Ready => {
+                let (cluster, from) = (cx.cluster.clone(), cx.me.name.clone());
+                let frame = Frame::Link {
+                    cluster,
+                    from,
+                    instance: cx.me.instance,
+                    target: link.instance,
+                };
+                cx.streams().send(stream, &frame);
+            }
+            StreamEvent::Frame(Frame::Linked) if is_outgoing => {
+                if link.state == LinkState::Opening {
+                    (link.state, link.since) = (LinkState::Up, cx.now);
+                    cx.streams().keep_open(stream);
+                    cx.emit(ToLinks::SendEndpoints);
+                }
+            }
+            StreamEvent::Frame(Frame::LinkEnd { own, other }) => {
+                let seen = cx
+                    .transport()
+                    .endpoints(stream)
+                    .filter(|_| link.state == LinkState::Up);
+                link.is_direct =
+                    seen.is_some_and(|seen| is_same(seen.other, own) && is_same(seen.own, other));
+            }
+            StreamEvent::Frame(Frame::Unlink) => {
+                link.set_down(cx.now + RETRY, cx.now);
+                cx.streams().close(stream);
+            }
+            StreamEvent::Frame(Frame::Refuse(refusal)) if is_outgoing => {
+                // If another instance answers there, a probe finds out what became of this one.
+                let end = if refusal == Refusal::Instance {
+                    StreamEnd::Refused
+                } else {
+                    StreamEnd::Failed
+                };
+                on_broken(&peer, link, end, cx);
+                cx.streams().close(stream);
+            }
+            StreamEvent::Frame(_) => cx.streams().reject(stream),
+            StreamEvent::Closed(end) => on_broken(&peer, link, end, cx),
+        }
+        if !is_outgoing && link.stream.is_none() {
+            links.remove(&peer);
+        }
+    }
+
+    /// Closes all links with notice, so that no peer wonders about them.
+    pub(crate) fn halt(&mut self, cx: &mut Context<'_>) {
+        let Links { outgoing, incoming } = std::mem::take(self);
+        for link in outgoing.values().chain(incoming.values()) {
+            unlink(link, cx);
+        }
+    }
+
+    pub(crate) fn check_invariants(&self, transport: &Transport) {
+        assert!(self.incoming.len() <= limits::LINKS);
+        for (role, links) in [
+            (Role::LinkOut, &self.outgoing),
+            (Role::LinkIn, &self.incoming),
+        ] {
+            for (name, link) in links {
+                let Some(stream) = link.stream else {
+                    continue;
+                };
+                assert_eq!(
+                    transport.role(stream),
+                    Some(role),
+                    "the link with {name} has a stream"
+                );
+                let is_opening = link.state == LinkState::Opening;
+                assert_eq!(
+                    transport.can_time_out(stream),
+                    is_opening,
+                    "the timeout of the link with {name}"
+                );
+            }
+        }
+    }
+
+    /// Links follow the rings only once per heartbeat, so that a crowd that joins or leaves opens
+    /// and closes few of them.
+    fn tend(&mut self, cx: &mut Context<'_>) {
+        let wanted = wanted_peers(cx);
+        let (members, now) = (cx.members, cx.now);
+        let is_unwanted = |name: &Name, link: &Link| {
+            !wanted
+                .iter()
+                .any(|peer| (&peer.name, peer.instance) == (name, link.instance))
+        };
+        let is_from_unknown = |name: &Name, link: &Link| {
+            let held = members.get(name.as_str()).map(|member| &member.statement);
+            let is_known = held.is_some_and(|held| {
+                held.record.instance == link.instance && held.status.is_present()
+            });
+            !is_known && now.since(link.since) >= UNKNOWN_PEER
+        };
+        let mut keep = |link: &Link, is_obsolete: bool| {
+            if is_obsolete {
+                unlink(link, cx);
+            }
+            !is_obsolete
+        };
+        self.outgoing
+            .retain(|name, link| keep(link, is_unwanted(name, link)));
+        self.incoming
+            .retain(|name, link| keep(link, is_from_unknown(name, link)));
+        for peer in wanted {
+            let known = self.outgoing.get(&peer.name);
+            if known.is_none_or(|link| link.needs_opening(cx.now))
+                && let Some(stream) = cx.connect(peer.addr, Role::LinkOut)
+            {
+                let breaks = known.map_or(0, |link| link.breaks);
+                let link = Link::new(peer.instance, stream, LinkState::Opening, cx.now);
+                self.outgoing
+                    .insert(peer.name.clone(), Link { breaks, ..link });
+            }
+        }
+    }
+
+    /// Sends the endpoints on links between voters, once the peer is known to understand them.
+    fn send_endpoints(&mut self, versions: &Versions, cx: &mut Context<'_>) {
+        let agreed = cx.agreed;
+        let is_due = |name: &Name, link: &Link| {
+            !link.sent_endpoints
+                && link.state == LinkState::Up
+                && agreed.voter_names().any(|voter| voter == name)
+        };
+        let links = self.outgoing.iter_mut().chain(&mut self.incoming);
+        for (name, link) in links.filter(|(name, link)| agreed.votes() && is_due(name, link)) {
+            if versions.has_new_voters(agreed, &cx.around()) {
+                return cx.emit(Recheck::Unknown);
+            }
+            let version = versions
+                .of(name)
+                .map_or(0, usize::from)
+                .min(cx.config.protocol);
+            if let Some(stream) = link
+                .stream
+                .filter(|_| version >= FrameKind::LinkEnd.since())
+                && let Some(Endpoints { own, other }) = cx.transport().endpoints(stream)
+            {
+                cx.streams().send(stream, &Frame::LinkEnd { own, other });
+                link.sent_endpoints = true;
+            }
+        }
+    }
+}
+
+/// The present successors, and for a voter its half of the pairs of voters. Some may repeat.
+fn wanted_peers<'a>(cx: &Context<'a>) -> SmallVec<[&'a Record; limits::RINGS + limits::VOTERS]> {
+    let (me, members, agreed) = (&cx.me.name, cx.members, cx.agreed);
+    let rings = members.rings();
+    let successors = (0..rings.ring_count()).filter_map(|ring| rings.successor(ring));
+    let voters = agreed
+        .voter_names()
+        .filter(|name| agreed.votes() && *name > me);
+    let held = successors
+        .chain(voters)
+        .filter_map(|name| members.get(name.as_str()));
+    let present = held.filter(|member| member.statement.status.is_present());
+    present.map(|member| &*member.statement.record).collect()
+}
+
+fn on_broken(peer: &Name, link: &mut Link, end: StreamEnd, cx: &mut Context<'_>) {
+    let was_up = link.state == LinkState::Up;
+    if was_up && cx.now.since(link.since) >= STEADY {
+        link.breaks = 0;
+    }
+    let pause = (RETRY * 2u32.pow(link.breaks.min(16))).min(RETRY_MAX);
+    link.breaks = link.breaks.saturating_add(1);
+    link.set_down(cx.now + cx.rng.around(pause), cx.now);
+    cx.stats.links_broken += u64::from(was_up);
+    if was_up || end == StreamEnd::Refused {
+        cx.emit(ToDetection::LinkBroken(
+            peer.clone(),
+            link.instance,
+            link.broken_by(end),
+        ));
+    }
+}
+
+/// Tells the peer that the link is no longer needed, and closes it.
+fn unlink(link: &Link, cx: &mut Context<'_>) {
+    if let Some(stream) = link.stream {
+        cx.streams().send(stream, &Frame::Unlink);
+        cx.streams().close(stream);
+    }
+}
+
+/// Equality that sees through IPv4-mapped IPv6 addresses.
+fn is_same(one: SocketAddr, other: SocketAddr) -> bool {
+    let plain = |addr: SocketAddr| (addr.ip().to_canonical(), addr.port());
+    plain(one) == plain(other)
+}

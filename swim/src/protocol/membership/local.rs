@@ -1,0 +1,218 @@
+//! This member's own record: its tags, its refutations, and its instance number.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Context, Membership, Timer, apps, notify_catalog, notify_coordinator, spread};
+use crate::agreement::Input as ToReplica;
+use crate::base::Lifecycle;
+use crate::members::{Apps, Incarnation, Instance, Name, Rank, Record, Statement, Status, Tags};
+use crate::runtime::{
+    AppDownCause, Change, EventKind, Priority, RemovedCause, ToDetection, ToParticipation,
+};
+use crate::wire::Message;
+use crate::wire::updates::Notice;
+
+/// A pause is long if this many of them add up to the stall timeout.
+const LONG_PAUSES: u32 = 6;
+
+/// A new instance number exceeds the one that it supersedes by up to this many microseconds.
+const STEP_US: usize = 1_000_000;
+
+/// The same when it supersedes its own. It must not overtake a process that took its name
+/// meanwhile.
+const OWN_STEP_US: usize = 1_000;
+
+impl Membership {
+    /// The record of a leaving member is final.
+    pub(crate) fn set_tags(&mut self, tags: Tags, cx: &mut Context<'_>) {
+        let tags = self.me.tags.replaced_by(&tags);
+        if let Ok(tags) =
+            tags.map(|tags| tags.with_profile(cx.agreed.coordinator().profile(cx.config)))
+            && self.stays(cx)
+            && self.me.tags != tags
+        {
+            self.me.tags = tags;
+            self.publish(self.me.incarnation.next(), cx);
+            self.report_own(EventKind::Updated, cx);
+        }
+    }
+
+    /// Publishes the profile, if it has changed.
+    pub(super) fn refresh_profile(&mut self, cx: &mut Context<'_>) {
+        let profile = cx.agreed.coordinator().profile(cx.config);
+        let tags = self.me.tags.clone().with_profile(profile);
+        if self.stays(cx) && self.me.tags != tags {
+            self.me.tags = tags;
+            self.publish_urgently(cx);
+        }
+    }
+
+    /// A peer says something about a member with our name.
+    pub(super) fn on_claim_about_me(
+        &mut self,
+        rank: Rank,
+        addr: Option<SocketAddr>,
+        cx: &mut Context<'_>,
+    ) {
+        if !self.stays(cx) {
+            return;
+        }
+        let me = &self.me;
+        if rank.is_implausible(Some((me.instance, me.incarnation))) {
+            // Nobody who knows this member believes it, so it needs no refutation.
+            return cx.stats.dropped.absurd += 1;
+        }
+        // Two processes started at the same instant, and the other's record outranks ours.
+        let is_twin = rank.instance == me.instance && addr.is_some_and(|addr| addr > me.addr);
+        let is_last_instance = me.instance.next() == me.instance;
+        if rank.instance > me.instance {
+            self.on_newer_instance(rank, addr, cx);
+        } else if is_twin && !is_last_instance {
+            self.supersede(rank.instance, cx);
+        } else if is_twin && rank.incarnation >= me.incarnation {
+            self.publish(rank.incarnation.next(), cx);
+        } else if rank.instance == me.instance {
+            self.refute(rank, cx);
+        }
+    }
+
+    /// Only a member may raise its own incarnation (SWIM, section 4.2).
+    fn refute(&mut self, rank: Rank, cx: &mut Context<'_>) {
+        if rank <= Rank::new(self.me.instance, self.me.incarnation, Status::Alive) {
+            return;
+        }
+        cx.stats.refutations += u64::from(rank.status != Status::Alive);
+        if matches!(rank.status, Status::Suspect | Status::Unreachable) {
+            cx.emit(ToDetection::Refuted);
+        }
+        self.publish(rank.incarnation.next(), cx);
+    }
+
+    /// A member that was paused is probably suspected, but that news is behind all other datagrams
+    /// of the pause. A starved process may not get to it before its stall timeout expires.
+    pub(super) fn refute_after_pause(&mut self, late: Duration, cx: &mut Context<'_>) {
+        let is_long = late >= cx.config.stall_timeout / LONG_PAUSES;
+        let is_member = cx.local.lifecycle == Lifecycle::Member && self.stays(cx);
+        if is_long && is_member && cx.config.parts.verdicts {
+            self.publish_urgently(cx);
+        }
+    }
+
+    fn on_newer_instance(&mut self, rank: Rank, addr: Option<SocketAddr>, cx: &mut Context<'_>) {
+        // At our address it is an earlier process of this member, whose clock was ahead.
+        if addr == Some(self.me.addr) {
+            self.supersede(rank.instance, cx);
+        } else if rank.status == Status::Left {
+            // While this instance is in the view no later one was, so the claim would be false.
+            if !cx
+                .agreed
+                .succeeds_a_member(self.me.name.as_str(), self.me.instance)
+            {
+                self.supersede(rank.instance, cx);
+            }
+        } else if let Some(addr) = addr {
+            // Without an address it cannot be asked. Its record comes with the next pull.
+            cx.emit(ToParticipation::Namesake(addr, rank.instance));
+        }
+    }
+
+    /// Continues as an instance after this one. The step is random, so that two processes that do
+    /// this at the same time do not become the same instance.
+    pub(super) fn supersede(&mut self, instance: Instance, cx: &mut Context<'_>) {
+        if instance.next() <= self.me.instance {
+            return;
+        }
+        let step = match instance == self.me.instance {
+            true => cx.rng.below(OWN_STEP_US),
+            false => cx.rng.below(STEP_US).max(OWN_STEP_US),
+        };
+        self.me.instance = instance.next().later_by(step as u64);
+        self.publish(Some(Incarnation::default()), cx);
+        self.report_own(EventKind::Updated, cx);
+    }
+
+    /// Publishes the own record immediately. A leave message waits until it has spread.
+    pub(super) fn publish_urgently(&mut self, cx: &mut Context<'_>) {
+        self.published = Some(cx.now);
+        self.publish(self.me.incarnation.next(), cx);
+        spread(&self.me.name, Priority::Urgent, cx);
+    }
+
+    /// Puts the own record into the table, and spreads it. When the incarnations are exhausted, a
+    /// new instance begins.
+    fn publish(&mut self, incarnation: Option<Incarnation>, cx: &mut Context<'_>) {
+        let before = self.own_info(cx.agreed);
+        match incarnation {
+            Some(incarnation) => self.me.incarnation = incarnation,
+            // Both counters are exhausted, so nothing newer can be published.
+            None if self.me.instance.next() == self.me.instance => {}
+            None => {
+                self.me.instance = self.me.instance.next();
+                self.me.incarnation = Incarnation::default();
+            }
+        }
+        self.set_own_status(Status::Alive, cx);
+        self.report_own_apps(&before, cx);
+        if before.instance != self.me.instance {
+            cx.emit(ToReplica::NewInstance);
+            cx.emit(Change::NewInstance);
+        }
+    }
+
+    fn set_own_status(&mut self, status: Status, cx: &mut Context<'_>) {
+        let record = Arc::new(self.me.clone());
+        self.table.set_me(Statement { record, status }, cx.now);
+        notify_catalog(&self.me, None, cx);
+        spread(&self.me.name, Priority::Normal, cx);
+    }
+
+    /// The leave message replaces the record in gossip, so it waits until the last urgent change
+    /// has had time to spread: a few hops, and one interval for a datagram that was lost.
+    pub(super) fn leave(&mut self, cx: &mut Context<'_>) {
+        let spread_at = self.published.map(|at| at + 2 * cx.config.gossip_interval);
+        if let Some(at) = spread_at.filter(|at| *at > cx.now) {
+            return self.timers.set(Timer::Leave, at);
+        }
+        self.set_own_status(Status::Left, cx);
+        apps::report_all_down(&self.own_info(cx.agreed), AppDownCause::MemberLeft, cx);
+        notify_coordinator(&self.me.name, cx);
+        cx.emit(ToParticipation::LeaveRecorded);
+    }
+
+    pub(super) fn on_name_taken(&self, addr: SocketAddr, instance: Instance, cx: &mut Context<'_>) {
+        let (me, cause) = (
+            self.own_info(cx.agreed),
+            RemovedCause::NameTaken { addr, instance },
+        );
+        cx.report(me.clone(), EventKind::SelfRemoved { cause });
+        if !apps::is_over(me.state) {
+            apps::report_all_down(&me, AppDownCause::MemberReplaced { instance }, cx);
+        }
+    }
+
+    /// Sends a member its own record with a later instance number, which it then supersedes.
+    pub(super) fn notify_later_instance(
+        &self,
+        name: &Name,
+        instance: Instance,
+        cx: &mut Context<'_>,
+    ) {
+        let Some(held) = self
+            .table
+            .get(name.as_str())
+            .map(|member| &member.statement.record)
+        else {
+            return;
+        };
+        let later = Record {
+            instance,
+            tags: Tags::default(),
+            apps: Apps::default(),
+            ..Record::clone(held)
+        };
+        let notice = Notice::of_record(&later, &self.me.name);
+        cx.send_with(held.recipient(), Message::Gossip, Some(notice));
+    }
+}

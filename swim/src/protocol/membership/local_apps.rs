@@ -1,0 +1,429 @@
+//! This member's apps and services, and how they are divided between its record and its manifest.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::health_check::{CheckResult, CheckState, Thresholds};
+use crate::base::{Time, Token, limits};
+use crate::members::{
+    App, AppError, AppHealth, AppState, Apps, Attachment, Contents, Ending, EndpointState,
+    Manifest, Service, ServiceError, Slot, SlotState, Summary, check_note,
+};
+
+/// An app that is a service; see the example of
+/// [`Node::attach_service`](crate::Node::attach_service).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Registration {
+    /// What is published.
+    pub service: Service,
+    /// Set if the endpoint has a health check. It is then not ready until that passes.
+    pub check: Option<Thresholds>,
+    /// The health that the app itself reports.
+    pub health: AppHealth,
+    /// The note of that report.
+    pub note: String,
+    /// Whether the endpoint is being drained.
+    pub is_draining: bool,
+}
+
+/// A failed change leaves it in an unspecified state, so change a clone.
+#[derive(Clone, Debug, Default)]
+pub(super) struct LocalApps {
+    pub(super) apps: Apps,
+    last: Attachment,
+    /// The apps in the record that have ended, oldest first. They are evicted in this order.
+    ended: Vec<Arc<str>>,
+    /// The services, and the apps that do not fit into the record. An app that has ended keeps its
+    /// slot until the manifest changes anyway, so that its restart needs no new manifest.
+    slots: Vec<Option<(Arc<str>, Option<LocalEndpoint>)>>,
+    pub(super) is_draining: bool,
+    pub(super) is_leaving: bool,
+    pub(super) grace: Duration,
+    /// The tokens of the locks that local programs hold.
+    held: Arc<BTreeSet<Token>>,
+}
+
+#[derive(Clone, Debug)]
+struct LocalEndpoint {
+    service: Arc<Service>,
+    check: Option<CheckState>,
+    reported: (AppHealth, Arc<str>),
+    is_draining: bool,
+}
+
+impl Registration {
+    /// A passing endpoint without a check.
+    pub fn new(service: Service) -> Registration {
+        Registration {
+            service,
+            check: None,
+            health: AppHealth::Passing,
+            note: String::new(),
+            is_draining: false,
+        }
+    }
+}
+
+impl LocalEndpoint {
+    /// The worse of the check's result and the app's own report, unless it is drained or has lost
+    /// its lock.
+    fn state(&self, apps: &LocalApps) -> (EndpointState, &str) {
+        let lock = self.service.lock();
+        let (reported, note) = &self.reported;
+        let check = self
+            .check
+            .as_ref()
+            .filter(|_| *reported != AppHealth::Failing);
+        match check.map(|check| (check.health, &*check.note)) {
+            _ if self.is_draining => (EndpointState::Draining, "draining"),
+            _ if apps.is_draining => (EndpointState::MemberDraining, "draining"),
+            _ if lock.is_some_and(|(_, token)| !apps.held.contains(&token)) => {
+                (EndpointState::NotHolder, "its lock is not held")
+            }
+            Some((None, _)) => (EndpointState::Starting, "starting"),
+            Some((Some(AppHealth::Failing), note)) => (EndpointState::CheckFailed, note),
+            Some((Some(AppHealth::Warning), note)) => (EndpointState::Warning, note),
+            Some((Some(AppHealth::Passing), _)) | None => {
+                (EndpointState::reported(*reported), note)
+            }
+        }
+    }
+}
+
+impl LocalApps {
+    /// Attaches an app without a port. With `may_overflow`, it need not fit into the record.
+    pub(super) fn attach(
+        &mut self,
+        name: &str,
+        (health, note): (AppHealth, &str),
+        may_overflow: bool,
+    ) -> Result<Attachment, AppError> {
+        let attachment = self.add(name, (health, note), may_overflow)?;
+        self.free_slots(|app| app == name);
+        if self.apps.is_unrecorded(name) {
+            self.take_slot(name, None);
+        }
+        Ok(attachment)
+    }
+
+    pub(super) fn attach_service(
+        &mut self,
+        name: &str,
+        registration: &Registration,
+    ) -> Result<Attachment, ServiceError> {
+        registration.service.check()?;
+        check_note(&registration.note)?;
+        let attachment = self.add(name, (AppHealth::Failing, ""), true)?;
+        let endpoint = LocalEndpoint {
+            service: Arc::new(registration.service.clone()),
+            check: registration.check.map(CheckState::new),
+            reported: (registration.health, registration.note.as_str().into()),
+            is_draining: registration.is_draining,
+        };
+        let is_recorded = !self.apps.is_unrecorded(name);
+        match self.endpoint_mut(name) {
+            Some(earlier) if is_recorded && earlier.service == endpoint.service => {
+                *earlier = endpoint;
+            }
+            Some(_) | None => {
+                self.free_slots(|app| app == name);
+                self.take_slot(name, Some(endpoint));
+            }
+        }
+        self.check_size().map(|()| attachment)
+    }
+
+    /// Replaces a service's definition. It keeps its health unless it moves.
+    pub(super) fn update_service(
+        &mut self,
+        name: &str,
+        registration: &Registration,
+    ) -> Result<(), ServiceError> {
+        let service = &registration.service;
+        service.check()?;
+        let endpoint = self.running_endpoint(name)?;
+        let stays =
+            (endpoint.service.address, endpoint.service.port) == (service.address, service.port);
+        let earlier = endpoint.check.take().filter(|_| stays);
+        endpoint.check = registration.check.map(|thresholds| {
+            let mut check = earlier.unwrap_or_else(|| CheckState::new(thresholds));
+            check.thresholds = thresholds;
+            check
+        });
+        endpoint.service = Arc::new(service.clone());
+        self.free_ended_slots();
+        self.check_size()
+    }
+
+    pub(super) fn report(
+        &mut self,
+        name: &str,
+        health: AppHealth,
+        note: &str,
+    ) -> Result<(), AppError> {
+        let attachment = self.attachment_of(name, None)?;
+        check_note(note)?;
+        let note = note.into();
+        match self.endpoint_mut(name) {
+            Some(endpoint) => endpoint.reported = (health, note),
+            None => self.replace(name, attachment, AppState::Up { health, note })?,
+        }
+        Ok(())
+    }
+
+    /// Returns whether anything must be published. An error changes nothing.
+    pub(super) fn record_check(
+        &mut self,
+        name: &str,
+        result: &CheckResult,
+        now: Time,
+    ) -> Result<bool, ServiceError> {
+        check_note(result.note())?;
+        let check = self.running_endpoint(name)?.check.as_mut();
+        Ok(check.is_some_and(|check| check.record(result, now)))
+    }
+
+    pub(super) fn drain(&mut self, name: &str, is_draining: bool) -> Result<(), ServiceError> {
+        self.running_endpoint(name)?.is_draining = is_draining;
+        Ok(())
+    }
+
+    /// Returns whether an endpoint belongs to that lock.
+    pub(super) fn set_held(&mut self, token: Token, is_held: bool) -> bool {
+        match is_held {
+            true => Arc::make_mut(&mut self.held).insert(token),
+            false => Arc::make_mut(&mut self.held).remove(&token),
+        };
+        let mut locks = self
+            .running_endpoints()
+            .filter_map(|(_, of)| of.service.lock());
+        locks.any(|(_, of)| of == token)
+    }
+
+    pub(super) fn end(
+        &mut self,
+        name: &str,
+        expected: Option<Attachment>,
+        ending: Ending,
+    ) -> Result<Attachment, AppError> {
+        let attachment = self.attachment_of(name, expected)?;
+        self.replace(name, attachment, AppState::Down(ending))?;
+        Ok(attachment)
+    }
+
+    /// The registration of a running service, with what its app has reported since.
+    pub(super) fn registration(&self, name: &str) -> Option<Registration> {
+        let (_, endpoint) = self.running_endpoints().find(|(app, _)| &***app == name)?;
+        Some(Registration {
+            service: Service::clone(&endpoint.service),
+            check: endpoint.check.as_ref().map(|check| check.thresholds),
+            health: endpoint.reported.0,
+            note: endpoint.reported.1.to_string(),
+            is_draining: endpoint.is_draining,
+        })
+    }
+
+    pub(super) fn own_report(&self, name: &str) -> Option<(AppHealth, &str, bool)> {
+        let (_, endpoint) = self.running_endpoints().find(|(app, _)| &***app == name)?;
+        Some((
+            endpoint.reported.0,
+            &endpoint.reported.1,
+            endpoint.is_draining,
+        ))
+    }
+
+    /// Updates the health of the services' apps, and returns what to publish besides the apps.
+    pub(super) fn render(&mut self) -> Option<(Manifest, Summary)> {
+        let shown = self.running_endpoints().map(|(app, endpoint)| {
+            let (state, note) = endpoint.state(self);
+            (Arc::clone(app), state.health(), Arc::<str>::from(note))
+        });
+        for (app, health, note) in shown.collect::<Vec<_>>() {
+            let attachment = self.attachment_of(&app, None).expect("it is running");
+            let mut show = |note| self.replace(&app, attachment, AppState::Up { health, note });
+            let shown = show(note).or_else(|_| show(Arc::default()));
+            shown.expect("an app without its note is no larger than before");
+        }
+        while self.slots.pop_if(|slot| slot.is_none()).is_some() {}
+        if self.slots.is_empty() {
+            return None;
+        }
+        let rendered = self.slots.iter().map(|slot| match slot {
+            Some((app, endpoint)) => self.render_slot(app, endpoint.as_ref()),
+            None => (None, SlotState::Ended),
+        });
+        let (slots, states): (Vec<_>, Vec<_>) = rendered.unzip();
+        let grace_ms = u32::try_from(self.grace.as_millis()).unwrap_or(u32::MAX);
+        let manifest = Manifest::new(Contents { grace_ms, slots });
+        let summary = Summary::new(manifest.hash, states.into_iter());
+        Some((manifest, summary))
+    }
+
+    fn render_slot(
+        &self,
+        name: &Arc<str>,
+        endpoint: Option<&LocalEndpoint>,
+    ) -> (Option<Slot>, SlotState) {
+        let app = self.apps.get(name);
+        let state = match (app.map(|app| &app.state), endpoint) {
+            (Some(AppState::Down(_)) | None, _) => SlotState::Ended,
+            (Some(AppState::Up { .. }), Some(_)) if self.is_leaving => SlotState::Leaving,
+            (Some(AppState::Up { .. }), Some(endpoint)) => SlotState::Up(endpoint.state(self).0),
+            (Some(AppState::Up { health, .. }), None) => {
+                SlotState::Up(EndpointState::reported(*health))
+            }
+        };
+        let unrecorded = app.filter(|_| self.apps.is_unrecorded(name));
+        let slot = Slot {
+            app: Arc::clone(name),
+            service: endpoint.map(|endpoint| Arc::clone(&endpoint.service)),
+            unrecorded: unrecorded.map(|app| (app.attachment, app.ending())),
+        };
+        (Some(slot), state)
+    }
+
+    /// Adds a running app, to the record if possible.
+    fn add(
+        &mut self,
+        name: &str,
+        (health, note): (AppHealth, &str),
+        may_overflow: bool,
+    ) -> Result<Attachment, AppError> {
+        if self.is_up(name) {
+            return Err(AppError::Attached(name.to_owned()));
+        }
+        if self.apps.running().count() >= limits::MEMBER_APPS {
+            return Err(AppError::TooMany);
+        }
+        let attachment = Attachment(self.last.0 + 1);
+        let state = AppState::Up {
+            health,
+            note: note.into(),
+        };
+        let app = App { attachment, state };
+        match self.put_in_record(name, &app) {
+            // The caller can try again without the note, which older members then prefer.
+            Err(AppError::TooLarge) if !note.is_empty() => return Err(AppError::TooLarge),
+            Err(AppError::TooMany | AppError::TooLarge) if may_overflow => {
+                self.apps = self.apps.with_unrecorded(name, app)?;
+            }
+            result => result?,
+        }
+        self.last = attachment;
+        Ok(attachment)
+    }
+
+    /// Changes the state of an app, which stays where it is.
+    fn replace(
+        &mut self,
+        name: &str,
+        attachment: Attachment,
+        state: AppState,
+    ) -> Result<(), AppError> {
+        let app = App { attachment, state };
+        if self.apps.get(name) == Some(&app) {
+            return Ok(());
+        }
+        if !self.apps.is_unrecorded(name) {
+            return self.put_in_record(name, &app);
+        }
+        self.apps = self.apps.with_unrecorded(name, app)?;
+        Ok(())
+    }
+
+    /// Apps that have ended make room if necessary. An error changes nothing.
+    fn put_in_record(&mut self, name: &str, app: &App) -> Result<(), AppError> {
+        let mut ended = self.ended.clone();
+        ended.retain(|old| &**old != name);
+        let mut kept = self.apps.clone();
+        self.apps = loop {
+            match kept.with(name, app.clone()) {
+                Ok(apps) => break apps,
+                Err(AppError::TooMany | AppError::TooLarge) if !ended.is_empty() => {
+                    kept = kept.without(&ended.remove(0));
+                }
+                Err(error) => return Err(error),
+            }
+        };
+        if !app.is_up() {
+            ended.push(name.into());
+        }
+        self.ended = ended;
+        Ok(())
+    }
+
+    fn take_slot(&mut self, name: &str, endpoint: Option<LocalEndpoint>) {
+        self.free_ended_slots();
+        let taken = Some((name.into(), endpoint));
+        match self.slots.iter_mut().find(|slot| slot.is_none()) {
+            Some(free) => *free = taken,
+            None => self.slots.push(taken),
+        }
+    }
+
+    fn free_ended_slots(&mut self) {
+        let apps = self.apps.clone();
+        self.free_slots(|name| !apps.get(name).is_some_and(App::is_up));
+        for (name, app) in apps.iter() {
+            if !app.is_up() && apps.is_unrecorded(name) {
+                self.apps = self.apps.without(name);
+            }
+        }
+    }
+
+    fn free_slots(&mut self, which: impl Fn(&str) -> bool) {
+        for slot in &mut self.slots {
+            slot.take_if(|(name, _)| which(name));
+        }
+    }
+
+    fn check_size(&self) -> Result<(), ServiceError> {
+        let endpoints = self
+            .slots
+            .iter()
+            .flatten()
+            .filter_map(|(_, endpoint)| endpoint.as_ref());
+        match endpoints.map(|endpoint| endpoint.service.size()).sum() {
+            size if size > limits::SERVICES_BYTES => Err(ServiceError::MemberTooLarge(size)),
+            _ => Ok(()),
+        }
+    }
+
+    fn is_up(&self, name: &str) -> bool {
+        self.apps.get(name).is_some_and(App::is_up)
+    }
+
+    /// The attachment of a running app, if it is the `expected` one.
+    pub(super) fn attachment_of(
+        &self,
+        name: &str,
+        expected: Option<Attachment>,
+    ) -> Result<Attachment, AppError> {
+        let held = self.apps.get(name).filter(|held| held.is_up());
+        let held = held.map(|held| held.attachment);
+        let held = held.filter(|held| expected.is_none_or(|expected| expected == *held));
+        held.ok_or_else(|| AppError::NotAttached(name.to_owned()))
+    }
+
+    fn running_endpoints(&self) -> impl Iterator<Item = (&Arc<str>, &LocalEndpoint)> {
+        let running = self
+            .slots
+            .iter()
+            .flatten()
+            .filter(|(name, _)| self.is_up(name));
+        running.filter_map(|(name, endpoint)| Some((name, endpoint.as_ref()?)))
+    }
+
+    fn endpoint_mut(&mut self, name: &str) -> Option<&mut LocalEndpoint> {
+        let mut slots = self.slots.iter_mut().flatten();
+        slots.find(|(app, _)| &**app == name)?.1.as_mut()
+    }
+
+    fn running_endpoint(&mut self, name: &str) -> Result<&mut LocalEndpoint, ServiceError> {
+        self.attachment_of(name, None)?;
+        self.endpoint_mut(name)
+            .ok_or_else(|| ServiceError::NotAService(name.to_owned()))
+    }
+}

@@ -1,0 +1,411 @@
+//! Merges what peers say about members into the table, and forgets members that are long gone.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Context, Membership, Timer, notify_catalog, notify_coordinator, spread};
+use crate::agreement::Input as ToReplica;
+use crate::base::{Lifecycle, limits};
+use crate::history::Verdict;
+use crate::members::ring::RingSet;
+use crate::members::{MemberId, Merge, Name, NameRef, Rank, Record, RecordRef, Statement, Status};
+use crate::runtime::{
+    Priority, ToDetection, ToGossip, ToParticipation, ToSync, UnreachableCause, inbound,
+};
+use crate::wire::{Datagram, Entry, Header, Update};
+
+impl Membership {
+    /// Merges the updates of a datagram.
+    pub(crate) fn merge_updates(
+        &mut self,
+        datagram: &Datagram<'_>,
+        from: SocketAddr,
+        cx: &mut Context<'_>,
+    ) {
+        let Datagram {
+            header, updates, ..
+        } = datagram;
+        let ids = self.table.ids(updates.iter().map(Update::subject));
+        for (update, known) in updates.iter().zip(ids) {
+            match *update {
+                Update::Record(ref record) => self.merge_record(record, known, header.from, cx),
+                Update::Claim {
+                    ref name,
+                    instance,
+                    incarnation,
+                    status,
+                    ref by,
+                    ref refused,
+                } => {
+                    let (name, rank) = (name.as_str(), Rank::new(instance, incarnation, status));
+                    if name == self.me.name.as_str() {
+                        self.on_claim_about_me(rank, None, cx);
+                    } else if self.is_implausible(rank, known, cx) {
+                        continue;
+                    } else if self.lacks_record(name, rank) {
+                        // We missed the record, or it is too long for a datagram.
+                        cx.emit(ToSync::Pull(inbound::stream_address(
+                            header,
+                            from,
+                            &self.table,
+                        )));
+                    } else {
+                        self.merge_claim(name, rank, (by.as_str(), refused), cx);
+                        if status == Status::Left
+                            && (header.from, header.instance) == (name, instance)
+                        {
+                            self.on_leave_message(name, rank, from, cx);
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    /// Checks the table against what a sender says of itself in the header.
+    pub(crate) fn merge_header(
+        &mut self,
+        header: &Header<'_>,
+        from: SocketAddr,
+        cx: &mut Context<'_>,
+    ) {
+        let shown = (header.instance, header.incarnation);
+        if header.from == self.me.name.as_str() {
+            let rank = Rank::new(header.instance, header.incarnation, Status::Alive);
+            return self.on_claim_about_me(rank, Some(from), cx);
+        }
+        let Some(held) = self.table.get(header.from).map(|member| &member.statement) else {
+            return;
+        };
+        let is_newer = shown > (held.record.instance, held.record.incarnation);
+        if held.rank().is_implausible(Some(shown)) {
+            // What a third party said first is implausible now that the member speaks itself.
+            let name = held.record.name.clone();
+            cx.stats.dropped.absurd += 1;
+            self.timers.cancel(&Timer::Suspicion(name.clone()));
+            self.timers.cancel(&Timer::Forget(name.clone()));
+            self.remove(&name, cx);
+            cx.emit(ToSync::Pull(from));
+        } else if is_newer && cx.config.parts.push_pull.is_none() {
+            cx.emit(ToSync::Pull(inbound::stream_address(
+                header,
+                from,
+                &self.table,
+            )));
+        } else if header.instance != held.record.instance {
+            cx.stats.dropped.stale += 1;
+        }
+    }
+
+    /// Merges entries of the table of the member `by`.
+    pub(crate) fn merge_entries(
+        &mut self,
+        entries: &[Entry<RecordRef<'_>>],
+        by: &Name,
+        cx: &mut Context<'_>,
+    ) {
+        let ids = self
+            .table
+            .ids(entries.iter().map(|entry| entry.record.name.as_str()));
+        for (entry, known) in entries.iter().zip(ids) {
+            self.merge_entry(entry, known, by, cx);
+        }
+    }
+
+    /// In a full table, a newcomer replaces the member that has been gone longest and is not in the
+    /// view.
+    pub(crate) fn make_room_for(&mut self, name: &Name, cx: &mut Context<'_>) {
+        let agreed = cx.agreed;
+        let is_in_view =
+            |record: &Record| agreed.succeeds_a_member(record.name.as_str(), record.instance);
+        if self.table.id(name.as_str()).is_none()
+            && let Some(gone) = self
+                .table
+                .eviction_candidate(|held| !is_in_view(&held.record))
+        {
+            self.timers.cancel(&Timer::Forget(gone.clone()));
+            self.forget(&gone, cx);
+        }
+    }
+
+    /// Merges a statement about another member. If it is news, reports and spreads it.
+    pub(super) fn merge(
+        &mut self,
+        statement: Statement,
+        cause: Option<UnreachableCause>,
+        cx: &mut Context<'_>,
+    ) {
+        let (name, status) = (statement.record.name.clone(), statement.status);
+        debug_assert_ne!(name, self.me.name, "only this node changes its record");
+        debug_assert_ne!(status, Status::Suspect, "see `suspect`");
+        self.make_room_for(&name, cx);
+        let watched = self.table.rings().watched_on(&name);
+        let (id, before) = match self.table.merge(statement, cx.now) {
+            Merge::Old => return,
+            Merge::Full => return cx.stats.dropped.members += 1,
+            Merge::Crowded => return cx.stats.dropped.crowded += 1,
+            Merge::New(id) => (id, None),
+            Merge::Changed(id, before) => (id, Some(before)),
+        };
+        match before.as_ref().map(|before| before.status) {
+            None => {
+                if self.forgotten.remove(&name).is_some() {
+                    self.timers.cancel(&Timer::Forget(name.clone()));
+                }
+                if cx.local.lifecycle == Lifecycle::Joining {
+                    cx.emit(ToParticipation::MemberAdded);
+                }
+            }
+            Some(Status::Alive) => {}
+            Some(Status::Suspect) => self.timers.cancel(&Timer::Suspicion(name.clone())),
+            Some(Status::Unreachable | Status::Left) => {
+                self.timers.cancel(&Timer::Forget(name.clone()))
+            }
+        }
+        match status {
+            Status::Alive | Status::Suspect => {}
+            Status::Unreachable => self.on_absent(&name, watched, cx.config.forget_after, cx),
+            Status::Left => self.on_absent(&name, watched, limits::TOMBSTONE, cx),
+        }
+        let held = &self.table.member(id).statement;
+        let is_refutation = before.as_ref().is_some_and(|before| {
+            before.record.instance == held.record.instance
+                && before.record.incarnation < held.record.incarnation
+                && status == Status::Alive
+        });
+        if is_refutation && cx.agreed.coordinator().has_term() {
+            cx.emit(ToReplica::Refuted(name.clone()));
+        }
+        notify_coordinator(&name, cx);
+        let summary = held.record.tags.summary();
+        match before.as_ref().filter(|_| summary.is_none()) {
+            Some(before) => notify_catalog(&before.record, None, cx),
+            None => notify_catalog(&held.record, None, cx),
+        }
+        let priority = match &before {
+            None => Priority::Newcomer,
+            Some(before) if before.record.apps != held.record.apps => Priority::Urgent,
+            Some(before) if before.record.tags.summary() != summary => Priority::Urgent,
+            Some(before) if held.differs_only_in_status(before) => Priority::Belief,
+            Some(_) => Priority::Normal,
+        };
+        spread(&name, priority, cx);
+        self.report_change(id, before, cause, cx);
+        self.prune_unrecorded_apps(id);
+    }
+
+    /// Spreads a leave message on behalf of a dead member. Its verdict stands, and it refutes the
+    /// message if it still runs.
+    pub(super) fn dismiss(&mut self, name: &Name, cx: &mut Context<'_>) {
+        let verdict = self
+            .info(name.as_str(), cx.agreed)
+            .and_then(|info| info.verdict);
+        let held = self
+            .table
+            .get(name.as_str())
+            .map(|member| &member.statement);
+        if let Some(held) = held.filter(|held| held.status == Status::Unreachable)
+            && verdict == Some(Verdict::Dead)
+        {
+            let (record, status) = (Arc::clone(&held.record), Status::Left);
+            self.merge(Statement { record, status }, None, cx);
+        }
+    }
+
+    /// A member has left the rings, on some of which this node had `watched` it.
+    pub(super) fn on_absent(
+        &mut self,
+        name: &Name,
+        watched: RingSet,
+        forget_after: Duration,
+        cx: &mut Context<'_>,
+    ) {
+        if !watched.is_empty() {
+            cx.emit(ToDetection::SuccessorLost(watched));
+        }
+        self.timers
+            .set(Timer::Forget(name.clone()), cx.now + forget_after);
+    }
+
+    /// Forgets a member. That it was unreachable is kept a while longer, because peers forget it at
+    /// other times and must not bring it back.
+    pub(super) fn forget(&mut self, name: &Name, cx: &mut Context<'_>) {
+        if self.forgotten.remove(name).is_some() {
+            return;
+        }
+        // A member of the view stays, however long nobody can decide about it. So does a later
+        // instance that came and went, or the older one would count again.
+        let held = self
+            .table
+            .get(name.as_str())
+            .map(|member| &member.statement.record);
+        if held.is_some_and(|held| cx.agreed.succeeds_a_member(name.as_str(), held.instance)) {
+            return self
+                .timers
+                .set(Timer::Forget(name.clone()), cx.now + cx.config.forget_after);
+        }
+        let removed = self.remove(name, cx);
+        if let Some(statement) = removed.filter(|held| held.status == Status::Unreachable)
+            && self.forgotten.len() < limits::MEMBERS
+        {
+            self.forgotten.insert(name.clone(), statement.rank());
+            self.timers
+                .set(Timer::Forget(name.clone()), cx.now + limits::TOMBSTONE);
+        }
+    }
+
+    fn remove(&mut self, name: &Name, cx: &mut Context<'_>) -> Option<Statement> {
+        cx.emit(ToGossip::Withdraw(self.table.id(name.as_str())?));
+        self.unrecorded.remove(name);
+        let removed = self.table.forget(name, cx.now)?;
+        notify_catalog(&removed.record, None, cx);
+        Some(removed)
+    }
+
+    /// A record says that its member is alive.
+    fn merge_record(
+        &mut self,
+        record: &RecordRef<'_>,
+        known: Option<MemberId>,
+        from: &str,
+        cx: &mut Context<'_>,
+    ) {
+        let name = record.name.as_str();
+        let rank = Rank::new(record.instance, record.incarnation, Status::Alive);
+        if name == self.me.name.as_str() {
+            return self.on_claim_about_me(rank, Some(record.addr), cx);
+        }
+        if self.is_implausible(rank, known, cx) {
+            return;
+        }
+        // Two processes that started at the same instant have different records of one version.
+        let held = known.map(|id| &self.table.member(id).statement);
+        if held.is_some_and(|held| rank < held.rank() || record.matches(&held.record)) {
+            return;
+        }
+        let status = cx.agreed.status_under_verdict(name, rank);
+        let record = self.records.of(record);
+        notify_catalog(&record, Some(from), cx);
+        self.merge(Statement { record, status }, None, cx);
+    }
+
+    fn merge_entry(
+        &mut self,
+        entry: &Entry<RecordRef<'_>>,
+        known: Option<MemberId>,
+        by: &Name,
+        cx: &mut Context<'_>,
+    ) {
+        let (record, status, rank) = (&entry.record, entry.status, entry.rank());
+        let name = record.name.as_str();
+        if status == Status::Alive {
+            return self.merge_record(record, known, by.as_str(), cx);
+        }
+        if name == self.me.name.as_str() {
+            return self.on_claim_about_me(rank, Some(record.addr), cx);
+        }
+        let lost_for = Duration::from_secs(entry.lost_for_s.into());
+        let held = self.table.get(name).map(|member| member.statement.status);
+        match status {
+            // A member that we never met has nothing to retract.
+            Status::Left if held.is_none() => {}
+            _ if self.is_implausible(rank, known, cx) => {}
+            // Forgotten here, and soon at the peer.
+            Status::Unreachable if self.forgotten.get(name).is_some_and(|old| rank <= *old) => {}
+            Status::Unreachable if held.is_none() && lost_for >= cx.config.forget_after => {}
+            Status::Unreachable if !held.is_some_and(Status::is_present) => {
+                let cause = UnreachableCause::Told { by: by.clone() };
+                let record = self.records.of(record);
+                let name = record.name.clone();
+                self.merge(Statement { record, status }, Some(cause), cx);
+                self.backdate(&name, rank, lost_for, cx);
+            }
+            Status::Alive | Status::Suspect | Status::Unreachable | Status::Left => {
+                if self.lacks_record(name, rank) {
+                    self.merge_record(record, known, by.as_str(), cx);
+                }
+                self.merge_claim(name, rank, (by.as_str(), &[]), cx);
+            }
+        }
+    }
+
+    /// A member that has been unreachable for a while is forgotten that much earlier.
+    fn backdate(&mut self, name: &Name, rank: Rank, lost_for: Duration, cx: &Context<'_>) {
+        let held = self.table.get_mut(name.as_str());
+        if let Some(member) = held.filter(|held| held.statement.rank() == rank) {
+            member.lost_before(lost_for.saturating_sub(cx.now.since(member.since)));
+            let left = cx
+                .config
+                .forget_after
+                .saturating_sub(member.lost_for(cx.now));
+            self.timers.set(Timer::Forget(name.clone()), cx.now + left);
+        }
+    }
+
+    /// The member `by` attributes a status to a member. `refused` names the members whose probes
+    /// its host refused.
+    fn merge_claim(
+        &mut self,
+        name: &str,
+        rank: Rank,
+        (by, refused): (&str, &[NameRef<'_>]),
+        cx: &mut Context<'_>,
+    ) {
+        let held = self.table.get(name).map(|member| &member.statement);
+        let Some(held) =
+            held.filter(|held| rank.instance == held.record.instance && rank >= held.rank())
+        else {
+            return;
+        };
+        let mut record = Arc::clone(&held.record);
+        let by = || Name::new(by).expect("names are checked when they are decoded");
+        let refused: Vec<Name> = refused.iter().map(|name| name.to_name()).collect();
+        let status = rank.status;
+        match status {
+            Status::Alive => {}
+            Status::Suspect => self.on_suspect_claim(&record.name, rank, by(), &refused, cx),
+            Status::Unreachable => {
+                self.on_unreachable_claim(&record.name, rank, by(), &refused, cx)
+            }
+            Status::Left => {
+                // Of a version that we missed only the number still matters.
+                if record.incarnation != rank.incarnation {
+                    Arc::make_mut(&mut record).incarnation = rank.incarnation;
+                }
+                self.merge(Statement { record, status }, None, cx);
+            }
+        }
+    }
+
+    /// To the coordinator, a leave message is as good as a verdict only if it comes from the member
+    /// itself. Every holder of the key can use its name, but not its address.
+    fn on_leave_message(&mut self, name: &str, rank: Rank, from: SocketAddr, cx: &mut Context<'_>) {
+        let held = self.table.get(name).map(|member| &member.statement);
+        let held = held.filter(|held| held.rank() == rank && held.record.addr == from);
+        if let Some(leaver) = held.map(|held| held.record.name.clone())
+            && self.table.note_direct_leave(name)
+        {
+            notify_coordinator(&leaver, cx);
+        }
+    }
+
+    /// Whether a claim is too far ahead to be true; it is then counted as dropped.
+    fn is_implausible(&self, rank: Rank, known: Option<MemberId>, cx: &mut Context<'_>) -> bool {
+        let held = known.map(|id| &self.table.member(id).statement.record);
+        let is_implausible =
+            rank.is_implausible(held.map(|held| (held.instance, held.incarnation)));
+        cx.stats.dropped.absurd += u64::from(is_implausible);
+        is_implausible
+    }
+
+    /// Whether a claim is about a version that the table lacks. A leave message needs no record.
+    fn lacks_record(&self, name: &str, rank: Rank) -> bool {
+        let has_left = rank.status == Status::Left;
+        let Some(held) = self.table.get(name).map(|member| &member.statement.record) else {
+            return !has_left;
+        };
+        rank.instance > held.instance
+            || rank.instance == held.instance && rank.incarnation > held.incarnation && !has_left
+    }
+}

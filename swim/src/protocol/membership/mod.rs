@@ -1,0 +1,264 @@
+//! The member table and everything that changes it: updates from peers, suspicions, verdicts, and
+//! this member's own record. Each change is reported as events.
+
+mod apps;
+mod events;
+mod health_check;
+mod local;
+mod local_apps;
+mod merge;
+mod suspicion;
+mod views;
+
+use std::sync::Arc;
+
+use hashbrown::HashMap;
+
+use crate::agreement::{Input as ToReplica, Replica, Surroundings, state_with_verdict};
+use crate::base::{Rng, Time, Timers};
+use crate::history::View;
+use crate::members::{
+    Apps, Instance, Member, Name, Rank, Record, Records, Statement, Status, Table,
+};
+use crate::runtime::context::MembershipContext as Context;
+use crate::runtime::{Change, Deadline, EventKind, MemberInfo, Priority, ToGossip, ToMembership};
+pub use health_check::{CheckResult, Thresholds};
+pub use local_apps::Registration;
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Timer {
+    Suspicion(Name),
+    /// An unreachable or departed member is forgotten.
+    Forget(Name),
+    /// This member's last change has spread, so the leave message may replace it.
+    Leave,
+}
+
+/// The part of a node that owns the member table.
+#[derive(Debug)]
+pub(crate) struct Membership {
+    /// This member's record. The table holds the same.
+    me: Record,
+    table: Table,
+    records: Records,
+    /// Unreachable members that were forgotten, so that peers do not bring them back.
+    forgotten: HashMap<Name, Rank>,
+    local_apps: local_apps::LocalApps,
+    /// The apps of other members that are not in their records.
+    unrecorded: HashMap<Name, (Instance, Apps)>,
+    /// When this member last published a change that its leave message must not overtake.
+    published: Option<Time>,
+    /// The last instance of this node that was in the view, until its removal is reported.
+    admitted_as: Option<Instance>,
+    /// Whether an instance of this process was removed, and no later one has been admitted.
+    was_removed: bool,
+    /// Whether this node has given up its name, and is about to stop.
+    is_replaced: bool,
+    timers: Timers<Timer>,
+}
+
+impl Membership {
+    pub(crate) fn new(me: Record, rings: usize, now: Time) -> Membership {
+        let (record, status) = (Arc::new(me.clone()), Status::Alive);
+        Membership {
+            me,
+            table: Table::new(Statement { record, status }, rings, now),
+            records: Records::default(),
+            forgotten: HashMap::new(),
+            local_apps: local_apps::LocalApps::default(),
+            unrecorded: HashMap::new(),
+            published: None,
+            admitted_as: None,
+            was_removed: false,
+            is_replaced: false,
+            timers: Timers::default(),
+        }
+    }
+
+    pub(crate) fn me(&self) -> &Record {
+        &self.me
+    }
+
+    pub(crate) fn table(&self) -> &Table {
+        &self.table
+    }
+
+    pub(crate) fn handle(&mut self, input: ToMembership, cx: &mut Context<'_>) {
+        match input {
+            ToMembership::Accuse {
+                name,
+                instance,
+                silence,
+            } => self.accuse(&name, instance, silence, cx),
+            ToMembership::RoundTrip(name, measured) => {
+                if let Some(member) = self.table.get_mut(name.as_str()) {
+                    member.round_trip.sample(measured);
+                }
+            }
+            ToMembership::Applied(applied) => self.on_applied(*applied, cx),
+            ToMembership::Adopted(adopted) => self.on_adopted(*adopted, cx),
+            ToMembership::ReportChanges(before) => {
+                self.report_side_effects(before, cx.events().len(), cx)
+            }
+            ToMembership::Report(kind) => self.report_own(kind, cx),
+            ToMembership::NotifyLaterInstance(name, later) => {
+                self.notify_later_instance(&name, later, cx)
+            }
+            ToMembership::Dismiss(name) => self.dismiss(&name, cx),
+            ToMembership::SetVoter(_) if !self.stays(cx) => {}
+            ToMembership::SetVoter(voter) | ToMembership::RestoreVoter(voter) => {
+                self.me.voter = voter;
+                self.publish_urgently(cx);
+            }
+            ToMembership::Supersede(instance) => self.supersede(instance, cx),
+            ToMembership::NameTaken(addr, instance) => self.on_name_taken(addr, instance, cx),
+            ToMembership::Leave => self.leave(cx),
+            ToMembership::Holds(token, is_held) => self.set_held(token, is_held, cx),
+            ToMembership::Retire => self.unlist_permanently(cx),
+            ToMembership::UnrecordedApps(name, instance, apps) => {
+                self.set_unrecorded_apps(name, instance, &apps, cx)
+            }
+        }
+    }
+
+    pub(crate) fn next_timer(&self) -> Option<Deadline> {
+        Deadline::of(&self.timers, |timer| match timer {
+            Timer::Suspicion(_) => "suspicion",
+            Timer::Forget(_) => "forget",
+            Timer::Leave => "leave",
+        })
+    }
+
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+        match self.timers.take_due(cx.now) {
+            Some(Timer::Suspicion(name)) => self.on_suspicion_timeout(&name, cx),
+            Some(Timer::Forget(name)) => self.forget(&name, cx),
+            Some(Timer::Leave) => self.leave(cx),
+            None => {}
+        }
+    }
+
+    /// The next member in a random order that visits each once per round.
+    pub(crate) fn next_probe_target(&mut self, rng: &mut Rng) -> Option<Name> {
+        self.table.next_present(rng)
+    }
+
+    /// A member as users see it: what this node believes, and what was agreed.
+    pub(crate) fn info(&self, name: &str, agreed: &Replica) -> Option<MemberInfo> {
+        Some(self.describe(self.table.get(name)?, agreed))
+    }
+
+    pub(crate) fn describe(&self, member: &Member, agreed: &Replica) -> MemberInfo {
+        with_verdict(self.belief(member), agreed)
+    }
+
+    pub(crate) fn own_info(&self, agreed: &Replica) -> MemberInfo {
+        let info = self.info(self.me.name.as_str(), agreed);
+        info.expect("the table always holds this node")
+    }
+
+    pub(crate) fn check_invariants(&self) {
+        self.table.check_invariants();
+        self.timers.check_invariants();
+        let held = self.table.get(self.me.name.as_str());
+        let held = held.expect("the table holds this node");
+        assert_eq!(
+            *held.statement.record, self.me,
+            "the table holds the own record"
+        );
+        for name in self.table.suspects() {
+            let expires = self.timers.is_set(&Timer::Suspicion(name.clone()));
+            assert!(expires, "the suspicion of {name} has a timeout");
+        }
+    }
+
+    /// What this node believes of a member, without the fields that come from the agreed view.
+    fn belief(&self, member: &Member) -> MemberInfo {
+        let record = &member.statement.record;
+        MemberInfo {
+            name: record.name.clone(),
+            addr: record.addr,
+            instance: record.instance,
+            incarnation: record.incarnation,
+            state: member.state(),
+            since: member.since,
+            tags: record.tags.visible(),
+            apps: self.all_apps(record),
+            is_self: record.name == self.me.name,
+            rtt: member.round_trip.estimate(),
+            verdict: None,
+            view: View(0),
+            voter: false,
+        }
+    }
+
+    /// Whether this member takes part in the cluster, or is about to.
+    fn stays(&self, cx: &Context<'_>) -> bool {
+        cx.local.lifecycle.stays() && !self.is_replaced
+    }
+
+    fn around<'a>(&'a self, cx: &Context<'a>) -> Surroundings<'a> {
+        let members = (&self.me, &self.table);
+        cx.local
+            .surroundings(cx.now, cx.config, cx.cluster, members)
+    }
+
+    fn report_own(&self, kind: EventKind, cx: &mut Context<'_>) {
+        cx.report(self.own_info(cx.agreed), kind);
+    }
+}
+
+/// Setting up simulated clusters.
+#[cfg(feature = "sim")]
+impl Membership {
+    /// Shares equal records with other nodes, which saves memory.
+    pub(crate) fn share_records(&mut self, records: Records) {
+        self.records = records;
+    }
+
+    pub(crate) fn reserve(&mut self, members: usize) {
+        self.table.reserve(members);
+    }
+
+    /// Starts with this table, without events.
+    pub(crate) fn start_with(&mut self, table: &Table, is_admitted: bool) {
+        self.table = table.seen_by(&self.me.name);
+        self.admitted_as = is_admitted.then_some(self.me.instance);
+    }
+}
+
+/// Adds what was agreed about this instance.
+fn with_verdict(mut info: MemberInfo, agreed: &Replica) -> MemberInfo {
+    let Some(roster) = agreed.roster() else {
+        return info;
+    };
+    let name = info.name.as_str();
+    info.voter = roster.is_voter(name);
+    if let Some((verdict, view, degraded)) = roster.agreed_on(name, info.instance) {
+        (info.verdict, info.view) = (Some(verdict), view);
+        let is_unreachable = !info.is_self && agreed.is_unreachable(name, info.instance);
+        info.state = state_with_verdict(verdict, (degraded, is_unreachable), info.state);
+    }
+    info
+}
+
+/// Lets the coordinator review a member, if this node is that.
+fn notify_coordinator(name: &Name, cx: &mut Context<'_>) {
+    if cx.agreed.coordinator().has_term() {
+        cx.emit(ToReplica::MemberChanged(name.clone()));
+    }
+}
+
+fn spread(name: &Name, priority: Priority, cx: &mut Context<'_>) {
+    cx.emit(ToGossip::Spread(name.clone(), priority));
+}
+
+/// Lets the catalog follow a change of a member's entry, if the member has services.
+fn notify_catalog(record: &Record, from: Option<&str>, cx: &mut Context<'_>) {
+    if record.tags.summary().is_some() {
+        cx.emit(Change::Summary {
+            member: record.name.clone(),
+            from: from.and_then(|from| Name::new(from).ok()),
+        });
+    }
+}

@@ -1,0 +1,213 @@
+//! Leaving: a member hands over its vote and what its features hold, and then sends a leave message
+//! to its buddies, who spread it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::name::Claim;
+use super::{Participation, Timer};
+use crate::base::{Lifecycle, Time};
+use crate::history::VoterId;
+use crate::members::{Member, Name, Status};
+use crate::runtime::{Change, Context, Effect, Stop, ToMembership};
+use crate::wire::Message;
+use crate::wire::updates::Notice;
+
+/// How often the departure checks whether it may go on.
+const POLL: Duration = Duration::from_millis(50);
+
+/// How far this node is with leaving.
+#[derive(Debug, Default)]
+pub(super) struct Departure {
+    /// For a member that leaves permanently: until when it waits for another to get its vote.
+    retires_until: Option<Time>,
+    /// Since when the features have been finishing their work.
+    drains_since: Option<Time>,
+    farewell: Option<Farewell>,
+}
+
+/// The members that were sent the leave message, and those that have acknowledged it.
+#[derive(Debug)]
+struct Farewell {
+    sent: BTreeSet<Name>,
+    acked: BTreeSet<Name>,
+    seq: u32,
+    until: Time,
+}
+
+impl Participation {
+    /// `is_permanent`: the member will not return, so another one gets its vote first.
+    pub(crate) fn leave(&mut self, is_permanent: bool, cx: &mut Context<'_>) {
+        if self.has_lost_name() {
+            // A leave message would be about the other process.
+            self.claim = Claim::Own;
+            return self.halt(Lifecycle::Left, Some(Stop::Left), cx);
+        }
+        if !self.lifecycle.stays() {
+            return;
+        }
+        if !is_permanent || self.departure.retires_until.is_some() {
+            return self.drain(cx);
+        }
+        self.departure.retires_until = Some(cx.now + cx.config.leave_timeout);
+        cx.emit(ToMembership::Retire);
+        if cx.agreed.votes() {
+            cx.emit(ToMembership::SetVoter(VoterId::NEVER));
+        }
+        self.on_leave_timeout(cx);
+    }
+
+    /// The features need at most `needed` in all, counted from when they were told to stop.
+    pub(crate) fn handle_drain_time(&mut self, needed: Duration, cx: &mut Context<'_>) {
+        let Some(since) = self
+            .departure
+            .drains_since
+            .filter(|_| self.lifecycle.stays())
+        else {
+            return;
+        };
+        if cx.now.since(since) < needed.min(cx.config.leave_timeout) {
+            return self.set_timer(Timer::Leave, cx.now + POLL);
+        }
+        let may_return = self.departure.retires_until.is_none();
+        if let Some(voter) = cx
+            .agreed
+            .voter()
+            .voter_id_to_restore(&cx.around())
+            .filter(|_| may_return)
+        {
+            cx.emit(ToMembership::RestoreVoter(voter));
+        }
+        self.lifecycle = Lifecycle::Leaving;
+        // Another process with this name may have it now.
+        self.namesake = None;
+        self.timers.cancel(&Timer::Namesake);
+        self.timers.cancel(&Timer::Leave);
+        cx.emit(Change::Leaving { may_return });
+        cx.emit(ToMembership::Leave);
+    }
+
+    pub(super) fn on_leave_timeout(&mut self, cx: &mut Context<'_>) {
+        if let Some(farewell) = &mut self.departure.farewell {
+            farewell.sent.clear();
+            let again = farewell.until.min(cx.now + cx.config.probe_timeout_max / 2);
+            self.set_timer(Timer::Leave, again);
+            return self.continue_leaving(cx);
+        }
+        let may_wait = self
+            .departure
+            .retires_until
+            .is_some_and(|until| cx.now < until);
+        if may_wait && cx.agreed.votes() && cx.agreed.voter().has_spare(cx.agreed, &cx.around()) {
+            self.set_timer(Timer::Leave, cx.now + POLL);
+        } else {
+            self.drain(cx);
+        }
+    }
+
+    pub(super) fn start_leave_messages(&mut self, cx: &mut Context<'_>) {
+        let (seq, until) = (cx.next_seq(), cx.now + cx.config.leave_timeout);
+        let (sent, acked) = (BTreeSet::new(), BTreeSet::new());
+        // These are told once, and not waited for. A stalled buddy finds the message when it
+        // resumes. Any voter may be the next coordinator, and believes only a message from the
+        // member itself.
+        let is_suspect = |name: &Name| {
+            cx.members
+                .get(name.as_str())
+                .is_some_and(Member::is_suspect)
+        };
+        let suspects = cx.members.rings().buddies().into_iter().filter(is_suspect);
+        let others: BTreeSet<Name> = suspects
+            .chain(cx.agreed.other_voters(&cx.around()))
+            .collect();
+        for name in others.difference(&unaware(&acked, cx)) {
+            send_leave_message(name, seq, cx);
+        }
+        self.departure.farewell = Some(Farewell {
+            sent,
+            acked,
+            seq,
+            until,
+        });
+        self.on_leave_timeout(cx);
+    }
+
+    /// Tells the members that have not been told, and stops once all know.
+    pub(super) fn continue_leaving(&mut self, cx: &mut Context<'_>) {
+        let Some(farewell) = &mut self.departure.farewell else {
+            return;
+        };
+        let mut waiting = unaware(&farewell.acked, cx);
+        waiting.extend(
+            cx.agreed
+                .voter()
+                .unaware_successors(cx.agreed, &cx.around()),
+        );
+        let is_done =
+            waiting.is_empty() && !cx.agreed.voter().leaves_as_voter(cx.agreed, &cx.around());
+        if is_done || cx.now >= farewell.until {
+            return self.halt(Lifecycle::Left, Some(Stop::Left), cx);
+        }
+        for name in waiting.difference(&farewell.sent) {
+            send_leave_message(name, farewell.seq, cx);
+        }
+        farewell.sent.extend(waiting);
+    }
+
+    pub(super) fn on_leave_ack(&mut self, seq: u32, from: &str, cx: &mut Context<'_>) {
+        if let Some(farewell) = self
+            .departure
+            .farewell
+            .as_mut()
+            .filter(|farewell| farewell.seq == seq)
+            && let Some(member) = cx.members.get(from)
+        {
+            farewell.acked.insert(member.statement.record.name.clone());
+            self.continue_leaving(cx);
+        }
+    }
+
+    fn drain(&mut self, cx: &mut Context<'_>) {
+        if self.departure.drains_since.is_none() {
+            self.departure.drains_since = Some(cx.now);
+            cx.emit(Change::Stopping {
+                may_return: self.departure.retires_until.is_none(),
+            });
+        }
+        cx.emit(Effect::CheckDrained);
+    }
+}
+
+/// The live buddies and the coordinator, if they have not acknowledged. A buddy that leaves too is
+/// replaced by another, so members that leave together do not tell only each other.
+fn unaware(acked: &BTreeSet<Name>, cx: &Context<'_>) -> BTreeSet<Name> {
+    let is_unaware = |name: &Name| {
+        let member = cx.members.get(name.as_str());
+        member.is_some_and(|member| member.statement.status == Status::Alive)
+            && !acked.contains(name)
+    };
+    let coordinator = cx.agreed.leader_name().filter(|name| *name != cx.me.name);
+    cx.members
+        .rings()
+        .buddies()
+        .into_iter()
+        .chain(coordinator)
+        .filter(is_unaware)
+        .collect()
+}
+
+/// It is the first update of a ping, so the ack shows that it has arrived.
+fn send_leave_message(to: &Name, seq: u32, cx: &mut Context<'_>) {
+    let me = cx.members.get(cx.me.name.as_str());
+    if let (Some(me), Some(to)) = (me, cx.record(to)) {
+        let notice = Notice::of_status(&me.statement, &cx.me.name);
+        cx.send_with(
+            to.recipient(),
+            Message::Ping {
+                seq,
+                target: to.instance,
+            },
+            Some(notice),
+        );
+    }
+}

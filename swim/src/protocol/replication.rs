@@ -1,0 +1,168 @@
+//! The streams of the agreement: catching up with missed views, and consensus messages that are too
+//! long for a datagram.
+
+use std::collections::BTreeMap;
+
+use crate::agreement::{Input as ToReplica, RosterParts};
+use crate::base::{Role, StreamId, limits};
+use crate::history::{Lineage, View};
+use crate::members::Name;
+use crate::runtime::{Context, StreamEvent, ToReplication};
+use crate::wire::rates::RateKey;
+use crate::wire::wiped::Wiped;
+use crate::wire::{ConsensusHead, Frame, FrameKind, Refusal};
+
+/// The part of a node that connects the replica to streams.
+#[derive(Debug, Default)]
+pub(crate) struct Replication {
+    /// The rosters that are arriving.
+    catching_up: BTreeMap<StreamId, RosterParts>,
+    /// Consensus messages that wait for their stream to be ready.
+    unsent: BTreeMap<StreamId, Wiped>,
+    /// The consensus messages that are arriving, with the number of their voter, oldest first.
+    arriving: Vec<(usize, StreamId)>,
+}
+
+impl Replication {
+    pub(crate) fn handle(&mut self, input: ToReplication, cx: &mut Context<'_>) {
+        match input {
+            ToReplication::Send { to, frame, blocks } => {
+                let Some(stream) = cx.connect(to, Role::ConsensusOut) else {
+                    return;
+                };
+                self.unsent.insert(stream, frame);
+                if let Some(voter) = blocks {
+                    cx.emit(ToReplica::Sending(voter, stream));
+                }
+            }
+            ToReplication::CatchUp(from) => {
+                let stream = cx.connect(from, Role::CatchUp);
+                self.catching_up
+                    .extend(stream.map(|stream| (stream, RosterParts::default())));
+                cx.emit(ToReplica::CatchingUp(stream));
+            }
+        }
+    }
+
+    pub(crate) fn handle_stream(
+        &mut self,
+        role: Role,
+        stream: StreamId,
+        event: StreamEvent<'_>,
+        cx: &mut Context<'_>,
+    ) {
+        match (role, event) {
+            (Role::CatchUp, event) => self.on_catch_up(stream, event, cx),
+            // The receiver closes the stream when it has the message.
+            (Role::ConsensusOut, StreamEvent::Ready) => cx
+                .streams()
+                .send_encoded(stream, self.unsent.remove(&stream)),
+            (Role::ConsensusOut, StreamEvent::Closed(_)) => {
+                self.unsent.remove(&stream);
+                cx.emit(ToReplica::Sent(stream));
+            }
+            (_, StreamEvent::Closed(_)) => self.arriving.retain(|(_, known)| *known != stream),
+            (_, StreamEvent::Frame(_)) => cx.streams().reject(stream),
+            (_, StreamEvent::Connected | StreamEvent::Ready | StreamEvent::KeyRejected) => {}
+        }
+    }
+
+    /// A consensus message has begun to arrive. Only a few per voter are buffered. The oldest makes
+    /// room: its voter has sent others since, or it is stuck.
+    pub(crate) fn handle_partial_message(
+        &mut self,
+        stream: StreamId,
+        head: &ConsensusHead,
+        cx: &mut Context<'_>,
+    ) {
+        let is_peer = head.cluster == *cx.cluster && head.from != cx.me.name;
+        let Some(voter) = is_peer
+            .then(|| cx.agreed.voter().sender_of(head, cx.agreed))
+            .flatten()
+        else {
+            return cx.streams().reject(stream);
+        };
+        let voter = voter.place();
+        if !self.arriving.iter().any(|(_, known)| *known == stream) {
+            self.arriving.push((voter, stream));
+            cx.streams().assign(stream, Role::ConsensusIn);
+        }
+        let mut of_voter = self.arriving.iter().filter(|(known, _)| *known == voter);
+        if let Some(&(_, oldest)) = of_voter
+            .next()
+            .filter(|_| of_voter.count() >= limits::LONG_MESSAGES_OF_ONE)
+        {
+            cx.stats.dropped.busy += 1;
+            cx.streams().close(oldest);
+        }
+    }
+
+    fn on_catch_up(&mut self, stream: StreamId, event: StreamEvent<'_>, cx: &mut Context<'_>) {
+        match event {
+            StreamEvent::Connected | StreamEvent::KeyRejected => {}
+            StreamEvent::Ready => {
+                let (lineage, view) = (cx.agreed.lineage(), cx.agreed.view());
+                let frame = Frame::Catch {
+                    cluster: cx.cluster.clone(),
+                    lineage,
+                    view,
+                };
+                cx.streams().send(stream, &frame);
+            }
+            StreamEvent::Frame(Frame::Cuts {
+                lineage,
+                first,
+                cuts,
+            }) => {
+                cx.emit(ToReplica::Cuts(lineage, first, cuts));
+                cx.streams().close(stream);
+            }
+            StreamEvent::Frame(Frame::Roster {
+                head,
+                standings,
+                removed,
+                last,
+                signature,
+            }) => {
+                let roster = self.catching_up.entry(stream).or_default();
+                if !roster.add(head, standings, removed) {
+                    return cx.streams().reject(stream);
+                }
+                if last {
+                    match roster.finish() {
+                        Some(roster) => cx.emit(ToReplica::Roster(Box::new((roster, signature)))),
+                        None => cx.stats.dropped.malformed += 1,
+                    }
+                    cx.streams().close(stream);
+                }
+            }
+            StreamEvent::Frame(Frame::Refuse(_)) => cx.streams().close(stream),
+            StreamEvent::Frame(_) => cx.streams().reject(stream),
+            StreamEvent::Closed(_) => {
+                self.catching_up.remove(&stream);
+                cx.emit(ToReplica::CaughtUp(stream));
+            }
+        }
+    }
+}
+
+/// Sends a peer that is behind, or of another history, the views that it lacks.
+pub(crate) fn answer_catch_up(
+    stream: StreamId,
+    cluster: &Name,
+    (lineage, view): (Option<Lineage>, View),
+    cx: &mut Context<'_>,
+) {
+    if !cx.streams().serve_once(stream, FrameKind::Catch) || !cx.check_cluster(stream, cluster) {
+        return;
+    }
+    let peer = cx.transport().peer(stream);
+    if !peer.is_some_and(|peer| cx.may_ask(RateKey::Requests(peer.ip()))) {
+        return cx.streams().refuse(stream, Refusal::Full);
+    }
+    cx.send_keys_if_outdated(stream);
+    match cx.agreed.catch_up_frames(lineage, view) {
+        Some(frames) => cx.streams().send_encoded(stream, frames),
+        None => cx.streams().send(stream, &Frame::Refuse(Refusal::Instance)),
+    }
+}

@@ -1,0 +1,328 @@
+//! What a part of a node borrows while it handles one input.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::net::SocketAddr;
+
+use crate::agreement::{self, Replica, SeedHosts, Surroundings, Ticket};
+use crate::base::{Lifecycle, ProtocolSettings, Rng, Role, Seed, StreamId, Time};
+use crate::members::{Name, NameHash, Record, Status, Table};
+use crate::runtime::{
+    Action, Answer, Effect, Event, EventKind, Health, MemberInfo, Outgoing, Outputs, Streams,
+    Transport,
+};
+use crate::wire::encryption::{Crypto, Keyring};
+use crate::wire::rates::{RateKey, RateLimiter};
+use crate::wire::stats::Stats;
+use crate::wire::updates::Notice;
+use crate::wire::{Frame, Message, Refusal};
+
+/// What all parts use and none owns. It makes no protocol decisions.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub(crate) config: ProtocolSettings,
+    pub(crate) cluster: Name,
+    /// The time of the current or last call.
+    pub(crate) now: Time,
+    pub(crate) rng: Rng,
+    pub(crate) stats: Stats,
+    pub(crate) rates: RateLimiter,
+    pub(crate) crypto: Crypto,
+    pub(crate) transport: Transport,
+    pub(crate) outputs: Outputs,
+    pub(crate) counters: Counters,
+}
+
+/// Numbers that must be unique across parts.
+#[derive(Debug, Default)]
+pub(crate) struct Counters {
+    /// Of pings.
+    seq: u32,
+    ticket: u64,
+}
+
+/// Small facts about this member that other parts maintain.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Local {
+    pub(crate) lifecycle: Lifecycle,
+    pub(crate) health: Health,
+    /// Whether it hears nobody at all.
+    pub(crate) is_isolated: bool,
+    /// Whether its socket can send to IPv4 addresses, and to IPv6 addresses.
+    pub(crate) socket: [bool; 2],
+}
+
+/// A part may read the member table and the agreed state. It acts on the network directly, and on
+/// other parts only through [effects](Context::emit).
+pub(crate) struct Context<'a, Me = &'a Record, Members = &'a Table> {
+    pub(crate) now: Time,
+    pub(crate) config: &'a ProtocolSettings,
+    pub(crate) cluster: &'a Name,
+    pub(crate) me: Me,
+    pub(crate) members: Members,
+    pub(crate) agreed: &'a Replica,
+    pub(crate) local: Local,
+    pub(crate) rng: &'a mut Rng,
+    pub(crate) stats: &'a mut Stats,
+    pub(crate) crypto: &'a mut Crypto,
+    rates: &'a mut RateLimiter,
+    transport: &'a mut Transport,
+    outputs: &'a mut Outputs,
+    counters: &'a mut Counters,
+}
+
+/// The context of the part that owns the member table.
+pub(crate) type MembershipContext<'a> = Context<'a, (), ()>;
+
+impl Shared {
+    pub(crate) fn new(config: ProtocolSettings, cluster: Name, seed: &Seed, now: Time) -> Shared {
+        Shared {
+            crypto: Crypto::new(cluster.clone(), seed.0),
+            rng: Rng::new(seed.number()),
+            config,
+            cluster,
+            now,
+            stats: Stats::default(),
+            rates: RateLimiter::default(),
+            transport: Transport::default(),
+            outputs: Outputs::default(),
+            counters: Counters::default(),
+        }
+    }
+
+    pub(crate) fn context<'a, Me, Members>(
+        &'a mut self,
+        (me, members): (Me, Members),
+        agreed: &'a Replica,
+        local: Local,
+    ) -> Context<'a, Me, Members> {
+        Context {
+            now: self.now,
+            config: &self.config,
+            cluster: &self.cluster,
+            me,
+            members,
+            agreed,
+            local,
+            rng: &mut self.rng,
+            stats: &mut self.stats,
+            crypto: &mut self.crypto,
+            rates: &mut self.rates,
+            transport: &mut self.transport,
+            outputs: &mut self.outputs,
+            counters: &mut self.counters,
+        }
+    }
+
+    /// The transport, and the keys for its handshakes.
+    pub(crate) fn streams(&mut self) -> (Streams<'_>, &mut Crypto) {
+        (
+            self.transport
+                .streams(self.now, &mut self.stats, &mut self.outputs),
+            &mut self.crypto,
+        )
+    }
+
+    /// The replica is below the other parts, and has a context of its own.
+    pub(crate) fn replica_context<'a>(
+        &'a mut self,
+        members: (&'a Record, &'a Table),
+        seeds: &'a dyn SeedHosts,
+        agenda: &'a mut agreement::Agenda,
+        local: Local,
+    ) -> agreement::Context<'a> {
+        agreement::Context {
+            around: local.surroundings(self.now, &self.config, &self.cluster, members),
+            seeds,
+            rng: &mut self.rng,
+            stats: &mut self.stats,
+            rates: &mut self.rates,
+            crypto: &mut self.crypto,
+            last_seq: &mut self.counters.seq,
+            agenda,
+        }
+    }
+}
+
+impl Counters {
+    pub(crate) fn next_ticket(&mut self) -> Ticket {
+        self.ticket += 1;
+        Ticket(self.ticket)
+    }
+}
+
+impl Local {
+    pub(crate) fn surroundings<'a>(
+        self,
+        now: Time,
+        config: &'a ProtocolSettings,
+        cluster: &'a Name,
+        (me, members): (&'a Record, &'a Table),
+    ) -> Surroundings<'a> {
+        Surroundings {
+            now,
+            config,
+            cluster,
+            me,
+            members,
+            lifecycle: self.lifecycle,
+            health: self.health.score(),
+            is_isolated: self.is_isolated,
+            socket: self.socket,
+        }
+    }
+}
+
+impl<'a> Context<'a> {
+    /// The argument for queries of the agreed state.
+    pub(crate) fn around(&self) -> Surroundings<'a> {
+        let members = (self.me, self.members);
+        let local = self.local;
+        local.surroundings(self.now, self.config, self.cluster, members)
+    }
+
+    /// The same context, for a shorter time.
+    pub(crate) fn reborrow(&mut self) -> Context<'_> {
+        Context {
+            rng: self.rng,
+            stats: self.stats,
+            crypto: self.crypto,
+            rates: self.rates,
+            transport: self.transport,
+            outputs: self.outputs,
+            counters: self.counters,
+            ..*self
+        }
+    }
+
+    /// The record of a member.
+    pub(crate) fn record(&self, name: &Name) -> Option<&'a Record> {
+        let member = self.members.get(name.as_str())?;
+        Some(&member.statement.record)
+    }
+
+    /// Those of the addresses at which an alive member listens.
+    pub(crate) fn live_addresses(&self, addresses: &[SocketAddr]) -> BTreeSet<SocketAddr> {
+        let statements = self.members.iter().map(|member| &member.statement);
+        let alive = statements.filter(|held| held.status == Status::Alive);
+        let listed = alive.filter(|held| addresses.contains(&held.record.addr));
+        listed.map(|held| held.record.addr).collect()
+    }
+}
+
+impl<Me, Members> Context<'_, Me, Members> {
+    /// Queues an input for another part.
+    pub(crate) fn emit(&mut self, effect: impl Into<Effect>) {
+        self.outputs.effects.push_back(effect.into());
+    }
+
+    /// Asks the node's caller to do something.
+    pub(crate) fn act(&mut self, action: Action) {
+        self.outputs.actions.push_back(action);
+    }
+
+    pub(crate) fn answer(&mut self, ticket: Ticket, answer: Answer) {
+        self.act(Action::Answered { ticket, answer });
+    }
+
+    /// Reports an event to the node's users.
+    pub(crate) fn report(&mut self, member: MemberInfo, kind: EventKind) {
+        self.outputs.events.push_back(Event {
+            time: self.now,
+            member,
+            kind,
+            view: self.agreed.view(),
+            epoch: self.agreed.epoch(),
+        });
+    }
+
+    /// The events of the current call.
+    pub(crate) fn events(&self) -> &VecDeque<Event> {
+        &self.outputs.events
+    }
+
+    pub(crate) fn next_seq(&mut self) -> u32 {
+        self.counters.seq = self.counters.seq.wrapping_add(1);
+        self.counters.seq
+    }
+
+    /// Makes the numbers of pings unpredictable, so that a replayed ack matches none.
+    pub(crate) fn randomize_seq(&mut self) {
+        self.counters.seq = self.crypto.draw();
+    }
+
+    pub(crate) fn next_ticket(&mut self) -> Ticket {
+        self.counters.next_ticket()
+    }
+
+    /// Takes one request from a peer's rate limit. False if that is exhausted.
+    pub(crate) fn may_ask(&mut self, share: RateKey) -> bool {
+        self.rates.allow(share, self.now, self.stats)
+    }
+
+    /// Queues a datagram for the member with this name hash, at this address.
+    pub(crate) fn send(&mut self, to: (NameHash, SocketAddr), message: Message) {
+        self.send_with(to, message, None);
+    }
+
+    /// The same, with an update that must come first.
+    pub(crate) fn send_with(
+        &mut self,
+        (receiver, to): (NameHash, SocketAddr),
+        message: Message,
+        first: Option<Notice>,
+    ) {
+        let datagram = Outgoing {
+            receiver,
+            to,
+            message,
+            first,
+        };
+        self.transport.send(datagram, self.stats);
+    }
+
+    pub(crate) fn transport(&self) -> &Transport {
+        self.transport
+    }
+
+    /// The transport, with what it needs to act.
+    pub(crate) fn streams(&mut self) -> Streams<'_> {
+        self.transport.streams(self.now, self.stats, self.outputs)
+    }
+
+    /// Whether a request on an inbound stream names this cluster. If not, it is refused.
+    pub(crate) fn check_cluster(&mut self, stream: StreamId, cluster: &Name) -> bool {
+        if cluster != self.cluster {
+            self.stats.dropped.cluster += 1;
+            self.streams()
+                .send(stream, &Frame::Refuse(Refusal::Cluster));
+        }
+        cluster == self.cluster
+    }
+
+    /// Sends the keyring, if the stream is encrypted.
+    pub(crate) fn send_keys(&mut self, stream: StreamId) {
+        let ring = self.crypto.keyring();
+        if let Some(ring) = ring.filter(|_| self.transport.key(stream).is_some()) {
+            let frame = Frame::Keys {
+                cluster: self.cluster.clone(),
+                generation: ring.generation(),
+                keys: ring.to_wire(self.now),
+            };
+            self.streams().send(stream, &frame);
+        }
+    }
+
+    /// A peer that encrypts a stream with another key than the primary one may have missed a
+    /// rotation. Call this before the response, after which the peer stops reading.
+    pub(crate) fn send_keys_if_outdated(&mut self, stream: StreamId) {
+        let primary = self.crypto.keyring().map(Keyring::primary);
+        if self.transport.key(stream) != primary {
+            self.send_keys(stream);
+        }
+    }
+
+    /// Opens a stream. `None` if there are too many, or the node has halted.
+    pub(crate) fn connect(&mut self, to: SocketAddr, role: Role) -> Option<StreamId> {
+        self.streams().connect(to, role)
+    }
+}

@@ -1,0 +1,333 @@
+//! What one part of a node wants from another.
+//!
+//! Parts never call each other. They [emit](crate::runtime::context::Context::emit) effects into one queue,
+//! and the node delivers these in order once the emitting part has returned.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::agreement::{Adopted, Applied, Input as ToReplica, Ticket, VisibleState};
+use crate::base::{CallOutcome, OfferId, Role, StreamEnd, StreamId, Token};
+use crate::history::VoterId;
+use crate::members::ring::RingSet;
+use crate::members::{Apps, Attachment, Instance, Manifest, MemberId, Name, NameHash};
+use crate::runtime::{Answer, EventKind, Silence, Stop};
+use crate::wire::wiped::Wiped;
+use crate::wire::{CallMessage, CoordinatorMessage, Outlook, Refusal};
+
+/// An input for one part.
+#[derive(Debug)]
+pub(crate) enum Effect {
+    Membership(ToMembership),
+    Detection(ToDetection),
+    Gossip(ToGossip),
+    Sync(ToSync),
+    Participation(ToParticipation),
+    Replica(ToReplica),
+    Replication(ToReplication),
+    Features(ToFeatures),
+    Links(ToLinks),
+    /// The member at this address cannot decrypt our primary key. Offer it our keyring.
+    KeyRejected(SocketAddr),
+    Versions(Recheck),
+    /// For the part that owns the stream.
+    StreamClosed(StreamId, Role, StreamEnd),
+    /// Probe the next member of the random order, which the member table keeps.
+    ProbeNext,
+    /// Tell the departure how long the features still need.
+    CheckDrained,
+    /// End all traffic. With a reason, the node has stopped for good.
+    Halt(Option<Stop>),
+    /// Follows everything that halting caused.
+    Stopped(Stop),
+}
+
+#[derive(Debug)]
+pub(crate) enum ToMembership {
+    /// This node's own probe round failed.
+    Accuse {
+        name: Name,
+        instance: Instance,
+        silence: Silence,
+    },
+    RoundTrip(Name, Duration),
+    Applied(Box<Applied>),
+    Adopted(Box<Adopted>),
+    /// Report an event about this member.
+    Report(EventKind),
+    /// Report those of these members whose state is different now.
+    ReportChanges(Vec<VisibleState>),
+    /// Tell a member that it has had a later instance than it knows: its clock was set back.
+    NotifyLaterInstance(Name, Instance),
+    /// An operator has removed this member, so it is no longer expected back.
+    Dismiss(Name),
+    /// Publish this voter id, unless this member is leaving already.
+    SetVoter(VoterId),
+    /// Publish this voter id as the last change before the leave message.
+    RestoreVoter(VoterId),
+    /// Continue as a new instance that supersedes this one.
+    Supersede(Instance),
+    /// Another process has this member's name.
+    NameTaken(SocketAddr, Instance),
+    /// Mark this member as left.
+    Leave,
+    /// Unlist this member's endpoints, because it leaves permanently.
+    Retire,
+    /// The apps of this instance that are not in its record.
+    UnrecordedApps(Name, Instance, Apps),
+    /// A local program has begun or ceased to hold the lock with this token.
+    Holds(Token, bool),
+}
+
+#[derive(Debug)]
+pub(crate) enum ToDetection {
+    Probe(Name),
+    /// Probe an instance for the coordinator. `asker` is `None` if that is this node.
+    Witness(Box<WitnessRequest>),
+    /// A member has become suspect. `is_silent`: its host does not answer either.
+    Suspected {
+        name: Name,
+        is_own: bool,
+        is_silent: bool,
+    },
+    /// A member was removed because its host does not answer, before this node suspected it.
+    HostFailed(Name),
+    /// The successor on these rings is gone.
+    SuccessorLost(RingSet),
+    /// This node had to refute a suspicion, which speaks against its own health.
+    Refuted,
+    /// A link ended without notice, or was refused.
+    LinkBroken(Name, Instance, LinkBreak),
+    QuorumLost,
+}
+
+#[derive(Debug)]
+pub(crate) struct WitnessRequest {
+    pub(crate) subject: Name,
+    pub(crate) instance: Instance,
+    pub(crate) addr: Option<SocketAddr>,
+    pub(crate) asker: Option<(NameHash, SocketAddr)>,
+}
+
+/// What the end of a link says about the process at its other end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LinkBreak {
+    /// It was reset or refused, which a firewall can do too.
+    Inconclusive,
+    /// It was closed cleanly, as a kernel does for a dead process, or a proxy.
+    Closed,
+    /// It was closed cleanly, and no proxy was in between.
+    ClosedByKernel,
+}
+
+#[derive(Debug)]
+pub(crate) enum ToGossip {
+    /// Spread what the table holds of a member.
+    Spread(Name, Priority),
+    /// Stop spreading the member that has, or had, this id.
+    Withdraw(MemberId),
+    /// A peer showed that its table equals ours.
+    PeerIsCurrent,
+    /// Send this to the successors and to random members now.
+    Push(Box<CoordinatorMessage>),
+    QuorumLost,
+}
+
+/// What kind of news an update is, which decides how fast it spreads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Priority {
+    Normal,
+    /// Ahead of all others, without waiting for the gossip interval.
+    Urgent,
+    /// A member that was unknown here.
+    Newcomer,
+    /// A suspicion, or its end.
+    Belief,
+    /// A suspicion that this node raised.
+    OwnSuspicion,
+    /// One more member confirms a suspicion.
+    Confirmation,
+}
+
+#[derive(Debug)]
+pub(crate) enum ToSync {
+    /// The member at this address knows something that this node lacks.
+    Pull(SocketAddr),
+    /// Pull on this stream to a seed, which is ready.
+    PullOn(StreamId),
+    /// A member answered a stream probe with the digest of its table.
+    Compare(u64, Outlook, SocketAddr),
+    ViewChanged,
+}
+
+#[derive(Debug)]
+pub(crate) enum ToParticipation {
+    /// The table has a member that it did not have.
+    MemberAdded,
+    /// The pull on a stream to a seed is over.
+    Pulled(StreamId, PullEnd),
+    /// Check that the seeds are still part of the cluster; after a lost quorum, all silent ones.
+    CheckSeeds { retry_silent: bool },
+    /// Resolve all seeds again, because DNS may have been out of date.
+    ResolveSeeds,
+    /// A newer instance of this member's name is said to be at this address.
+    Namesake(SocketAddr, Instance),
+    /// This instance was removed, and another process has become a member under its name.
+    Replaced,
+    /// Another process speaks as this instance: the machine was cloned.
+    Cloned,
+    /// The table marks this member as left.
+    LeaveRecorded,
+    /// Something that the departure waits for has happened.
+    ContinueLeaving,
+}
+
+/// How a pull ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PullEnd {
+    Complete,
+    /// The other side is this node, under another address.
+    Myself,
+    Refused(Refusal),
+    Broken(StreamEnd),
+}
+
+#[derive(Debug)]
+pub(crate) enum ToReplication {
+    /// Send a consensus message that is too long for a datagram. Later messages to the voter
+    /// `holds_up` must wait for it.
+    Send {
+        to: SocketAddr,
+        frame: Wiped,
+        blocks: Option<VoterId>,
+    },
+    /// Fetch the missing views from this address.
+    CatchUp(SocketAddr),
+}
+
+#[derive(Debug)]
+pub(crate) enum ToLinks {
+    /// Open and close links so that they match the rings and the voters.
+    Tend,
+    /// A link is up, or more is known about the voters' protocol versions.
+    SendEndpoints,
+}
+
+/// Which members to ask for their protocol version.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Recheck {
+    /// The voters whose current instance has not answered.
+    Unknown,
+    /// Also those that are assumed to run the first release.
+    Doubtful,
+    /// A member that may become a voter.
+    Member(Name),
+}
+
+#[derive(Debug)]
+pub(crate) enum ToFeatures {
+    /// For all features.
+    Change(Change),
+    /// A feature's request to its counterpart on another member.
+    Request(Box<Request>),
+    /// A feature's response to such a request.
+    Respond(OfferId, Vec<u8>),
+    /// Another member's request to a feature.
+    Requested(Topic, OfferId, Vec<u8>),
+    /// The outcome of a feature's request.
+    Responded(Ticket, CallOutcome),
+    /// The answer to a question for the coordinator, from a feature or from the caller.
+    Answered(Ticket, Answer),
+    /// An ack that belongs to no probe.
+    Acked(u32),
+    /// A message of this member's calls to themselves.
+    Loopback(Box<CallMessage>),
+}
+
+/// What has happened to the cluster or to this member, as far as features care.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Change {
+    MemberUp,
+    /// A verdict has removed this instance.
+    MemberGone(Name, Instance),
+    /// The coordinator may be another one, or this node has begun to decide.
+    Coordinator,
+    /// This node stops deciding, and proposes this successor.
+    Resigned(Name),
+    /// This member continues as a new instance.
+    NewInstance,
+    /// An app of this member has ended.
+    AppGone(Attachment),
+    /// The entry of a member that has or had a summary has changed. `from` sent its record.
+    Summary {
+        member: Name,
+        from: Option<Name>,
+    },
+    /// This member has a new manifest.
+    Manifest(Arc<Manifest>),
+    /// The quorum was lost or regained.
+    Quorum,
+    /// This member begins to stop. `may_return`: it does not leave permanently.
+    Stopping {
+        may_return: bool,
+    },
+    /// It waits for the features no longer.
+    Leaving {
+        may_return: bool,
+    },
+}
+
+#[derive(Debug)]
+pub(crate) struct Request {
+    pub(crate) ticket: Ticket,
+    pub(crate) topic: Topic,
+    pub(crate) to: Name,
+    /// Only this instance of the member may answer.
+    pub(crate) instance: Option<Instance>,
+    pub(crate) body: Vec<u8>,
+    pub(crate) timeout: Duration,
+    pub(crate) urgency: Option<Urgency>,
+}
+
+/// Why a request must not wait for a stream that is slow or broken (design: Outages).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Urgency {
+    /// It changes a lease. It is executed at most once, and never after a later one.
+    Change,
+    /// It extends a lease. It may be executed repeatedly, and a later one makes it obsolete.
+    Renewal,
+}
+
+/// The reserved call topic under which the counterparts of one feature talk to each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Topic(pub(crate) &'static str);
+
+macro_rules! effects {
+    ($($variant:ident($input:ty)),*) => {
+        $(impl From<$input> for Effect {
+            fn from(input: $input) -> Effect {
+                Effect::$variant(input)
+            }
+        })*
+    };
+}
+
+effects!(
+    Membership(ToMembership),
+    Detection(ToDetection),
+    Gossip(ToGossip),
+    Sync(ToSync),
+    Participation(ToParticipation),
+    Replica(ToReplica),
+    Replication(ToReplication),
+    Features(ToFeatures),
+    Links(ToLinks),
+    Versions(Recheck)
+);
+
+impl From<Change> for Effect {
+    fn from(change: Change) -> Effect {
+        Effect::Features(ToFeatures::Change(change))
+    }
+}

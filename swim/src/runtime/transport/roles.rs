@@ -1,0 +1,57 @@
+//! What each kind of stream may carry, and for how long it may be idle.
+
+use std::time::Duration;
+
+use crate::base::{Role, limits};
+use crate::wire::FrameKind;
+
+impl Role {
+    /// Whether a frame of this kind may arrive. It is checked before the frame is buffered.
+    pub(crate) fn expects(self, kind: FrameKind) -> bool {
+        use FrameKind as Kind;
+        let kinds: &[FrameKind] = match self {
+            Role::Inbound => &[
+                Kind::Ping,
+                Kind::WhoHas,
+                Kind::Pull,
+                Kind::Catch,
+                Kind::Consensus,
+                Kind::Link,
+                Kind::Keys,
+                Kind::Speaks,
+                Kind::Call,
+            ],
+            Role::Probe(_) | Role::NameCheck => &[Kind::Ack, Kind::Refuse],
+            Role::Seed | Role::Pull => &[Kind::State, Kind::Keys, Kind::Refuse],
+            Role::Pulled => &[Kind::State, Kind::Keys],
+            Role::CatchUp => &[Kind::Cuts, Kind::Roster, Kind::Keys, Kind::Refuse],
+            Role::ConsensusOut => &[],
+            Role::ConsensusIn => &[Kind::Consensus],
+            Role::LinkOut => &[Kind::Linked, Kind::Unlink, Kind::LinkEnd, Kind::Refuse],
+            Role::LinkIn => &[Kind::Unlink, Kind::LinkEnd],
+            Role::KeyOffer(_) => &[Kind::Keys, Kind::KeysHeld],
+            Role::Version => &[Kind::Speaks],
+            Role::CallsOut | Role::CallsIn => &[Kind::Call],
+        };
+        kinds.contains(&kind)
+    }
+
+    /// How long the stream may make no progress.
+    pub(super) fn idle_timeout(self) -> Duration {
+        if matches!(self, Role::KeyOffer(_)) {
+            limits::KEY_PATIENCE
+        } else if matches!(self, Role::NameCheck | Role::Version) {
+            limits::HOLDER_PATIENCE
+        } else {
+            limits::STREAM_IDLE
+        }
+    }
+
+    /// Whether the stream stays open indefinitely once it is established.
+    pub(super) fn is_persistent(self) -> bool {
+        matches!(
+            self,
+            Role::LinkOut | Role::LinkIn | Role::CallsOut | Role::CallsIn
+        )
+    }
+}
