@@ -6,6 +6,7 @@
 
 mod context;
 mod failure;
+mod long_poll;
 mod tenure;
 
 use std::time::Duration;
@@ -20,6 +21,7 @@ use crate::members::{Instance, Name};
 
 pub(crate) use context::{Barrier, Leading, LeaseContext};
 pub use failure::{Failure, FailureKind};
+pub(crate) use long_poll::{LongPoll, PendingPolls};
 pub(crate) use tenure::Tenure;
 
 /// How long to wait for the coordinator's response before the request may be repeated.

@@ -353,8 +353,7 @@ pub(crate) struct Locks {
     /// The locks that the previous coordinator handed over.
     inherited: Option<Inherited>,
     watching: Watching,
-    /// The time between a response to a long poll and the next poll.
-    watch_pause: Duration,
+
     endings: Endings,
     operations: BTreeMap<LockTicket, Operation>,
     timers: Timers<Timer>,
@@ -403,7 +402,7 @@ impl Feature for Locks {
     }
 
     fn handle_change(&mut self, change: &Change, cx: &mut Context<'_>) {
-        if self.local.is_idle() && self.table.is_none() && self.watching.is_idle() {
+        if self.local.is_idle() && self.table.is_none() && !self.watching.is_wanted {
             return;
         }
         match change {

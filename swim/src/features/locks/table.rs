@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use super::local::REMIND;
 use super::message::{Change, Held, PAST, Value, Want};
-use super::watch::Watchers;
 use super::{LockEnding, LostCause, Token};
 use crate::base::Time;
+use crate::features::leases::PendingPolls;
 use crate::features::leases::{Leading, Requester, Tenure};
 use crate::history::Epoch;
 use crate::members::Name;
@@ -39,7 +39,8 @@ pub(super) struct Table {
     pub(super) changes: VecDeque<Change>,
     /// The sequence number of the last change.
     pub(super) last_change: u64,
-    pub(super) watchers: Watchers,
+    /// Each poll says whether it has asked for the endings.
+    pub(super) watchers: PendingPolls<bool>,
 }
 
 #[derive(Debug, Default)]
@@ -165,7 +166,7 @@ impl Table {
             is_complete: known_from == since,
             changes: VecDeque::new(),
             last_change: 0,
-            watchers: Watchers::default(),
+            watchers: PendingPolls::default(),
         }
     }
 

@@ -8,33 +8,12 @@ use super::table::Table;
 use super::{LockChange, LockNews, Locks, Purpose, RETRY, Timer, Token};
 use crate::base::limits;
 use crate::features::calls::{CallOutcome, OfferId};
-use crate::features::leases::{LeaseContext, POLL_TIMEOUT};
+use crate::features::leases::{LeaseContext, LongPoll, POLL_TIMEOUT, PendingPolls};
 use crate::history::Epoch;
-use crate::members::{Instance, Name};
+use crate::members::Name;
 
-/// On the coordinator: the pending long polls, each with the last change that it has seen.
-#[derive(Debug, Default)]
-pub(super) struct Watchers(Vec<(Poll, Option<u64>)>);
-
-/// A long poll, and whether it has asked for the endings.
-type Poll = (OfferId, bool);
-
-/// The watching member's copy of the held locks.
-#[derive(Debug, Default)]
-pub(super) struct Watching {
-    is_wanted: bool,
-    /// The coordinator to which a long poll is pending.
-    asked: Option<(Name, Instance, Epoch)>,
-    seen: Option<(Epoch, u64)>,
-    is_paused: bool,
-    held: BTreeMap<Name, (Token, Name)>,
-}
-
-impl Watching {
-    pub(super) fn is_idle(&self) -> bool {
-        !self.is_wanted
-    }
-}
+/// A watch of the held locks, with the token and the member of each.
+pub(super) type Watching = LongPoll<BTreeMap<Name, (Token, Name)>>;
 
 impl Locks {
     /// Whether locks are watched, and their initial state has yet to arrive.
@@ -45,7 +24,7 @@ impl Locks {
     /// Starts or stops watching all locks.
     pub(crate) fn watch(&mut self, is_wanted: bool, cx: &mut LeaseContext<'_>) {
         if !is_wanted {
-            self.watching = Watching::default();
+            self.watching.reset();
             let is_poll = |purpose: &Purpose| matches!(purpose, Purpose::Watch(_));
             self.pending_calls.retain(|_, purpose| !is_poll(purpose));
             return self.timers.cancel(&Timer::Watch);
@@ -56,24 +35,18 @@ impl Locks {
     }
 
     pub(crate) fn pace_watch(&mut self, pause: Duration) {
-        if std::mem::replace(&mut self.watch_pause, pause) > pause && self.watching.is_paused {
-            self.watching = Watching::default();
-        }
+        self.watching.set_pause(pause);
     }
 
     /// Sends a long poll to the coordinator, unless one is pending.
     pub(super) fn poll_changes(&mut self, cx: &mut LeaseContext<'_>) {
-        if !self.watching.is_wanted || self.watching.asked == cx.leader {
-            return;
-        }
-        (self.watching.asked, self.watching.is_paused) = (cx.leader.clone(), false);
-        if let Some((to, _, epoch)) = &cx.leader.clone() {
+        if let Some((to, epoch)) = self.watching.begin(cx) {
             let since = self.watching.seen;
             let watch = match cx.member_before_failures() {
                 Some(_) => Request::Watch { since },
                 None => Request::WatchExplained { since },
             };
-            self.call(Purpose::Watch(*epoch), to, &watch, POLL_TIMEOUT, cx);
+            self.call(Purpose::Watch(epoch), &to, &watch, POLL_TIMEOUT, cx);
         }
     }
 
@@ -83,11 +56,9 @@ impl Locks {
         response: Result<Response, &CallOutcome>,
         cx: &mut LeaseContext<'_>,
     ) {
-        let asked = self.watching.asked.as_ref();
-        if asked.is_none_or(|(.., epoch)| *epoch != of) {
+        if !self.watching.end(of) {
             return;
         }
-        self.watching.asked = None;
         let Ok(Response::Changed { at, whole, changes }) = response else {
             return self.timers.set(Timer::Watch, cx.now + RETRY);
         };
@@ -95,7 +66,7 @@ impl Locks {
         let is_news = self.watching.seen.replace(at).is_some();
         if whole {
             let gone = |name: &Name| !changes.iter().any(|change| change.name == *name);
-            let held = &self.watching.held;
+            let held = &self.watching.known;
             let gone: Vec<Name> = held.keys().filter(|name| gone(name)).cloned().collect();
             for name in gone {
                 self.note_free(name);
@@ -104,22 +75,21 @@ impl Locks {
         for change in changes {
             if change.is_held {
                 self.note_held(change, is_news);
-            } else if self.watching.held.get(&change.name).map(|held| held.0) == Some(change.token)
+            } else if self.watching.known.get(&change.name).map(|held| held.0) == Some(change.token)
             {
                 self.note_free(change.name);
             }
         }
-        self.watching.is_paused = !self.watch_pause.is_zero();
-        match self.watching.is_paused {
-            true => self.timers.set(Timer::Watch, cx.now + self.watch_pause),
-            false => self.poll_changes(cx),
+        match self.watching.pause() {
+            Some(pause) => self.timers.set(Timer::Watch, cx.now + pause),
+            None => self.poll_changes(cx),
         }
     }
 
     fn note_held(&mut self, change: Change, is_news: bool) {
         let (name, token, member) = (change.name, change.token, change.member);
         let held = (token, member.clone());
-        let before = self.watching.held.insert(name.clone(), held);
+        let before = self.watching.known.insert(name.clone(), held);
         if is_news && before.is_none_or(|(before, _)| before != token) {
             self.news.push_back(LockNews::Changed(LockChange {
                 name,
@@ -131,7 +101,7 @@ impl Locks {
     }
 
     fn note_free(&mut self, name: Name) {
-        if let Some((token, member)) = self.watching.held.remove(&name) {
+        if let Some((token, member)) = self.watching.known.remove(&name) {
             self.news.push_back(LockNews::Changed(LockChange {
                 name,
                 token,
@@ -144,7 +114,7 @@ impl Locks {
     /// Registers a member's long poll for the changes after `since`.
     pub(super) fn on_watch(
         &mut self,
-        poll: Poll,
+        poll: (OfferId, bool),
         since: Option<(Epoch, u64)>,
         cx: &mut LeaseContext<'_>,
     ) -> Option<Vec<u8>> {
@@ -152,14 +122,11 @@ impl Locks {
             Ok(table) => table,
             Err(refusal) => return Some(message::encode(&Response::Refused(refusal))),
         };
-        // Polls that have timed out would pile up while nothing changes.
-        if table.watchers.0.len() >= 2 * limits::CALLERS {
-            let ((oldest, _), _) = table.watchers.0.remove(0);
+        if let Some(oldest) = table.watchers.add(poll, since, table.epoch()) {
             let refusal = Response::Refused(Refusal::NotLeading);
             cx.respond(oldest, message::encode(&refusal));
         }
-        let since = since.filter(|(epoch, _)| *epoch == table.epoch());
-        table.watchers.0.push((poll, since.map(|(_, seen)| seen)));
+
         self.notify_watchers(cx);
         None
     }
@@ -170,12 +137,7 @@ impl Locks {
             return;
         };
         let last = table.last_change;
-        let (behind, waiting) = std::mem::take(&mut table.watchers.0)
-            .into_iter()
-            .partition(|(_, seen)| *seen != Some(last));
-        table.watchers.0 = waiting;
-        let behind: Vec<(Poll, Option<u64>)> = behind;
-        for ((offer, is_explained), seen) in behind {
+        for (offer, is_explained, seen) in table.watchers.take_behind(last) {
             let missed = seen.map(|seen| usize::try_from(last - seen).unwrap_or(usize::MAX));
             let missed = missed.filter(|missed| *missed <= table.changes.len());
             let changes = match missed {
@@ -192,8 +154,12 @@ impl Locks {
     }
 
     /// Refuses the pending long polls because this member is no longer the coordinator.
-    pub(super) fn dismiss_watchers(&mut self, watchers: Watchers, cx: &mut LeaseContext<'_>) {
-        for ((offer, _), _) in watchers.0 {
+    pub(super) fn dismiss_watchers(
+        &mut self,
+        watchers: PendingPolls<bool>,
+        cx: &mut LeaseContext<'_>,
+    ) {
+        for (offer, ..) in watchers.0 {
             let body = message::encode(&Response::Refused(Refusal::NotLeading));
             cx.respond(offer, body);
         }

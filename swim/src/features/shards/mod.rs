@@ -68,8 +68,7 @@ pub(crate) struct Shards {
     /// The previous coordinator's reservations, each with the time when it arrived.
     inherited: Vec<(Time, Reservation)>,
     watching: Watching,
-    /// The time between a response to a long poll and the next poll.
-    watch_pause: Duration,
+
     queries: BTreeMap<ShardTicket, queries::Pending>,
     last_ticket: u64,
     timers: Timers<Timer>,

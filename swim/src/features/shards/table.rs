@@ -8,6 +8,7 @@ use super::message::{Report, Status};
 use super::{ShardCause, ShardLimit, WorkerId};
 use crate::base::{Time, limits};
 use crate::features::calls::OfferId;
+use crate::features::leases::PendingPolls;
 use crate::features::leases::{Leading, Requester, Tenure};
 use crate::members::Name;
 
@@ -27,7 +28,7 @@ pub(super) struct Table {
     /// The sequence number of the last change of an owner.
     pub(super) last_change: u64,
     /// The pending long polls, each with the last change that it has seen.
-    pub(super) watchers: Vec<(OfferId, Option<u64>)>,
+    pub(super) watchers: PendingPolls<()>,
     /// The voter configuration that was last notified that there are workers, and when.
     pub(super) announced: Option<(u32, Time)>,
 }
@@ -41,7 +42,7 @@ impl Table {
             unplanned: BTreeSet::new(),
             is_complete: false,
             last_change: 0,
-            watchers: Vec::new(),
+            watchers: PendingPolls::default(),
             announced: None,
         }
     }

@@ -11,24 +11,21 @@ use super::{Purpose, ShardChange, ShardOwner, Shards, Timer};
 use crate::base::limits;
 use crate::features::calls::{CallOutcome, OfferId};
 use crate::features::feature::encode;
-use crate::features::leases::{LeaseContext, POLL_TIMEOUT, RETRY};
+use crate::features::leases::{LeaseContext, LongPoll, POLL_TIMEOUT, RETRY};
 use crate::history::Epoch;
-use crate::members::{Instance, Name};
+use crate::members::Name;
+
+pub(super) type Watching = LongPoll<Owners>;
 
 /// The watching member's copy of the owners.
 #[derive(Debug, Default)]
-pub(super) struct Watching {
-    pub(super) is_wanted: bool,
-    /// The coordinator to which a long poll is pending.
-    asked: Option<(Name, Instance, Epoch)>,
-    seen: Option<(Epoch, u64)>,
-    is_paused: bool,
+pub(super) struct Owners {
     /// False while the initial state arrives, which is not reported as changes.
     is_current: bool,
     owners: BTreeMap<Name, BTreeMap<u32, Arc<ShardOwner>>>,
 }
 
-impl Watching {
+impl Owners {
     /// Updates the copy, and returns what has changed: first the losses, then the gain.
     fn apply(&mut self, change: Change) -> Vec<ShardChange> {
         let owners = self.owners.entry(change.group.clone()).or_default();
@@ -77,13 +74,13 @@ impl Watching {
 impl Shards {
     /// Whether shards are watched, and their initial state has yet to arrive.
     pub(crate) fn is_starting_watch(&self) -> bool {
-        self.watching.is_wanted && !self.watching.is_current
+        self.watching.is_wanted && !self.watching.known.is_current
     }
 
     /// Starts or stops watching all groups.
     pub(crate) fn watch(&mut self, is_wanted: bool, cx: &mut LeaseContext<'_>) {
         if !is_wanted {
-            self.watching = Watching::default();
+            self.watching.reset();
             let is_poll = |purpose: &Purpose| matches!(purpose, Purpose::Watch(_));
             self.pending_calls.retain(|_, purpose| !is_poll(purpose));
         }
@@ -92,21 +89,15 @@ impl Shards {
     }
 
     pub(crate) fn pace_watch(&mut self, pause: Duration) {
-        if std::mem::replace(&mut self.watch_pause, pause) > pause && self.watching.is_paused {
-            self.watching = Watching::default();
-        }
+        self.watching.set_pause(pause);
     }
 
     /// Sends a long poll to the coordinator, unless one is pending.
     pub(super) fn poll_changes(&mut self, cx: &mut LeaseContext<'_>) {
-        if !self.watching.is_wanted || self.watching.asked == cx.leader {
-            return;
-        }
-        (self.watching.asked, self.watching.is_paused) = (cx.leader.clone(), false);
-        if let Some((to, _, epoch)) = &cx.leader.clone() {
+        if let Some((to, epoch)) = self.watching.begin(cx) {
             let since = self.watching.seen;
             let watch = Request::Watch { since };
-            self.call(Purpose::Watch(*epoch), to, &watch, POLL_TIMEOUT, cx);
+            self.call(Purpose::Watch(epoch), &to, &watch, POLL_TIMEOUT, cx);
         }
     }
 
@@ -117,7 +108,7 @@ impl Shards {
         cx: &mut LeaseContext<'_>,
     ) {
         let watching = &mut self.watching;
-        if watching.asked.take_if(|(.., epoch)| *epoch == of).is_none() {
+        if !watching.end(of) {
             return;
         }
         let Ok(Response::Changes {
@@ -129,19 +120,18 @@ impl Shards {
         else {
             return self.timers.set(Timer::Watch, cx.now + RETRY);
         };
-        let vanished = groups.map(|groups| watching.vanished(&groups));
+        let vanished = groups.map(|groups| watching.known.vanished(&groups));
         for change in vanished.into_iter().flatten().chain(changes) {
-            let changes = watching.apply(change);
-            if watching.is_current {
+            let changes = watching.known.apply(change);
+            if watching.known.is_current {
                 self.changes.extend(changes);
             }
         }
         watching.seen = Some(at);
-        watching.is_current |= !has_more;
-        watching.is_paused = !has_more && !self.watch_pause.is_zero();
-        match self.watching.is_paused {
-            true => self.timers.set(Timer::Watch, cx.now + self.watch_pause),
-            false => self.poll_changes(cx),
+        watching.known.is_current |= !has_more;
+        match (!has_more).then(|| watching.pause()).flatten() {
+            Some(pause) => self.timers.set(Timer::Watch, cx.now + pause),
+            None => self.poll_changes(cx),
         }
     }
 
@@ -155,27 +145,23 @@ impl Shards {
         let Some(table) = self.active_table(cx) else {
             return false;
         };
-        // Polls that have timed out would pile up while nothing changes.
-        if table.watchers.len() >= 2 * limits::CALLERS {
-            let (oldest, _) = table.watchers.remove(0);
+        if let Some(oldest) = table.watchers.add((offer, ()), since, table.tenure.epoch) {
             cx.respond(oldest, encode(&Response::NotLeading));
         }
-        let since = since.filter(|(epoch, _)| *epoch == table.tenure.epoch);
-        table.watchers.push((offer, since.map(|(_, seen)| seen)));
+
         self.notify_watchers(cx);
         true
     }
 
     /// Answers the long polls that have not seen the last change.
     pub(super) fn notify_watchers(&mut self, cx: &mut LeaseContext<'_>) {
-        let Some(table) = self.table.as_mut().filter(|of| !of.watchers.is_empty()) else {
+        let Some(table) = self.table.as_mut().filter(|of| !of.watchers.0.is_empty()) else {
             return;
         };
         table.number_changes();
-        let last = Some(table.last_change);
-        let behind = table.watchers.extract_if(.., |(_, seen)| *seen != last);
+
         let mut bodies = BTreeMap::new();
-        for (offer, seen) in behind.collect::<Vec<_>>() {
+        for (offer, (), seen) in table.watchers.take_behind(table.last_change) {
             let body = bodies.entry(seen);
             let body = body.or_insert_with(|| encode(&table.changes_after(seen.unwrap_or(0))));
             cx.respond(offer, body.clone());

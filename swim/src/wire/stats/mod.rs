@@ -134,7 +134,7 @@ macro_rules! counters {
     };
 }
 
-include!("stats/tables.rs");
+include!("tables.rs");
 
 impl Dropped {
     pub(crate) fn count(&mut self, reason: DropReason) {

@@ -1,0 +1,106 @@
+//! The long poll with which a member watches the coordinator's locks or shards.
+
+use std::time::Duration;
+
+use super::LeaseContext;
+use crate::base::{Epoch, OfferId, limits};
+use crate::members::{Instance, Name};
+
+/// The number of a change, and the epoch in which it was counted.
+type Position = (Epoch, u64);
+
+/// The watching member's side. `Known` is what it has learned so far.
+#[derive(Debug, Default)]
+pub(crate) struct LongPoll<Known> {
+    pub(crate) is_wanted: bool,
+    pub(crate) known: Known,
+    pub(crate) seen: Option<Position>,
+    /// The coordinator to which a poll is pending.
+    asked: Option<(Name, Instance, Epoch)>,
+    /// The time between a response and the next poll, and whether that is running.
+    pause: Duration,
+    is_paused: bool,
+}
+
+impl<Known: Default> LongPoll<Known> {
+    pub(crate) fn reset(&mut self) {
+        *self = LongPoll {
+            pause: self.pause,
+            ..LongPoll::default()
+        };
+    }
+
+    /// What a longer pause has held back is no longer new, so the watch starts again.
+    pub(crate) fn set_pause(&mut self, pause: Duration) {
+        if std::mem::replace(&mut self.pause, pause) > pause && self.is_paused {
+            self.reset();
+        }
+    }
+
+    /// The coordinator to poll now, unless a poll is pending.
+    pub(crate) fn begin(&mut self, cx: &LeaseContext<'_>) -> Option<(Name, Epoch)> {
+        if !self.is_wanted || self.asked == cx.leader {
+            return None;
+        }
+        (self.asked, self.is_paused) = (cx.leader.clone(), false);
+        cx.leader.clone().map(|(name, _, epoch)| (name, epoch))
+    }
+
+    /// Returns whether a poll to the coordinator of this epoch was pending.
+    pub(crate) fn end(&mut self, of: Epoch) -> bool {
+        self.asked.take_if(|(.., epoch)| *epoch == of).is_some()
+    }
+
+    /// Starts the pause before the next poll, if there is one.
+    pub(crate) fn pause(&mut self) -> Option<Duration> {
+        self.is_paused = !self.pause.is_zero();
+        self.is_paused.then_some(self.pause)
+    }
+}
+
+/// The coordinator's side: the pending polls, with their options and the last change that each has
+/// seen.
+#[derive(Debug, Default)]
+pub(crate) struct PendingPolls<Options>(pub(crate) Vec<(OfferId, Options, Option<u64>)>);
+
+impl<Options> PendingPolls<Options> {
+    /// Returns a poll that must be refused to make room. Those that have timed out would otherwise
+    /// pile up while nothing changes.
+    pub(crate) fn add(
+        &mut self,
+        (offer, options): (OfferId, Options),
+        since: Option<Position>,
+        epoch: Epoch,
+    ) -> Option<OfferId> {
+        let seen = since.filter(|(of, _)| *of == epoch).map(|(_, seen)| seen);
+        self.0.push((offer, options, seen));
+        (self.0.len() > 2 * limits::CALLERS).then(|| self.0.remove(0).0)
+    }
+
+    /// Removes the polls that have not seen the `last` change.
+    pub(crate) fn take_behind(&mut self, last: u64) -> Vec<(OfferId, Options, Option<u64>)> {
+        self.0
+            .extract_if(.., |(.., seen)| *seen != Some(last))
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_oldest_poll_makes_room_and_only_those_behind_are_answered() {
+        let (mut polls, epoch) = (PendingPolls::default(), Epoch(7));
+        let offer = |number: usize| OfferId(number as u64);
+        for number in 0..2 * limits::CALLERS {
+            assert_eq!(
+                polls.add((offer(number), ()), Some((epoch, 5)), epoch),
+                None
+            );
+        }
+        let stale = (offer(usize::MAX), ());
+        assert_eq!(polls.add(stale, Some((Epoch(6), 5)), epoch), Some(offer(0)));
+        assert_eq!(polls.take_behind(5), [(stale.0, (), None)]);
+    }
+}
