@@ -9,7 +9,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use muster_swim::{
-    Action, Config, Identity, Instance, Memory, Name, Node, StreamEnd, StreamId, Tags, Time,
+    Action, Config, Identity, Instance, Name, Node, PersistentState, StreamEnd, StreamId, Tags,
+    Time,
 };
 
 /// An input for a node.
@@ -38,7 +39,7 @@ fn main() {
         let node = Node::new(
             Config::local(),
             identity,
-            Memory::never_votes(),
+            PersistentState::never_votes(),
             me as u64,
             Time::ZERO,
         );

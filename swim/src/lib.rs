@@ -9,7 +9,7 @@
 //! A node without seeds forms a cluster by itself when its timers fire:
 //!
 //! ```
-//! use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+//! use muster_swim::{Config, Identity, Instance, PersistentState, Name, Node, Tags, Time, VoterKey};
 //!
 //! let identity = Identity {
 //!     cluster: Name::new("example")?,
@@ -18,7 +18,7 @@
 //!     instance: Instance(1),
 //!     tags: Tags::new([("zone", "a")])?,
 //! };
-//! let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+//! let memory = PersistentState::volatile(VoterKey::from_seed(&[7; 32]));
 //! let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
 //! while let Some(deadline) = node.poll_timeout().filter(|_| node.mark().is_none()) {
 //!     node.handle_timeout(deadline.at);
@@ -77,11 +77,11 @@ pub use node::doctest;
 pub use runtime::event;
 pub use wire::stats;
 
-pub use base::config::{Config, ConfigError, Parts, ProtocolSettings, Tell};
+pub use base::config::{Config, ConfigError, Mechanisms, NotifySuspects, ProtocolSettings};
 pub use base::rng::Seed;
 pub use base::time::Time;
 pub use features::calls::{
-    CallError, CallId, CallNews, CallOutcome, ConsumerId, NewCall, NotDone, Offer, OfferError,
+    CallError, CallId, CallOutcome, CallUpdate, ConsumerId, NewCall, NotDone, Offer, OfferError,
     OfferId, Target, Unknown,
 };
 pub use features::latency::{LatencyRow, LatencyTicket};
@@ -92,7 +92,7 @@ pub use features::ledgers::{
 };
 pub use features::locks::{
     InvalidLockSecret, LockAnswer, LockChange, LockEnding, LockError, LockHolder, LockId, LockInfo,
-    LockNews, LockSecret, LockTicket, LockWaiter, LostCause, NewLock, PastHolder, Token,
+    LockSecret, LockTicket, LockUpdate, LockWaiter, LostCause, NewLock, PastHolder, Token,
 };
 pub use features::records::RecordsMessage;
 pub use features::services::{CatalogState, Endpoint, Listing};
@@ -102,7 +102,7 @@ pub use features::shards::{
     ShardTicket, WaitReason, WorkerId, WorkerInfo, WorkerSecret, WorkerUpdate,
 };
 pub use history::{
-    Epoch, Evidence, Finding, Lineage, OpenCase, Reason, Standing, Testimony, Verdict, View,
+    Epoch, Evidence, Finding, Lineage, OpenCase, Reason, RosterEntry, Testimony, Verdict, View,
     VoterId, VoterKey,
 };
 pub use members::{
@@ -111,14 +111,22 @@ pub use members::{
 };
 pub use node::{
     Action, Agreement, Answer, AskError, Awaited, CaseFile, ContactInfo, Deadline, Identity,
-    KeyChange, KeyHolder, KeyRefusal, KeyReport, KeyTicket, Lifecycle, LinkInfo, LinkState, Mark,
-    Memory, NewError, Node, Quorum, RecoverError, RingPlace, Role, SaveTicket, SeedError, SeedInfo,
-    Speaker, Stop, StreamEnd, StreamId, Ticket, Write,
+    KeyChange, KeyHolder, KeyRefusal, KeyReport, KeyTicket, Lifecycle, LinkInfo, LinkState,
+    NewError, Node, PersistentState, Quorum, RecoverError, RingPlace, Role, SaveTicket, SeedError,
+    SeedInfo, Stop, StreamEnd, StreamId, Ticket, ViewPosition, VoterProtocol, Write,
 };
 pub use protocol::membership::{CheckResult, Registration, Thresholds};
 pub use runtime::event::{
-    AppDownCause, DeadCause, Event, EventKind, MemberInfo, RemovedCause, Silence, State,
+    AppDownCause, DeadCause, Event, EventKind, MemberInfo, ProbeFailure, RemovedCause, State,
     UnreachableCause,
 };
 pub use wire::encryption::{HeldKeys, Key, KeyError, KeyId, KeyInfo, Keyring, Plaintext};
 pub use wire::stats::{Dropped, Stats};
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use {
+    CallUpdate as CallNews, LockUpdate as LockNews, Mechanisms as Parts, NotifySuspects as Tell,
+    PersistentState as Memory, ProbeFailure as Silence, RosterEntry as Standing,
+    ViewPosition as Mark, VoterProtocol as Speaker,
+};

@@ -11,14 +11,14 @@ use crate::members::{Instance, Name};
 /// A voter's persistent state, which the caller stores and passes back after a restart.
 ///
 /// ```
-/// use muster_swim::{Memory, VoterId, VoterKey};
+/// use muster_swim::{PersistentState, VoterId, VoterKey};
 ///
 /// let key = VoterKey::from_seed(&[7; 32]);
-/// assert_eq!(Memory::volatile(key.clone()).id(), key.id());
-/// assert_eq!(Memory::never_votes().id(), VoterId::NEVER);
+/// assert_eq!(PersistentState::volatile(key.clone()).id(), key.id());
+/// assert_eq!(PersistentState::never_votes().id(), VoterId::NEVER);
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Memory {
+pub struct PersistentState {
     /// The voter's identity, generated when the storage was created. With `None`, the member never
     /// votes.
     pub key: Option<VoterKey>,
@@ -29,10 +29,10 @@ pub struct Memory {
     pub stored: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
-impl Memory {
+impl PersistentState {
     /// The state of a member that votes, but has no persistent storage.
-    pub fn volatile(key: VoterKey) -> Memory {
-        Memory {
+    pub fn volatile(key: VoterKey) -> PersistentState {
+        PersistentState {
             key: Some(key),
             durable: false,
             stored: Vec::new(),
@@ -40,8 +40,8 @@ impl Memory {
     }
 
     /// The state of a member that never votes.
-    pub fn never_votes() -> Memory {
-        Memory::default()
+    pub fn never_votes() -> PersistentState {
+        PersistentState::default()
     }
 
     /// The voter id that belongs to this state.
@@ -327,14 +327,14 @@ pub struct Agreement {
 /// #     live(&mut members, now);
 /// # }
 /// # let [mut anna, _] = members;
-/// use muster_swim::{Finding, Silence};
+/// use muster_swim::{Finding, ProbeFailure};
 ///
 /// while anna.open_case("bert").is_none() {
 ///     wake(&mut anna);
 /// }
 /// assert_eq!(anna.accusers("bert"), [Name::new("anna")?]);
 /// let case = anna.open_case("bert").expect("it is open");
-/// assert_eq!(case.testimonies[0].finding, Finding::Unreached(Silence::Stalled));
+/// assert_eq!(case.testimonies[0].finding, Finding::Unreached(ProbeFailure::Stalled));
 ///
 /// while anna.case_files("bert").is_empty() {
 ///     wake(&mut anna);
@@ -370,7 +370,7 @@ pub struct CaseFile {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mark {
+pub struct ViewPosition {
     /// The history.
     pub lineage: Lineage,
     /// The latest view.

@@ -15,7 +15,7 @@ use crate::wire::stats::Stats;
 
 /// The node's state that a replica reads but does not change.
 #[derive(Clone, Copy)]
-pub(crate) struct Surroundings<'a> {
+pub(crate) struct NodeState<'a> {
     pub(crate) now: Time,
     pub(crate) config: &'a ProtocolSettings,
     pub(crate) cluster: &'a Name,
@@ -70,7 +70,7 @@ impl Listing {
     }
 
     /// Whether a live member is known at every address.
-    pub(super) fn is_complete(&self, cx: &Surroundings<'_>) -> bool {
+    pub(super) fn is_complete(&self, cx: &NodeState<'_>) -> bool {
         let members = cx.members.iter().map(|member| &member.statement);
         let alive = members.filter(|held| held.status == Status::Alive);
         let alive: BTreeSet<SocketAddr> = alive.map(|held| held.record.addr).collect();
@@ -78,7 +78,7 @@ impl Listing {
     }
 }
 
-impl Surroundings<'_> {
+impl NodeState<'_> {
     /// Whether a member's leave message came directly from that member.
     pub(crate) fn left_directly(&self, name: &Name) -> bool {
         let held = self.members.get(name.as_str());
@@ -92,9 +92,9 @@ impl Surroundings<'_> {
     }
 }
 
-/// [`Surroundings`], plus the mutable state that a replica shares with the rest of the node.
-pub(crate) struct Context<'a> {
-    pub(crate) around: Surroundings<'a>,
+/// [`NodeState`], plus the mutable state that a replica shares with the rest of the node.
+pub(crate) struct RoleContext<'a> {
+    pub(crate) around: NodeState<'a>,
     pub(crate) seeds: &'a dyn SeedHosts,
     pub(crate) rng: &'a mut Rng,
     pub(crate) stats: &'a mut Stats,
@@ -105,15 +105,15 @@ pub(crate) struct Context<'a> {
     pub(crate) agenda: &'a mut Agenda,
 }
 
-impl<'a> Deref for Context<'a> {
-    type Target = Surroundings<'a>;
+impl<'a> Deref for RoleContext<'a> {
+    type Target = NodeState<'a>;
 
-    fn deref(&self) -> &Surroundings<'a> {
+    fn deref(&self) -> &NodeState<'a> {
         &self.around
     }
 }
 
-impl Context<'_> {
+impl RoleContext<'_> {
     pub(super) fn emit(&mut self, output: Output) {
         self.agenda.outputs.push_back(output);
     }

@@ -19,7 +19,7 @@ use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::agenda::Timer;
-use super::context::{Context, Listing, SeedHosts, Surroundings};
+use super::context::{Listing, NodeState, RoleContext, SeedHosts};
 use super::learner::Learner;
 use super::output::Output;
 use super::voter::LocalVoter;
@@ -60,7 +60,7 @@ struct SeedList {
 }
 
 impl SeedList {
-    fn new(hosts: &BTreeSet<String>, cx: &Surroundings<'_>, seeds: &dyn SeedHosts) -> SeedList {
+    fn new(hosts: &BTreeSet<String>, cx: &NodeState<'_>, seeds: &dyn SeedHosts) -> SeedList {
         let hash = |list: &BTreeSet<String>| {
             let lines: Vec<&str> = list.iter().map(String::as_str).collect();
             xxh3_64(lines.join("\n").as_bytes())
@@ -113,7 +113,7 @@ impl Formation {
         &self,
         learner: &Learner,
         voter: &LocalVoter,
-        cx: &Surroundings<'_>,
+        cx: &NodeState<'_>,
         seeds: &dyn SeedHosts,
     ) -> bool {
         if learner.roster().is_some() {
@@ -132,7 +132,7 @@ impl Formation {
         &self,
         learner: &Learner,
         voter: &LocalVoter,
-        cx: &Surroundings<'_>,
+        cx: &NodeState<'_>,
         seeds: &dyn SeedHosts,
     ) -> bool {
         cx.config.parts.verdicts
@@ -147,7 +147,7 @@ impl Formation {
         &mut self,
         learner: &Learner,
         voter: &LocalVoter,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> Option<BTreeSet<Name>> {
         let never = voter.id() == VoterId::NEVER || !cx.config.parts.verdicts;
         if never || learner.roster().is_some() && !learner.is_newcomer() {
@@ -189,7 +189,7 @@ impl Formation {
 
     /// The members that this node would form a cluster with, or `None` if its seeds do not
     /// determine them.
-    fn founders(&self, cx: &Surroundings<'_>, seeds: &dyn SeedHosts) -> Option<Founders> {
+    fn founders(&self, cx: &NodeState<'_>, seeds: &dyn SeedHosts) -> Option<Founders> {
         if cx.config.expect > 1 {
             return Some(Founders {
                 list: None,
@@ -209,7 +209,7 @@ impl Formation {
     }
 
     /// The other live members that can vote and whose address satisfies `at`.
-    fn candidates(&self, at: impl Fn(SocketAddr) -> bool, cx: &Surroundings<'_>) -> BTreeSet<Name> {
+    fn candidates(&self, at: impl Fn(SocketAddr) -> bool, cx: &NodeState<'_>) -> BTreeSet<Name> {
         let members = cx.members.iter().map(|member| &member.statement);
         members
             .filter(|held| held.status == Status::Alive && held.record.voter != VoterId::NEVER)
@@ -227,7 +227,7 @@ impl Formation {
         founders: &Founders,
         since: Time,
         learner: &Learner,
-        cx: &Surroundings<'_>,
+        cx: &NodeState<'_>,
         seeds: &dyn SeedHosts,
     ) -> bool {
         let first = founders.present.first();
@@ -240,7 +240,7 @@ impl Formation {
         searched && !learner.knows_a_history(cx) && (first || looked >= 2 * SEARCH)
     }
 
-    fn ask_founders(&mut self, founders: Founders, cx: &mut Context<'_>) {
+    fn ask_founders(&mut self, founders: Founders, cx: &mut RoleContext<'_>) {
         let seq = cx.next_seq();
         for name in &founders.present {
             match &founders.list {
@@ -265,7 +265,7 @@ impl Formation {
     }
 
     /// Whether this node has no unexpired grant to anyone but `founder`.
-    fn may_grant(&self, founder: Option<&str>, cx: &Surroundings<'_>) -> bool {
+    fn may_grant(&self, founder: Option<&str>, cx: &NodeState<'_>) -> bool {
         match &self.granted {
             Some((name, until)) => *until <= cx.now || Some(name.as_str()) == founder,
             None => true,
@@ -279,7 +279,7 @@ impl Formation {
         at: SocketAddr,
         learner: &Learner,
         voter: &LocalVoter,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let candidates = self.candidates(|_| true, cx);
         let first = candidates.first().map(Name::as_str) == Some(from);
@@ -297,7 +297,7 @@ impl Formation {
         at: SocketAddr,
         learner: &Learner,
         voter: &LocalVoter,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let own = cx.seeds.hosts(cx.me.addr);
         let own = own.map(|hosts| SeedList::new(&hosts, cx, cx.seeds));
@@ -318,7 +318,7 @@ impl Formation {
         at: SocketAddr,
         learner: &Learner,
         voter: &LocalVoter,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let Ok(founder) = Name::new(from) else {
             return;
@@ -341,7 +341,7 @@ impl Formation {
         from: &str,
         learner: &Learner,
         voter: &LocalVoter,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> Option<BTreeSet<Name>> {
         let may_found = self.may_found(learner, voter, cx, cx.seeds);
         let round = self.asking.as_mut()?;
@@ -351,13 +351,13 @@ impl Formation {
     }
 
     /// Stops trying to form a cluster, because this node now has a history.
-    pub(crate) fn stop_founding(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn stop_founding(&mut self, cx: &mut RoleContext<'_>) {
         *self = Formation::default();
         cx.cancel_timer(Timer::Found);
     }
 
     /// Whether enough time has passed for some member to have formed a cluster.
-    pub(crate) fn formation_timed_out(&self, cx: &Surroundings<'_>) -> bool {
+    pub(crate) fn formation_timed_out(&self, cx: &NodeState<'_>) -> bool {
         let since = self.since;
         since.is_some_and(|since| cx.now.since(since) >= 2 * SEARCH + GRANT)
     }
@@ -367,7 +367,7 @@ impl Formation {
         &self,
         learner: &Learner,
         voter: &LocalVoter,
-        cx: &Surroundings<'_>,
+        cx: &NodeState<'_>,
         seeds: &dyn SeedHosts,
     ) -> bool {
         self.may_found(learner, voter, cx, seeds) && self.founders(cx, seeds).is_none()
@@ -379,7 +379,7 @@ impl Formation {
         &self,
         learner: &Learner,
         voter: &LocalVoter,
-        cx: &Surroundings<'_>,
+        cx: &NodeState<'_>,
         seeds: &dyn SeedHosts,
     ) -> Option<usize> {
         if voter.id() == VoterId::NEVER || learner.roster().is_some() {

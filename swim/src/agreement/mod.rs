@@ -3,7 +3,7 @@
 //!
 //! [`Replica`] is one member's part in it, a state machine without I/O. The node calls it when a
 //! message arrives, a timer fires or a probe has a result, and passes the rest of its state as
-//! [`Surroundings`]. The replica returns [`Output`] values: what to send, save and report.
+//! [`NodeState`]. The replica returns [`Output`] values: what to send, save and report.
 //!
 //! How a suspicion becomes a verdict:
 //!
@@ -28,11 +28,11 @@ mod voter;
 
 pub(crate) use agenda::Agenda;
 pub use api::{
-    Agreement, AskError, CaseFile, Mark, Memory, NewError, Quorum, RecoverError, Role, SaveTicket,
-    Ticket, Write,
+    Agreement, AskError, CaseFile, NewError, PersistentState, Quorum, RecoverError, Role,
+    SaveTicket, Ticket, ViewPosition, Write,
 };
 
-pub(crate) use context::{Context, Listing, SeedHosts, Surroundings};
+pub(crate) use context::{Listing, NodeState, RoleContext, SeedHosts};
 pub(crate) use coordinator::LockLimits;
 #[cfg(test)]
 pub(crate) use coordinator::encoded_size_bound;

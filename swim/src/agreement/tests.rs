@@ -120,5 +120,5 @@ fn voters(configuration: u32, names: &[&str]) -> Voters {
 /// The roster as another member rebuilds it from its parts.
 fn adopted(roster: &Roster) -> Option<Roster> {
     let removed = roster.removed().cloned().collect();
-    Roster::from_parts(roster.head.clone(), roster.standings().to_vec(), removed)
+    Roster::from_parts(roster.head.clone(), roster.entries().to_vec(), removed)
 }

@@ -15,11 +15,11 @@ pub(crate) mod timers;
 pub(crate) mod token;
 
 pub(crate) use call_outcome::{Binding, CallOutcome, NotDone, OfferId};
-pub(crate) use config::{Config, ConfigError, LockTiming, ProtocolSettings, Tell};
+pub(crate) use config::{Config, ConfigError, LockTiming, NotifySuspects, ProtocolSettings};
 pub(crate) use ids::{Epoch, View, VoterId};
 pub(crate) use lifecycle::Lifecycle;
 pub(crate) use rng::{Rng, Seed};
-pub(crate) use state::{Silence, State};
+pub(crate) use state::{ProbeFailure, State};
 pub(crate) use stream::{Role, StreamEnd, StreamId};
 pub(crate) use time::Time;
 pub(crate) use timers::Timers;

@@ -51,13 +51,13 @@ impl fmt::Display for State {
 /// How a probe failed, ordered from the weakest to the strongest evidence.
 ///
 /// ```
-/// use muster_swim::Silence;
+/// use muster_swim::ProbeFailure;
 ///
-/// assert!(Silence::Stalled < Silence::Refused);
-/// assert_eq!(Silence::CutOff.as_str(), "cut-off");
+/// assert!(ProbeFailure::Stalled < ProbeFailure::Refused);
+/// assert_eq!(ProbeFailure::CutOff.as_str(), "cut-off");
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Silence {
+pub enum ProbeFailure {
     /// The host accepts connections, but the process does not answer.
     Stalled,
     /// The host itself does not answer.
@@ -68,19 +68,19 @@ pub enum Silence {
     Replaced,
 }
 
-impl Silence {
+impl ProbeFailure {
     /// The value used in events and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
-            Silence::Stalled => "stalled",
-            Silence::CutOff => "cut-off",
-            Silence::Refused => "refused",
-            Silence::Replaced => "replaced",
+            ProbeFailure::Stalled => "stalled",
+            ProbeFailure::CutOff => "cut-off",
+            ProbeFailure::Refused => "refused",
+            ProbeFailure::Replaced => "replaced",
         }
     }
 }
 
-impl fmt::Display for Silence {
+impl fmt::Display for ProbeFailure {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.pad(self.as_str())
     }

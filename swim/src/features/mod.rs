@@ -14,9 +14,7 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::agreement::Ticket;
-use crate::base::{Binding, CallOutcome, NotDone, OfferId, Time, Token};
-use self::calls::{CallNews, Calls};
+use self::calls::{CallUpdate, Calls};
 use self::feature::Feature;
 use self::latency::Latency;
 use self::ledgers::Ledgers;
@@ -24,6 +22,8 @@ use self::locks::Locks;
 use self::records::RecordsExchange;
 use self::services::Services;
 use self::shards::Shards;
+use crate::agreement::Ticket;
+use crate::base::{Binding, CallOutcome, NotDone, OfferId, Time, Token};
 use crate::members::{Instance, Name};
 use crate::protocol::versions::Versions;
 use crate::runtime::{Answer, Context, Deadline, ToFeatures, Topic};
@@ -72,26 +72,30 @@ impl Features {
     /// Runs a command of a local client.
     pub(crate) fn command<F: Feature, T>(
         &mut self,
-        command: impl FnOnce(&mut F, &mut feature::Context<'_>) -> T,
+        command: impl FnOnce(&mut F, &mut feature::FeatureContext<'_>) -> T,
         versions: &Versions,
         cx: &mut Context<'_>,
     ) -> T {
         self.last_run = cx.now;
         let feature: &mut F = self.list.get_mut();
-        let mut cx =
-            feature::Context::new(cx.reborrow(), versions, feature.topic(), &mut self.pending);
+        let mut cx = feature::FeatureContext::new(
+            cx.reborrow(),
+            versions,
+            feature.topic(),
+            &mut self.pending,
+        );
         command(feature, &mut cx)
     }
 
     pub(crate) fn calls<T>(
         &mut self,
-        act: impl FnOnce(&mut Calls, &mut calls::Context<'_>) -> T,
+        act: impl FnOnce(&mut Calls, &mut calls::CallContext<'_>) -> T,
         cx: &mut Context<'_>,
     ) -> T {
         self.last_run = cx.now;
         act(
             &mut self.calls,
-            &mut calls::Context::new(cx.reborrow(), &self.list),
+            &mut calls::CallContext::new(cx.reborrow(), &self.list),
         )
     }
 
@@ -100,7 +104,7 @@ impl Features {
         self.calls.called_shard(offer)
     }
 
-    pub(crate) fn poll_call(&mut self, cx: &mut Context<'_>) -> Option<CallNews> {
+    pub(crate) fn poll_call(&mut self, cx: &mut Context<'_>) -> Option<CallUpdate> {
         self.calls.poll_news(cx)
     }
 
@@ -190,12 +194,12 @@ impl Features {
         topic: Option<Topic>,
         versions: &Versions,
         cx: &mut Context<'_>,
-        mut act: impl FnMut(&mut dyn Feature, &mut feature::Context<'_>),
+        mut act: impl FnMut(&mut dyn Feature, &mut feature::FeatureContext<'_>),
     ) {
         self.last_run = cx.now;
         for feature in &mut self.list.0 {
             if topic.is_none_or(|topic| topic == feature.topic()) {
-                let mut cx = feature::Context::new(
+                let mut cx = feature::FeatureContext::new(
                     cx.reborrow(),
                     versions,
                     feature.topic(),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::agreement::Ticket;
 use crate::base::{Time, limits};
 use crate::features::calls::{CallOutcome, OfferId};
-use crate::features::feature::{Context, Feature};
+use crate::features::feature::{Feature, FeatureContext};
 use crate::members::Name;
 use crate::runtime::{Change, Deadline, Topic};
 
@@ -35,7 +35,7 @@ pub(crate) struct RecordsExchange {
 }
 
 impl RecordsExchange {
-    pub(crate) fn request(&mut self, to: &Name, body: Vec<u8>, cx: &mut Context<'_>) {
+    pub(crate) fn request(&mut self, to: &Name, body: Vec<u8>, cx: &mut FeatureContext<'_>) {
         let ticket = cx.request((to, None), body, TIMEOUT);
         self.pending_calls.insert(ticket, to.clone());
     }
@@ -58,7 +58,7 @@ impl Feature for RecordsExchange {
         &mut self,
         from: OfferId,
         body: &[u8],
-        _: &mut Context<'_>,
+        _: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>> {
         // A program that embeds the core need not poll.
         if self.messages.len() >= limits::CALLERS {
@@ -69,7 +69,12 @@ impl Feature for RecordsExchange {
         None
     }
 
-    fn handle_response(&mut self, ticket: Ticket, outcome: &CallOutcome, _: &mut Context<'_>) {
+    fn handle_response(
+        &mut self,
+        ticket: Ticket,
+        outcome: &CallOutcome,
+        _: &mut FeatureContext<'_>,
+    ) {
         let body = match outcome {
             CallOutcome::Answered { body, .. } => Some(body.clone()),
             CallOutcome::Told | CallOutcome::NotDone(_) | CallOutcome::Unknown(_) => None,
@@ -79,13 +84,13 @@ impl Feature for RecordsExchange {
         self.messages.extend(response);
     }
 
-    fn handle_change(&mut self, _: &Change, _: &mut Context<'_>) {}
+    fn handle_change(&mut self, _: &Change, _: &mut FeatureContext<'_>) {}
 
     fn next_timer(&self) -> Option<Deadline> {
         None
     }
 
-    fn handle_timeout(&mut self, _: &mut Context<'_>) {}
+    fn handle_timeout(&mut self, _: &mut FeatureContext<'_>) {}
 
     fn drain_time(&self, _: Time) -> Duration {
         Duration::ZERO

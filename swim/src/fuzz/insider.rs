@@ -9,7 +9,7 @@ use crate::base::limits;
 use crate::members::{Incarnation, Instance, Name, NameHash};
 use crate::node::{Node, StreamId};
 use crate::wire::encryption::{Channel, Crypto, Keyring, Plaintext};
-use crate::wire::{self, ClusterId, Header, Outlook, VERSION};
+use crate::wire::{self, ClusterId, Header, VERSION, ViewHeader};
 
 /// The insider's host number, which is above those of the nodes.
 const HOST: usize = 8;
@@ -22,7 +22,7 @@ const STREAMS: usize = 8;
 pub(super) struct Insider {
     seal: Crypto,
     /// The view information from the last datagram that it observed.
-    outlook: Outlook,
+    view_header: ViewHeader,
     /// Its streams by host and stream id, each with the bytes that are still to be sent.
     streams: BTreeMap<(usize, StreamId), (Channel, Vec<u8>)>,
     decrypted: Vec<u8>,
@@ -34,7 +34,7 @@ impl Insider {
         seal.set(keys, plaintext);
         Insider {
             seal,
-            outlook: Outlook::default(),
+            view_header: ViewHeader::default(),
             streams: BTreeMap::new(),
             decrypted: Vec::new(),
         }
@@ -51,7 +51,10 @@ impl Insider {
             .is_ok()
         {
             let said = wire::decode(&decrypted, ClusterId::of(&cluster()));
-            self.outlook = said.expect("a node says what others take").header.outlook;
+            self.view_header = said
+                .expect("a node says what others take")
+                .header
+                .view_header;
         }
         self.decrypted = decrypted;
     }
@@ -156,12 +159,12 @@ impl World {
             0 => u64::from(script.byte()),
             _ => target.digest(),
         };
-        let mut outlook = self.insider.outlook;
+        let mut view_header = self.insider.view_header;
         match script.below(8) {
-            0 => outlook = Outlook::default(),
-            1 => outlook.view.0 = outlook.view.0.saturating_add(script.byte().into()),
-            2 => outlook.view.0 = limits::VIEWS - 1,
-            3 => outlook.quorum_age = script.byte(),
+            0 => view_header = ViewHeader::default(),
+            1 => view_header.view.0 = view_header.view.0.saturating_add(script.byte().into()),
+            2 => view_header.view.0 = limits::VIEWS - 1,
+            3 => view_header.quorum_age = script.byte(),
             _ => {}
         }
         let header = Header {
@@ -170,7 +173,7 @@ impl World {
             instance,
             incarnation: Incarnation(incarnation),
             digest: digest.to_le_bytes(),
-            outlook,
+            view_header,
         };
         let mut plain = Vec::new();
         wire::encode_head(&header, &wire::Message::Gossip, &mut plain);

@@ -4,7 +4,7 @@ use crate::history::{Lineage, View};
 use crate::members::{Name, NameHash};
 use crate::wire::encryption::{Crypto, Keyring, Plaintext};
 use crate::wire::lies::{Person, slander};
-use crate::wire::{self, ClusterId, Header, LineageTag, Outlook};
+use crate::wire::{self, ClusterId, Header, LineageTag, ViewHeader};
 
 /// Produces false messages that are encrypted with the cluster key.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ impl Liar {
                 instance: lie.by.instance,
                 incarnation: lie.by.incarnation,
                 digest: [0; 8],
-                outlook: Outlook {
+                view_header: ViewHeader {
                     lineage: LineageTag::of(lineage),
                     view,
                     quorum_age: 0,

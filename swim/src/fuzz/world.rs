@@ -9,7 +9,7 @@ use crate::base::{Config, Time, limits};
 use crate::history::VoterKey;
 use crate::members::{Instance, Name, Tags};
 use crate::node::{
-    Action, Identity, KeyTicket, Lifecycle, Memory, Node, SaveTicket, StreamEnd, StreamId,
+    Action, Identity, KeyTicket, Lifecycle, Node, PersistentState, SaveTicket, StreamEnd, StreamId,
 };
 use crate::wire::encryption::{Keyring, Plaintext};
 
@@ -159,11 +159,11 @@ impl World {
             tags: Tags::default(),
         };
         let memory = match self.setup.votes {
-            true => Memory {
+            true => PersistentState {
                 durable: true,
-                ..Memory::volatile(VoterKey::from_seed(&[at as u8; 32]))
+                ..PersistentState::volatile(VoterKey::from_seed(&[at as u8; 32]))
             },
-            false => Memory::never_votes(),
+            false => PersistentState::never_votes(),
         };
         let config = self.setup.config.clone();
         let mut node = Node::new(config, identity, memory, 7 + instance.0, self.now)

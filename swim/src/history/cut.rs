@@ -9,28 +9,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::evidence::Evidence;
 use crate::base::bounded::at_most;
-use crate::base::{Rng, VoterId, limits};
+use crate::base::{Epoch, Rng, VoterId, limits};
 use crate::members::{Instance, Name};
-
-/// The number of a coordinator's term, usable as a fencing token.
-///
-/// A new coordinator commits its epoch before it decides anything, so no two coordinators share
-/// one. 0 means that there has been no coordinator yet. The first epoch is the Unix time in
-/// seconds, so fencing still works after a cluster loses all its disks and is created again.
-///
-/// A resource that is fenced by epochs rejects requests with an older one:
-///
-/// ```
-/// use muster_swim::Epoch;
-///
-/// let (seen, stale) = (Epoch(1_700_000_001), Epoch(1_700_000_000));
-/// assert!(stale < seen);
-/// assert_eq!(stale.next(), seen);
-/// ```
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
-pub struct Epoch(pub u64);
 
 /// Instance numbers count microseconds.
 const INSTANCES_PER_S: u64 = 1_000_000;
@@ -39,22 +19,6 @@ impl Epoch {
     /// The first epoch of a history that begins at this Unix time in microseconds.
     pub(crate) fn first(founder: Instance) -> Epoch {
         Epoch(founder.0 / INSTANCES_PER_S).next()
-    }
-
-    /// The following epoch.
-    #[must_use]
-    pub fn next(self) -> Epoch {
-        Epoch(self.0.saturating_add(1))
-    }
-
-    pub(crate) fn previous(self) -> Epoch {
-        Epoch(self.0.saturating_sub(1))
-    }
-}
-
-impl fmt::Display for Epoch {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(formatter)
     }
 }
 

@@ -3,13 +3,13 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::bounded::at_most;
-use crate::base::{Silence, Time, limits};
+use crate::base::{ProbeFailure, Time, limits};
 use crate::members::{Instance, Name};
 
 /// The result of one observer's own probe of a member.
 ///
 /// ```
-/// use muster_swim::{Finding, Silence};
+/// use muster_swim::{Finding, ProbeFailure};
 ///
 /// /// A label for display.
 /// fn word(finding: Finding) -> &'static str {
@@ -19,14 +19,14 @@ use crate::members::{Instance, Name};
 ///         Finding::NoTestimony => "not told",
 ///     }
 /// }
-/// assert_eq!(word(Finding::Unreached(Silence::Refused)), "refused");
+/// assert_eq!(word(Finding::Unreached(ProbeFailure::Refused)), "refused");
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Finding {
     /// The member responded.
     Reached,
     /// The member did not respond.
-    Unreached(Silence),
+    Unreached(ProbeFailure),
     /// The observer was asked, but reported no result.
     NoTestimony,
 }

@@ -6,7 +6,7 @@ use std::hash::BuildHasher;
 #[cfg(feature = "sim")]
 use hashbrown::{DefaultHashBuilder, HashTable};
 
-use super::roster::Standing;
+use super::roster::RosterEntry;
 
 /// An optional map from a name to its position in the sorted member list. It must be rebuilt after
 /// every change, so it pays off only for rosters that many simulated nodes share. Without it,
@@ -19,11 +19,11 @@ pub(super) struct Index {
 
 impl Index {
     #[cfg(feature = "sim")]
-    pub(super) fn of(standings: &[Standing]) -> Index {
+    pub(super) fn of(entries: &[RosterEntry]) -> Index {
         let hasher = DefaultHashBuilder::default();
-        let mut places = HashTable::with_capacity(standings.len());
-        let hash = |at: &u32| hasher.hash_one(standings[*at as usize].name.as_str());
-        for at in (0..).take(standings.len()) {
+        let mut places = HashTable::with_capacity(entries.len());
+        let hash = |at: &u32| hasher.hash_one(entries[*at as usize].name.as_str());
+        for at in (0..).take(entries.len()) {
             places.insert_unique(hash(&at), at, hash);
         }
         Index {
@@ -31,15 +31,15 @@ impl Index {
         }
     }
 
-    /// The position of a member in `standings`, which must be the indexed list.
-    pub(super) fn place(&self, name: &str, standings: &[Standing]) -> Option<usize> {
+    /// The position of a member in `entries`, which must be the indexed list.
+    pub(super) fn place(&self, name: &str, entries: &[RosterEntry]) -> Option<usize> {
         #[cfg(feature = "sim")]
         if let Some((places, hasher)) = &self.places {
-            let is_it = |at: &u32| standings[*at as usize].name.as_str() == name;
+            let is_it = |at: &u32| entries[*at as usize].name.as_str() == name;
             let at = places.find(hasher.hash_one(name), is_it)?;
             return Some(*at as usize);
         }
-        let found = standings.binary_search_by(|standing| standing.name.as_str().cmp(name));
+        let found = entries.binary_search_by(|entry| entry.name.as_str().cmp(name));
         found.ok()
     }
 }

@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use super::cut::{Change, Cut, Epoch, Lineage};
+use super::Epoch;
+use super::cut::{Change, Cut, Lineage};
 use super::evidence::{Evidence, Reason};
 use super::roster::{Roster, Transition};
 use super::roster_cache::RosterCache;
@@ -140,7 +141,7 @@ impl History {
     /// Why the view marks this instance as degraded, if it does and the reason is known.
     pub(crate) fn impairment(&self, name: &str, instance: Instance) -> Option<Impairment> {
         let impairment = *self.impairments.get(name)?;
-        (self.roster.standing(name)?.instance == instance).then_some(impairment)
+        (self.roster.entry(name)?.instance == instance).then_some(impairment)
     }
 
     /// The members that the view marks as unreachable.
@@ -152,8 +153,8 @@ impl History {
     fn note_impairment(&mut self, change: &Change) {
         let (name, instance) = change.subject();
         let is_degraded = |roster: &Roster| {
-            let standing = roster.standing(name.as_str());
-            standing.filter(|of| of.degraded).map(|of| of.instance)
+            let entry = roster.entry(name.as_str());
+            entry.filter(|of| of.degraded).map(|of| of.instance)
         };
         if let Change::Degraded { evidence, .. } = change
             && is_degraded(&self.roster) == Some(instance)

@@ -32,7 +32,7 @@ pub(crate) fn meet(ours: &Roster, theirs: &Roster) -> Meeting {
 
 /// Whether the view has at most one member.
 pub(crate) fn is_alone(roster: &Roster) -> bool {
-    roster.standings().len() <= 1
+    roster.entries().len() <= 1
 }
 
 /// Whether most voters of `other` were removed from `one` as instances that predate `other`.

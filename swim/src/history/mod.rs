@@ -10,13 +10,13 @@ mod roster;
 mod roster_cache;
 mod signatures;
 
-pub use crate::base::ids::{View, VoterId};
+pub use crate::base::ids::{Epoch, View, VoterId};
 pub(crate) use cut::{Change, Cut, Leader, Voter, Voters};
-pub use cut::{Epoch, Lineage, Verdict};
+pub use cut::{Lineage, Verdict};
 pub use evidence::{Evidence, Finding, OpenCase, Reason, Testimony};
 pub(crate) use log::{CatchUp, History, Impairment, Signed};
 pub(crate) use merge::{Meeting, is_alone, meet};
-pub use roster::Standing;
+pub use roster::RosterEntry;
 pub(crate) use roster::{Removal, Roster, RosterHead, Transition};
 #[cfg(all(test, feature = "sim"))]
 pub(crate) use roster_cache::CutBatch;

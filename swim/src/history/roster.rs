@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::cut::{Change, Cut, Epoch, Leader, Lineage, Verdict, Voter, Voters};
+use super::Epoch;
+use super::cut::{Change, Cut, Leader, Lineage, Verdict, Voter, Voters};
 use super::index::Index;
 use crate::base::{View, limits};
 use crate::members::{Instance, Name};
@@ -16,14 +17,14 @@ use crate::members::{Instance, Name};
 /// ```
 /// # use muster_swim::doctest::*;
 /// # let (mut node, mut now) = founder()?;
-/// for standing in node.standings() {
-///     assert_eq!(standing.name.as_str(), "anna");
-///     assert!(!standing.degraded);
+/// for entry in node.standings() {
+///     assert_eq!(entry.name.as_str(), "anna");
+///     assert!(!entry.degraded);
 /// }
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Standing {
+pub struct RosterEntry {
     /// The member's name.
     pub name: Name,
     /// The instance that is in the view.
@@ -79,7 +80,7 @@ impl RosterHead {
 pub(crate) struct Roster {
     pub(crate) head: RosterHead,
     /// Sorted by name.
-    standings: Vec<Standing>,
+    entries: Vec<RosterEntry>,
     removed: BTreeMap<Name, Removal>,
     /// The removals in order of their views, so that the oldest can be forgotten first.
     removed_order: BTreeSet<(View, Name)>,
@@ -130,7 +131,7 @@ impl Roster {
                 base: View(0),
                 chain: lineage.family ^ u64::from(lineage.generation),
             },
-            standings: Vec::new(),
+            entries: Vec::new(),
             removed: BTreeMap::new(),
             removed_order: BTreeSet::new(),
             index: Index::default(),
@@ -141,18 +142,18 @@ impl Roster {
     /// `None` if they are inconsistent.
     pub(crate) fn from_parts(
         head: RosterHead,
-        standings: Vec<Standing>,
+        entries: Vec<RosterEntry>,
         removed: Vec<Removal>,
     ) -> Option<Roster> {
-        let ordered = standings.windows(2).all(|pair| pair[0].name < pair[1].name);
-        let few = standings.len() <= limits::MEMBERS && removed.len() <= limits::REMOVALS;
-        let past = standings.iter().all(|held| held.since <= head.view);
+        let ordered = entries.windows(2).all(|pair| pair[0].name < pair[1].name);
+        let few = entries.len() <= limits::MEMBERS && removed.len() <= limits::REMOVALS;
+        let past = entries.iter().all(|held| held.since <= head.view);
         if !ordered || !few || !past || !head.is_possible() {
             return None;
         }
         let mut roster = Roster {
             head,
-            standings,
+            entries,
             removed: BTreeMap::new(),
             removed_order: BTreeSet::new(),
             index: Index::default(),
@@ -160,8 +161,8 @@ impl Roster {
         for removal in removed {
             let again = roster.removed.contains_key(&removal.name);
             // Only a newer instance of a removed name may be in the view.
-            let standing = roster.standing(removal.name.as_str());
-            let stays = again || standing.is_some_and(|held| held.instance <= removal.instance);
+            let entry = roster.entry(removal.name.as_str());
+            let stays = again || entry.is_some_and(|held| held.instance <= removal.instance);
             if stays || removal.verdict == Verdict::Up || removal.view > roster.head.view {
                 return None;
             }
@@ -171,8 +172,8 @@ impl Roster {
     }
 
     /// The members, sorted by name.
-    pub(crate) fn standings(&self) -> &[Standing] {
-        &self.standings
+    pub(crate) fn entries(&self) -> &[RosterEntry] {
+        &self.entries
     }
 
     /// The remembered removals, sorted by name. A newer instance of a name may be in the view.
@@ -187,21 +188,21 @@ impl Roster {
             .map_or(Epoch::default(), |leader| leader.epoch)
     }
 
-    pub(crate) fn standing(&self, name: &str) -> Option<&Standing> {
-        let at = self.index.place(name, &self.standings)?;
-        Some(&self.standings[at])
+    pub(crate) fn entry(&self, name: &str) -> Option<&RosterEntry> {
+        let at = self.index.place(name, &self.entries)?;
+        Some(&self.entries[at])
     }
 
     /// Speeds up lookups until the next change. Worthwhile for a roster that many nodes share.
     #[cfg(feature = "sim")]
     pub(crate) fn make_index(&mut self) {
-        self.index = Index::of(&self.standings);
+        self.index = Index::of(&self.entries);
     }
 
     /// The last removal of this name, unless a newer instance is in the view.
     pub(crate) fn removal(&self, name: &str) -> Option<&Removal> {
         let removal = self.removed.get(name)?;
-        self.standing(name).is_none().then_some(removal)
+        self.entry(name).is_none().then_some(removal)
     }
 
     /// The verdict on an instance, and the view that contains it.
@@ -217,11 +218,11 @@ impl Roster {
         name: &str,
         instance: Instance,
     ) -> Option<(Verdict, View, bool)> {
-        let standing = self.standing(name);
-        if let Some(standing) = standing
-            && standing.instance == instance
+        let entry = self.entry(name);
+        if let Some(entry) = entry
+            && entry.instance == instance
         {
-            return Some((Verdict::Up, standing.since, standing.degraded));
+            return Some((Verdict::Up, entry.since, entry.degraded));
         }
         // A verdict is final, even if a newer instance has been admitted since.
         if let Some(removal) = self.removed.get(name)
@@ -230,8 +231,8 @@ impl Roster {
             return Some((removal.verdict, removal.view, false));
         }
         // An instance older than the one in the view counts as dead.
-        let standing = standing.filter(|standing| standing.instance > instance)?;
-        Some((Verdict::Dead, standing.since, false))
+        let entry = entry.filter(|entry| entry.instance > instance)?;
+        Some((Verdict::Dead, entry.since, false))
     }
 
     /// Whether this instance was removed or replaced, and so can never be in the view again.
@@ -327,7 +328,7 @@ impl Roster {
         if self.verdict(name.as_str(), instance).is_some() {
             return;
         }
-        let standing = Standing {
+        let entry = RosterEntry {
             name: name.clone(),
             instance,
             since: self.head.view,
@@ -336,11 +337,11 @@ impl Roster {
         };
         match self.place(name.as_str()) {
             Ok(at) => {
-                let old = std::mem::replace(&mut self.standings[at], standing);
+                let old = std::mem::replace(&mut self.entries[at], entry);
                 transitions.push(Transition::Replaced(old.name, old.instance));
             }
-            Err(_) if self.standings.len() >= limits::MEMBERS => return,
-            Err(at) => self.standings.insert(at, standing),
+            Err(_) if self.entries.len() >= limits::MEMBERS => return,
+            Err(at) => self.entries.insert(at, entry),
         }
         transitions.push(Transition::Up(name.clone(), instance));
     }
@@ -356,10 +357,10 @@ impl Roster {
         let Ok(at) = self.place(name.as_str()) else {
             return;
         };
-        if self.standings[at].instance != instance {
+        if self.entries[at].instance != instance {
             return;
         }
-        self.standings.remove(at);
+        self.entries.remove(at);
         self.remember(Removal {
             name: name.clone(),
             instance,
@@ -387,32 +388,32 @@ impl Roster {
         let Ok(at) = self.place(name.as_str()) else {
             return false;
         };
-        let standing = &mut self.standings[at];
-        if standing.instance != instance || standing.degraded == degraded {
+        let entry = &mut self.entries[at];
+        if entry.instance != instance || entry.degraded == degraded {
             return false;
         }
-        standing.degraded = degraded;
+        entry.degraded = degraded;
         true
     }
 
     fn place(&self, name: &str) -> Result<usize, usize> {
-        self.standings
-            .binary_search_by(|standing| standing.name.as_str().cmp(name))
+        self.entries
+            .binary_search_by(|entry| entry.name.as_str().cmp(name))
     }
 
     /// Asserts that the lists are consistent. For the simulator and tests.
     pub(crate) fn check_invariants(&self) {
-        let names = self.standings.windows(2);
+        let names = self.entries.windows(2);
         assert!(
             names.into_iter().all(|pair| pair[0].name < pair[1].name),
             "the members are not sorted by name"
         );
-        for (at, standing) in self.standings.iter().enumerate() {
-            let found = self.standing(standing.name.as_str());
+        for (at, entry) in self.entries.iter().enumerate() {
+            let found = self.entry(entry.name.as_str());
             assert!(
-                found.is_some_and(|found| std::ptr::eq(found, &self.standings[at])),
+                found.is_some_and(|found| std::ptr::eq(found, &self.entries[at])),
                 "the index does not find {}",
-                standing.name
+                entry.name
             );
         }
         assert_eq!(self.removed.len(), self.removed_order.len());
@@ -422,9 +423,9 @@ impl Roster {
                     .contains(&(removal.view, removal.name.clone())),
                 "a removal is missing from the removal order"
             );
-            let newer = |standing: &Standing| standing.instance > removal.instance;
+            let newer = |entry: &RosterEntry| entry.instance > removal.instance;
             assert!(
-                self.standing(removal.name.as_str()).is_none_or(newer),
+                self.entry(removal.name.as_str()).is_none_or(newer),
                 "a removed instance of {} is in the view",
                 removal.name
             );

@@ -51,7 +51,7 @@ impl RoundTrip {
 
     /// The timeout of the indirect stage. It covers the round trips to a relay and from there to
     /// the target, doubled for slow members. A stream probe needs only one round trip.
-    pub(crate) fn patience(&self, config: &Config) -> Duration {
+    pub(crate) fn probe_timeout(&self, config: &Config) -> Duration {
         (self.timeout(config) * 4).min(config.probe_timeout_max)
     }
 }

@@ -149,6 +149,10 @@ pub(crate) fn duration(min: Duration, max: Duration, confirmed: u32, needed: u32
 mod tests {
     use super::*;
 
+    const fn ms(millis: u64) -> Duration {
+        Duration::from_millis(millis)
+    }
+
     fn name(text: &str) -> Name {
         Name::new(text).expect("a valid name")
     }

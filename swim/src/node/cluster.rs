@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use super::{Identity, Node};
 use crate::agreement::{
-    Agreement, AskError, CaseFile, Input as ToReplica, Mark, RecoverError, SaveTicket, Ticket,
+    Agreement, AskError, CaseFile, Input as ToReplica, RecoverError, SaveTicket, Ticket,
+    ViewPosition,
 };
 use crate::base::{Config, Lifecycle, ProtocolSettings, Time};
-use crate::history::{OpenCase, Roster, Standing};
+use crate::history::{OpenCase, Roster, RosterEntry};
 use crate::members::{
     AppError, AppHealth, Apps, Attachment, Ending, Name, Profile, Status, TagError, Tags,
 };
@@ -16,8 +17,8 @@ use crate::protocol::detection::ContactInfo;
 use crate::protocol::links::LinkInfo;
 use crate::protocol::participation::{Awaited, SeedError, SeedInfo};
 use crate::protocol::versions;
-use crate::runtime::{Answer, KeyChange, KeyTicket, MemberInfo, Speaker, State};
-use crate::wire::Question;
+use crate::runtime::{Answer, KeyChange, KeyTicket, MemberInfo, State, VoterProtocol};
+use crate::wire::CoordinatorRequest;
 use crate::wire::encryption::{Keyring, Plaintext};
 use crate::wire::stats::Stats;
 
@@ -508,17 +509,14 @@ impl Node {
     }
 
     /// This node's history and its position in it, or `None` if it belongs to no history yet. See
-    /// the example of [`Mark`].
-    pub fn mark(&self) -> Option<Mark> {
+    /// the example of [`ViewPosition`].
+    pub fn mark(&self) -> Option<ViewPosition> {
         self.replica.mark()
     }
 
-    /// The members of the view, sorted by name. See the example of [`Standing`].
-    pub fn standings(&self) -> impl Iterator<Item = &Standing> {
-        self.replica
-            .roster()
-            .into_iter()
-            .flat_map(Roster::standings)
+    /// The members of the view, sorted by name. See the example of [`RosterEntry`].
+    pub fn standings(&self) -> impl Iterator<Item = &RosterEntry> {
+        self.replica.roster().into_iter().flat_map(Roster::entries)
     }
 
     /// The evidence so far in the open case about a member. Only the coordinator has it. See the
@@ -539,7 +537,7 @@ impl Node {
     /// ```
     /// # use muster_swim::doctest::*;
     /// # let identity = identity("anna", "10.0.0.1:7946")?;
-    /// # let memory = Memory { durable: true, ..Memory::volatile(VoterKey::from_seed(&[7; 32])) };
+    /// # let memory = PersistentState { durable: true, ..PersistentState::volatile(VoterKey::from_seed(&[7; 32])) };
     /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
     /// # let now = Time::ZERO;
     /// # node.handle_timeout(now);
@@ -580,7 +578,7 @@ impl Node {
     /// # let mut now = Time::ZERO;
     /// use muster_swim::Action;
     ///
-    /// let memory = Memory { key: Some(key), durable: true, stored: vec![] };
+    /// let memory = PersistentState { key: Some(key), durable: true, stored: vec![] };
     /// let mut node = Node::new(Config::lan(), identity, memory, 1, now)?;
     /// let mut saved = std::collections::VecDeque::new();
     /// while node.mark().is_none() {
@@ -624,7 +622,7 @@ impl Node {
     pub fn confirm_view(&mut self, now: Time) -> Ticket {
         self.enter(now);
         let ticket = self.shared.counters.next_ticket();
-        self.send(ToReplica::Ask(ticket, Question::Current));
+        self.send(ToReplica::Ask(ticket, CoordinatorRequest::Current));
         ticket
     }
 
@@ -645,7 +643,10 @@ impl Node {
         self.enter(now);
         let ticket = self.shared.counters.next_ticket();
         match Name::new(name) {
-            Ok(name) => self.send(ToReplica::Ask(ticket, Question::Remove { name, force })),
+            Ok(name) => self.send(ToReplica::Ask(
+                ticket,
+                CoordinatorRequest::Remove { name, force },
+            )),
             Err(_) => context!(self).answer(
                 ticket,
                 Answer::Failed(AskError::NoSuchMember(name.to_owned())),
@@ -734,13 +735,13 @@ impl Node {
         step!(self.keys.handle_stored(ticket, done));
     }
 
-    /// The newest protocol version that this node supports. See the example of [`Speaker`].
+    /// The newest protocol version that this node supports. See the example of [`VoterProtocol`].
     pub fn protocol(&self) -> u8 {
         versions::own(&self.shared.config)
     }
 
-    /// The protocol version of each voter, as far as it is known. See the example of [`Speaker`].
-    pub fn speakers(&self) -> Vec<Speaker> {
+    /// The protocol version of each voter, as far as it is known. See the example of [`VoterProtocol`].
+    pub fn speakers(&self) -> Vec<VoterProtocol> {
         self.versions
             .list(&self.replica, &self.around(self.shared.now))
     }

@@ -39,7 +39,7 @@ impl Node {
     /// Calls the replica, and queues its outputs as effects.
     pub(super) fn with_replica<T>(
         &mut self,
-        act: impl FnOnce(&mut Replica, &mut agreement::Context<'_>) -> T,
+        act: impl FnOnce(&mut Replica, &mut agreement::RoleContext<'_>) -> T,
     ) -> T {
         let (members, local) = (
             (self.membership.me(), self.membership.table()),

@@ -2,7 +2,9 @@
 
 use std::net::SocketAddr;
 
-pub use crate::{Action, Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+pub use crate::{
+    Action, Config, Identity, Instance, Name, Node, PersistentState, Tags, Time, VoterKey,
+};
 
 type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
 
@@ -19,7 +21,7 @@ pub fn identity(name: &str, addr: &str) -> Outcome<Identity> {
 
 /// A node that has just been created.
 pub fn member(name: &str, addr: &str) -> Outcome<Node> {
-    let memory = Memory::volatile(VoterKey::from_seed(&[name.as_bytes()[0]; 32]));
+    let memory = PersistentState::volatile(VoterKey::from_seed(&[name.as_bytes()[0]; 32]));
     Ok(Node::new(
         Config::lan(),
         identity(name, addr)?,

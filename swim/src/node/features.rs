@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Node;
 use crate::base::{Binding, OfferId, Time, Token};
 use crate::features::calls::{
-    self, CallError, CallId, CallNews, Calls, ConsumerId, NewCall, OfferError,
+    self, CallError, CallId, CallUpdate, Calls, ConsumerId, NewCall, OfferError,
 };
 use crate::features::feature::{self, Feature};
 use crate::features::latency::{Latency, LatencyRow, LatencyTicket};
@@ -14,8 +14,8 @@ use crate::features::ledgers::{
     LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, Ledgers, NewLedger,
 };
 use crate::features::locks::{
-    LockAnswer, LockEnding, LockError, LockId, LockNews, LockSecret, LockTicket, LockWaiter, Locks,
-    NewLock,
+    LockAnswer, LockEnding, LockError, LockId, LockSecret, LockTicket, LockUpdate, LockWaiter,
+    Locks, NewLock,
 };
 use crate::features::records::{RecordsExchange, RecordsMessage};
 use crate::features::services::{CatalogState, Listing, Services};
@@ -30,7 +30,7 @@ impl Node {
     fn on_calls<T>(
         &mut self,
         now: Time,
-        command: impl FnOnce(&mut Calls, &mut calls::Context<'_>) -> T,
+        command: impl FnOnce(&mut Calls, &mut calls::CallContext<'_>) -> T,
     ) -> T {
         self.enter(now);
         step!(self.features.calls(command))
@@ -47,7 +47,7 @@ impl Node {
     fn on_feature<F: Feature, T>(
         &mut self,
         now: Time,
-        command: impl FnOnce(&mut F, &mut feature::Context<'_>) -> T,
+        command: impl FnOnce(&mut F, &mut feature::FeatureContext<'_>) -> T,
     ) -> T {
         self.enter(now);
         self.run_feature(command)
@@ -56,7 +56,7 @@ impl Node {
     /// Continues a command that has already entered the node.
     fn run_feature<F: Feature, T>(
         &mut self,
-        command: impl FnOnce(&mut F, &mut feature::Context<'_>) -> T,
+        command: impl FnOnce(&mut F, &mut feature::FeatureContext<'_>) -> T,
     ) -> T {
         step!(self.features.command(command, &self.versions))
     }
@@ -70,7 +70,7 @@ impl Node {
     /// ```
     /// # use muster_swim::doctest::*;
     /// # let (mut node, mut now) = founder()?;
-    /// use muster_swim::{CallNews, CallOutcome, NewCall, NotDone, Target};
+    /// use muster_swim::{CallUpdate, CallOutcome, NewCall, NotDone, Target};
     ///
     /// let call = NewCall {
     ///     target: Target::Coordinator,
@@ -85,7 +85,7 @@ impl Node {
     /// let id = node.call(call, now)?;
     /// drain(&mut node);
     /// // The topic has no consumer.
-    /// let Some(CallNews::Told { call, outcome, .. }) = node.poll_call() else { panic!() };
+    /// let Some(CallUpdate::Told { call, outcome, .. }) = node.poll_call() else { panic!() };
     /// assert_eq!((call, outcome), (id, CallOutcome::NotDone(NotDone::NoConsumer)));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
@@ -110,13 +110,13 @@ impl Node {
     /// #     redeliver: false,
     /// #     answers: true,
     /// # };
-    /// use muster_swim::{CallNews, OfferError};
+    /// use muster_swim::{CallUpdate, OfferError};
     ///
     /// node.attend(&topic, 1, now);
     /// drain(&mut node);
     /// let id = node.call(call, now)?;
     /// drain(&mut node);
-    /// let Some(CallNews::Offered { offer, .. }) = node.poll_call() else { panic!() };
+    /// let Some(CallUpdate::Offered { offer, .. }) = node.poll_call() else { panic!() };
     /// node.give_up_call(id, now);
     /// drain(&mut node);
     /// assert_eq!(node.begin_call(offer.id, now), Err(OfferError::Gone));
@@ -133,7 +133,7 @@ impl Node {
     /// ```
     /// # use muster_swim::doctest::*;
     /// # let (mut node, mut now) = founder()?;
-    /// # use muster_swim::{CallNews, CallOutcome, NewCall, Target};
+    /// # use muster_swim::{CallUpdate, CallOutcome, NewCall, Target};
     /// # let topic = Name::new("greet")?;
     /// node.attend(&topic, 1, now);
     /// drain(&mut node);
@@ -152,10 +152,10 @@ impl Node {
     /// # let mut told = None;
     /// while let Some(news) = node.poll_call() {
     ///     match news {
-    ///         CallNews::Offered { offer, .. } => node.begin_call(offer.id, now)?,
-    ///         CallNews::Begun { offer, may: true } => node.answer_call(offer, 0, vec![], now)?,
-    ///         CallNews::Told { outcome, .. } => told = Some(outcome),
-    ///         CallNews::Begun { .. } | CallNews::Over { .. } => {}
+    ///         CallUpdate::Offered { offer, .. } => node.begin_call(offer.id, now)?,
+    ///         CallUpdate::Begun { offer, may: true } => node.answer_call(offer, 0, vec![], now)?,
+    ///         CallUpdate::Told { outcome, .. } => told = Some(outcome),
+    ///         CallUpdate::Begun { .. } | CallUpdate::Over { .. } => {}
     ///     }
     ///     drain(&mut node);
     /// }
@@ -185,7 +185,7 @@ impl Node {
     /// #     redeliver: false,
     /// #     answers: true,
     /// # };
-    /// use muster_swim::{CallNews, CallOutcome, Unknown};
+    /// use muster_swim::{CallUpdate, CallOutcome, Unknown};
     ///
     /// let consumer = node.attend(&topic, 1, now);
     /// drain(&mut node);
@@ -194,11 +194,11 @@ impl Node {
     /// let mut told = None;
     /// while let Some(news) = node.poll_call() {
     ///     match news {
-    ///         CallNews::Offered { offer, .. } => node.begin_call(offer.id, now)?,
+    ///         CallUpdate::Offered { offer, .. } => node.begin_call(offer.id, now)?,
     ///         // The consumer dies before it answers.
-    ///         CallNews::Begun { .. } => node.dismiss(consumer, now),
-    ///         CallNews::Told { outcome, .. } => told = Some(outcome),
-    ///         CallNews::Over { .. } => {}
+    ///         CallUpdate::Begun { .. } => node.dismiss(consumer, now),
+    ///         CallUpdate::Told { outcome, .. } => told = Some(outcome),
+    ///         CallUpdate::Over { .. } => {}
     ///     }
     ///     drain(&mut node);
     /// }
@@ -209,7 +209,7 @@ impl Node {
         self.on_calls(now, |calls, cx| calls.dismiss(consumer, cx));
     }
 
-    /// Asks to begin an offered call. The consumer may act once [`CallNews::Begun`] allows it. See
+    /// Asks to begin an offered call. The consumer may act once [`CallUpdate::Begun`] allows it. See
     /// the example of [`Node::attend`].
     pub fn begin_call(&mut self, offer: OfferId, now: Time) -> Result<(), OfferError> {
         self.on_calls(now, |calls, cx| calls.begin_offer(offer, cx))
@@ -235,7 +235,7 @@ impl Node {
     /// The next notification for local callers and consumers. There are none unless calls are used.
     /// See the example of [`Node::attend`].
     #[must_use]
-    pub fn poll_call(&mut self) -> Option<CallNews> {
+    pub fn poll_call(&mut self) -> Option<CallUpdate> {
         deliver!(self.features.poll_call())
     }
 }
@@ -375,13 +375,13 @@ impl Node {
     /// ```
     /// # use muster_swim::doctest::*;
     /// # let (mut node, mut now) = founder()?;
-    /// use muster_swim::{LockNews, NewLock};
+    /// use muster_swim::{LockUpdate, NewLock};
     ///
     /// let name = Name::new("scheduler")?;
     /// let (app, value, timeout) = (None, "10.0.0.1:80".to_owned(), None);
     /// let lock = node.lock(NewLock { name, app, value, timeout }, now)?;
     /// drain(&mut node);
-    /// let Some(LockNews::Held { until, .. }) = node.poll_lock() else { panic!() };
+    /// let Some(LockUpdate::Held { until, .. }) = node.poll_lock() else { panic!() };
     /// assert!(until > now);
     /// // The lock is renewed only while the program reads its notifications.
     /// node.note_lock_read(lock);
@@ -415,8 +415,8 @@ impl Node {
     }
 
     /// Resumes a lock that was held through an earlier node of the same name, with a lease that
-    /// expires at `until`. The first notification is [`LockNews::Held`] with the same token, or
-    /// [`LockNews::Lost`].
+    /// expires at `until`. The first notification is [`LockUpdate::Held`] with the same token, or
+    /// [`LockUpdate::Lost`].
     ///
     /// The program must not have released the lock, or read that it was lost.
     pub fn resume_lock(
@@ -445,7 +445,7 @@ impl Node {
     /// The next notification for programs that request or watch locks. There are none unless locks
     /// are used. See the example of [`Node::lock`].
     #[must_use]
-    pub fn poll_lock(&mut self) -> Option<LockNews> {
+    pub fn poll_lock(&mut self) -> Option<LockUpdate> {
         self.features
             .get_mut::<Locks>()
             .poll_news(&mut self.shared.stats)
@@ -608,7 +608,7 @@ impl Node {
     /// ```
     /// # use muster_swim::doctest::*;
     /// # let (mut node, mut now) = founder()?;
-    /// use muster_swim::{LockNews, NewLock};
+    /// use muster_swim::{LockUpdate, NewLock};
     ///
     /// node.watch_locks(true, now);
     /// drain(&mut node);
@@ -617,7 +617,7 @@ impl Node {
     /// drain(&mut node);
     /// let mut changes = Vec::new();
     /// while let Some(news) = node.poll_lock() {
-    ///     if let LockNews::Changed(change) = news {
+    ///     if let LockUpdate::Changed(change) = news {
     ///         changes.push(change);
     ///     }
     /// }

@@ -45,13 +45,13 @@ pub(crate) mod simulated;
 #[cfg(test)]
 mod tests;
 
-pub use crate::runtime::action::{Action, Answer, Deadline, Speaker, Stop};
+pub use crate::runtime::action::{Action, Answer, Deadline, Stop, VoterProtocol};
 use std::net::SocketAddr;
 
-use crate::agreement::{Agenda, Input as ToReplica, Replica, Surroundings};
+use crate::agreement::{Agenda, Input as ToReplica, NodeState, Replica};
 pub use crate::agreement::{
-    Agreement, AskError, CaseFile, Mark, Memory, NewError, Quorum, RecoverError, Role, SaveTicket,
-    Ticket, Write,
+    Agreement, AskError, CaseFile, NewError, PersistentState, Quorum, RecoverError, Role,
+    SaveTicket, Ticket, ViewPosition, Write,
 };
 use crate::base::Time;
 pub use crate::base::lifecycle::Lifecycle;
@@ -79,6 +79,8 @@ use crate::runtime::Outputs;
 pub use crate::runtime::key_change::{KeyChange, KeyHolder, KeyRefusal, KeyReport, KeyTicket};
 use crate::runtime::{Local, Shared};
 use crate::wire;
+#[doc(hidden)]
+pub use crate::{Mark, Memory, Speaker};
 pub use cluster::RingPlace;
 
 /// A node's identity. Only the tags and the instance can change, and the instance only increases.
@@ -158,7 +160,7 @@ impl Node {
     /// setting that is out of range; [`Config::check`] lists all of them.
     ///
     /// ```
-    /// use muster_swim::{Config, Identity, Instance, Memory, Name, NewError, Node};
+    /// use muster_swim::{Config, Identity, Instance, PersistentState, Name, NewError, Node};
     /// use muster_swim::{Tags, Time, VoterKey};
     ///
     /// let identity = Identity {
@@ -169,7 +171,7 @@ impl Node {
     ///     tags: Tags::default(),
     /// };
     /// // A real program uses a random key and seed.
-    /// let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// let memory = PersistentState::volatile(VoterKey::from_seed(&[7; 32]));
     /// let node = Node::new(Config::lan(), identity, memory.clone(), 1, Time::ZERO)?;
     /// assert_eq!(node.config(), &Config::lan());
     ///
@@ -181,7 +183,7 @@ impl Node {
     pub fn new(
         config: Config,
         identity: Identity,
-        memory: Memory,
+        memory: PersistentState,
         seed: impl Into<Seed>,
         now: Time,
     ) -> Result<Node, NewError> {
@@ -193,7 +195,7 @@ impl Node {
     pub fn with_settings(
         config: ProtocolSettings,
         identity: Identity,
-        memory: Memory,
+        memory: PersistentState,
         seed: impl Into<Seed>,
         now: Time,
     ) -> Result<Node, NewError> {
@@ -404,10 +406,10 @@ impl Node {
     }
 
     /// The argument for queries of the replica.
-    fn around(&self, now: Time) -> Surroundings<'_> {
+    fn around(&self, now: Time) -> NodeState<'_> {
         let members = (self.membership.me(), self.membership.table());
         self.local()
-            .surroundings(now, &self.shared.config, &self.shared.cluster, members)
+            .node_state(now, &self.shared.config, &self.shared.cluster, members)
     }
 }
 

@@ -187,7 +187,7 @@ impl Node {
     /// ```
     /// # use muster_swim::doctest::*;
     /// # let identity = identity("anna", "10.0.0.1:7946")?;
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let memory = PersistentState::volatile(VoterKey::from_seed(&[7; 32]));
     /// # let now = Time::ZERO;
     /// # let mut node = Node::new(Config::lan(), identity, memory, 1, now)?;
     /// # while node.poll_transmit(&mut Vec::new()).is_some() {}
@@ -361,7 +361,7 @@ impl Node {
         }
         if let Message::Coordinator(message) = datagram.message {
             if !is_superseded || matches!(message, CoordinatorMessage::Consensus { .. }) {
-                let tag = header.outlook.lineage;
+                let tag = header.view_header.lineage;
                 self.with_replica(|replica, cx| {
                     replica.on_message(message, header.from, tag, from, cx)
                 });
@@ -390,7 +390,7 @@ impl Node {
             return;
         };
         let to = (NameHash::of(header.from), from);
-        self.with_replica(|replica, cx| replica.push_missed_cuts(header.outlook, to, cx));
+        self.with_replica(|replica, cx| replica.push_missed_cuts(header.view_header, to, cx));
         deliver!(
             self.features
                 .calls(|calls, cx| calls.handle_part(part, (sender, from), cx))
@@ -402,12 +402,13 @@ impl Node {
         if !is_superseded && header.from != self.membership.me().name.as_str() {
             let at = inbound::stream_address(header, from, self.membership.table());
             self.with_replica(|replica, cx| {
-                replica.on_outlook(header.outlook, header.from, at, cx)
+                replica.on_view_header(header.view_header, header.from, at, cx)
             });
-            deliver!(
-                self.sync
-                    .compare(u64::from_le_bytes(header.digest), header.outlook, from)
-            );
+            deliver!(self.sync.compare(
+                u64::from_le_bytes(header.digest),
+                header.view_header,
+                from
+            ));
         }
         self.run();
     }

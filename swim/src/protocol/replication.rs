@@ -119,13 +119,13 @@ impl Replication {
             }
             StreamEvent::Frame(Frame::Roster {
                 head,
-                standings,
+                entries,
                 removed,
                 last,
                 signature,
             }) => {
                 let roster = self.catching_up.entry(stream).or_default();
-                if !roster.add(head, standings, removed) {
+                if !roster.add(head, entries, removed) {
                     return cx.streams().reject(stream);
                 }
                 if last {

@@ -18,7 +18,7 @@ use crate::runtime::{
     Context, Deadline, Effect, PullEnd, StreamEvent, ToGossip, ToParticipation, ToSync,
 };
 use crate::wire::rates::RateKey;
-use crate::wire::{DropReason, Entry, Frame, FrameKind, Outlook, Refusal, encode_frame};
+use crate::wire::{DropReason, Entry, Frame, FrameKind, Refusal, ViewHeader, encode_frame};
 
 /// A table that has been unchanged for this many gossip intervals is not waiting for gossip.
 const SETTLING: u32 = 10;
@@ -41,7 +41,7 @@ pub(crate) struct TableSync {
 /// A comparison that waits until this node has reached the peer's view.
 #[derive(Clone, Copy, Debug)]
 struct Deferred {
-    outlook: Outlook,
+    view_header: ViewHeader,
     digest: u64,
     from: SocketAddr,
 }
@@ -93,7 +93,9 @@ impl TableSync {
                 );
                 send_request(stream, cx);
             }
-            ToSync::Compare(digest, outlook, from) => self.compare(digest, outlook, from, cx),
+            ToSync::Compare(digest, view_header, from) => {
+                self.compare(digest, view_header, from, cx)
+            }
             ToSync::ViewChanged => self.compare_deferred(cx),
         }
     }
@@ -271,7 +273,7 @@ impl TableSync {
     pub(crate) fn compare(
         &mut self,
         digest: u64,
-        outlook: Outlook,
+        view_header: ViewHeader,
         from: SocketAddr,
         cx: &mut Context<'_>,
     ) {
@@ -286,13 +288,13 @@ impl TableSync {
         let is_settled = cx.now.since(cx.members.changed()) > cx.config.gossip_interval * SETTLING;
         let (history, view) = (cx.agreed.tag(), cx.agreed.view());
         let is_ahead =
-            |peer: Outlook| !history.is_none() && peer.lineage == history && peer.view > view;
-        if is_ahead(outlook) && lasted < cx.config.period / 2 {
+            |peer: ViewHeader| !history.is_none() && peer.lineage == history && peer.view > view;
+        if is_ahead(view_header) && lasted < cx.config.period / 2 {
             // The lowest view counts, so a peer that shows a view that it lacks defers nothing.
-            let known = self.deferred.filter(|known| is_ahead(known.outlook));
-            if is_settled && known.is_none_or(|known| outlook.view < known.outlook.view) {
+            let known = self.deferred.filter(|known| is_ahead(known.view_header));
+            if is_settled && known.is_none_or(|known| view_header.view < known.view_header.view) {
                 self.deferred = Some(Deferred {
-                    outlook,
+                    view_header,
                     digest,
                     from,
                 });
@@ -308,7 +310,7 @@ impl TableSync {
         let reached = (cx.agreed.tag(), cx.agreed.view());
         match self
             .deferred
-            .take_if(|peer| (peer.outlook.lineage, peer.outlook.view) == reached)
+            .take_if(|peer| (peer.view_header.lineage, peer.view_header.view) == reached)
         {
             Some(peer) if peer.digest == cx.members.digest().total() => self.differs_since = None,
             Some(peer) => self.pull(peer.from, cx),

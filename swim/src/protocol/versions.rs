@@ -8,10 +8,10 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use crate::agreement::{AskError, Input as ToReplica, Replica, Surroundings, Ticket};
+use crate::agreement::{AskError, Input as ToReplica, NodeState, Replica, Ticket};
 use crate::base::{Config, Role, StreamEnd, StreamId, limits};
 use crate::members::{Instance, Name, Record};
-use crate::runtime::{Answer, Context, Recheck, Speaker, StreamEvent, ToLinks};
+use crate::runtime::{Answer, Context, Recheck, StreamEvent, ToLinks, VoterProtocol};
 use crate::wire::Frame;
 
 /// The version of the release that cannot be asked for it.
@@ -70,7 +70,7 @@ impl Versions {
     pub(crate) fn voters<'a>(
         &'a self,
         agreed: &'a Replica,
-        around: &Surroundings<'a>,
+        around: &NodeState<'a>,
     ) -> impl Iterator<Item = (&'a Name, Option<u8>)> + use<'a> {
         let (me, own) = (&around.me.name, own(around.config));
         agreed
@@ -79,11 +79,11 @@ impl Versions {
     }
 
     /// The same in the order of their names.
-    pub(crate) fn list(&self, agreed: &Replica, around: &Surroundings<'_>) -> Vec<Speaker> {
+    pub(crate) fn list(&self, agreed: &Replica, around: &NodeState<'_>) -> Vec<VoterProtocol> {
         let sorted: BTreeMap<&Name, Option<u8>> = self.voters(agreed, around).collect();
         sorted
             .into_iter()
-            .map(|(name, protocol)| Speaker {
+            .map(|(name, protocol)| VoterProtocol {
                 name: name.clone(),
                 protocol,
             })
@@ -91,7 +91,7 @@ impl Versions {
     }
 
     /// Whether the current instance of some voter has never been asked.
-    pub(crate) fn has_new_voters(&self, agreed: &Replica, around: &Surroundings<'_>) -> bool {
+    pub(crate) fn has_new_voters(&self, agreed: &Replica, around: &NodeState<'_>) -> bool {
         agreed
             .voter_names()
             .filter(|name| **name != around.me.name)

@@ -144,7 +144,7 @@ pub enum Answer {
     /// Which member has which keys, and whether they were changed.
     Keys(KeyReport),
     /// The protocol version of each voter.
-    Protocols(Vec<Speaker>),
+    Protocols(Vec<VoterProtocol>),
     /// The request failed.
     Failed(AskError),
 }
@@ -160,7 +160,7 @@ pub enum Answer {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Speaker {
+pub struct VoterProtocol {
     /// The voter's name.
     pub name: Name,
     /// `None` if it has not answered.

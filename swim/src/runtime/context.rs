@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
-use crate::agreement::{self, Replica, SeedHosts, Surroundings, Ticket};
+use crate::agreement::{self, NodeState, Replica, SeedHosts, Ticket};
 use crate::base::{Lifecycle, ProtocolSettings, Rng, Role, Seed, StreamId, Time};
 use crate::members::{Name, NameHash, Record, Status, Table};
 use crate::runtime::{
@@ -129,9 +129,9 @@ impl Shared {
         seeds: &'a dyn SeedHosts,
         agenda: &'a mut agreement::Agenda,
         local: Local,
-    ) -> agreement::Context<'a> {
-        agreement::Context {
-            around: local.surroundings(self.now, &self.config, &self.cluster, members),
+    ) -> agreement::RoleContext<'a> {
+        agreement::RoleContext {
+            around: local.node_state(self.now, &self.config, &self.cluster, members),
             seeds,
             rng: &mut self.rng,
             stats: &mut self.stats,
@@ -151,14 +151,14 @@ impl Counters {
 }
 
 impl Local {
-    pub(crate) fn surroundings<'a>(
+    pub(crate) fn node_state<'a>(
         self,
         now: Time,
         config: &'a ProtocolSettings,
         cluster: &'a Name,
         (me, members): (&'a Record, &'a Table),
-    ) -> Surroundings<'a> {
-        Surroundings {
+    ) -> NodeState<'a> {
+        NodeState {
             now,
             config,
             cluster,
@@ -174,10 +174,10 @@ impl Local {
 
 impl<'a> Context<'a> {
     /// The argument for queries of the agreed state.
-    pub(crate) fn around(&self) -> Surroundings<'a> {
+    pub(crate) fn around(&self) -> NodeState<'a> {
         let members = (self.me, self.members);
         let local = self.local;
-        local.surroundings(self.now, self.config, self.cluster, members)
+        local.node_state(self.now, self.config, self.cluster, members)
     }
 
     /// The same context, for a shorter time.

@@ -1,6 +1,6 @@
 //! What one part of a node wants from another.
 //!
-//! Parts never call each other. They [emit](crate::runtime::context::Context::emit) effects into one queue,
+//! Parts never call each other. They [emit](crate::runtime::Context::emit) effects into one queue,
 //! and the node delivers these in order once the emitting part has returned.
 
 use std::net::SocketAddr;
@@ -12,9 +12,9 @@ use crate::base::{CallOutcome, OfferId, Role, StreamEnd, StreamId, Token};
 use crate::history::VoterId;
 use crate::members::ring::RingSet;
 use crate::members::{Apps, Attachment, Instance, Manifest, MemberId, Name, NameHash};
-use crate::runtime::{Answer, EventKind, Silence, Stop};
+use crate::runtime::{Answer, EventKind, ProbeFailure, Stop};
 use crate::wire::wiped::Wiped;
-use crate::wire::{CallMessage, CoordinatorMessage, Outlook, Refusal};
+use crate::wire::{CallMessage, CoordinatorMessage, Refusal, ViewHeader};
 
 /// An input for one part.
 #[derive(Debug)]
@@ -49,7 +49,7 @@ pub(crate) enum ToMembership {
     Accuse {
         name: Name,
         instance: Instance,
-        silence: Silence,
+        silence: ProbeFailure,
     },
     RoundTrip(Name, Duration),
     Applied(Box<Applied>),
@@ -157,7 +157,7 @@ pub(crate) enum ToSync {
     /// Pull on this stream to a seed, which is ready.
     PullOn(StreamId),
     /// A member answered a stream probe with the digest of its table.
-    Compare(u64, Outlook, SocketAddr),
+    Compare(u64, ViewHeader, SocketAddr),
     ViewChanged,
 }
 

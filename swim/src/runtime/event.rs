@@ -8,7 +8,9 @@ use crate::base::Time;
 use crate::history::{Epoch, Evidence, Verdict, View};
 use crate::members::{App, Apps, Attachment, Ending, Incarnation, Instance, Name, Tags};
 
-pub use crate::base::state::{Silence, State};
+#[doc(hidden)]
+pub use crate::Silence;
+pub use crate::base::state::{ProbeFailure, State};
 
 /// A snapshot of one entry of the member table.
 ///
@@ -97,7 +99,7 @@ pub enum EventKind {
         /// The accuser.
         by: Name,
         /// How the probe failed. Known only if this node is the accuser.
-        silence: Option<Silence>,
+        silence: Option<ProbeFailure>,
     },
     /// Hint: the member did not refute a suspicion in time, or its instance has ended.
     Unreachable {

@@ -11,7 +11,7 @@ pub(crate) mod local_health;
 pub(crate) mod outputs;
 pub(crate) mod transport;
 
-pub(crate) use action::{Action, Answer, Deadline, Speaker, Stop};
+pub(crate) use action::{Action, Answer, Deadline, Stop, VoterProtocol};
 pub(crate) use context::{Context, Local, Shared};
 pub(crate) use effect::{
     Change, Effect, LinkBreak, Priority, PullEnd, Recheck, Request, ToDetection, ToFeatures,
@@ -19,7 +19,7 @@ pub(crate) use effect::{
     WitnessRequest,
 };
 pub(crate) use event::{
-    AppDownCause, DeadCause, Event, EventKind, MemberInfo, RemovedCause, Silence, State,
+    AppDownCause, DeadCause, Event, EventKind, MemberInfo, ProbeFailure, RemovedCause, State,
     UnreachableCause,
 };
 pub(crate) use key_change::{KeyChange, KeyHolder, KeyRefusal, KeyReport, KeyTicket};

@@ -9,7 +9,7 @@ use super::drive::SimEvent;
 use super::process::{Input, Pid};
 use crate::base::Time;
 use crate::history::{VoterId, VoterKey};
-use crate::node::{Memory, SaveTicket, Write};
+use crate::node::{PersistentState, SaveTicket, Write};
 
 /// Where a process stores its voter state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -61,24 +61,24 @@ fn new_key(number: u64) -> VoterKey {
 
 impl Cluster {
     /// The stored state that a new process with this name starts with.
-    pub(super) fn stored_state(&mut self, name: &str, keeping: Keeping) -> Memory {
+    pub(super) fn stored_state(&mut self, name: &str, keeping: Keeping) -> PersistentState {
         self.disks.last += 1;
         let new = new_key(self.disks.last);
         match keeping {
             Keeping::Disk => {
                 let disk = self.disks.disks.entry(name.to_owned()).or_default();
-                Memory {
+                PersistentState {
                     key: Some(disk.key.get_or_insert(new).clone()),
                     durable: true,
                     stored: disk.stored.clone().into_iter().collect(),
                 }
             }
-            Keeping::Process => Memory {
+            Keeping::Process => PersistentState {
                 key: Some(new),
                 durable: false,
                 stored: Vec::new(),
             },
-            Keeping::Nothing => Memory::never_votes(),
+            Keeping::Nothing => PersistentState::never_votes(),
         }
     }
 

@@ -11,10 +11,10 @@ use super::gate::Gate;
 use super::lateness::Lateness;
 use super::streams::{Connection, Side};
 use crate::base::{Config, Time};
-use crate::features::calls::CallNews;
+use crate::features::calls::CallUpdate;
 use crate::features::latency::{LatencyRow, LatencyTicket};
 use crate::features::ledgers::{LedgerAnswer, LedgerError, LedgerTicket};
-use crate::features::locks::{LockAnswer, LockError, LockNews, LockTicket};
+use crate::features::locks::{LockAnswer, LockError, LockTicket, LockUpdate};
 use crate::features::shards::{
     ShardAnswer, ShardChange, ShardError, ShardTicket, WorkerId, WorkerUpdate,
 };
@@ -242,11 +242,11 @@ pub(super) struct Process {
     pub(super) events: Vec<Event>,
     pub(super) answers: Vec<(Ticket, Answer)>,
     /// Pending notifications for callers and consumers.
-    pub(super) calls: Vec<CallNews>,
+    pub(super) calls: Vec<CallUpdate>,
     /// Results of ledger requests.
     pub(super) ledgers: BTreeMap<LedgerTicket, Result<LedgerAnswer, LedgerError>>,
     /// Pending lock notifications, each with its time and history.
-    pub(super) locks: Vec<(Time, Option<Lineage>, LockNews)>,
+    pub(super) locks: Vec<(Time, Option<Lineage>, LockUpdate)>,
     pub(super) lock_answers: BTreeMap<LockTicket, Result<LockAnswer, LockError>>,
     /// Pending notifications for workers, each with its time and history.
     pub(super) worker_updates: Vec<(Time, Option<Lineage>, WorkerId, WorkerUpdate)>,

@@ -121,11 +121,11 @@ pub(crate) fn owned_frame(frame: Frame<RecordRef<'_>>) -> Frame {
         Frame::Ack {
             seq,
             digest,
-            outlook,
+            view_header,
         } => Frame::Ack {
             seq,
             digest,
-            outlook,
+            view_header,
         },
         Frame::Pull {
             cluster,
@@ -202,13 +202,13 @@ pub(crate) fn owned_frame(frame: Frame<RecordRef<'_>>) -> Frame {
         },
         Frame::Roster {
             head,
-            standings,
+            entries,
             removed,
             last,
             signature,
         } => Frame::Roster {
             head,
-            standings,
+            entries,
             removed,
             last,
             signature,
@@ -287,12 +287,12 @@ fn assert_frame_within_limits(frame: &Frame) {
         }
         Frame::Roster {
             head,
-            standings,
+            entries,
             removed,
             ..
         } => {
             assert_voters_within_limits(&head.voters);
-            assert!(standings.len() <= limits::ROSTER_PART);
+            assert!(entries.len() <= limits::ROSTER_PART);
             assert!(removed.len() <= limits::ROSTER_PART);
         }
         Frame::Consensus { bytes, .. } => assert!(bytes.len() <= limits::FRAME_CONSENSUS_BYTES),

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::{Silence, bounded};
+use crate::base::{ProbeFailure, bounded};
 use crate::history::{Finding, MessageId, Signature, View};
 use crate::members::{Instance, Name};
 
@@ -17,7 +17,7 @@ pub(crate) enum CoordinatorMessage {
         seq: u32,
         subject: Name,
         instance: Instance,
-        silence: Silence,
+        silence: ProbeFailure,
         /// The accuser's health score.
         health: u8,
     },
@@ -54,7 +54,10 @@ pub(crate) enum CoordinatorMessage {
         signature: Signature,
     },
     /// A request to the coordinator.
-    Ask { seq: u32, question: Question },
+    Ask {
+        seq: u32,
+        question: CoordinatorRequest,
+    },
     /// The coordinator's reply.
     Told { seq: u32, reply: Reply },
     /// Asks for permission to form the cluster. It is sent by the first, by name, of the expected
@@ -71,14 +74,14 @@ pub(crate) enum CoordinatorMessage {
 
 /// A request to the coordinator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Question {
+pub(crate) enum CoordinatorRequest {
     /// Returns the latest view.
     Current,
     /// Removes a member. One that still answers is removed only with `force`.
     Remove { name: Name, force: bool },
 }
 
-/// The coordinator's reply to a [`Question`].
+/// The coordinator's reply to a [`CoordinatorRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Reply {
     /// The latest view.

@@ -13,12 +13,12 @@ use super::kind::{
     ACK, CALL, CATCH, CONSENSUS, CUTS, FrameKind, KEYS, KEYS_HELD, LINK, LINK_END, LINKED, PING,
     PULL, REFUSE, ROSTER, SPEAKS, STATE, UNLINK, WHO_HAS, limit,
 };
-use super::message::{Entry, LineageTag, Outlook, Refusal};
+use super::message::{Entry, LineageTag, Refusal, ViewHeader};
 use super::wiped::Wiped;
 use crate::base::bounded::at_most;
 use crate::base::limits;
 use crate::history::{
-    Lineage, MessageId, Removal, RosterCache, RosterHead, Signature, Signed, Standing, View,
+    Lineage, MessageId, Removal, RosterCache, RosterEntry, RosterHead, Signature, Signed, View,
 };
 use crate::members::{Instance, Name, Record, RecordRef};
 
@@ -35,7 +35,7 @@ pub(crate) enum Frame<R = Record> {
     Ack {
         seq: u32,
         digest: u64,
-        outlook: Outlook,
+        view_header: ViewHeader,
     },
     /// Sends the sender's own record and bucket digests, and asks for the members that differ.
     Pull {
@@ -69,7 +69,7 @@ pub(crate) enum Frame<R = Record> {
     /// sender is a voter.
     Roster {
         head: Box<RosterHead>,
-        standings: Vec<Standing>,
+        entries: Vec<RosterEntry>,
         removed: Vec<Removal>,
         last: bool,
         signature: Option<Signature>,
@@ -149,7 +149,7 @@ struct CutsBody {
 struct RosterBody {
     head: Box<RosterHead>,
     #[serde(deserialize_with = "at_most::<{ limits::ROSTER_PART }, _, _>")]
-    standings: Vec<Standing>,
+    entries: Vec<RosterEntry>,
     #[serde(deserialize_with = "at_most::<{ limits::ROSTER_PART }, _, _>")]
     removed: Vec<Removal>,
     last: bool,
@@ -208,9 +208,9 @@ pub(crate) fn encode_frame<R: Serialize>(frame: &Frame<R>) -> Wiped {
         Frame::Ack {
             seq,
             digest,
-            outlook,
+            view_header,
         } => {
-            append(&(seq, digest, outlook), &mut bytes);
+            append(&(seq, digest, view_header), &mut bytes);
             ACK
         }
         Frame::Pull {
@@ -252,12 +252,12 @@ pub(crate) fn encode_frame<R: Serialize>(frame: &Frame<R>) -> Wiped {
         }
         Frame::Roster {
             head,
-            standings,
+            entries,
             removed,
             last,
             signature,
         } => {
-            append(&(head, standings, removed, last, signature), &mut bytes);
+            append(&(head, entries, removed, last, signature), &mut bytes);
             ROSTER
         }
         Frame::Consensus {
@@ -432,11 +432,11 @@ fn decode_body<'a>(
             })
         }
         ACK => {
-            let (seq, digest, outlook) = whole(body)?;
+            let (seq, digest, view_header) = whole(body)?;
             Ok(Frame::Ack {
                 seq,
                 digest,
-                outlook,
+                view_header,
             })
         }
         PULL => {
@@ -500,14 +500,14 @@ fn decode_body<'a>(
         ROSTER => {
             let RosterBody {
                 head,
-                standings,
+                entries,
                 removed,
                 last,
                 signature,
             } = whole(body)?;
             Ok(Frame::Roster {
                 head,
-                standings,
+                entries,
                 removed,
                 last,
                 signature,

@@ -1,7 +1,7 @@
 //! False messages that a holder of the cluster key can send about a member. Tests use them to check
 //! that the member survives.
 
-use crate::base::Silence;
+use crate::base::ProbeFailure;
 use crate::history::{Change, Cut, Finding, Lineage, SignedHash, View, VoterKey};
 use crate::members::{Incarnation, Instance, Name, Status};
 use crate::wire::{CoordinatorMessage, Message, Update};
@@ -56,13 +56,13 @@ pub(crate) fn slander<'a>(
         seq: 1,
         subject: subject.clone(),
         instance,
-        silence: Silence::Refused,
+        silence: ProbeFailure::Refused,
         health: 0,
     };
     let testimony = CoordinatorMessage::ProbeReport {
         subject: subject.clone(),
         instance,
-        finding: Finding::Unreached(Silence::CutOff),
+        finding: Finding::Unreached(ProbeFailure::CutOff),
         health: 0,
     };
     let leave = claim(victim, now, Status::Left, &victim.name);

@@ -34,13 +34,13 @@ pub(crate) struct Header<'a> {
     pub(crate) incarnation: Incarnation,
     /// Fixed width: a hash as a varint would take ten bytes.
     pub(crate) digest: [u8; 8],
-    pub(crate) outlook: Outlook,
+    pub(crate) view_header: ViewHeader,
 }
 
 /// The sender's position in the agreed views. The epoch is omitted, because it follows from the
 /// view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Outlook {
+pub(crate) struct ViewHeader {
     pub(crate) lineage: LineageTag,
     pub(crate) view: View,
     /// The time since the quorum was last confirmed, in units of [`limits::QUORUM_AGE_STEP`],
@@ -48,10 +48,10 @@ pub(crate) struct Outlook {
     pub(crate) quorum_age: u8,
 }
 
-impl Default for Outlook {
+impl Default for ViewHeader {
     /// The value for a member that belongs to no history yet.
-    fn default() -> Outlook {
-        Outlook {
+    fn default() -> ViewHeader {
+        ViewHeader {
             lineage: LineageTag::default(),
             view: View(0),
             quorum_age: u8::MAX,
@@ -114,7 +114,7 @@ pub(crate) enum Message {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RelayTarget {
     /// How long the requester waits, in milliseconds.
-    pub(crate) patience_ms: u16,
+    pub(crate) timeout_ms: u16,
     pub(crate) addr: SocketAddr,
     pub(crate) instance: Instance,
     /// The relay needs this to encrypt the ping for the target.

@@ -28,12 +28,12 @@ pub(crate) mod wiped;
 mod tests;
 
 pub(crate) use calls::{CallMessage, CallPart, PartKind, Route};
-pub(crate) use coordinator::{CoordinatorMessage, Question, Reply};
+pub(crate) use coordinator::{CoordinatorMessage, CoordinatorRequest, Reply};
 pub(crate) use datagram::{Datagram, DropReason, decode, encode_head, encode_update, is_reachable};
 pub(crate) use frame::{ConsensusHead, Frame, FrameReader, encode_frame};
 pub(crate) use kind::{FrameKind, checks_names};
 pub(crate) use message::{
-    ClusterId, Entry, Header, LineageTag, Message, Outlook, Refusal, RelayTarget, Update,
+    ClusterId, Entry, Header, LineageTag, Message, Refusal, RelayTarget, Update, ViewHeader,
 };
 
 /// The version of the wire format, which is in every datagram and every frame header.

@@ -27,7 +27,7 @@ const HEADER: fn() -> Header<'static> = || Header {
     instance: Instance(1_767_225_600_000_001),
     incarnation: Incarnation(7),
     digest: 0x0123_4567_89ab_cdef_u64.to_le_bytes(),
-    outlook: samples::outlook(),
+    view_header: samples::view_header(),
 };
 
 fn cluster() -> ClusterId {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use muster_swim::sim::{Cluster, Pid};
 use muster_swim::{
-    CallId, CallNews, CallOutcome, ConsumerId, Name, NewCall, NotDone, Offer, Target, Unknown,
+    CallId, CallOutcome, CallUpdate, ConsumerId, Name, NewCall, NotDone, Offer, Target, Unknown,
 };
 
 use crate::support::*;
@@ -40,16 +40,16 @@ fn to(cluster: &Cluster, pid: Pid, body: &[u8]) -> NewCall {
 fn outcomes(cluster: &mut Cluster, pid: Pid, call: CallId) -> BTreeMap<Name, CallOutcome> {
     let news = cluster.take_calls(pid);
     let reported = news.into_iter().filter_map(|news| match news {
-        CallNews::Told {
+        CallUpdate::Told {
             call: of,
             member,
             outcome,
             ..
         } if of == call => Some((member, outcome)),
-        CallNews::Told { .. }
-        | CallNews::Over { .. }
-        | CallNews::Offered { .. }
-        | CallNews::Begun { .. } => None,
+        CallUpdate::Told { .. }
+        | CallUpdate::Over { .. }
+        | CallUpdate::Offered { .. }
+        | CallUpdate::Begun { .. } => None,
     });
     reported.collect()
 }
@@ -62,8 +62,8 @@ fn one(cluster: &mut Cluster, pid: Pid, call: CallId) -> Option<CallOutcome> {
 fn offered(cluster: &mut Cluster, pid: Pid) -> Vec<(ConsumerId, Offer)> {
     let news = cluster.take_calls(pid);
     let offers = news.into_iter().filter_map(|news| match news {
-        CallNews::Offered { consumer, offer } => Some((consumer, offer)),
-        CallNews::Told { .. } | CallNews::Over { .. } | CallNews::Begun { .. } => None,
+        CallUpdate::Offered { consumer, offer } => Some((consumer, offer)),
+        CallUpdate::Told { .. } | CallUpdate::Over { .. } | CallUpdate::Begun { .. } => None,
     });
     offers.collect()
 }
@@ -128,7 +128,7 @@ fn a_call_without_a_consumer_or_queue_space_is_not_done_immediately() {
     let news = cluster.take_calls(pids[0]);
     let full = CallOutcome::NotDone(NotDone::Full);
     let is_full =
-        |news: &&CallNews| matches!(news, CallNews::Told { outcome, .. } if *outcome == full);
+        |news: &&CallUpdate| matches!(news, CallUpdate::Told { outcome, .. } if *outcome == full);
     assert_eq!(news.iter().filter(is_full).count(), 1000 - 256 - 1);
 }
 
@@ -313,7 +313,7 @@ fn a_callee_paused_past_the_deadline_does_not_begin_the_call() {
         cluster.resume(pids[0]);
         cluster.run_for(secs(2));
         let news = cluster.take_calls(pids[1]);
-        let may = |news: &CallNews| matches!(news, CallNews::Begun { may: true, .. });
+        let may = |news: &CallUpdate| matches!(news, CallUpdate::Begun { may: true, .. });
         assert!(!news.iter().any(may), "seed {seed}: {begun:?}: {news:?}");
         assert!(
             one(&mut cluster, pids[0], call).is_some(),
@@ -352,8 +352,8 @@ fn a_member_paused_past_the_deadline_reports_the_exact_outcome_of_a_call_to_itse
         cluster.run_for(ms(50));
         let news = cluster.take_calls(pid).into_iter();
         let reported = news.filter_map(|news| match news {
-            CallNews::Told { outcome, .. } => Some(outcome),
-            CallNews::Over { .. } | CallNews::Offered { .. } | CallNews::Begun { .. } => None,
+            CallUpdate::Told { outcome, .. } => Some(outcome),
+            CallUpdate::Over { .. } | CallUpdate::Offered { .. } | CallUpdate::Begun { .. } => None,
         });
         assert_eq!(Vec::from_iter(reported), [outcome, expired.clone()]);
     }
@@ -520,7 +520,7 @@ fn all_members_are_called_at_once() {
                 let news = cluster.take_calls(*pid);
                 for news in news {
                     match news {
-                        CallNews::Told {
+                        CallUpdate::Told {
                             call: of,
                             member,
                             outcome,
@@ -529,7 +529,7 @@ fn all_members_are_called_at_once() {
                             reported.insert(member, outcome);
                             ends = cluster.now();
                         }
-                        CallNews::Offered { offer, .. } => {
+                        CallUpdate::Offered { offer, .. } => {
                             cluster
                                 .begin_call(*pid, offer.id)
                                 .expect("the call is pending");
@@ -537,7 +537,9 @@ fn all_members_are_called_at_once() {
                                 .answer_call(*pid, offer.id, 0, b"")
                                 .expect("the call has begun");
                         }
-                        CallNews::Told { .. } | CallNews::Over { .. } | CallNews::Begun { .. } => {}
+                        CallUpdate::Told { .. }
+                        | CallUpdate::Over { .. }
+                        | CallUpdate::Begun { .. } => {}
                     }
                 }
                 continue;

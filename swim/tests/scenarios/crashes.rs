@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use muster_swim::sim::{Cluster, Launch, Pid};
-use muster_swim::{EventKind, Silence, State};
+use muster_swim::{EventKind, ProbeFailure, State};
 
 use crate::support::*;
 use crate::verdicts::agreed;
@@ -141,9 +141,12 @@ fn the_last_survivor_knows_that_it_is_alone() {
 #[test]
 fn a_suspicion_reports_how_the_probe_failed() {
     let kinds = [
-        (Silence::Refused, Cluster::crash as fn(&mut Cluster, Pid)),
-        (Silence::CutOff, Cluster::crash_host),
-        (Silence::Stalled, Cluster::pause),
+        (
+            ProbeFailure::Refused,
+            Cluster::crash as fn(&mut Cluster, Pid),
+        ),
+        (ProbeFailure::CutOff, Cluster::crash_host),
+        (ProbeFailure::Stalled, Cluster::pause),
     ];
     for (expected, kill) in kinds {
         let (mut cluster, pids) = settled(3, 10);

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use muster_swim::sim::{Cluster, Dice, Launch, Pid};
-use muster_swim::{Awaited, LockId, LockNews, Name, NewLock, Quorum, Time};
+use muster_swim::{Awaited, LockId, LockUpdate, Name, NewLock, Quorum, Time};
 
 use crate::support::*;
 use crate::verdicts::quorum;
@@ -115,7 +115,7 @@ impl Pods {
     fn run_app(&mut self, pid: Pid) {
         for (at, _, news) in self.cluster.take_lock_news(pid) {
             match news {
-                LockNews::Held {
+                LockUpdate::Held {
                     lock, token, until, ..
                 } if self.requests.get(&pid) == Some(&lock) => {
                     let next = (pid, token.0, self.cluster.world_time(pid, until));
@@ -130,8 +130,8 @@ impl Pods {
                     }
                     self.cluster.note_lock_read(pid, lock);
                 }
-                LockNews::Lost { .. } | LockNews::Refused { .. } => self.release(pid),
-                LockNews::Held { .. } | LockNews::Waits { .. } | LockNews::Changed(_) => {}
+                LockUpdate::Lost { .. } | LockUpdate::Refused { .. } => self.release(pid),
+                LockUpdate::Held { .. } | LockUpdate::Waits { .. } | LockUpdate::Changed(_) => {}
             }
         }
         if !self.requests.contains_key(&pid) {

@@ -2,7 +2,7 @@
 
 use muster_swim::sim::{ClockJump, Cluster, Keeping, Launch, Pid};
 use muster_swim::{
-    Config, LockAnswer, LockError, LockId, LockInfo, LockNews, LostCause, Name, NewLock, Time,
+    Config, LockAnswer, LockError, LockId, LockInfo, LockUpdate, LostCause, Name, NewLock, Time,
     Token,
 };
 
@@ -31,24 +31,24 @@ fn new(timeout: Option<u64>) -> NewLock {
 }
 
 /// Waits for the next notification about a lock, as a program that reads promptly.
-fn next_news(cluster: &mut Cluster, pid: Pid, lock: LockId, limit_ms: u64) -> Option<LockNews> {
+fn next_news(cluster: &mut Cluster, pid: Pid, lock: LockId, limit_ms: u64) -> Option<LockUpdate> {
     for _ in 0..limit_ms {
         for (.., news) in cluster.take_lock_news(pid) {
             match &news {
-                LockNews::Held { lock: of, .. } => {
+                LockUpdate::Held { lock: of, .. } => {
                     cluster.note_lock_read(pid, *of);
                     if *of == lock {
                         return Some(news);
                     }
                 }
-                LockNews::Waits { lock: of, .. }
-                | LockNews::Lost { lock: of, .. }
-                | LockNews::Refused { lock: of, .. } => {
+                LockUpdate::Waits { lock: of, .. }
+                | LockUpdate::Lost { lock: of, .. }
+                | LockUpdate::Refused { lock: of, .. } => {
                     if *of == lock {
                         return Some(news);
                     }
                 }
-                LockNews::Changed(_) => {}
+                LockUpdate::Changed(_) => {}
             }
         }
         cluster.run_for(ms(1));
@@ -60,7 +60,7 @@ fn next_news(cluster: &mut Cluster, pid: Pid, lock: LockId, limit_ms: u64) -> Op
 fn until_held(cluster: &mut Cluster, pid: Pid, lock: LockId, limit_ms: u64) -> Option<Token> {
     let end = cluster.now() + ms(limit_ms);
     while cluster.now() < end {
-        if let Some(LockNews::Held { token, .. }) = next_news(cluster, pid, lock, 1) {
+        if let Some(LockUpdate::Held { token, .. }) = next_news(cluster, pid, lock, 1) {
             return Some(token);
         }
     }
@@ -75,9 +75,11 @@ fn read_for(cluster: &mut Cluster, pids: &[Pid], millis: u64) -> Vec<(Pid, LostC
         for pid in pids {
             for (.., news) in cluster.take_lock_news(*pid) {
                 match news {
-                    LockNews::Held { lock, .. } => cluster.note_lock_read(*pid, lock),
-                    LockNews::Lost { cause, .. } => lost.push((*pid, cause)),
-                    LockNews::Waits { .. } | LockNews::Refused { .. } | LockNews::Changed(_) => {}
+                    LockUpdate::Held { lock, .. } => cluster.note_lock_read(*pid, lock),
+                    LockUpdate::Lost { cause, .. } => lost.push((*pid, cause)),
+                    LockUpdate::Waits { .. }
+                    | LockUpdate::Refused { .. }
+                    | LockUpdate::Changed(_) => {}
                 }
             }
         }
@@ -177,7 +179,7 @@ fn a_request_without_waiting_reports_the_holder() {
         holder,
     };
     let lock = second;
-    assert_eq!(notice, Some(LockNews::Refused { lock, error }));
+    assert_eq!(notice, Some(LockUpdate::Refused { lock, error }));
     assert_eq!(
         ask(&mut cluster, pids[3]).waiting,
         0,
@@ -206,7 +208,7 @@ fn a_waiter_is_notified_when_the_coordinator_is_unreachable() {
     };
     for (at, (_, lock)) in waits.into_iter().enumerate() {
         let (ahead, holder) = (Some(at), holder.clone());
-        let stands = LockNews::Waits {
+        let stands = LockUpdate::Waits {
             lock,
             ahead,
             holder,
@@ -214,7 +216,7 @@ fn a_waiter_is_notified_when_the_coordinator_is_unreachable() {
         assert_eq!(next_news_of(&mut cluster, at, 100), stands);
     }
     cluster.partition(&pids[2..4]);
-    let unheard = |lock| LockNews::Waits {
+    let unheard = |lock| LockUpdate::Waits {
         lock,
         ahead: None,
         holder: None,
@@ -224,12 +226,12 @@ fn a_waiter_is_notified_when_the_coordinator_is_unreachable() {
     let (lock, error) = (waits[1].1, LockError::NoCoordinator);
     assert_eq!(
         next_news_of(&mut cluster, 1, 15_000),
-        LockNews::Refused { lock, error }
+        LockUpdate::Refused { lock, error }
     );
     cluster.network().heal();
     // The holder's program has not read its notifications, so it loses the lock.
     let notice = next_news_of(&mut cluster, 0, 30_000);
-    assert!(matches!(notice, LockNews::Held { .. }), "{notice:?}");
+    assert!(matches!(notice, LockUpdate::Held { .. }), "{notice:?}");
 }
 
 /// Its programs are notified first, and a lock that they release promptly goes to the next waiter.
@@ -246,7 +248,10 @@ fn a_member_that_leaves_keeps_no_lock() {
         cluster.leave(leaver);
         let before = cluster.now();
         let notice = next_news(&mut cluster, leaver, first, 100);
-        assert!(matches!(notice, Some(LockNews::Lost { .. })), "{notice:?}");
+        assert!(
+            matches!(notice, Some(LockUpdate::Lost { .. })),
+            "{notice:?}"
+        );
         cluster.run_for(ms(20));
         cluster.unlock(leaver, first);
         let later =
@@ -277,10 +282,10 @@ fn no_lock_is_granted_while_a_voter_does_not_support_locks() {
     let error = LockError::TooOld(cluster.launched(pids[3]).name.clone());
     let lock = early;
     let mut notice = next_news(&mut cluster, pids[0], early, 5000);
-    while matches!(notice, Some(LockNews::Waits { .. })) {
+    while matches!(notice, Some(LockUpdate::Waits { .. })) {
         notice = next_news(&mut cluster, pids[0], early, 5000);
     }
-    assert_eq!(notice, Some(LockNews::Refused { lock, error }));
+    assert_eq!(notice, Some(LockUpdate::Refused { lock, error }));
     let mut launch = cluster.launched(pids[3]).clone();
     cluster.crash(pids[3]);
     launch.config.protocol = Config::lan().protocol;
@@ -320,7 +325,10 @@ fn leases_ignore_the_wall_clock_and_expire_during_a_pause() {
     cluster.partition(&pids[1..2]);
     cluster.resume(pids[1]);
     let notice = next_news(&mut cluster, pids[1], first, 100);
-    assert!(matches!(notice, Some(LockNews::Lost { .. })), "{notice:?}");
+    assert!(
+        matches!(notice, Some(LockUpdate::Lost { .. })),
+        "{notice:?}"
+    );
 }
 
 /// Waiters on a dead member must not use up the places in the queue.
@@ -341,7 +349,7 @@ fn waiters_on_a_dead_member_are_dropped() {
     let late = cluster.lock(pids[3], new(None)).expect("a valid request");
     let notice = next_news(&mut cluster, pids[3], late, 100);
     assert!(
-        matches!(notice, Some(LockNews::Refused { .. })),
+        matches!(notice, Some(LockUpdate::Refused { .. })),
         "{notice:?}"
     );
     cluster.crash(pids[2]);
@@ -350,7 +358,7 @@ fn waiters_on_a_dead_member_are_dropped() {
     let next = cluster.lock(pids[3], new(None)).expect("a valid request");
     let notice = next_news(&mut cluster, pids[3], next, 100);
     assert!(
-        matches!(notice, Some(LockNews::Waits { ahead: Some(0), .. })),
+        matches!(notice, Some(LockUpdate::Waits { ahead: Some(0), .. })),
         "{notice:?}"
     );
 }
@@ -369,7 +377,7 @@ fn a_holder_that_does_not_read_loses_the_lock_before_it_is_granted_again() {
         for _ in 0..10 + seed * 25 {
             cluster.run_for(ms(10));
             for (.., news) in cluster.take_lock_news(pids[3]) {
-                if let LockNews::Held { until, .. } = news {
+                if let LockUpdate::Held { until, .. } = news {
                     longest = longest.max(cluster.world_time(pids[3], until));
                     cluster.note_lock_read(pids[3], first);
                 }
@@ -382,7 +390,7 @@ fn a_holder_that_does_not_read_loses_the_lock_before_it_is_granted_again() {
         assert!(took < ms(4_800), "seed {seed}: {took:?}");
         let notice = cluster.take_lock_news(pids[3]).pop();
         let (lock, cause) = (first, LostCause::Unread);
-        let lost = Some(LockNews::Lost { lock, cause });
+        let lost = Some(LockUpdate::Lost { lock, cause });
         assert_eq!(notice.map(|(.., news)| news), lost, "seed {seed}");
     }
 }
@@ -455,7 +463,7 @@ fn a_new_coordinator_waits_exactly_until_earlier_leases_expire() {
         for _ in 0..100 + seed * 5 {
             cluster.run_for(ms(10));
             for (.., news) in cluster.take_lock_news(leader) {
-                if let LockNews::Held { until: notice, .. } = news {
+                if let LockUpdate::Held { until: notice, .. } = news {
                     until = until.max(cluster.world_time(leader, notice));
                     cluster.note_lock_read(leader, lock);
                 }
@@ -509,7 +517,7 @@ fn a_watcher_gets_each_change_of_holder_once() {
     let mut heard = Vec::new();
     let next_news = |cluster: &mut Cluster, heard: &mut Vec<(Token, bool)>| {
         for (.., news) in cluster.take_lock_news(watcher) {
-            if let LockNews::Changed(change) = news {
+            if let LockUpdate::Changed(change) = news {
                 heard.push((change.token, change.is_held));
             }
         }
@@ -564,7 +572,7 @@ fn a_paced_watcher_gets_every_move_of_a_busy_lock_in_a_few_batches() {
     let (mut batches, mut heard) = (std::collections::BTreeSet::new(), Vec::new());
     for (at, _, news) in cluster.take_lock_news(watcher) {
         batches.insert(at);
-        if let LockNews::Changed(change) = news {
+        if let LockUpdate::Changed(change) = news {
             heard.extend(change.is_held.then_some(change.token));
         }
     }

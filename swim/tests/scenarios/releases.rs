@@ -1,7 +1,7 @@
 //! Members of two releases in one cluster.
 
 use muster_swim::sim::{Cluster, Launch, Pid};
-use muster_swim::{Answer, Speaker, Ticket};
+use muster_swim::{Answer, Ticket, VoterProtocol};
 
 use crate::support::*;
 
@@ -35,7 +35,7 @@ fn protocols(cluster: &mut Cluster, at: Pid) -> Vec<Option<u8>> {
         Some((_, Answer::Protocols(speakers))) => {
             let names: Vec<&str> = speakers
                 .iter()
-                .map(|one: &Speaker| one.name.as_str())
+                .map(|one: &VoterProtocol| one.name.as_str())
                 .collect();
             assert_eq!(names, ["n1", "n2", "n3", "n4", "n5"]);
             speakers.into_iter().map(|one| one.protocol).collect()

@@ -2,7 +2,7 @@
 
 use muster_swim::sim::checks::accuracy;
 use muster_swim::sim::{Cluster, Condition, Keeping, Launch, Pid};
-use muster_swim::{Answer, Config, Finding, Quorum, Silence, State, Tags, Time};
+use muster_swim::{Answer, Config, Finding, ProbeFailure, Quorum, State, Tags, Time};
 
 use crate::support::*;
 use crate::verdicts::{agreed, agreed_with, coordinator, quorum, view, voters};
@@ -158,7 +158,7 @@ fn the_coordinator_shows_the_evidence_against_a_stalled_member() {
         let open = |cluster: &Cluster, at| cluster.node(at).open_case(name.as_str());
         let case = open(&cluster, decides).expect("a case is open");
         assert!(case.opened >= since && case.opened < cluster.now());
-        let found = |finding| finding == Finding::Unreached(Silence::Stalled);
+        let found = |finding| finding == Finding::Unreached(ProbeFailure::Stalled);
         let words = case.testimonies.iter();
         let by: Vec<_> = words
             .filter(|word| found(word.finding))

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Client;
-use crate::agreement::{Context, CoordinatorLink, FIRST_REPORTERS, Learner, Surroundings, Timer};
-use crate::base::{Silence, Time, limits};
+use crate::agreement::{CoordinatorLink, FIRST_REPORTERS, Learner, NodeState, RoleContext, Timer};
+use crate::base::{ProbeFailure, Time, limits};
 use crate::members::{Instance, Name, NameHash};
 use crate::wire::CoordinatorMessage;
 
@@ -22,7 +22,7 @@ pub(crate) struct PendingReports {
 #[derive(Debug)]
 struct Open {
     instance: Instance,
-    silence: Silence,
+    silence: ProbeFailure,
     seq: u32,
     since: Time,
 }
@@ -104,14 +104,14 @@ impl Client {
         &mut self,
         subject: &Name,
         instance: Instance,
-        silence: Silence,
+        silence: ProbeFailure,
         link: &mut CoordinatorLink<'_>,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let concerns = link.learner.roster().is_some_and(|roster| {
             let waits = roster.removal(subject.as_str()).is_some();
-            let standing = roster.standing(subject.as_str());
-            standing.map_or(waits, |standing| standing.instance == instance)
+            let entry = roster.entry(subject.as_str());
+            entry.map_or(waits, |entry| entry.instance == instance)
         });
         if !concerns || link.learner.is_condemned(subject.as_str(), instance) {
             return;
@@ -139,7 +139,7 @@ impl Client {
         self.reporting.open.insert(subject.clone(), open);
         // Only a few buddies report a killed process immediately. The others report it if no
         // verdict follows.
-        if silence != Silence::Refused || self.reports_first(subject, cx) {
+        if silence != ProbeFailure::Refused || self.reports_first(subject, cx) {
             self.send_report(subject, link.learner, cx);
         }
         self.repeat_reports(link.learner, cx);
@@ -152,7 +152,7 @@ impl Client {
         subject: Name,
         instance: Instance,
         link: &mut CoordinatorLink<'_>,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         if let Some(term) = &mut link.local {
             let me = cx.me.name.clone();
@@ -172,7 +172,7 @@ impl Client {
     }
 
     /// Whether this node is one of the buddies that report a killed `subject` immediately.
-    fn reports_first(&self, subject: &Name, cx: &Surroundings<'_>) -> bool {
+    fn reports_first(&self, subject: &Name, cx: &NodeState<'_>) -> bool {
         let buddies = cx.members.buddies_of(subject);
         let place = |name: &Name| NameHash::of(&format!("{name} {subject}"));
         let own = place(&cx.me.name);
@@ -180,7 +180,11 @@ impl Client {
     }
 
     /// Resends the unacknowledged reports that are due.
-    pub(crate) fn send_reports(&mut self, link: &mut CoordinatorLink<'_>, cx: &mut Context<'_>) {
+    pub(crate) fn send_reports(
+        &mut self,
+        link: &mut CoordinatorLink<'_>,
+        cx: &mut RoleContext<'_>,
+    ) {
         let open = &mut self.reporting.open;
         open.retain(|_, open| cx.now.since(open.since) < GIVE_UP);
         if let Some(term) = &mut link.local {
@@ -198,7 +202,7 @@ impl Client {
     }
 
     /// Sets the timer for the next resend.
-    fn repeat_reports(&mut self, learner: &Learner, cx: &mut Context<'_>) {
+    fn repeat_reports(&mut self, learner: &Learner, cx: &mut RoleContext<'_>) {
         let coordinator = learner.leader_name().is_some();
         let next = self.reporting.next(coordinator, cx.is_isolated, cx.now);
         if let Some(at) = next {
@@ -207,14 +211,14 @@ impl Client {
     }
 
     /// Resends unacknowledged reports, because this node is no longer isolated.
-    pub(crate) fn resume_reports(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn resume_reports(&mut self, cx: &mut RoleContext<'_>) {
         if !self.reporting.open.is_empty() {
             self.send_reports_at(cx.now, cx);
         }
     }
 
     /// Makes the resend timer fire no later than `at`.
-    fn send_reports_at(&mut self, at: Time, cx: &mut Context<'_>) {
+    fn send_reports_at(&mut self, at: Time, cx: &mut RoleContext<'_>) {
         let timer = Timer::Reports;
         if cx.agenda.timers.due(&timer).is_none_or(|due| due > at) {
             cx.set_timer(timer, at);
@@ -222,7 +226,7 @@ impl Client {
     }
 
     /// Records a sign of a working coordinator, and sends a throttled report immediately.
-    pub(crate) fn on_coordinator_heard(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn on_coordinator_heard(&mut self, cx: &mut RoleContext<'_>) {
         let reporting = &mut self.reporting;
         reporting.heard = Some(cx.now);
         if reporting.throttled(false, cx.now).is_some() {
@@ -232,7 +236,7 @@ impl Client {
     }
 
     /// Sends a report to the coordinator, or to all voters if it is unknown or does not respond.
-    fn send_report(&mut self, subject: &Name, learner: &Learner, cx: &mut Context<'_>) {
+    fn send_report(&mut self, subject: &Name, learner: &Learner, cx: &mut RoleContext<'_>) {
         let Some(open) = self.reporting.open.get(subject) else {
             return;
         };
@@ -256,7 +260,7 @@ impl Client {
     }
 
     /// Handles the coordinator's ack of a report.
-    pub(crate) fn on_reported(&mut self, seq: u32, cx: &mut Context<'_>) {
+    pub(crate) fn on_reported(&mut self, seq: u32, cx: &mut RoleContext<'_>) {
         let open = &mut self.reporting.open;
         let before = open.len();
         open.retain(|_, open| open.seq != seq);

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use super::Client;
 use crate::agreement::{
-    AskError, Context, CoordinatorLink, Learner, Outcome, Output, Quorum, Ticket, Timer,
+    AskError, CoordinatorLink, Learner, Outcome, Output, Quorum, RoleContext, Ticket, Timer,
 };
 use crate::base::{Time, limits};
-use crate::wire::{CoordinatorMessage, LineageTag, Question, Reply};
+use crate::wire::{CoordinatorMessage, CoordinatorRequest, LineageTag, Reply};
 
 /// Requests that have no result yet.
 #[derive(Debug, Default)]
@@ -18,7 +18,7 @@ pub(crate) struct Requests {
 
 #[derive(Debug)]
 struct Open {
-    question: Question,
+    question: CoordinatorRequest,
     seq: u32,
     /// The history in which it was sent. A reply from one history means nothing in another.
     tag: LineageTag,
@@ -34,16 +34,16 @@ const RESEND_INTERVAL: Duration = Duration::from_millis(200);
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Client {
-    pub(crate) fn answer(&mut self, ticket: Ticket, outcome: Outcome, cx: &mut Context<'_>) {
+    pub(crate) fn answer(&mut self, ticket: Ticket, outcome: Outcome, cx: &mut RoleContext<'_>) {
         cx.emit(Output::Answered { ticket, outcome });
     }
 
     pub(crate) fn ask(
         &mut self,
         ticket: Ticket,
-        question: Question,
+        question: CoordinatorRequest,
         link: &mut CoordinatorLink<'_>,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         if !cx.lifecycle.stays() {
             return self.answer(ticket, Outcome::Failed(AskError::Stopped), cx);
@@ -71,7 +71,7 @@ impl Client {
         &mut self,
         ticket: Ticket,
         link: &mut CoordinatorLink<'_>,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let tag = link.learner.tag();
         let Some(open) = self.requests.open.get_mut(&ticket) else {
@@ -97,7 +97,11 @@ impl Client {
         }
     }
 
-    pub(crate) fn on_ask_timeout(&mut self, link: &mut CoordinatorLink<'_>, cx: &mut Context<'_>) {
+    pub(crate) fn on_ask_timeout(
+        &mut self,
+        link: &mut CoordinatorLink<'_>,
+        cx: &mut RoleContext<'_>,
+    ) {
         let open = &self.requests.open;
         let tickets: Vec<(Ticket, Time)> = open
             .iter()
@@ -121,7 +125,7 @@ impl Client {
         seq: u32,
         reply: Reply,
         learner: &Learner,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let (holder, tag) = (learner.leader_name(), learner.tag());
         let mut open = self.requests.open.iter_mut();
@@ -131,8 +135,8 @@ impl Client {
         };
         // A forced removal is refused only if it targets the coordinator itself.
         let (subject, is_decider) = match &open.question {
-            Question::Current => (String::new(), false),
-            Question::Remove { name, force } => {
+            CoordinatorRequest::Current => (String::new(), false),
+            CoordinatorRequest::Remove { name, force } => {
                 (name.to_string(), *force || Some(name) == holder.as_ref())
             }
         };
@@ -159,7 +163,7 @@ impl Client {
     }
 
     /// Completes the requests that were waiting for a view that this node now has.
-    pub(crate) fn answer_waiting(&mut self, learner: &Learner, cx: &mut Context<'_>) {
+    pub(crate) fn answer_waiting(&mut self, learner: &Learner, cx: &mut RoleContext<'_>) {
         let (view, tag) = (learner.view(), learner.tag());
         let waits = |answer: &Outcome| match answer {
             Outcome::Current(wanted) | Outcome::Removed(wanted) => *wanted > view,
@@ -175,7 +179,7 @@ impl Client {
             .collect();
         for (ticket, answer) in ready {
             if let Some(open) = self.requests.open.remove(&ticket)
-                && let (Question::Remove { name, .. }, Outcome::Removed(_)) =
+                && let (CoordinatorRequest::Remove { name, .. }, Outcome::Removed(_)) =
                     (open.question, &answer)
             {
                 cx.emit(Output::Dismissed(name));
@@ -190,7 +194,7 @@ impl Client {
     }
 
     /// Fails all open requests, because this node is stopping.
-    pub(crate) fn fail_questions(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn fail_questions(&mut self, cx: &mut RoleContext<'_>) {
         for ticket in std::mem::take(&mut self.requests.open).into_keys() {
             self.answer(ticket, Outcome::Failed(AskError::Stopped), cx);
         }

@@ -79,6 +79,7 @@ impl LeaseLength {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::Config;
 
     const LONGEST: Duration = Duration::from_millis(2400);
 

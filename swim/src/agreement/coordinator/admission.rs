@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::term::ActiveTerm;
-use crate::agreement::{Context, Output, Timer};
-use crate::base::{Silence, Time};
+use crate::agreement::{Output, RoleContext, Timer};
+use crate::base::{ProbeFailure, Time};
 use crate::history::Change;
 use crate::members::{Instance, Name, Status};
 
@@ -32,12 +32,12 @@ const UNKNOWN_MEMBER_WAIT: Duration = Duration::from_secs(30);
 
 impl ActiveTerm<'_> {
     /// Schedules a review of a member whose state has changed, if this node is the coordinator.
-    pub(crate) fn schedule_review(&mut self, name: &Name, cx: &mut Context<'_>) {
+    pub(crate) fn schedule_review(&mut self, name: &Name, cx: &mut RoleContext<'_>) {
         self.term.review.insert(name.clone());
         cx.set_timer(Timer::Govern, cx.now);
     }
 
-    pub(super) fn review_members(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn review_members(&mut self, cx: &mut RoleContext<'_>) {
         let mut names = std::mem::take(&mut self.term.review);
         if self.term.next_review <= cx.now {
             self.term.next_review = cx.now + REVIEW_INTERVAL;
@@ -51,15 +51,15 @@ impl ActiveTerm<'_> {
         }
     }
 
-    pub(super) fn review(&mut self, name: &Name, cx: &mut Context<'_>) {
+    pub(super) fn review(&mut self, name: &Name, cx: &mut RoleContext<'_>) {
         let Some(roster) = self.learner.roster() else {
             return;
         };
-        let standing = roster.standing(name.as_str()).cloned();
+        let entry = roster.entry(name.as_str()).cloned();
         let removals = roster
             .removal(name.as_str())
             .map(|removal| removal.removals)
-            .or(standing.as_ref().map(|standing| standing.removals));
+            .or(entry.as_ref().map(|entry| entry.removals));
         let held = cx.members.get(name.as_str()).map(|member| {
             let held = &member.statement;
             let record = &held.record;
@@ -73,51 +73,51 @@ impl ActiveTerm<'_> {
         let is_present = matches!(held, Some((Status::Alive | Status::Suspect, ..)));
         let is_ahead = is_present && self.pass_abandoned_epoch(name, cx);
         let mut absent = false;
-        match (held, standing) {
-            (Some((Status::Alive | Status::Suspect, instance, _)), Some(standing))
-                if standing.instance == instance => {}
+        match (held, entry) {
+            (Some((Status::Alive | Status::Suspect, instance, _)), Some(entry))
+                if entry.instance == instance => {}
             (Some((Status::Alive | Status::Suspect, ..)), _) if condemned => {}
-            (Some((status @ (Status::Alive | Status::Suspect), instance, returns)), standing) => {
+            (Some((status @ (Status::Alive | Status::Suspect), instance, returns)), entry) => {
                 let removals = removals.unwrap_or(0);
-                if self.may_be_of_another_history(name, standing.is_some(), cx) {
+                if self.may_be_of_another_history(name, entry.is_some(), cx) {
                     absent = true;
                 } else if status == Status::Alive {
                     // Keep reviewing a returning member: arbitration may drop it as unreachable,
                     // and it may respond again later.
                     absent = returns > 0;
-                    self.on_newcomer(name, instance, returns, removals, standing.is_some(), cx);
-                } else if standing.is_none() {
+                    self.on_newcomer(name, instance, returns, removals, entry.is_some(), cx);
+                } else if entry.is_none() {
                     // One of its buddies cannot reach it, so its readmission wait restarts.
                     self.term.arbitration.on_gone(name, cx.now);
                 }
             }
-            (Some((Status::Left, instance, _)), Some(standing))
-                if standing.instance <= instance && by_itself =>
+            (Some((Status::Left, instance, _)), Some(entry))
+                if entry.instance <= instance && by_itself =>
             {
                 self.queue_urgent(Change::Left {
                     name: name.clone(),
-                    instance: standing.instance,
+                    instance: entry.instance,
                 });
             }
-            (Some((Status::Unreachable | Status::Left, instance, _)), Some(standing)) => {
+            (Some((Status::Unreachable | Status::Left, instance, _)), Some(entry)) => {
                 absent = true;
-                if instance > standing.instance || instance < standing.instance && unheard_of {
+                if instance > entry.instance || instance < entry.instance && unheard_of {
                     // Either a newer instance came and went without being admitted, or this node
                     // never saw the instance in the view. Probe for it at the other instance's
                     // address.
                     let me = cx.me.name.clone();
-                    let silence = Silence::CutOff;
-                    self.on_report(name, standing.instance, &me, silence, 0, cx);
-                } else if instance == standing.instance {
+                    let silence = ProbeFailure::CutOff;
+                    self.on_report(name, entry.instance, &me, silence, 0, cx);
+                } else if instance == entry.instance {
                     cx.emit(Output::Probe { name: name.clone() });
                 }
             }
-            (None, Some(standing)) => {
+            (None, Some(entry)) => {
                 absent = true;
                 if unheard_of {
                     let me = cx.me.name.clone();
-                    let silence = Silence::CutOff;
-                    self.on_report(name, standing.instance, &me, silence, 0, cx);
+                    let silence = ProbeFailure::CutOff;
+                    self.on_report(name, entry.instance, &me, silence, 0, cx);
                 }
             }
             (Some((Status::Unreachable | Status::Left, ..)) | None, None) => {}
@@ -140,7 +140,7 @@ impl ActiveTerm<'_> {
         returns: u32,
         removals: u8,
         replaces: bool,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let member = cx.members.get(name.as_str());
         if member.is_some_and(|member| !cx.can_send(member.statement.record.addr)) {
@@ -150,7 +150,7 @@ impl ActiveTerm<'_> {
         let crowd = self
             .learner
             .roster()
-            .map_or(0, |roster| roster.standings().len() / 8);
+            .map_or(0, |roster| roster.entries().len() / 8);
         if *name == cx.me.name {
             // A majority of the voters can reach the coordinator, so it needs no checks.
             return self.queue_urgent(Change::Up {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::Coordinator;
 use super::term::ActiveTerm;
-use crate::agreement::{Context, Learner, LocalVoter, Surroundings};
+use crate::agreement::{Learner, LocalVoter, NodeState, RoleContext};
 use crate::base::{ProtocolSettings, Time, limits};
 use crate::history::{Cut, Epoch, Leader};
 use crate::members::{Instance, Name, Profile, Status};
@@ -45,7 +45,7 @@ impl Epochs {
     }
 
     /// The Unix time in microseconds.
-    fn wall_clock(&self, cx: &Surroundings<'_>) -> Instance {
+    fn wall_clock(&self, cx: &NodeState<'_>) -> Instance {
         let running = cx.now.since(self.started).as_micros();
         let running = u64::try_from(running).unwrap_or(u64::MAX);
         cx.me.instance.later_by(running)
@@ -76,7 +76,7 @@ impl Epochs {
 }
 
 /// A leader that no instance matches, so that whoever leads next commits the epoch `next`.
-pub(crate) fn vacancy(next: Epoch, cx: &Surroundings<'_>) -> Leader {
+pub(crate) fn vacancy(next: Epoch, cx: &NodeState<'_>) -> Leader {
     Leader {
         epoch: next.previous(),
         coordinator: cx.me.name.clone(),
@@ -91,7 +91,7 @@ impl Coordinator {
     }
 
     /// An epoch for a new history, from the wall clock.
-    pub(crate) fn epoch_from_clock(&mut self, cx: &Surroundings<'_>) -> Epoch {
+    pub(crate) fn epoch_from_clock(&mut self, cx: &NodeState<'_>) -> Epoch {
         self.epochs.take_from_clock(self.epochs.wall_clock(cx))
     }
 
@@ -101,7 +101,7 @@ impl Coordinator {
     }
 
     /// Asks the voters to commit a new epoch for this coordinator.
-    pub(crate) fn begin_epoch(&mut self, learner: &Learner, cx: &mut Context<'_>) {
+    pub(crate) fn begin_epoch(&mut self, learner: &Learner, cx: &mut RoleContext<'_>) {
         self.epochs.wanted_after = self.epochs.wanted_after.max(Some(learner.epoch()));
         cx.schedule_work();
     }
@@ -111,7 +111,7 @@ impl Coordinator {
         &mut self,
         learner: &Learner,
         voter: &mut LocalVoter,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> bool {
         let Some(roster) = learner.roster() else {
             return false;
@@ -138,7 +138,7 @@ impl Coordinator {
 impl ActiveTerm<'_> {
     /// Begins a new epoch if this member has seen one elsewhere that is not lower than the current
     /// one. Returns whether it has, in which case it must be reviewed again.
-    pub(super) fn pass_abandoned_epoch(&mut self, name: &Name, cx: &Surroundings<'_>) -> bool {
+    pub(super) fn pass_abandoned_epoch(&mut self, name: &Name, cx: &NodeState<'_>) -> bool {
         let record = match cx.members.get(name.as_str()) {
             _ if *name == cx.me.name => cx.me,
             Some(member) => &*member.statement.record,
@@ -156,7 +156,7 @@ impl ActiveTerm<'_> {
     }
 
     /// Releases before 0.4 reject a cut that skips an epoch. Their members have no profile.
-    fn may_skip_epochs(&self, cx: &Surroundings<'_>) -> bool {
+    fn may_skip_epochs(&self, cx: &NodeState<'_>) -> bool {
         let mut all = cx.members.iter().map(|member| &member.statement);
         let is_voter = |name: &Name| {
             self.learner

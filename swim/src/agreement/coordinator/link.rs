@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 
 use super::Coordinator;
 use super::term::ActiveTerm;
-use crate::agreement::{Context, Learner, LocalVoter, Surroundings, Timer, VoteStatus};
+use crate::agreement::{Learner, LocalVoter, NodeState, RoleContext, Timer, VoteStatus};
 use crate::members::{Name, NameHash};
 use crate::wire::rates::RateKey;
-use crate::wire::{CoordinatorMessage, Question, Reply};
+use crate::wire::{CoordinatorMessage, CoordinatorRequest, Reply};
 
 /// What a client needs to reach the coordinator.
 pub(crate) struct CoordinatorLink<'a> {
@@ -22,7 +22,7 @@ impl Coordinator {
         &'a mut self,
         learner: &'a Learner,
         voter: &LocalVoter,
-        cx: &Surroundings<'_>,
+        cx: &NodeState<'_>,
     ) -> CoordinatorLink<'a> {
         let decides = self.decides(learner, voter, cx);
         CoordinatorLink {
@@ -38,10 +38,10 @@ impl CoordinatorLink<'_> {
     pub(crate) fn on_ask(
         &mut self,
         seq: u32,
-        question: &Question,
+        question: &CoordinatorRequest,
         from: &Name,
         at: SocketAddr,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         if !cx.may_ask(RateKey::calls(from.as_str(), at.ip())) {
             return;
@@ -55,16 +55,16 @@ impl CoordinatorLink<'_> {
     /// The coordinator's reply, or `None` if it has to commit something first.
     pub(crate) fn reply_to(
         &mut self,
-        question: &Question,
+        question: &CoordinatorRequest,
         from: &Name,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> Option<Reply> {
         let Some(term) = &mut self.local else {
             return Some(Reply::NotCoordinator);
         };
         match question {
-            Question::Current => Some(Reply::Current(self.learner.view())),
-            Question::Remove { name, force } => {
+            CoordinatorRequest::Current => Some(Reply::Current(self.learner.view())),
+            CoordinatorRequest::Remove { name, force } => {
                 let reply = term.remove_on_request(name, *force, from, cx);
                 cx.set_timer(Timer::Govern, cx.now);
                 reply

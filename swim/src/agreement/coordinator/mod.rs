@@ -25,7 +25,7 @@ use self::prospects::Prospects;
 use self::protocol_floor::ProtocolFloor;
 use self::term::{Term, all_names};
 use self::voter_slots::VotersChecked;
-use crate::agreement::{Context, Learner, LocalVoter, Output, Surroundings, Timer};
+use crate::agreement::{Learner, LocalVoter, NodeState, Output, RoleContext, Timer};
 use crate::base::Time;
 use crate::base::config::nominal_lease;
 use crate::history::{Epoch, OpenCase};
@@ -113,7 +113,7 @@ impl Coordinator {
         &self,
         learner: &Learner,
         voter: &LocalVoter,
-        cx: &Surroundings<'_>,
+        cx: &NodeState<'_>,
     ) -> bool {
         let term = self.term.as_ref();
         let stays = term.is_some_and(|term| term.resigned.is_none());
@@ -126,7 +126,7 @@ impl Coordinator {
         &self,
         learner: &Learner,
         voter: &LocalVoter,
-        cx: &Surroundings<'_>,
+        cx: &NodeState<'_>,
     ) -> Option<Duration> {
         let resigned = self.term.as_ref().and_then(|term| term.resigned);
         let began = resigned.max(voter.voting()?.since)?;
@@ -139,7 +139,7 @@ impl Coordinator {
         &self,
         learner: &Learner,
         voter: &LocalVoter,
-        cx: &Surroundings<'_>,
+        cx: &NodeState<'_>,
     ) -> Option<LockLimits> {
         let term = self
             .term
@@ -175,7 +175,7 @@ impl Coordinator {
         &mut self,
         learner: &Learner,
         voter: &mut LocalVoter,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> bool {
         if !voter.leads(cx) {
             self.pause_term(learner, cx);
@@ -193,7 +193,7 @@ impl Coordinator {
             .is_some_and(|mut term| term.work(voter, cx))
     }
 
-    fn begin_term(&mut self, learner: &Learner, voter: &LocalVoter, cx: &mut Context<'_>) {
+    fn begin_term(&mut self, learner: &Learner, voter: &LocalVoter, cx: &mut RoleContext<'_>) {
         let voting = voter.voting();
         let earlier_locks_end = voting.map(|voting| voting.consensus.earlier_locks_end());
         self.term = Some(Term {
@@ -230,7 +230,7 @@ impl Coordinator {
 
     /// Pauses the term while there is no lease, which is usually a brief gap during a change of
     /// voters. Ends it if the gap is too long or another leader is committed.
-    fn pause_term(&mut self, learner: &Learner, cx: &mut Context<'_>) {
+    fn pause_term(&mut self, learner: &Learner, cx: &mut RoleContext<'_>) {
         let (holds, longest) = (learner.is_leader(cx), nominal_lease(cx.config.lease));
         if let Some(term) = &mut self.term {
             cx.cancel_timer(Timer::Govern);
@@ -244,7 +244,7 @@ impl Coordinator {
     /// Continues the current term, and returns false if there is none to continue. After a pause of
     /// at most one lease, open cases are rechecked instead of dropped, which would restart
     /// `stall_timeout`.
-    fn continue_term(&mut self, learner: &Learner, cx: &mut Context<'_>) -> bool {
+    fn continue_term(&mut self, learner: &Learner, cx: &mut RoleContext<'_>) -> bool {
         let (epoch, longest) = (learner.epoch(), nominal_lease(cx.config.lease));
         let Some(term) = &mut self.term else {
             return false;
@@ -287,7 +287,7 @@ impl Coordinator {
         &mut self,
         learner: &Learner,
         voter: &LocalVoter,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let epoch = self.decides(learner, voter, cx).then(|| learner.epoch());
         if epoch.is_some() && self.announced_epoch != epoch {
@@ -301,7 +301,7 @@ impl Coordinator {
         &mut self,
         learner: &Learner,
         voter: &LocalVoter,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         if self.announced_epoch.is_some() && !self.decides(learner, voter, cx) {
             self.announced_epoch = None;

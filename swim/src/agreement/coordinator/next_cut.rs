@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::arbitration::{Ruling, removals_after};
 use super::term::ActiveTerm;
-use crate::agreement::{Context, LocalVoter, Surroundings};
+use crate::agreement::{LocalVoter, NodeState, RoleContext};
 use crate::base::limits;
 use crate::history::{Change, Cut, Evidence, History, Impairment, Reason};
 use crate::members::{Instance, Name, Status};
@@ -52,7 +52,11 @@ pub(crate) fn encoded_size_bound(change: &Change) -> usize {
 
 impl ActiveTerm<'_> {
     /// The next cut to propose, if anything needs deciding.
-    pub(crate) fn next_cut(&mut self, voter: &mut LocalVoter, cx: &mut Context<'_>) -> Option<Cut> {
+    pub(crate) fn next_cut(
+        &mut self,
+        voter: &mut LocalVoter,
+        cx: &mut RoleContext<'_>,
+    ) -> Option<Cut> {
         let changes = self.next_changes(cx);
         if !changes.is_empty() {
             return Some(Cut {
@@ -68,7 +72,7 @@ impl ActiveTerm<'_> {
         })
     }
 
-    fn next_changes(&mut self, cx: &mut Context<'_>) -> Vec<Change> {
+    fn next_changes(&mut self, cx: &mut RoleContext<'_>) -> Vec<Change> {
         let mut capacity = Capacity::new();
         let mut changes = self.urgent_changes(&mut capacity, cx);
         self.ruled_changes(&mut changes, &mut capacity, cx);
@@ -109,7 +113,7 @@ impl ActiveTerm<'_> {
     }
 
     /// Leaves, restarts, readmissions and requested removals.
-    fn urgent_changes(&mut self, capacity: &mut Capacity, cx: &mut Context<'_>) -> Vec<Change> {
+    fn urgent_changes(&mut self, capacity: &mut Capacity, cx: &mut RoleContext<'_>) -> Vec<Change> {
         let mut changes = Vec::new();
         while let Some((name, change)) = self.term.urgent.pop_first() {
             if !self.still_holds(&change, cx) {
@@ -129,7 +133,7 @@ impl ActiveTerm<'_> {
         &mut self,
         changes: &mut Vec<Change>,
         capacity: &mut Capacity,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let rulings = self.term.rulings.pop_front();
         let mut rest = Vec::new();
@@ -154,7 +158,7 @@ impl ActiveTerm<'_> {
         &mut self,
         changes: &mut Vec<Change>,
         capacity: &mut Capacity,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         if self.term.window.is_none_or(|window| window.until > cx.now) {
             return;
@@ -180,7 +184,7 @@ impl ActiveTerm<'_> {
         }
     }
 
-    fn change_for(&self, ruling: &Ruling, cx: &Surroundings<'_>) -> Option<Change> {
+    fn change_for(&self, ruling: &Ruling, cx: &NodeState<'_>) -> Option<Change> {
         Some(match ruling {
             // Its leave message arrived only through other members, and witnesses found it gone.
             Ruling::Convict { name, instance, .. }
@@ -217,19 +221,19 @@ impl ActiveTerm<'_> {
         })
     }
 
-    fn has_relayed_leave(&self, name: &Name, instance: Instance, cx: &Surroundings<'_>) -> bool {
+    fn has_relayed_leave(&self, name: &Name, instance: Instance, cx: &NodeState<'_>) -> bool {
         let held = cx.members.get(name.as_str());
         let held = held.map(|member| &member.statement);
         held.is_some_and(|held| held.status == Status::Left && held.record.instance == instance)
     }
 
     /// A member's count of recent removals, including the one that is about to be committed.
-    fn removals_after(&self, name: &Name, cx: &Surroundings<'_>) -> u8 {
-        let standing = self
+    fn removals_after(&self, name: &Name, cx: &NodeState<'_>) -> u8 {
+        let entry = self
             .learner
             .roster()
-            .and_then(|roster| roster.standing(name.as_str()));
-        let before = standing.map_or(0, |standing| standing.removals);
+            .and_then(|roster| roster.entry(name.as_str()));
+        let before = entry.map_or(0, |entry| entry.removals);
         let since = self
             .term
             .admitted
@@ -240,13 +244,13 @@ impl ActiveTerm<'_> {
     }
 
     /// Whether a change would have an effect, and its preconditions still hold.
-    fn still_holds(&self, change: &Change, cx: &Surroundings<'_>) -> bool {
+    fn still_holds(&self, change: &Change, cx: &NodeState<'_>) -> bool {
         let Some(roster) = self.learner.roster() else {
             return false;
         };
         let (name, instance) = change.subject();
-        let standing = roster.standing(name.as_str());
-        let is_member = standing.is_some_and(|standing| standing.instance == instance);
+        let entry = roster.entry(name.as_str());
+        let is_member = entry.is_some_and(|entry| entry.instance == instance);
         match change {
             Change::Up { .. } => {
                 let held = cx
@@ -264,9 +268,7 @@ impl ActiveTerm<'_> {
                 let wanted = Impairment::of(&evidence.reason);
                 is_member && self.learner.impairment(name.as_str(), instance) != Some(wanted)
             }
-            Change::Restored { .. } => {
-                standing.is_some_and(|standing| is_member && standing.degraded)
-            }
+            Change::Restored { .. } => entry.is_some_and(|entry| is_member && entry.degraded),
         }
     }
 }

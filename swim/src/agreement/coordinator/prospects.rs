@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::term::ActiveTerm;
-use crate::agreement::{Context, Output};
+use crate::agreement::{Output, RoleContext};
 use crate::base::Time;
 use crate::history::is_alone;
 use crate::members::Name;
@@ -17,7 +17,7 @@ use crate::wire::LineageTag;
 pub(super) const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// After this long without an answer, other members are preferred.
-const PATIENCE: Duration = Duration::from_secs(1);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The members that the coordinator has considered as new members or voters.
 #[derive(Debug, Default)]
@@ -45,7 +45,7 @@ impl Prospects {
         match self.0.get(name) {
             Some(prospect) if prospect.history == Some(ours) => Check::Confirmed,
             Some(prospect) if prospect.history.is_some_and(|of| !of.is_none()) => Check::Foreign,
-            Some(prospect) if now.since(prospect.since) >= PATIENCE => Check::Unanswered,
+            Some(prospect) if now.since(prospect.since) >= ANSWER_TIMEOUT => Check::Unanswered,
             Some(_) | None => Check::Pending,
         }
     }
@@ -90,7 +90,7 @@ impl ActiveTerm<'_> {
         &mut self,
         name: &Name,
         replaces: bool,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> bool {
         let (ours, is_wary) = (self.learner.tag(), self.learner.conflict(cx).is_some());
         if *name == cx.me.name {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::Coordinator;
 use super::voter_slots::VotersChecked;
-use crate::agreement::{Context, Timer};
+use crate::agreement::{RoleContext, Timer};
 use crate::base::Time;
 use crate::members::{Instance, Name};
 
@@ -66,7 +66,7 @@ impl ProtocolFloor {
 }
 
 impl Coordinator {
-    pub(crate) fn require_protocol(&mut self, version: u8, until: Time, cx: &Context<'_>) {
+    pub(crate) fn require_protocol(&mut self, version: u8, until: Time, cx: &RoleContext<'_>) {
         self.floor.required = Some((version, until));
         let is_member = |name: &Name| cx.members.get(name.as_str()).is_some();
         self.floor.asked.retain(|name, _| is_member(name));
@@ -77,7 +77,7 @@ impl Coordinator {
         name: Name,
         instance: Instance,
         version: Option<u8>,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let asked = self.floor.asked.get_mut(&name);
         let Some(asked) = asked.filter(|asked| asked.instance == instance) else {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::arbitration::{Order, ProbePlan, Report};
 use super::term::ActiveTerm;
-use crate::agreement::{Context, Output, Timer};
-use crate::base::Silence;
+use crate::agreement::{Output, RoleContext, Timer};
+use crate::base::ProbeFailure;
 use crate::history::{Change, Evidence, Finding, Reason};
 use crate::members::{Instance, Name, Status};
 use crate::wire::{CoordinatorMessage, Reply};
@@ -20,14 +20,14 @@ impl ActiveTerm<'_> {
         subject: &Name,
         instance: Instance,
         by: &Name,
-        silence: Silence,
+        silence: ProbeFailure,
         health: u8,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let Some(roster) = self.learner.roster() else {
             return;
         };
-        let is_member = |name: &Name| roster.standing(name.as_str());
+        let is_member = |name: &Name| roster.entry(name.as_str());
         // Reports about a removed member that is waiting for readmission count too.
         let waits = roster.removal(subject.as_str()).is_some();
         let about = is_member(subject).map_or(waits, |held| held.instance == instance);
@@ -58,7 +58,7 @@ impl ActiveTerm<'_> {
         subject: &Name,
         instance: Instance,
         by: &Name,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let admitted = |name: &Name| self.learner.admitted_instance(name);
         let in_view = admitted(subject) == Some(instance) && admitted(by).is_some();
@@ -81,7 +81,7 @@ impl ActiveTerm<'_> {
         by: &Name,
         finding: Finding,
         health: u8,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         self.term
             .arbitration
@@ -90,16 +90,16 @@ impl ActiveTerm<'_> {
     }
 
     /// Handles a refutation: a member has incremented its incarnation.
-    pub(crate) fn note_refutation(&mut self, name: &Name, cx: &mut Context<'_>) {
+    pub(crate) fn note_refutation(&mut self, name: &Name, cx: &mut RoleContext<'_>) {
         self.term.arbitration.on_refutation(name, cx.now);
         cx.set_timer(Timer::Govern, cx.now);
     }
 
     /// Chooses the witnesses for a member: its buddies, two random members and this node. The plan
     /// also lists the voters, in case they have to be asked.
-    pub(super) fn plan_probes(&mut self, subject: &Name, cx: &mut Context<'_>) {
-        let standings = self.learner.roster().map(|roster| roster.standings());
-        let members = standings.map_or(0, |standings| standings.len());
+    pub(super) fn plan_probes(&mut self, subject: &Name, cx: &mut RoleContext<'_>) {
+        let entries = self.learner.roster().map(|roster| roster.entries());
+        let members = entries.map_or(0, |entries| entries.len());
         let mut witnesses = cx.members.buddies_of(subject);
         let random = cx
             .members
@@ -119,7 +119,7 @@ impl ActiveTerm<'_> {
         self.term.arbitration.plan_probes(subject, plan, cx.now);
     }
 
-    pub(super) fn run_arbitration(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn run_arbitration(&mut self, cx: &mut RoleContext<'_>) {
         self.term.arbitration.handle_timeout(cx.now);
         cx.stats.dropped.busy += self.term.arbitration.take_dropped();
         while let Some(order) = self.term.arbitration.poll_order() {
@@ -156,7 +156,7 @@ impl ActiveTerm<'_> {
         witness: &Name,
         subject: &Name,
         instance: Instance,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let held = cx.members.get(subject.as_str());
         let addr = held.map(|member| member.statement.record.addr);
@@ -183,16 +183,16 @@ impl ActiveTerm<'_> {
         name: &Name,
         force: bool,
         at: &Name,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> Option<Reply> {
         let roster = self.learner.roster()?;
-        let Some(standing) = roster.standing(name.as_str()) else {
+        let Some(entry) = roster.entry(name.as_str()) else {
             let removal = roster.removal(name.as_str());
             return Some(
                 removal.map_or(Reply::NoSuchMember, |removal| Reply::Removed(removal.view)),
             );
         };
-        let (instance, before) = (standing.instance, standing.removals);
+        let (instance, before) = (entry.instance, entry.removals);
         let held = cx
             .members
             .get(name.as_str())

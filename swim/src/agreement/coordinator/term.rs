@@ -10,7 +10,7 @@ use super::flapping::Flapping;
 use super::prospects::Prospects;
 use super::protocol_floor::ProtocolFloor;
 use super::voter_slots::VotersChecked;
-use crate::agreement::{Context, Learner, LocalVoter, Surroundings, Timer};
+use crate::agreement::{Learner, LocalVoter, NodeState, RoleContext, Timer};
 use crate::base::Time;
 use crate::history::{Change, Epoch, Transition, Verdict};
 use crate::members::{Instance, Name, Status};
@@ -64,7 +64,7 @@ pub(crate) struct ActiveTerm<'a> {
 
 impl ActiveTerm<'_> {
     /// Reviews members, runs the arbitration, and proposes the next cut. Returns whether it did.
-    pub(super) fn work(&mut self, voter: &mut LocalVoter, cx: &mut Context<'_>) -> bool {
+    pub(super) fn work(&mut self, voter: &mut LocalVoter, cx: &mut RoleContext<'_>) -> bool {
         let idle = voter.is_idle();
         self.review_members(cx);
         self.run_arbitration(cx);
@@ -74,7 +74,7 @@ impl ActiveTerm<'_> {
         proposed
     }
 
-    fn arm_coordinator_timer(&mut self, voter: &LocalVoter, cx: &mut Context<'_>) {
+    fn arm_coordinator_timer(&mut self, voter: &LocalVoter, cx: &mut RoleContext<'_>) {
         // Nothing can be proposed while a cut is in flight. Its commit triggers the next run.
         let idle = voter.is_idle();
         let window = self.term.window.filter(|_| idle).map(|window| window.until);
@@ -100,8 +100,8 @@ impl ActiveTerm<'_> {
     }
 
     /// Updates the coordinator's state after a committed change.
-    pub(crate) fn record_transition(&mut self, transition: &Transition, cx: &mut Context<'_>) {
-        let members = self.learner.roster().map(|roster| roster.standings().len());
+    pub(crate) fn record_transition(&mut self, transition: &Transition, cx: &mut RoleContext<'_>) {
+        let members = self.learner.roster().map(|roster| roster.entries().len());
         let (Transition::Up(name, _)
         | Transition::Gone(name, ..)
         | Transition::Replaced(name, _)
@@ -150,7 +150,7 @@ impl ActiveTerm<'_> {
     }
 
     /// Rechecks every pending decision that the pause may have made stale.
-    pub(super) fn resume_term(&mut self, pause: Duration, cx: &mut Context<'_>) {
+    pub(super) fn resume_term(&mut self, pause: Duration, cx: &mut RoleContext<'_>) {
         let (all_names, voters) = (all_names(self.learner, cx), self.learner.all_voters(cx));
         self.term.review = all_names;
         for rulings in &mut self.term.rulings {
@@ -169,13 +169,13 @@ impl ActiveTerm<'_> {
     }
 
     /// Resumes monitoring of the members that the view marks as degraded.
-    pub(super) fn monitor_all_degraded(&mut self, cx: &mut Context<'_>) {
-        let standings = self.learner.roster().map(|roster| roster.standings());
-        let degraded: Vec<(Name, Instance)> = standings
+    pub(super) fn monitor_all_degraded(&mut self, cx: &mut RoleContext<'_>) {
+        let entries = self.learner.roster().map(|roster| roster.entries());
+        let degraded: Vec<(Name, Instance)> = entries
             .unwrap_or_default()
             .iter()
-            .filter(|standing| standing.degraded)
-            .map(|standing| (standing.name.clone(), standing.instance))
+            .filter(|entry| entry.degraded)
+            .map(|entry| (entry.name.clone(), entry.instance))
             .collect();
         for (name, instance) in degraded {
             self.monitor_degraded(&name, instance, cx);
@@ -183,7 +183,7 @@ impl ActiveTerm<'_> {
     }
 
     /// Monitors a member that the view marks as degraded, until it is restored or removed.
-    fn monitor_degraded(&mut self, name: &Name, instance: Instance, cx: &mut Context<'_>) {
+    fn monitor_degraded(&mut self, name: &Name, instance: Instance, cx: &mut RoleContext<'_>) {
         if *name == cx.me.name {
             // A majority of the voters can reach the coordinator, so it is not degraded.
             let name = name.clone();
@@ -197,9 +197,9 @@ impl ActiveTerm<'_> {
 }
 
 /// The names of all members in the view or in the member table.
-pub(super) fn all_names(learner: &Learner, cx: &Surroundings<'_>) -> BTreeSet<Name> {
-    let standings = learner.roster().map(|roster| roster.standings());
-    let names = standings.unwrap_or_default().iter().map(|held| &held.name);
+pub(super) fn all_names(learner: &Learner, cx: &NodeState<'_>) -> BTreeSet<Name> {
+    let entries = learner.roster().map(|roster| roster.entries());
+    let names = entries.unwrap_or_default().iter().map(|held| &held.name);
     names
         .chain(cx.members.iter().map(|held| &held.statement.record.name))
         .cloned()

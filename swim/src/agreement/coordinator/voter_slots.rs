@@ -6,9 +6,9 @@ use std::time::Duration;
 use super::prospects::{Check, PROBE_INTERVAL};
 use super::term::{ActiveTerm, Term};
 use super::voter_choice::{Candidate, Presence, choose_voters, suitable_voters};
-use crate::agreement::{Context, LocalVoter, Output, Surroundings, Timer};
+use crate::agreement::{LocalVoter, NodeState, Output, RoleContext, Timer};
 use crate::base::{Lifecycle, Time};
-use crate::history::{Leader, Standing, Verdict, View, Voter, VoterId, Voters};
+use crate::history::{Leader, RosterEntry, Verdict, View, Voter, VoterId, Voters};
 use crate::members::{Name, Record, Status};
 use crate::wire::LineageTag;
 
@@ -66,7 +66,7 @@ impl Term {
 
 impl ActiveTerm<'_> {
     /// The desired number of voters, given the present members and the absent voters.
-    fn voters_target(&mut self, candidates: &[Candidate], cx: &Surroundings<'_>) -> usize {
+    fn voters_target(&mut self, candidates: &[Candidate], cx: &NodeState<'_>) -> usize {
         let is_live = |candidate: &&Candidate| candidate.presence != Presence::Gone;
         let live = candidates.iter().filter(is_live).count();
         let target = match cx.config.voters {
@@ -94,7 +94,7 @@ impl ActiveTerm<'_> {
     pub(super) fn next_voters(
         &mut self,
         voter: &mut LocalVoter,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> Option<Voters> {
         let voting = voter.voting();
         let long = voting.is_some_and(|voting| voting.is_long());
@@ -174,15 +174,15 @@ impl ActiveTerm<'_> {
     pub(super) fn successor_as_leader(
         &self,
         voters: &Voters,
-        cx: &Surroundings<'_>,
+        cx: &NodeState<'_>,
     ) -> Option<Leader> {
         let successor = &voters.voters.last()?.name;
-        let standing = self.learner.roster()?.standing(successor.as_str())?;
+        let entry = self.learner.roster()?.entry(successor.as_str())?;
         let ends = self.gives_up_the_lead(cx) && *successor != cx.me.name;
         ends.then(|| Leader {
             epoch: self.learner.epoch().next(),
             coordinator: successor.clone(),
-            instance: standing.instance,
+            instance: entry.instance,
         })
     }
 
@@ -191,7 +191,7 @@ impl ActiveTerm<'_> {
         &mut self,
         next: &[Voter],
         present: &[Voter],
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> bool {
         let (choice, ours) = (self.choice(cx), self.learner.tag());
         // A handover must not wait.
@@ -231,7 +231,7 @@ impl ActiveTerm<'_> {
         &mut self,
         from: &str,
         history: LineageTag,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         if self.term.prospects.observe(from, history) {
             self.term.voters_checked = VotersChecked::default();
@@ -241,7 +241,7 @@ impl ActiveTerm<'_> {
     }
 
     /// From now on this node reports that it does not decide.
-    fn resign(&mut self, successor: &Name, cx: &mut Context<'_>) {
+    fn resign(&mut self, successor: &Name, cx: &mut RoleContext<'_>) {
         if self.term.resigned.is_none() {
             self.term.resigned = Some(cx.now);
             let successor = successor.clone();
@@ -250,7 +250,7 @@ impl ActiveTerm<'_> {
     }
 
     /// Whether it is too early to let the `few` remaining voters take over.
-    fn is_settling(&mut self, few: bool, cx: &mut Context<'_>) -> bool {
+    fn is_settling(&mut self, few: bool, cx: &mut RoleContext<'_>) -> bool {
         let choice = self.choice(cx);
         if !few {
             self.term.few_since = None;
@@ -267,7 +267,7 @@ impl ActiveTerm<'_> {
         true
     }
 
-    fn choice(&self, cx: &Surroundings<'_>) -> ChoiceInputs {
+    fn choice(&self, cx: &NodeState<'_>) -> ChoiceInputs {
         ChoiceInputs {
             table: cx.members.revision(),
             lineage: self.learner.tag(),
@@ -277,18 +277,18 @@ impl ActiveTerm<'_> {
     }
 
     /// Whether this node must hand over the lead, because it is leaving or can no longer vote.
-    fn gives_up_the_lead(&self, cx: &Surroundings<'_>) -> bool {
+    fn gives_up_the_lead(&self, cx: &NodeState<'_>) -> bool {
         cx.lifecycle == Lifecycle::Leaving || cx.me.voter == VoterId::NEVER
     }
 
     /// The members that are present and can vote.
-    pub(crate) fn voter_candidates(&self, cx: &Surroundings<'_>) -> Vec<Candidate> {
+    pub(crate) fn voter_candidates(&self, cx: &NodeState<'_>) -> Vec<Candidate> {
         let Some(roster) = self.learner.roster() else {
             return Vec::new();
         };
         let ends = self.gives_up_the_lead(cx);
-        let standings = roster.standings().iter();
-        let candidates = standings.filter_map(|standing| self.candidate(standing, cx));
+        let entries = roster.entries().iter();
+        let candidates = entries.filter_map(|entry| self.candidate(entry, cx));
         let mut candidates: Vec<Candidate> = candidates
             .filter(|candidate| !(ends && candidate.leads))
             .collect();
@@ -303,62 +303,60 @@ impl ActiveTerm<'_> {
         candidates
     }
 
-    fn candidate(&self, standing: &Standing, cx: &Surroundings<'_>) -> Option<Candidate> {
+    fn candidate(&self, entry: &RosterEntry, cx: &NodeState<'_>) -> Option<Candidate> {
         let head = &self.learner.roster()?.head;
         let voters = &head.voters.voters;
 
-        let held = &cx.members.get(standing.name.as_str())?.statement;
+        let held = &cx.members.get(entry.name.as_str())?.statement;
         // Any member can forge a record that gives a voter another id. So while a voter runs as the
         // instance that was appointed, the only accepted change is that it stops voting.
-        let same_instance = held.record.instance == standing.instance;
-        let named = self.was_named(standing, &held.record);
+        let same_instance = held.record.instance == entry.instance;
+        let named = self.was_named(entry, &held.record);
         let ends = held.record.voter == VoterId::NEVER;
-        let known = voters.iter().find(|voter| voter.name == standing.name);
+        let known = voters.iter().find(|voter| voter.name == entry.name);
         let known = known.filter(|_| named && !ends);
         let voter = Voter {
-            name: standing.name.clone(),
+            name: entry.name.clone(),
             id: known.map_or(held.record.voter, |voter| voter.id),
         };
-        if voter.id == VoterId::NEVER || cx.left_directly(&standing.name) {
+        if voter.id == VoterId::NEVER || cx.left_directly(&entry.name) {
             return None;
         }
         let votes = voters.contains(&voter);
         let check = (!votes).then(|| {
             self.term
                 .prospects
-                .check(&standing.name, self.learner.tag(), cx.now)
+                .check(&entry.name, self.learner.tag(), cx.now)
         });
         if matches!(check, Some(Check::Foreign | Check::Unanswered)) {
             return None;
         }
-        if !votes && standing.name != cx.me.name {
-            let allowed = self
-                .floor
-                .allows(&standing.name, held.record.instance, cx.now);
+        if !votes && entry.name != cx.me.name {
+            let allowed = self.floor.allows(&entry.name, held.record.instance, cx.now);
             // A handover cannot wait for the answer.
             if !allowed.unwrap_or(!self.gives_up_the_lead(cx)) {
                 return None;
             }
         }
-        let admitted = self.term.admitted.get(&standing.name);
-        let formed = self.partners.contains(&standing.name);
+        let admitted = self.term.admitted.get(&entry.name);
+        let formed = self.partners.contains(&entry.name);
         let long = formed || admitted.is_none_or(|at| cx.now.since(*at) >= STEADY);
         let is_reachable = !self
             .learner
-            .is_unreachable(standing.name.as_str(), standing.instance);
+            .is_unreachable(entry.name.as_str(), entry.instance);
         Some(Candidate {
             votes,
             zone: held.record.tags.value("zone").map(str::to_owned),
-            since: standing.since,
+            since: entry.since,
             steady: same_instance && held.status == Status::Alive && long && is_reachable,
-            leads: standing.name == cx.me.name,
+            leads: entry.name == cx.me.name,
             presence: Presence::Here,
             voter,
         })
     }
 
     /// The absent voters whose slots are reserved for them.
-    pub(super) fn absent(&self, here: &[Candidate], cx: &Surroundings<'_>) -> Vec<Candidate> {
+    pub(super) fn absent(&self, here: &[Candidate], cx: &NodeState<'_>) -> Vec<Candidate> {
         let Some(roster) = self.learner.roster() else {
             return Vec::new();
         };
@@ -380,7 +378,7 @@ impl ActiveTerm<'_> {
 
     /// Whether an absent voter may return with its storage. One that returns without it, or leaves
     /// permanently, loses its slot.
-    fn may_return(&self, voter: &Voter, cx: &Surroundings<'_>) -> bool {
+    fn may_return(&self, voter: &Voter, cx: &NodeState<'_>) -> bool {
         let Some(held) = cx.members.get(voter.name.as_str()) else {
             return true;
         };
@@ -390,19 +388,19 @@ impl ActiveTerm<'_> {
         }
         // Its disk failed. It is the same voter once the disk is fixed.
         let roster = self.learner.roster();
-        let standing = roster.and_then(|roster| roster.standing(voter.name.as_str()));
-        let was_named = standing.is_none_or(|standing| self.was_named(standing, &statement.record));
+        let entry = roster.and_then(|roster| roster.entry(voter.name.as_str()));
+        let was_named = entry.is_none_or(|entry| self.was_named(entry, &statement.record));
         was_named && statement.status != Status::Left
     }
 
     /// Whether a voter still runs as the instance that was appointed.
-    fn was_named(&self, standing: &Standing, record: &Record) -> bool {
+    fn was_named(&self, entry: &RosterEntry, record: &Record) -> bool {
         let roster = self.learner.roster();
         let base = roster.map(|roster| roster.head.base);
-        record.instance == standing.instance && base.is_some_and(|base| standing.since < base)
+        record.instance == entry.instance && base.is_some_and(|base| entry.since < base)
     }
 
-    fn presence_of(&self, name: &Name, cx: &Surroundings<'_>) -> Presence {
+    fn presence_of(&self, name: &Name, cx: &NodeState<'_>) -> Presence {
         let held = cx.members.get(name.as_str());
         let votes_no_more = held.is_some_and(|held| held.statement.record.voter == VoterId::NEVER);
         let roster = self.learner.roster();

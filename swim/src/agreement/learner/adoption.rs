@@ -3,7 +3,7 @@
 use super::Learner;
 use super::quorum::VoteStatus;
 use super::transfer::encode_roster;
-use crate::agreement::{Context, Quorum};
+use crate::agreement::{Quorum, RoleContext};
 use crate::history::{Meeting, Roster, Signature, SignedHash, meet};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ impl Learner {
         theirs: &Roster,
         signature: Option<Signature>,
         vote: VoteStatus,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> Adoption {
         let Some(ours) = self.roster() else {
             return Adoption::Yes;
@@ -82,14 +82,14 @@ impl Learner {
     /// member does. That requires either that too few of the known voters are present for a quorum,
     /// or that this node is a non-voter that has lost sight of the quorum. It is never allowed
     /// before this node has had time to find the voters, or while it knows who holds the lease.
-    fn accepts_unsigned_roster(&mut self, vote: VoteStatus, cx: &mut Context<'_>) -> bool {
+    fn accepts_unsigned_roster(&mut self, vote: VoteStatus, cx: &mut RoleContext<'_>) -> bool {
         if vote.knows_leader {
             return false;
         }
         let blind = !vote.is_in_configuration && self.quorum(vote, cx) != Quorum::Held;
         self.check_voter_presence(vote, cx);
         let missed = self.catch_up_state.voters_missing_since;
-        let gone = missed.is_some_and(|since| cx.now.since(since) > self.quorum_patience(vote, cx));
+        let gone = missed.is_some_and(|since| cx.now.since(since) > self.quorum_timeout(vote, cx));
         self.has_looked(vote, cx) && (blind || gone)
     }
 }

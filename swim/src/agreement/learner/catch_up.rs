@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Learner;
-use crate::agreement::{Context, Output, Surroundings};
+use crate::agreement::{NodeState, Output, RoleContext};
 use crate::base::{StreamId, Time, limits};
 use crate::history::{Lineage, Signed, View, is_alone};
 use crate::members::{Name, Status};
@@ -141,7 +141,7 @@ impl Learner {
         &mut self,
         theirs: LineageTag,
         at: SocketAddr,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         if let Some((other, heard)) = &mut self.conflict
             && LineageTag::of(*other) == theirs
@@ -162,7 +162,7 @@ impl Learner {
         view: View,
         from: &str,
         at: SocketAddr,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let ours = self.view();
 
@@ -208,7 +208,7 @@ impl Learner {
     }
 
     /// Whether a live member advertises any history. Used while this node has none.
-    pub(crate) fn knows_a_history(&self, cx: &Surroundings<'_>) -> bool {
+    pub(crate) fn knows_a_history(&self, cx: &NodeState<'_>) -> bool {
         let present = |name: &Name| {
             let held = cx.members.get(name.as_str());
             held.is_some_and(|held| held.statement.status == Status::Alive)
@@ -218,7 +218,7 @@ impl Learner {
     }
 
     /// The conflicting history, unless its members have been silent for long.
-    pub(crate) fn conflict(&self, cx: &Surroundings<'_>) -> Option<Lineage> {
+    pub(crate) fn conflict(&self, cx: &NodeState<'_>) -> Option<Lineage> {
         let (other, heard) = self.conflict?;
         (cx.now.since(heard) < cx.config.period * CONFLICT_PERIODS).then_some(other)
     }
@@ -228,7 +228,7 @@ impl Learner {
         &mut self,
         from: SocketAddr,
         pause: Duration,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> bool {
         if self.catch_up_state.is_throttled(pause, cx.now) {
             return false;
@@ -244,7 +244,7 @@ impl Learner {
 
     /// Pulls immediately from a voter, which can sign its roster. Does nothing if the unsigned
     /// roster already came from such a pull.
-    pub(super) fn ask_voter(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn ask_voter(&mut self, cx: &mut RoleContext<'_>) {
         if self.catch_up_state.asks_voter {
             return;
         }
@@ -273,7 +273,7 @@ impl Learner {
     }
 
     /// Handles the end of a pull's stream, whether it succeeded or not.
-    pub(crate) fn on_catch_up_closed(&mut self, stream: StreamId, cx: &mut Context<'_>) {
+    pub(crate) fn on_catch_up_closed(&mut self, stream: StreamId, cx: &mut RoleContext<'_>) {
         if self.catch_up_state.stream == Some(stream) {
             self.catch_up_state.stream = None;
             let ours = self.view();
@@ -287,7 +287,7 @@ impl Learner {
         lineage: Lineage,
         first: View,
         cuts: Vec<Signed>,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let ours = self.history.as_ref().map(|held| held.lineage());
         if ours != Some(lineage) {

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::catch_up::CatchUpState;
-use crate::agreement::Context;
+use crate::agreement::RoleContext;
 use crate::base::Time;
 use crate::history::{
     Epoch, History, Lineage, Roster, RosterCache, Signature, SignedHash, View, VoterKey,
@@ -123,7 +123,7 @@ impl Learner {
         roster: Roster,
         is_newcomer: bool,
         vote: VoteStatus,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         self.begin_history(roster);
         self.expect_quorum(vote, cx);

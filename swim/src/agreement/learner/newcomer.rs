@@ -9,20 +9,20 @@
 
 use super::Learner;
 use super::quorum::VoteStatus;
-use crate::agreement::{Quorum, SeedHosts, Surroundings};
+use crate::agreement::{NodeState, Quorum, SeedHosts};
 use crate::history::Roster;
 use crate::members::{Record, Status};
 
 /// Whether this instance is a member of the view, or has the storage of one of its voters.
 fn belongs_to(roster: &Roster, record: &Record) -> bool {
-    let standing = roster.standing(record.name.as_str());
+    let entry = roster.entry(record.name.as_str());
     let mut voters = roster.head.voters.voters.iter();
-    standing.is_some_and(|standing| standing.instance == record.instance)
+    entry.is_some_and(|entry| entry.instance == record.instance)
         || voters.any(|voter| voter.id == record.voter)
 }
 
 /// Whether no member of that cluster is known to be running.
-fn is_deserted(roster: &Roster, cx: &Surroundings<'_>) -> bool {
+fn is_deserted(roster: &Roster, cx: &NodeState<'_>) -> bool {
     let mut members = cx.members.iter().map(|member| &member.statement);
     !members.any(|held| {
         matches!(held.status, Status::Alive | Status::Suspect) && belongs_to(roster, &held.record)
@@ -31,7 +31,7 @@ fn is_deserted(roster: &Roster, cx: &Surroundings<'_>) -> bool {
 
 impl Learner {
     /// Whether this node still looks for a cluster to join, or for members to form one with.
-    pub(crate) fn seeks_cluster(&self, vote: VoteStatus, cx: &Surroundings<'_>) -> bool {
+    pub(crate) fn seeks_cluster(&self, vote: VoteStatus, cx: &NodeState<'_>) -> bool {
         let is_unattached = match self.quorum(vote, cx) {
             Quorum::Forming => true,
             Quorum::Lost => self.is_newcomer,
@@ -44,7 +44,7 @@ impl Learner {
     pub(crate) fn is_orphan(
         &self,
         vote: VoteStatus,
-        cx: &Surroundings<'_>,
+        cx: &NodeState<'_>,
         seeds: &dyn SeedHosts,
     ) -> bool {
         // The wait also outlasts the leases that the old cluster granted before this node met it.
@@ -61,7 +61,7 @@ impl Learner {
         &self,
         theirs: &Roster,
         vote: VoteStatus,
-        cx: &Surroundings<'_>,
+        cx: &NodeState<'_>,
     ) -> Option<bool> {
         if cx.config.expect > 1 && is_deserted(theirs, cx) {
             // Only newcomers remember it.
@@ -73,7 +73,7 @@ impl Learner {
 
     /// There is a new view. Returns whether it is the first that includes this node, which is bound
     /// to its cluster from now on.
-    pub(crate) fn note_admission(&mut self, cx: &Surroundings<'_>) -> bool {
+    pub(crate) fn note_admission(&mut self, cx: &NodeState<'_>) -> bool {
         let is_admitted =
             self.is_newcomer && self.roster().is_some_and(|ours| belongs_to(ours, cx.me));
         self.is_newcomer &= !is_admitted;

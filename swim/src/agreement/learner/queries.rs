@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use super::Learner;
-use crate::agreement::{CaseFile, Mark, Surroundings};
+use crate::agreement::{CaseFile, NodeState, ViewPosition};
 use crate::history::{Verdict, View, Voter, Voters};
 use crate::members::{Instance, Name, Rank, Record, Status};
 
 impl Learner {
     /// This node's position in its history, or `None` if it has none.
-    pub(crate) fn mark(&self) -> Option<Mark> {
+    pub(crate) fn mark(&self) -> Option<ViewPosition> {
         let roster = self.roster()?;
         let leader = roster.head.leader.as_ref();
-        Some(Mark {
+        Some(ViewPosition {
             lineage: roster.head.lineage,
             view: roster.head.view,
             epoch: roster.epoch(),
@@ -29,7 +29,7 @@ impl Learner {
 
     /// The leader named in the latest view, unless another instance of it is known. The placeholder
     /// that [`Replica::recover`] leaves in the roster does not count.
-    pub(crate) fn coordinator_name(&self, cx: &Surroundings<'_>) -> Option<Name> {
+    pub(crate) fn coordinator_name(&self, cx: &NodeState<'_>) -> Option<Name> {
         let leader = self.roster()?.head.leader.as_ref()?;
         let known = cx.members.get(leader.coordinator.as_str());
         let instance = known.map(|member| member.statement.record.instance);
@@ -37,7 +37,7 @@ impl Learner {
         (is_same_instance && leader.instance != Instance(0)).then(|| leader.coordinator.clone())
     }
 
-    pub(crate) fn is_leader(&self, cx: &Surroundings<'_>) -> bool {
+    pub(crate) fn is_leader(&self, cx: &NodeState<'_>) -> bool {
         let roster = self.roster();
         let leader = roster.and_then(|roster| roster.head.leader.as_ref());
         leader.is_some_and(|leader| {
@@ -47,22 +47,22 @@ impl Learner {
 
     /// The instance of a member that is in the view.
     pub(crate) fn admitted_instance(&self, name: &Name) -> Option<Instance> {
-        Some(self.roster()?.standing(name.as_str())?.instance)
+        Some(self.roster()?.entry(name.as_str())?.instance)
     }
 
     /// The newest instance of this node's name that is in the view or was removed from it.
-    pub(crate) fn newest_agreed_instance(&self, cx: &Surroundings<'_>) -> Option<Instance> {
+    pub(crate) fn newest_agreed_instance(&self, cx: &NodeState<'_>) -> Option<Instance> {
         let roster = self.roster()?;
         let name = cx.me.name.as_str();
-        let standing = roster.standing(name).map(|standing| standing.instance);
+        let entry = roster.entry(name).map(|entry| entry.instance);
         let removed = roster.removed().find(|removal| removal.name == cx.me.name);
-        standing.max(removed.map(|removal| removal.instance))
+        entry.max(removed.map(|removal| removal.instance))
     }
 
     /// The instance of this name in the view, if it is newer than `instance`.
     pub(crate) fn newer_instance(&self, name: &str, instance: Instance) -> Option<Instance> {
-        let standing = self.roster()?.standing(name)?;
-        (standing.instance > instance).then_some(standing.instance)
+        let entry = self.roster()?.entry(name)?;
+        (entry.instance > instance).then_some(entry.instance)
     }
 
     /// Whether this instance was removed or replaced, and so can never be in the view again.
@@ -74,8 +74,8 @@ impl Learner {
     /// Whether this instance, or an older one of the same name, is in the view.
     pub(crate) fn succeeds_a_member(&self, name: &str, instance: Instance) -> bool {
         let roster = self.roster();
-        let standing = roster.and_then(|roster| roster.standing(name));
-        standing.is_some_and(|standing| standing.instance <= instance)
+        let entry = roster.and_then(|roster| roster.entry(name));
+        entry.is_some_and(|entry| entry.instance <= instance)
     }
 
     /// The effective status of a record. A removed instance is unreachable, whatever gossip says.
@@ -89,7 +89,7 @@ impl Learner {
     }
 
     /// Whether this member must get no traffic, because it may belong to a conflicting cluster.
-    pub(crate) fn may_be_foreign(&self, record: &Record, cx: &Surroundings<'_>) -> bool {
+    pub(crate) fn may_be_foreign(&self, record: &Record, cx: &NodeState<'_>) -> bool {
         let Record { name, instance, .. } = record;
         self.conflict(cx).is_some()
             && *name != cx.me.name
@@ -119,7 +119,7 @@ impl Learner {
     }
 
     /// The voters of the current configuration other than this node.
-    pub(crate) fn other_voters(&self, cx: &Surroundings<'_>) -> Vec<Name> {
+    pub(crate) fn other_voters(&self, cx: &NodeState<'_>) -> Vec<Name> {
         let voters = self
             .roster()
             .map(|roster| roster.head.voters.voters.clone());
@@ -131,20 +131,20 @@ impl Learner {
     }
 
     /// The other voters and this node.
-    pub(crate) fn all_voters(&self, cx: &Surroundings<'_>) -> Vec<Name> {
+    pub(crate) fn all_voters(&self, cx: &NodeState<'_>) -> Vec<Name> {
         let mut voters = self.other_voters(cx);
         voters.push(cx.me.name.clone());
         voters
     }
 
-    pub(super) fn peer_voters(&self, cx: &Surroundings<'_>) -> impl Iterator<Item = &Voter> {
+    pub(super) fn peer_voters(&self, cx: &NodeState<'_>) -> impl Iterator<Item = &Voter> {
         let roster = self.roster().into_iter();
         let voters = roster.flat_map(|roster| &roster.head.voters.voters);
         voters.filter(|voter| voter.name != cx.me.name)
     }
 
     /// The other voters that are not known to be running.
-    pub(crate) fn missing_voters(&self, cx: &Surroundings<'_>) -> Vec<Name> {
+    pub(crate) fn missing_voters(&self, cx: &NodeState<'_>) -> Vec<Name> {
         let missing = self
             .peer_voters(cx)
             .filter(|voter| !self.is_present(voter, cx));
@@ -152,7 +152,7 @@ impl Learner {
     }
 
     /// Whether a voter is alive or suspect, and still has the voter id that it was appointed with.
-    pub(super) fn is_present(&self, voter: &Voter, cx: &Surroundings<'_>) -> bool {
+    pub(super) fn is_present(&self, voter: &Voter, cx: &NodeState<'_>) -> bool {
         let member = cx.members.get(voter.name.as_str());
         member.is_some_and(|member| {
             let held = &member.statement;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Learner;
-use crate::agreement::{Context, Output, Quorum, Surroundings, Timer};
+use crate::agreement::{NodeState, Output, Quorum, RoleContext, Timer};
 use crate::base::config::nominal_lease;
 use crate::history::Voter;
 use crate::members::Status;
@@ -22,7 +22,7 @@ pub(crate) struct VoteStatus {
 impl Learner {
     /// How long the quorum counts as held after the last sign of it. A voter sees one at each lease
     /// renewal. Other members learn of it through pings, which takes longer than a period.
-    pub(super) fn quorum_patience(&self, vote: VoteStatus, cx: &Surroundings<'_>) -> Duration {
+    pub(super) fn quorum_timeout(&self, vote: VoteStatus, cx: &NodeState<'_>) -> Duration {
         let lease = nominal_lease(cx.config.lease);
         if vote.votes {
             return lease * 3 / 2;
@@ -31,26 +31,26 @@ impl Learner {
     }
 
     /// How long ago the quorum was last known to be held. For the lease holder, that is zero.
-    pub(crate) fn quorum_age(&self, vote: VoteStatus, cx: &Surroundings<'_>) -> Option<Duration> {
+    pub(crate) fn quorum_age(&self, vote: VoteStatus, cx: &NodeState<'_>) -> Option<Duration> {
         if vote.leads {
             return Some(Duration::ZERO);
         }
         self.quorum_heard.map(|(at, age)| age + cx.now.since(at))
     }
 
-    pub(crate) fn quorum(&self, vote: VoteStatus, cx: &Surroundings<'_>) -> Quorum {
+    pub(crate) fn quorum(&self, vote: VoteStatus, cx: &NodeState<'_>) -> Quorum {
         if self.history.is_none() {
             return Quorum::Forming;
         }
         match self.quorum_age(vote, cx) {
-            Some(age) if age <= self.quorum_patience(vote, cx) => Quorum::Held,
+            Some(age) if age <= self.quorum_timeout(vote, cx) => Quorum::Held,
             Some(_) | None => Quorum::Lost,
         }
     }
 
     /// The quorum as it is reported to users. Every start and formation passes through a moment
     /// without a sign of the quorum, which is not a loss.
-    pub(crate) fn reported_quorum(&self, vote: VoteStatus, cx: &Surroundings<'_>) -> Quorum {
+    pub(crate) fn reported_quorum(&self, vote: VoteStatus, cx: &NodeState<'_>) -> Quorum {
         match self.quorum(vote, cx) {
             Quorum::Lost if self.quorum_due.is_some() => Quorum::Forming,
             quorum @ (Quorum::Forming | Quorum::Held | Quorum::Lost) => quorum,
@@ -59,7 +59,7 @@ impl Learner {
 
     /// Starts the wait for the first sign of the quorum. It is long enough for an election that
     /// must first outlast an earlier lease.
-    pub(super) fn expect_quorum(&mut self, vote: VoteStatus, cx: &mut Context<'_>) {
+    pub(super) fn expect_quorum(&mut self, vote: VoteStatus, cx: &mut RoleContext<'_>) {
         if !self.announced_lost {
             self.quorum_due = Some(cx.now + 3 * nominal_lease(cx.config.lease));
             self.set_quorum_timer(vote, cx);
@@ -67,9 +67,9 @@ impl Learner {
     }
 
     /// Sets the timer to the moment from which the quorum is reported as lost.
-    pub(crate) fn set_quorum_timer(&mut self, vote: VoteStatus, cx: &mut Context<'_>) {
+    pub(crate) fn set_quorum_timer(&mut self, vote: VoteStatus, cx: &mut RoleContext<'_>) {
         let lapses = self.quorum_heard.map(|(at, age)| {
-            at + self.quorum_patience(vote, cx).saturating_sub(age) + Duration::from_nanos(1)
+            at + self.quorum_timeout(vote, cx).saturating_sub(age) + Duration::from_nanos(1)
         });
         if let Some(at) = self.quorum_due.or(lapses).filter(|_| !self.announced_lost) {
             cx.set_timer(Timer::Quorum, at.max(cx.now));
@@ -86,7 +86,7 @@ impl Learner {
         &mut self,
         age: Duration,
         vote: VoteStatus,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let known = self.quorum_heard.map(|(at, age)| age + cx.now.since(at));
         if known.is_some_and(|known| known <= age) {
@@ -105,7 +105,7 @@ impl Learner {
         self.set_quorum_timer(vote, cx);
     }
 
-    pub(crate) fn on_quorum_timeout(&mut self, vote: VoteStatus, cx: &mut Context<'_>) {
+    pub(crate) fn on_quorum_timeout(&mut self, vote: VoteStatus, cx: &mut RoleContext<'_>) {
         if vote.leads {
             return self.on_quorum_heard(Duration::ZERO, vote, cx);
         }
@@ -121,14 +121,14 @@ impl Learner {
     }
 
     /// Whether this node has been in its history long enough to have heard of any quorum.
-    pub(super) fn has_looked(&self, vote: VoteStatus, cx: &Surroundings<'_>) -> bool {
-        cx.now.since(self.since) > self.quorum_patience(vote, cx)
+    pub(super) fn has_looked(&self, vote: VoteStatus, cx: &NodeState<'_>) -> bool {
+        cx.now.since(self.since) > self.quorum_timeout(vote, cx)
     }
 
     /// Tracks since when no majority of the known voters has been present. Their last decision may
     /// have been to appoint other voters, and the remaining ones may be as far behind as this node.
     /// A sole voter never counts as missing, because nobody else can decide in its history.
-    pub(crate) fn check_voter_presence(&mut self, vote: VoteStatus, cx: &mut Context<'_>) {
+    pub(crate) fn check_voter_presence(&mut self, vote: VoteStatus, cx: &mut RoleContext<'_>) {
         let others = self.peer_voters(cx);
         let (others, present) = others.fold((0, 0), |(all, present), voter| {
             (all + 1, present + usize::from(self.is_present(voter, cx)))
@@ -142,7 +142,7 @@ impl Learner {
     }
 
     /// How many more voters may fail before the quorum is lost, as far as this member knows.
-    pub(crate) fn fault_tolerance(&self, vote: VoteStatus, cx: &Surroundings<'_>) -> usize {
+    pub(crate) fn fault_tolerance(&self, vote: VoteStatus, cx: &NodeState<'_>) -> usize {
         let Some(roster) = self
             .roster()
             .filter(|_| self.quorum(vote, cx) == Quorum::Held)
@@ -165,7 +165,7 @@ impl Learner {
         &self,
         decides: bool,
         vote: VoteStatus,
-        cx: &Surroundings<'_>,
+        cx: &NodeState<'_>,
     ) -> bool {
         match self
             .coordinator_name(cx)

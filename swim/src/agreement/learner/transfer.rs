@@ -3,22 +3,22 @@
 use std::net::SocketAddr;
 
 use super::Learner;
-use crate::agreement::Context;
+use crate::agreement::RoleContext;
 use crate::base::limits;
 use crate::history::{
-    CatchUp, Lineage, Removal, Roster, RosterHead, Signature, Signed, SignedHash, Standing, View,
-    VoterKey,
+    CatchUp, Lineage, Removal, Roster, RosterEntry, RosterHead, Signature, Signed, SignedHash,
+    View, VoterKey,
 };
 use crate::members::NameHash;
 use crate::wire::rates::RateKey;
 use crate::wire::wiped::Wiped;
-use crate::wire::{CoordinatorMessage, Frame, Outlook, encode_frame};
+use crate::wire::{CoordinatorMessage, Frame, ViewHeader, encode_frame};
 
 /// A roster that is being received in parts.
 #[derive(Debug, Default)]
 pub(crate) struct RosterParts {
     head: Option<Box<RosterHead>>,
-    standings: Vec<Standing>,
+    entries: Vec<RosterEntry>,
     removed: Vec<Removal>,
 }
 
@@ -27,17 +27,17 @@ impl RosterParts {
     pub(crate) fn add(
         &mut self,
         head: Box<RosterHead>,
-        standings: Vec<Standing>,
+        entries: Vec<RosterEntry>,
         removed: Vec<Removal>,
     ) -> bool {
         let same = self.head.as_ref().is_none_or(|known| *known == head);
-        let few = self.standings.len() + standings.len() <= limits::MEMBERS
+        let few = self.entries.len() + entries.len() <= limits::MEMBERS
             && self.removed.len() + removed.len() <= limits::REMOVALS;
         if !same || !few {
             return false;
         }
         self.head = Some(head);
-        self.standings.extend(standings);
+        self.entries.extend(entries);
         self.removed.extend(removed);
         true
     }
@@ -46,10 +46,10 @@ impl RosterParts {
     pub(crate) fn finish(&mut self) -> Option<Roster> {
         let RosterParts {
             head,
-            standings,
+            entries,
             removed,
         } = std::mem::take(self);
-        Roster::from_parts(*head?, standings, removed)
+        Roster::from_parts(*head?, entries, removed)
     }
 }
 
@@ -89,9 +89,9 @@ impl Learner {
     /// Sends the next few cuts in datagrams to a member of this history that is behind.
     pub(crate) fn push_missed_cuts(
         &self,
-        theirs: Outlook,
+        theirs: ViewHeader,
         to: (NameHash, SocketAddr),
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let is_behind = theirs.lineage == self.tag() && theirs.view < self.view();
         let history = self.history.as_ref();
@@ -134,8 +134,8 @@ fn cuts_frame(lineage: Lineage, first: View, cuts: Vec<Signed>) -> Wiped {
 /// Splits a roster into frames that each stay within the size limit.
 fn roster_frames(roster: &Roster, signature: Option<Signature>) -> Vec<Wiped> {
     let removed: Vec<Removal> = roster.removed().cloned().collect();
-    let mut parts: Vec<(Vec<Standing>, Vec<Removal>)> = roster
-        .standings()
+    let mut parts: Vec<(Vec<RosterEntry>, Vec<Removal>)> = roster
+        .entries()
         .chunks(limits::ROSTER_PART)
         .map(|part| (part.to_vec(), Vec::new()))
         .collect();
@@ -150,10 +150,10 @@ fn roster_frames(roster: &Roster, signature: Option<Signature>) -> Vec<Wiped> {
     let count = parts.len();
     let frames = parts.into_iter().enumerate();
     frames
-        .map(|(at, (standings, removed))| {
+        .map(|(at, (entries, removed))| {
             let frame: Frame = Frame::Roster {
                 head: Box::new(roster.head.clone()),
-                standings,
+                entries,
                 removed,
                 last: at + 1 == count,
                 signature: signature.filter(|_| at + 1 == count),
@@ -165,12 +165,12 @@ fn roster_frames(roster: &Roster, signature: Option<Signature>) -> Vec<Wiped> {
 
 pub(crate) fn encode_roster(roster: &Roster) -> Vec<u8> {
     let removed: Vec<&Removal> = roster.removed().collect();
-    postcard::to_allocvec(&(&roster.head, roster.standings(), removed))
+    postcard::to_allocvec(&(&roster.head, roster.entries(), removed))
         .expect("rosters serialize into memory")
 }
 
 pub(crate) fn decode_roster(bytes: &[u8]) -> Option<Roster> {
-    let (head, standings, removed): (RosterHead, Vec<Standing>, Vec<Removal>) =
+    let (head, entries, removed): (RosterHead, Vec<RosterEntry>, Vec<Removal>) =
         postcard::from_bytes(bytes).ok()?;
-    Roster::from_parts(head, standings, removed)
+    Roster::from_parts(head, entries, removed)
 }

@@ -4,13 +4,17 @@ use std::sync::Arc;
 
 use super::Learner;
 use super::quorum::VoteStatus;
-use crate::agreement::{Adopted, Applied, Context, Surroundings, VisibleState};
+use crate::agreement::{Adopted, Applied, NodeState, RoleContext, VisibleState};
 use crate::history::{History, Roster, Signed, SignedHash, Transition, Verdict};
 
 impl Learner {
     /// The encoding of a cut that another member sent. `None` if it cannot be the next cut, or if no
     /// current voter signed it.
-    pub(crate) fn verify_cut(&self, signed: &Signed, cx: &mut Context<'_>) -> Option<Arc<[u8]>> {
+    pub(crate) fn verify_cut(
+        &self,
+        signed: &Signed,
+        cx: &mut RoleContext<'_>,
+    ) -> Option<Arc<[u8]>> {
         let (cut, signature) = signed;
         let Some(roster) = self.roster().filter(|roster| roster.can_follow(cut)) else {
             cx.stats.dropped.malformed += 1;
@@ -32,7 +36,7 @@ impl Learner {
         &mut self,
         signed: &Signed,
         bytes: &Arc<[u8]>,
-        cx: &Surroundings<'_>,
+        cx: &NodeState<'_>,
     ) -> Option<Applied> {
         let (cut, signature) = signed;
         let subjects = cut.changes.iter();
@@ -65,7 +69,7 @@ impl Learner {
         &mut self,
         roster: Roster,
         vote: VoteStatus,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> Adopted {
         let recovered = self.history.as_ref().is_some_and(|history| {
             history.lineage().family == roster.head.lineage.family
@@ -110,16 +114,16 @@ impl Learner {
     }
 
     /// The changes between an older roster and the current one.
-    fn transitions_since(&self, before: Option<&Roster>, cx: &Surroundings<'_>) -> Vec<Transition> {
+    fn transitions_since(&self, before: Option<&Roster>, cx: &NodeState<'_>) -> Vec<Transition> {
         let Some(roster) = self.roster() else {
             return Vec::new();
         };
         let same_family =
             before.is_some_and(|old| old.head.lineage.family == roster.head.lineage.family);
         let mut transitions = Vec::new();
-        for old in before.into_iter().flat_map(Roster::standings) {
+        for old in before.into_iter().flat_map(Roster::entries) {
             let (name, instance) = (&old.name, old.instance);
-            match roster.standing(name.as_str()) {
+            match roster.entry(name.as_str()) {
                 Some(new) if new.instance == instance => {
                     if new.degraded != old.degraded {
                         let transition = if new.degraded {
@@ -163,8 +167,8 @@ impl Learner {
                 transitions.push(Transition::Gone(name, instance, removal.verdict));
             }
         }
-        for new in roster.standings() {
-            let old = before.and_then(|old| old.standing(new.name.as_str()));
+        for new in roster.entries() {
+            let old = before.and_then(|old| old.entry(new.name.as_str()));
             if old.is_none_or(|old| old.instance != new.instance) {
                 transitions.push(Transition::Up(new.name.clone(), new.instance));
             }

@@ -1,14 +1,14 @@
 //! The state of a member as clients see it, with its verdict taken into account.
 
 use super::Learner;
-use crate::agreement::{Surroundings, VisibleState};
+use crate::agreement::{NodeState, VisibleState};
 use crate::base::State;
 use crate::history::{History, Impairment, Verdict};
 use crate::members::{Instance, MemberId};
 
 impl Learner {
     /// Captures what clients see of a member, before a cut or a roster changes it.
-    pub(crate) fn visible_state(&self, id: MemberId, cx: &Surroundings<'_>) -> VisibleState {
+    pub(crate) fn visible_state(&self, id: MemberId, cx: &NodeState<'_>) -> VisibleState {
         let member = cx.members.member(id);
         let held = &member.statement.record;
         let (name, instance) = (held.name.as_str(), held.instance);
@@ -38,7 +38,7 @@ impl Learner {
     }
 
     /// The states that depend on whether there is a quorum.
-    pub(super) fn states_of_unreachable(&self, cx: &Surroundings<'_>) -> Vec<VisibleState> {
+    pub(super) fn states_of_unreachable(&self, cx: &NodeState<'_>) -> Vec<VisibleState> {
         let names = self.history.iter().flat_map(History::unreachable);
         let ids = names.filter_map(|name| cx.members.id(name.as_str()));
         ids.map(|id| self.visible_state(id, cx)).collect()

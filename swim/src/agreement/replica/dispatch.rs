@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Replica;
-use crate::agreement::{Context, Output, SaveTicket, Ticket, Timer};
-use crate::base::{Silence, StreamId, Time, limits};
+use crate::agreement::{Output, RoleContext, SaveTicket, Ticket, Timer};
+use crate::base::{ProbeFailure, StreamId, Time, limits};
 use crate::history::{Cut, Finding, Lineage, MessageId, Roster, Signature, Signed, View, VoterId};
 use crate::members::{Instance, Name, NameHash};
-use crate::wire::{CoordinatorMessage, LineageTag, Outlook, Question};
+use crate::wire::{CoordinatorMessage, CoordinatorRequest, LineageTag, ViewHeader};
 
 /// An input for [`Replica::handle`].
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub(crate) enum Input {
     /// An instance has not acknowledged a ping, and this node's probe round continues.
     MissedAck(Name, Instance),
     /// This node's probe round for an instance failed. It is reported to the coordinator.
-    Report(Name, Instance, Silence),
+    Report(Name, Instance, ProbeFailure),
     /// The result of a probe that the coordinator asked for. `asker` is `None` if that is this
     /// node.
     Testimony {
@@ -45,7 +45,7 @@ pub(crate) enum Input {
     /// Store the history that was adopted.
     SaveHistory,
     /// A member at this address has shown how far it knows the history.
-    PeerView(Name, SocketAddr, Outlook),
+    PeerView(Name, SocketAddr, ViewHeader),
     /// Fetch the history from this address.
     CatchUp(SocketAddr),
     /// The stream for [`Output::CatchUp`](Output::CatchUp), unless there was no room for
@@ -62,7 +62,7 @@ pub(crate) enum Input {
     /// The stream of a message is closed.
     Sent(StreamId),
     /// Ask the coordinator. [`Output::Answered`](Output::Answered) follows.
-    Ask(Ticket, Question),
+    Ask(Ticket, CoordinatorRequest),
     /// As the coordinator, commit a new epoch.
     NewEpoch,
     /// As the coordinator, this member has answered a request for the lease of a lock or shard.
@@ -78,7 +78,7 @@ pub(crate) enum Input {
 }
 
 impl Replica {
-    pub(crate) fn handle(&mut self, input: Input, cx: &mut Context<'_>) {
+    pub(crate) fn handle(&mut self, input: Input, cx: &mut RoleContext<'_>) {
         let Replica {
             learner,
             voter,
@@ -137,8 +137,8 @@ impl Replica {
             Input::Refuted(name) => self.in_term(|term| term.note_refutation(&name, cx)),
             Input::LookForFounders => cx.set_timer(Timer::Found, cx.now),
             Input::FollowView => self.follow(cx),
-            Input::PeerView(name, addr, outlook) => {
-                self.on_outlook(outlook, name.as_str(), addr, cx)
+            Input::PeerView(name, addr, view_header) => {
+                self.on_view_header(view_header, name.as_str(), addr, cx)
             }
             Input::Roster(signed) => self.consider(signed.0, signed.1, cx),
             Input::Halt => self.halt(cx),
@@ -146,7 +146,7 @@ impl Replica {
     }
 
     /// Handles the earliest timer that is due. Returns false if none is.
-    pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) -> bool {
+    pub(crate) fn handle_timeout(&mut self, cx: &mut RoleContext<'_>) -> bool {
         let Some(timer) = cx.agenda.timers.take_due(cx.now) else {
             return false;
         };
@@ -175,25 +175,25 @@ impl Replica {
 
     /// The node ran `late`. Shifts the deadlines, so that the delay is not blamed on the disk or on
     /// other members.
-    pub(crate) fn handle_lateness(&mut self, late: Duration, cx: &mut Context<'_>) {
+    pub(crate) fn handle_lateness(&mut self, late: Duration, cx: &mut RoleContext<'_>) {
         self.voter.postpone_saves(late);
         self.learner.postpone_quorum(late);
         cx.agenda.timers.catch_up(cx.around.now);
     }
 
     /// Begins every call of the node; see [`Coordinator::notice_lapse`](super::Coordinator).
-    pub(crate) fn notice_lapse(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn notice_lapse(&mut self, cx: &mut RoleContext<'_>) {
         self.coordinator
             .notice_lapse(&self.learner, &self.voter, cx);
     }
 
     /// Handles the history, view and quorum age that another member advertises in a header.
-    pub(crate) fn on_outlook(
+    pub(crate) fn on_view_header(
         &mut self,
-        theirs: Outlook,
+        theirs: ViewHeader,
         from: &str,
         at: SocketAddr,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         if !cx.config.parts.verdicts {
             return;
@@ -227,7 +227,7 @@ impl Replica {
         tag: LineageTag,
         configuration: u32,
         message: (MessageId, &[u8], &Signature),
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let Replica { learner, voter, .. } = self;
         voter.on_consensus_message(from, (tag, configuration), message, learner, cx);
@@ -240,7 +240,7 @@ impl Replica {
         from: &str,
         tag: LineageTag,
         at: SocketAddr,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         if !cx.config.parts.verdicts {
             return;
@@ -349,7 +349,7 @@ impl Replica {
         tag: LineageTag,
         view: View,
         (bytes, signature): (&[u8], Signature),
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         if tag != self.tag() || view != self.view().next() {
             return;
@@ -370,7 +370,7 @@ impl Replica {
         instance: Instance,
         addr: Option<SocketAddr>,
         asker: (NameHash, SocketAddr),
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         if *subject == cx.me.name {
             // A member that is asked about itself is evidently reachable.
@@ -392,7 +392,7 @@ impl Replica {
         instance: Instance,
         finding: Finding,
         asker: Option<(NameHash, SocketAddr)>,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let health = cx.health;
         let Some(asker) = asker else {

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::agreement::{
-    ActiveTerm, Agenda, Client, Context, Coordinator, Formation, Learner, LocalVoter, Memory,
-    NewError, Output, Participation, Performed,
+    ActiveTerm, Agenda, Client, Coordinator, Formation, Learner, LocalVoter, NewError, Output,
+    Participation, Performed, PersistentState, RoleContext,
 };
 use crate::base::Time;
 use crate::history::{Cut, Signed, SignedHash, Transition, View};
@@ -44,7 +44,7 @@ impl Deref for Replica {
 const ROUNDS: usize = 64;
 
 impl Replica {
-    pub(crate) fn new(memory: &Memory, now: Time) -> Replica {
+    pub(crate) fn new(memory: &PersistentState, now: Time) -> Replica {
         Replica {
             learner: Learner::new(now),
             voter: LocalVoter::new(memory),
@@ -57,8 +57,8 @@ impl Replica {
     /// Restores the stored state. Returns the last known addresses of the other voters.
     pub(crate) fn restore(
         &mut self,
-        memory: &Memory,
-        cx: &mut Context<'_>,
+        memory: &PersistentState,
+        cx: &mut RoleContext<'_>,
     ) -> Result<Vec<SocketAddr>, NewError> {
         self.voter.restore(memory, &mut self.learner, cx)
     }
@@ -72,7 +72,7 @@ impl Replica {
     /// the coordinator's work. Returns false if nothing is left.
     ///
     /// The node must perform the outputs of each step before it runs the next.
-    pub(crate) fn step(&mut self, cx: &mut Context<'_>) -> bool {
+    pub(crate) fn step(&mut self, cx: &mut RoleContext<'_>) -> bool {
         if let Some(signed) = self.learner.next_queued_cut() {
             if !self.take_cut(&signed, cx) {
                 self.learner.discard_queued_cuts();
@@ -111,7 +111,7 @@ impl Replica {
         true
     }
 
-    fn on_committed(&mut self, view: View, cut: Cut, cx: &mut Context<'_>) {
+    fn on_committed(&mut self, view: View, cut: Cut, cx: &mut RoleContext<'_>) {
         // Another member may already have sent this cut.
         if view != self.view().next() {
             return;
@@ -125,12 +125,12 @@ impl Replica {
     }
 
     /// Applies a cut that another member sent. Returns false if it is not valid.
-    fn take_cut(&mut self, signed: &Signed, cx: &mut Context<'_>) -> bool {
+    fn take_cut(&mut self, signed: &Signed, cx: &mut RoleContext<'_>) -> bool {
         let bytes = self.verify_cut(signed, cx);
         bytes.map(|bytes| self.apply(signed, &bytes, cx)).is_some()
     }
 
-    fn apply(&mut self, signed: &Signed, bytes: &Arc<[u8]>, cx: &mut Context<'_>) {
+    fn apply(&mut self, signed: &Signed, bytes: &Arc<[u8]>, cx: &mut RoleContext<'_>) {
         let is_first = self.roster().is_some_and(|of| of.head.leader.is_none());
         let Some(mut applied) = self.learner.apply(signed, bytes, cx) else {
             return;
@@ -149,7 +149,7 @@ impl Replica {
         &mut self,
         transitions: &[Transition],
         has_new_leader: bool,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         for transition in transitions {
             self.in_term(|term| term.record_transition(transition, cx));
@@ -165,7 +165,7 @@ impl Replica {
     }
 
     /// Continues after a new view. The node calls this once it has emitted the view's events.
-    fn follow(&mut self, cx: &mut Context<'_>) {
+    fn follow(&mut self, cx: &mut RoleContext<'_>) {
         if self.learner.note_admission(cx) {
             self.formation.stop_founding(cx);
             self.voter.save_admission(&self.learner, cx);
@@ -193,7 +193,7 @@ impl Replica {
     }
 
     /// Shuts down: stops voting and deciding, and fails all open requests.
-    fn halt(&mut self, cx: &mut Context<'_>) {
+    fn halt(&mut self, cx: &mut RoleContext<'_>) {
         cx.agenda.timers.clear();
         self.client.fail_questions(cx);
         self.voter.halt();
@@ -208,7 +208,11 @@ impl Replica {
     }
 
     /// Starts in a history that all members of a simulation share.
-    pub(crate) fn start_with(&mut self, roster: Arc<crate::history::Roster>, cx: &mut Context<'_>) {
+    pub(crate) fn start_with(
+        &mut self,
+        roster: Arc<crate::history::Roster>,
+        cx: &mut RoleContext<'_>,
+    ) {
         self.learner.begin_history(roster);
         self.formation.stop_founding(cx);
         self.learner
@@ -219,13 +223,13 @@ impl Replica {
 #[cfg(test)]
 impl Replica {
     /// Proposes a cut, if this node leads and no other proposal is in flight.
-    pub(crate) fn decide(&mut self, cut: Cut, cx: &mut Context<'_>) -> bool {
+    pub(crate) fn decide(&mut self, cut: Cut, cx: &mut RoleContext<'_>) -> bool {
         let proposed = self.voter.propose(cut, cx);
         cx.schedule_work();
         proposed
     }
 
-    pub(crate) fn apply_unsigned(&mut self, cut: Cut, cx: &mut Context<'_>) {
+    pub(crate) fn apply_unsigned(&mut self, cut: Cut, cx: &mut RoleContext<'_>) {
         let bytes = cut.encoded();
         let signed = (Arc::new(cut), crate::history::Signature::invalid());
         self.apply(&signed, &bytes, cx);
@@ -233,7 +237,7 @@ impl Replica {
 
     pub(crate) fn voter_candidates(
         &mut self,
-        cx: &Context<'_>,
+        cx: &RoleContext<'_>,
     ) -> Vec<super::coordinator::Candidate> {
         let term = self.coordinator.active(&self.learner);
         term.expect("it is the coordinator").voter_candidates(cx)

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::Replica;
 use crate::agreement::coordinator::vacancy;
-use crate::agreement::{Adoption, Context, Output, Quorum, RecoverError, Surroundings, Timer};
+use crate::agreement::{Adoption, NodeState, Output, Quorum, RecoverError, RoleContext, Timer};
 use crate::history::{Epoch, Lineage, Roster, Signature, View, Voter, VoterId};
 use crate::members::{Name, Status};
 
@@ -20,7 +20,7 @@ impl Replica {
         &mut self,
         theirs: Roster,
         signature: Option<Signature>,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         if self.lineage() != Some(theirs.head.lineage) && !self.voter.may_return_to(&theirs) {
             return;
@@ -37,7 +37,7 @@ impl Replica {
         cx.schedule_work();
     }
 
-    pub(crate) fn adopt(&mut self, roster: Roster, cx: &mut Context<'_>) {
+    pub(crate) fn adopt(&mut self, roster: Roster, cx: &mut RoleContext<'_>) {
         if self.lineage() != Some(roster.head.lineage) {
             // Consensus state and leases from another history mean nothing in this one.
             self.voter
@@ -55,7 +55,7 @@ impl Replica {
     }
 
     /// Starts the cluster's history with this node as the only voter.
-    pub(super) fn found(&mut self, partners: BTreeSet<Name>, cx: &mut Context<'_>) {
+    pub(super) fn found(&mut self, partners: BTreeSet<Name>, cx: &mut RoleContext<'_>) {
         let lineage = Lineage::new(cx.me.instance, cx.rng);
         let founder = Voter {
             name: cx.me.name.clone(),
@@ -83,13 +83,13 @@ impl Replica {
     pub(crate) fn recover(
         &mut self,
         survivors: &[Name],
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> Result<(), RecoverError> {
         self.check_recovery(survivors, cx)?;
         let Some(mut roster) = self.roster().cloned() else {
             return Err(RecoverError::NoHistory);
         };
-        let members = roster.standings().iter();
+        let members = roster.entries().iter();
         let place = members.filter(|member| member.name < cx.me.name).count();
         let place = u16::try_from(place).unwrap_or(u16::MAX);
         let jump = JUMP * (u64::from(place) + 1);
@@ -114,8 +114,8 @@ impl Replica {
         head.leader = Some(vacancy(epoch, cx));
         // The other members are removed on the operator's authority, because a lone survivor has no
         // witnesses to confirm their failure.
-        let standings = roster.standings().iter();
-        let abandoned = standings.map(|standing| &standing.name);
+        let entries = roster.entries().iter();
+        let abandoned = entries.map(|entry| &entry.name);
         let abandoned = abandoned.filter(|name| !survivors.contains(name));
         let abandoned = abandoned.filter(|name| **name != cx.me.name);
         let abandoned = abandoned.cloned().collect();
@@ -125,11 +125,7 @@ impl Replica {
         Ok(())
     }
 
-    fn check_recovery(
-        &self,
-        survivors: &[Name],
-        cx: &Surroundings<'_>,
-    ) -> Result<(), RecoverError> {
+    fn check_recovery(&self, survivors: &[Name], cx: &NodeState<'_>) -> Result<(), RecoverError> {
         if !cx.lifecycle.stays() {
             return Err(RecoverError::Stopped);
         }

@@ -1,11 +1,11 @@
 //! The queries that involve several roles.
 
 use super::Replica;
-use crate::agreement::{Agreement, Coordinator, Formation, LocalVoter, Quorum, Role, Surroundings};
+use crate::agreement::{Agreement, Coordinator, Formation, LocalVoter, NodeState, Quorum, Role};
 use crate::base::{Lifecycle, limits};
 use crate::history::{Lineage, View, VoterId};
 use crate::members::Name;
-use crate::wire::Outlook;
+use crate::wire::ViewHeader;
 use crate::wire::wiped::Wiped;
 
 impl Replica {
@@ -25,19 +25,19 @@ impl Replica {
         self.voter.votes()
     }
 
-    pub(crate) fn decides(&self, cx: &Surroundings<'_>) -> bool {
+    pub(crate) fn decides(&self, cx: &NodeState<'_>) -> bool {
         self.coordinator.decides(self, &self.voter, cx)
     }
 
-    pub(crate) fn quorum(&self, cx: &Surroundings<'_>) -> Quorum {
+    pub(crate) fn quorum(&self, cx: &NodeState<'_>) -> Quorum {
         self.learner.quorum(self.voter.status(cx), cx)
     }
 
-    pub(crate) fn seeks_cluster(&self, cx: &Surroundings<'_>) -> bool {
+    pub(crate) fn seeks_cluster(&self, cx: &NodeState<'_>) -> bool {
         self.learner.seeks_cluster(self.voter.status(cx), cx)
     }
 
-    pub(crate) fn expects_verdicts(&self, cx: &Surroundings<'_>) -> bool {
+    pub(crate) fn expects_verdicts(&self, cx: &NodeState<'_>) -> bool {
         self.learner
             .expects_verdicts(self.decides(cx), self.voter.status(cx), cx)
     }
@@ -55,7 +55,7 @@ impl Replica {
     }
 
     /// The agreed state as this node currently knows it.
-    pub(crate) fn agreement(&self, cx: &Surroundings<'_>) -> Agreement {
+    pub(crate) fn agreement(&self, cx: &NodeState<'_>) -> Agreement {
         let quorum = self.reported_quorum(self.voter.status(cx), cx);
         let roster = self.roster();
         let holder = self.coordinator_name(cx).filter(|_| quorum == Quorum::Held);
@@ -94,23 +94,23 @@ impl Replica {
 
     /// Whether the last coordinator may continue in the same epoch, for example after a brief gap
     /// in its lease. Returns `None` if there has never been a coordinator.
-    pub(crate) fn epoch_may_go_on(&self, cx: &Surroundings<'_>) -> Option<bool> {
+    pub(crate) fn epoch_may_go_on(&self, cx: &NodeState<'_>) -> Option<bool> {
         let roster = self.roster()?;
         let last = roster.head.leader.as_ref()?;
-        let standing = roster.standing(last.coordinator.as_str());
-        let is_member = standing.is_some_and(|standing| standing.instance == last.instance);
+        let entry = roster.entry(last.coordinator.as_str());
+        let is_member = entry.is_some_and(|entry| entry.instance == last.instance);
         let resigned = self.coordinator.has_resigned();
         let ends = last.coordinator == cx.me.name && cx.lifecycle == Lifecycle::Leaving;
         Some(is_member && !resigned && !ends)
     }
 
     /// The history, view and quorum age that this node advertises in message headers.
-    pub(crate) fn outlook(&self, cx: &Surroundings<'_>) -> Outlook {
+    pub(crate) fn view_header(&self, cx: &NodeState<'_>) -> ViewHeader {
         let steps = self.quorum_age(self.voter.status(cx), cx).map(|age| {
             age.as_nanos()
                 .div_ceil(limits::QUORUM_AGE_STEP.as_nanos().max(1))
         });
-        Outlook {
+        ViewHeader {
             lineage: self.tag(),
             view: self.view(),
             quorum_age: steps.map_or(u8::MAX, |steps| u8::try_from(steps).unwrap_or(u8::MAX)),

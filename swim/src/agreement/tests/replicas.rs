@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use super::name;
 use crate::agreement::{
-    Agenda, Context, Input, Memory, Output, Quorum, Replica, RosterParts, SeedHosts, Surroundings,
+    Agenda, Input, NodeState, Output, PersistentState, Quorum, Replica, RoleContext, RosterParts,
+    SeedHosts,
 };
-use crate::base::{Lifecycle, ProtocolSettings, Rng, Silence, StreamId, Time};
+use crate::base::{Lifecycle, ProbeFailure, ProtocolSettings, Rng, StreamId, Time};
 use crate::history::{Finding, key_of};
 use crate::members::{Apps, Incarnation, Instance, Name, Record, Statement, Status, Table, Tags};
 use crate::wire::encryption::Crypto;
@@ -89,7 +90,7 @@ impl Cluster {
                 table.merge(alive(other), now);
             }
             Member {
-                replica: Replica::new(&Memory::volatile(key_of(NAMES[of])), now),
+                replica: Replica::new(&PersistentState::volatile(key_of(NAMES[of])), now),
                 agenda: Agenda::default(),
                 me: record(of),
                 table,
@@ -115,7 +116,11 @@ impl Cluster {
     }
 
     /// Calls a replica, and then performs its outputs as a node would, until no work is left.
-    fn call<T>(&mut self, of: usize, act: impl FnOnce(&mut Replica, &mut Context<'_>) -> T) -> T {
+    fn call<T>(
+        &mut self,
+        of: usize,
+        act: impl FnOnce(&mut Replica, &mut RoleContext<'_>) -> T,
+    ) -> T {
         let result = self.ask(of, act);
         self.carry_out(of);
         while self.ask(of, Replica::step) {
@@ -124,10 +129,14 @@ impl Cluster {
         result
     }
 
-    fn ask<T>(&mut self, of: usize, act: impl FnOnce(&mut Replica, &mut Context<'_>) -> T) -> T {
+    fn ask<T>(
+        &mut self,
+        of: usize,
+        act: impl FnOnce(&mut Replica, &mut RoleContext<'_>) -> T,
+    ) -> T {
         let member = &mut self.members[of];
-        let mut context = Context {
-            around: Surroundings {
+        let mut context = RoleContext {
+            around: NodeState {
                 now: self.now,
                 config: &self.config,
                 cluster: &self.cluster,
@@ -183,7 +192,7 @@ impl Cluster {
                         .iter()
                         .any(|off| NAMES[*off] == subject.as_str());
                     let finding = if gone {
-                        Finding::Unreached(Silence::CutOff)
+                        Finding::Unreached(ProbeFailure::CutOff)
                     } else {
                         Finding::Reached
                     };
@@ -258,12 +267,12 @@ impl Cluster {
                 }),
                 Frame::Roster {
                     head,
-                    standings,
+                    entries,
                     removed,
                     signature,
                     ..
                 } => {
-                    assert!(catch.add(head, standings, removed));
+                    assert!(catch.add(head, entries, removed));
                     let roster = catch.finish().expect("it is valid");
                     self.ask(of, |replica, cx| replica.consider(roster, signature, cx));
                 }
@@ -295,10 +304,12 @@ impl Cluster {
     fn step(&mut self) {
         if let Some((from, to, message)) = self.in_flight.pop_front() {
             self.now += Duration::from_micros(200);
-            let outlook = self.ask(from, |replica, cx| replica.outlook(cx));
+            let view_header = self.ask(from, |replica, cx| replica.view_header(cx));
             let (by, at) = (NAMES[from], addr(from));
-            self.call(to, |replica, cx| replica.on_outlook(outlook, by, at, cx));
-            let tag = outlook.lineage;
+            self.call(to, |replica, cx| {
+                replica.on_view_header(view_header, by, at, cx)
+            });
+            let tag = view_header.lineage;
             return self.call(to, |replica, cx| {
                 replica.on_message(message, by, tag, at, cx)
             });
@@ -312,8 +323,8 @@ impl Cluster {
         self.call(of, Replica::handle_timeout);
     }
 
-    fn run_until(&mut self, patience: Duration, what: &str, holds: impl Fn(&Cluster) -> bool) {
-        let end = self.now + patience;
+    fn run_until(&mut self, allowance: Duration, what: &str, holds: impl Fn(&Cluster) -> bool) {
+        let end = self.now + allowance;
         while !holds(self) {
             assert!(self.now < end, "{what}");
             self.step();
@@ -325,7 +336,7 @@ impl Cluster {
 
     fn decides(&self, of: usize) -> bool {
         let member = &self.members[of];
-        let around = Surroundings {
+        let around = NodeState {
             now: self.now,
             config: &self.config,
             cluster: &self.cluster,
@@ -417,7 +428,7 @@ fn a_cut_off_coordinator_is_replaced_and_removed() {
     for of in &others {
         cluster.call(*of, |replica, cx| {
             replica.handle(
-                Input::Report(subject.clone(), instance, Silence::CutOff),
+                Input::Report(subject.clone(), instance, ProbeFailure::CutOff),
                 cx,
             );
         });
@@ -425,7 +436,7 @@ fn a_cut_off_coordinator_is_replaced_and_removed() {
     cluster.run_until(Duration::from_secs(10), "it is removed", |cluster| {
         others.iter().all(|of| {
             let roster = cluster.members[*of].replica.roster();
-            roster.is_some_and(|roster| roster.standing(subject.as_str()).is_none())
+            roster.is_some_and(|roster| roster.entry(subject.as_str()).is_none())
         })
     });
     assert_eq!(cluster.voters(new), 3, "its slot stays reserved");
@@ -441,17 +452,17 @@ fn a_voter_whose_clock_was_set_back_learns_of_its_later_instance() {
     let late = (0..3).rfind(|of| *of != old).expect("there are others");
     let instance = cluster.members[late].me.instance;
     cluster.set_instance(late, Instance(instance.0 + 5000));
-    let (others, patience) = (cluster.cut_off.clone(), Duration::from_secs(20));
-    cluster.run_until(patience, "a new coordinator is elected", |cluster| {
+    let (others, allowance) = (cluster.cut_off.clone(), Duration::from_secs(20));
+    cluster.run_until(allowance, "a new coordinator is elected", |cluster| {
         cluster.coordinator().is_some()
     });
     cluster.cut_off.extend(0..3);
     cluster.set_instance(late, instance);
-    cluster.run_until(patience, "there is no coordinator", |cluster| {
+    cluster.run_until(allowance, "there is no coordinator", |cluster| {
         (0..3).all(|of| !cluster.decides(of))
     });
     cluster.cut_off = others;
-    cluster.run_until(patience, "a coordinator is elected again", |cluster| {
+    cluster.run_until(allowance, "a coordinator is elected again", |cluster| {
         cluster.coordinator().is_some()
     });
     assert!(cluster.members[late].me.instance.0 > instance.0 + 5000);

@@ -1,15 +1,15 @@
 use super::*;
 use crate::base::limits;
-use crate::history::Standing;
+use crate::history::RosterEntry;
 
 /// Formats a roster: members with their instance and `!` if degraded, then removals with verdicts.
 fn describe(roster: &Roster) -> String {
-    let standing = |held: &Standing| {
+    let entry = |held: &RosterEntry| {
         let mark = if held.degraded { "!" } else { "" };
         format!("{}{}{mark}", held.name, held.instance)
     };
     let removal = |gone: &Removal| format!("-{}{}{}", gone.name, gone.instance, gone.verdict);
-    let here = roster.standings().iter().map(standing);
+    let here = roster.entries().iter().map(entry);
     let all: Vec<String> = here.chain(roster.removed().map(removal)).collect();
     all.join(" ")
 }
@@ -101,7 +101,7 @@ fn an_empty_cut_still_advances_the_view() {
     assert_eq!(roster.apply(&Cut::default()), []);
     assert_eq!(roster.head.view, View(2));
     assert_ne!(roster.head.chain, before.head.chain);
-    assert_eq!(roster.standings(), before.standings());
+    assert_eq!(roster.entries(), before.entries());
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn the_chain_is_equal_for_equal_histories_only() {
 /// Such a roster could come from another member or from disk.
 #[test]
 fn a_roster_that_contradicts_itself_is_refused() {
-    type Parts = (RosterHead, Vec<Standing>, Vec<Removal>);
+    type Parts = (RosterHead, Vec<RosterEntry>, Vec<Removal>);
     let mut roster = roster_of(&["a", "b", "c"]);
     roster.apply(&Cut {
         leader: Some(leader(1, "a")),
@@ -223,9 +223,9 @@ fn a_roster_that_contradicts_itself_is_refused() {
     });
     let parts = || -> Parts {
         let removed = roster.removed().cloned().collect();
-        (roster.head.clone(), roster.standings().to_vec(), removed)
+        (roster.head.clone(), roster.entries().to_vec(), removed)
     };
-    let taken = |(head, standings, removed): Parts| Roster::from_parts(head, standings, removed);
+    let taken = |(head, entries, removed): Parts| Roster::from_parts(head, entries, removed);
     assert_eq!(taken(parts()).as_ref(), Some(&roster));
     type Spoil = fn(&mut Parts);
     let spoils: [(&str, Spoil); 16] = [

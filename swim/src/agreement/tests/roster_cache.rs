@@ -47,14 +47,14 @@ fn a_diverged_history_is_not_shared() {
     // The same cut on a different roster with the same view number.
     apply(&rosters, &mut astray, &next);
     assert_eq!(first.head.view, astray.head.view);
-    assert!(first.standing("b").is_some() && first.standing("z").is_none());
-    assert!(astray.standing("z").is_some() && astray.standing("b").is_none());
+    assert!(first.entry("b").is_some() && first.entry("z").is_none());
+    assert!(astray.entry("z").is_some() && astray.entry("b").is_none());
     // A different cut on the same roster.
     let mut other = Arc::new(roster_of(&["a", "b"]));
     rosters.share(&mut other);
     apply(&rosters, &mut other, &cut(vec![up("d", 10)]));
-    assert!(other.standing("d").is_some() && other.standing("c").is_none());
-    assert!(first.standing("d").is_none(), "other rosters are unchanged");
+    assert!(other.entry("d").is_some() && other.entry("c").is_none());
+    assert!(first.entry("d").is_none(), "other rosters are unchanged");
 }
 
 #[test]
@@ -101,14 +101,14 @@ fn a_shared_roster_finds_just_its_members() {
     roster.check_invariants();
     apply(&rosters, &mut roster, &cut(vec![up("c", 10)]));
     roster.check_invariants();
-    assert!(roster.standing("d").is_none());
+    assert!(roster.entry("d").is_none());
     let gone = Change::Left {
         name: name("a"),
-        instance: roster.standing("a").expect("a member").instance,
+        instance: roster.entry("a").expect("a member").instance,
     };
     apply(&rosters, &mut roster, &cut(vec![gone, up("d", 11)]));
     roster.check_invariants();
-    assert!(roster.standing("a").is_none() && roster.standing("d").is_some());
+    assert!(roster.entry("a").is_none() && roster.entry("d").is_some());
 }
 
 fn roster_with(next: &Cut) -> Roster {

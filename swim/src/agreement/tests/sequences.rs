@@ -34,9 +34,7 @@ fn assert_matches_roster(roster: &Roster, transition: &Transition) {
     match transition {
         Transition::Up(of, _) | Transition::Degraded(of, _) | Transition::Restored(of, _) => {
             // A later change in the same cut may already have undone it.
-            assert!(
-                roster.standing(of.as_str()).is_some() || roster.removal(of.as_str()).is_some()
-            );
+            assert!(roster.entry(of.as_str()).is_some() || roster.removal(of.as_str()).is_some());
         }
         Transition::Replaced(of, instance) | Transition::Gone(of, instance, _) => {
             assert!(
@@ -68,7 +66,7 @@ proptest! {
             prop_assert_eq!(roster.head.view, before.head.view.next());
             transitions.iter().for_each(|transition| assert_matches_roster(&roster, transition));
             if transitions.is_empty() {
-                prop_assert_eq!(roster.standings(), before.standings(), "every change is reported");
+                prop_assert_eq!(roster.entries(), before.entries(), "every change is reported");
             }
             if let Some(latecomer) = &mut latecomer {
                 latecomer.apply(cut);

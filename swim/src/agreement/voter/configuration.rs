@@ -6,7 +6,7 @@ use super::storage::CONSENSUS;
 use super::{LocalVoter, Participation};
 use crate::agreement::consensus::Output as ConsensusOutput;
 use crate::agreement::{
-    Consensus, ConsensusSettings, Context, Learner, Surroundings, Timer, VoterNumber, Write,
+    Consensus, ConsensusSettings, Learner, NodeState, RoleContext, Timer, VoterNumber, Write,
 };
 use crate::base::{Lifecycle, LockTiming, Time, limits};
 use crate::history::{Cut, View, Voter, VoterId, Voters};
@@ -81,7 +81,7 @@ pub(crate) enum Performed {
 }
 
 impl LocalVoter {
-    pub(super) fn consensus_settings(&self, cx: &Surroundings<'_>) -> ConsensusSettings {
+    pub(super) fn consensus_settings(&self, cx: &NodeState<'_>) -> ConsensusSettings {
         ConsensusSettings {
             lease: cx.config.lease,
             locks: LockTiming::of(cx.config),
@@ -90,7 +90,11 @@ impl LocalVoter {
     }
 
     /// Joins the roster's voter configuration, or leaves the previous one, if it has changed.
-    pub(crate) fn reconfigure(&mut self, learner: &Learner, cx: &mut Context<'_>) -> Participation {
+    pub(crate) fn reconfigure(
+        &mut self,
+        learner: &Learner,
+        cx: &mut RoleContext<'_>,
+    ) -> Participation {
         let Some(roster) = learner.roster() else {
             return Participation::Unchanged;
         };
@@ -109,7 +113,7 @@ impl LocalVoter {
             .as_ref()
             .map(|leader| &leader.coordinator);
         let stays = leader.is_some_and(|name| {
-            let is_member = roster.standing(name.as_str()).is_some();
+            let is_member = roster.entry(name.as_str()).is_some();
             is_member && voters.voters.iter().any(|voter| voter.name == *name)
         });
         let appointed = leader == Some(&cx.me.name);
@@ -157,12 +161,12 @@ impl LocalVoter {
     }
 
     /// Returns false unless this node leads, and no other proposal is in flight.
-    pub(crate) fn propose(&mut self, cut: Cut, cx: &mut Context<'_>) -> bool {
+    pub(crate) fn propose(&mut self, cut: Cut, cx: &mut RoleContext<'_>) -> bool {
         let voting = self.voting.as_mut();
         voting.is_some_and(|voting| voting.consensus.propose(cut, cx.now).is_ok())
     }
 
-    pub(crate) fn on_voting_timeout(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn on_voting_timeout(&mut self, cx: &mut RoleContext<'_>) {
         self.update_lock_ceiling(cx);
         if let Some(voting) = &mut self.voting {
             voting.consensus.handle_timeout(cx.now);
@@ -175,7 +179,7 @@ impl LocalVoter {
         &mut self,
         name: &Name,
         instance: Instance,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         if let Some(voting) = &mut self.voting
             && let Some(number) = voting.number_of(name.as_str())
@@ -187,13 +191,13 @@ impl LocalVoter {
 
     /// Handles a change of this node's instance. A coordinator must commit a new epoch as the new
     /// instance, and a sole voter gets no messages that would trigger that.
-    pub(crate) fn on_new_instance(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn on_new_instance(&mut self, cx: &mut RoleContext<'_>) {
         if self.voting.is_some() {
             cx.set_timer(Timer::Voting, cx.now);
         }
     }
 
-    pub(crate) fn arm_timer(&self, cx: &mut Context<'_>) {
+    pub(crate) fn arm_timer(&self, cx: &mut RoleContext<'_>) {
         match self
             .voting
             .as_ref()
@@ -208,7 +212,7 @@ impl LocalVoter {
     pub(crate) fn perform_consensus_output(
         &mut self,
         learner: &Learner,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> Option<Performed> {
         let voting = self.voting.as_mut()?;
         let configuration = voting.configuration;

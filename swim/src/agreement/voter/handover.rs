@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::LocalVoter;
-use crate::agreement::{Context, Learner, Output, Surroundings};
+use crate::agreement::{Learner, NodeState, Output, RoleContext};
 use crate::base::Lifecycle;
 use crate::history::{Verdict, View, VoterId, VoterKey};
 use crate::members::{Name, Record, Status};
@@ -33,7 +33,7 @@ impl LocalVoter {
         from: &str,
         view: View,
         learner: &Learner,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let voters = learner.roster();
         let votes = voters.is_some_and(|roster| roster.is_voter(from));
@@ -52,7 +52,7 @@ impl LocalVoter {
     pub(crate) fn unaware_successors(
         &self,
         learner: &Learner,
-        cx: &Surroundings<'_>,
+        cx: &NodeState<'_>,
     ) -> BTreeSet<Name> {
         let (Some(handover), Some(roster)) = (&self.handover, learner.roster()) else {
             return BTreeSet::new();
@@ -69,14 +69,14 @@ impl LocalVoter {
     }
 
     /// Whether this node is leaving and may still be needed to hand over its vote.
-    pub(crate) fn leaves_as_voter(&self, learner: &Learner, cx: &Surroundings<'_>) -> bool {
+    pub(crate) fn leaves_as_voter(&self, learner: &Learner, cx: &NodeState<'_>) -> bool {
         let leaves = cx.lifecycle == Lifecycle::Leaving && self.votes();
         leaves && self.has_eligible_members(cx) && !self.keeps_slot(learner, cx)
     }
 
     /// Whether this stopping node can go without being replaced: its leave is committed, and the
     /// remaining voters are a majority without it.
-    fn keeps_slot(&self, learner: &Learner, cx: &Surroundings<'_>) -> bool {
+    fn keeps_slot(&self, learner: &Learner, cx: &NodeState<'_>) -> bool {
         let Some(roster) = learner.roster() else {
             return false;
         };
@@ -84,7 +84,7 @@ impl LocalVoter {
         let voters = &roster.head.voters.voters;
         let stay = voters
             .iter()
-            .filter(|voter| roster.standing(voter.name.as_str()).is_some());
+            .filter(|voter| roster.entry(voter.name.as_str()).is_some());
         let is_agreed = matches!(own, Some((Verdict::Left, _)));
         is_agreed
             && 2 * stay.count() > voters.len()
@@ -94,28 +94,28 @@ impl LocalVoter {
 
     /// The voter id to advertise again when this node stops after a disk failure. It is the same
     /// voter once the disk is fixed.
-    pub(crate) fn voter_id_to_restore(&self, cx: &Surroundings<'_>) -> Option<VoterId> {
+    pub(crate) fn voter_id_to_restore(&self, cx: &NodeState<'_>) -> Option<VoterId> {
         let key = self.key.as_ref().map(VoterKey::id);
         key.filter(|_| self.saves.failed && cx.me.voter == VoterId::NEVER)
     }
 
-    fn gives_up_slot(&self, cx: &Surroundings<'_>) -> bool {
+    fn gives_up_slot(&self, cx: &NodeState<'_>) -> bool {
         cx.me.voter == VoterId::NEVER
     }
 
     /// Whether another member that could vote is present.
-    fn has_eligible_members(&self, cx: &Surroundings<'_>) -> bool {
+    fn has_eligible_members(&self, cx: &NodeState<'_>) -> bool {
         self.eligible_members(cx).next().is_some()
     }
 
     /// Whether a member that is not a voter yet could take this node's voter slot.
-    pub(crate) fn has_spare(&self, learner: &Learner, cx: &Surroundings<'_>) -> bool {
+    pub(crate) fn has_spare(&self, learner: &Learner, cx: &NodeState<'_>) -> bool {
         let roster = learner.roster();
         let votes = |name: &Name| roster.is_some_and(|roster| roster.is_voter(name.as_str()));
         self.eligible_members(cx).any(|record| !votes(&record.name))
     }
 
-    fn eligible_members<'a>(&self, cx: &Surroundings<'a>) -> impl Iterator<Item = &'a Record> {
+    fn eligible_members<'a>(&self, cx: &NodeState<'a>) -> impl Iterator<Item = &'a Record> {
         let me = &cx.me.name;
         let members = cx.members.iter().map(|member| &member.statement);
         let others = members.filter(|held| held.record.name != *me);

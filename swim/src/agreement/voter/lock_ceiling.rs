@@ -4,14 +4,14 @@
 use std::time::Duration;
 
 use super::LocalVoter;
-use crate::agreement::{Context, Surroundings};
+use crate::agreement::{NodeState, RoleContext};
 use crate::base::LockTiming;
 use crate::history::Voter;
 use crate::members::Profile;
 
 impl LocalVoter {
     /// Follows the bounds that the present voters publish, and those of the next ones.
-    pub(super) fn update_lock_ceiling(&mut self, cx: &Surroundings<'_>) {
+    pub(super) fn update_lock_ceiling(&mut self, cx: &NodeState<'_>) {
         if let Some(voting) = &mut self.voting {
             let ceiling = lowest_bound(&voting.voters, cx).min(voting.next_lock_bound);
             voting.consensus.set_lock_ceiling(ceiling, cx.now);
@@ -20,11 +20,7 @@ impl LocalVoter {
 
     /// Shortens the leases as far as these voters need it. Returns how long their appointment must
     /// wait for longer leases to run down.
-    pub(crate) fn prepare_lock_leases(
-        &mut self,
-        next: &[Voter],
-        cx: &Surroundings<'_>,
-    ) -> Duration {
+    pub(crate) fn prepare_lock_leases(&mut self, next: &[Voter], cx: &NodeState<'_>) -> Duration {
         let bound = lowest_bound(next, cx);
         if let Some(voting) = &mut self.voting {
             voting.next_lock_bound = bound;
@@ -37,7 +33,7 @@ impl LocalVoter {
     }
 
     /// Handles a request for a lease that this coordinator has answered.
-    pub(crate) fn on_lease_requested(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn on_lease_requested(&mut self, cx: &mut RoleContext<'_>) {
         if self
             .voting
             .as_mut()
@@ -49,7 +45,7 @@ impl LocalVoter {
 }
 
 /// A voter without a profile is taken to run an earlier release, with this member's `lease`.
-fn lowest_bound(voters: &[Voter], cx: &Surroundings<'_>) -> Duration {
+fn lowest_bound(voters: &[Voter], cx: &NodeState<'_>) -> Duration {
     let own = LockTiming::of(cx.config);
     let others = voters.iter().filter(|voter| voter.name != cx.me.name);
     let bounds = others.map(|voter| {

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::LocalVoter;
-use crate::agreement::{Context, Learner, Outgoing, Output, VoterNumber};
+use crate::agreement::{Learner, Outgoing, Output, RoleContext, VoterNumber};
 use crate::base::{StreamId, limits};
 use crate::history::{MessageId, Signature, SignedHash, VoterId};
 use crate::members::NameHash;
@@ -51,7 +51,7 @@ impl LocalVoter {
         message: Outgoing,
         configuration: u32,
         learner: &Learner,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let voting = self.voting.as_ref();
         let Some(voter) = voting.and_then(|voting| voting.voter(message.to)) else {
@@ -118,7 +118,7 @@ impl LocalVoter {
         &mut self,
         stream: StreamId,
         learner: &Learner,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let in_flight = self.outbox.in_flight.iter();
         let to = in_flight
@@ -146,7 +146,7 @@ impl LocalVoter {
         (tag, configuration): (LineageTag, u32),
         (message_id, bytes, signature): (MessageId, &[u8], &Signature),
         learner: &Learner,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         let lineage = learner.lineage();
         let fits = tag == learner.tag() && !self.saves.failed;

@@ -11,7 +11,7 @@ use self::configuration::Voting;
 use self::handover::Handover;
 use self::messages::Outbox;
 use self::storage::Saves;
-use crate::agreement::{Context, Memory, Output, Surroundings, Timer, VoteStatus};
+use crate::agreement::{NodeState, Output, PersistentState, RoleContext, Timer, VoteStatus};
 use crate::history::{Lineage, Roster, View, VoterId, VoterKey};
 use crate::wire::encryption::Windows;
 
@@ -49,7 +49,7 @@ pub(crate) enum Participation {
 }
 
 impl LocalVoter {
-    pub(crate) fn new(memory: &Memory) -> LocalVoter {
+    pub(crate) fn new(memory: &PersistentState) -> LocalVoter {
         LocalVoter {
             id: memory.id(),
             key: memory.key.clone(),
@@ -81,7 +81,7 @@ impl LocalVoter {
         self.voting.is_some() && !self.saves.failed
     }
 
-    pub(crate) fn leads(&self, cx: &Surroundings<'_>) -> bool {
+    pub(crate) fn leads(&self, cx: &NodeState<'_>) -> bool {
         let voting = self.voting.as_ref();
         voting.is_some_and(|voting| voting.consensus.leads(cx.now))
     }
@@ -90,7 +90,7 @@ impl LocalVoter {
         self.voting.as_ref().is_some_and(Voting::is_idle)
     }
 
-    pub(crate) fn status(&self, cx: &Surroundings<'_>) -> VoteStatus {
+    pub(crate) fn status(&self, cx: &NodeState<'_>) -> VoteStatus {
         let leader = self
             .voting
             .as_ref()
@@ -126,7 +126,11 @@ impl LocalVoter {
     /// Stops voting until restart, before this node adopts a roster that it could not verify. The
     /// roster may be forged and other members trust this node's key, so a node that votes now or
     /// would vote in that roster must not sign anything that builds on it.
-    pub(crate) fn stop_voting(&mut self, theirs: &Roster, cx: &mut Context<'_>) -> Participation {
+    pub(crate) fn stop_voting(
+        &mut self,
+        theirs: &Roster,
+        cx: &mut RoleContext<'_>,
+    ) -> Participation {
         let voters = &theirs.head.voters.voters;
         // A voter whose disk has failed may resume with its key.
         let own = self.key.as_ref().map(VoterKey::id);

@@ -9,8 +9,8 @@ use super::storage_failure::Retries;
 use super::{LocalVoter, Participation};
 use crate::agreement::learner::{decode_roster, encode_roster};
 use crate::agreement::{
-    Consensus, Context, LEASE, Learner, Memory, NewError, Output, SaveTicket, StoredError,
-    Surroundings, Timer, Write,
+    Consensus, LEASE, Learner, NewError, NodeState, Output, PersistentState, RoleContext,
+    SaveTicket, StoredError, Timer, Write,
 };
 use crate::base::{Time, limits};
 use crate::history::{Voter, VoterId};
@@ -37,7 +37,7 @@ pub(crate) struct Saves {
 }
 
 impl Saves {
-    pub(crate) fn new(memory: &Memory) -> Saves {
+    pub(crate) fn new(memory: &PersistentState) -> Saves {
         Saves {
             durable: memory.durable,
             failed: false,
@@ -65,9 +65,9 @@ impl LocalVoter {
     /// of the other voters.
     pub(crate) fn restore(
         &mut self,
-        memory: &Memory,
+        memory: &PersistentState,
         learner: &mut Learner,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> Result<Vec<SocketAddr>, NewError> {
         let mut known = Vec::new();
         if memory.stored.is_empty() {
@@ -108,7 +108,7 @@ impl LocalVoter {
         &mut self,
         log: &[(Vec<u8>, Vec<u8>)],
         learner: &Learner,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> Result<(), StoredError> {
         let me = Voter {
             name: cx.me.name.clone(),
@@ -130,7 +130,7 @@ impl LocalVoter {
 
     /// Saves the roster of a member that could vote but does not. Otherwise such members would form
     /// a second cluster if they restarted without the voters.
-    pub(crate) fn save_history(&mut self, learner: &Learner, cx: &mut Context<'_>) {
+    pub(crate) fn save_history(&mut self, learner: &Learner, cx: &mut RoleContext<'_>) {
         if self.voting.is_none() && self.id != VoterId::NEVER {
             self.save_roster(learner, cx);
         }
@@ -138,7 +138,7 @@ impl LocalVoter {
 
     /// Saves the roster on which a configuration starts, and deletes the previous configuration's
     /// log. The bounds of its leases stay until the next log replaces them.
-    pub(super) fn save_roster(&mut self, learner: &Learner, cx: &mut Context<'_>) {
+    pub(super) fn save_roster(&mut self, learner: &Learner, cx: &mut RoleContext<'_>) {
         if !self.saves.durable || learner.roster().is_none() {
             return;
         }
@@ -164,7 +164,7 @@ impl LocalVoter {
     }
 
     /// Saves the whole state, so that nothing depends on what is stored now.
-    pub(super) fn save_all(&mut self, learner: &Learner, cx: &mut Context<'_>) -> SaveTicket {
+    pub(super) fn save_all(&mut self, learner: &Learner, cx: &mut RoleContext<'_>) -> SaveTicket {
         let old = self.saves.keys.union(&self.saves.deleted);
         let deletions = old.cloned().map(|key| Write { key, value: None });
         let log = self.voting.iter().flat_map(|of| of.consensus.state());
@@ -182,7 +182,7 @@ impl LocalVoter {
     }
 
     /// Records that this node is no longer a newcomer.
-    pub(crate) fn save_admission(&mut self, learner: &Learner, cx: &mut Context<'_>) {
+    pub(crate) fn save_admission(&mut self, learner: &Learner, cx: &mut RoleContext<'_>) {
         if self.saves.keys.contains(NEWCOMER) {
             let key = NEWCOMER.to_vec();
             self.save(vec![Write { key, value: None }], None, learner, cx);
@@ -195,7 +195,7 @@ impl LocalVoter {
         mut writes: Vec<Write>,
         consensus: Option<(u32, u64)>,
         learner: &Learner,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) {
         if self.saves.failed {
             return;
@@ -213,7 +213,7 @@ impl LocalVoter {
         }
     }
 
-    fn start_save(&mut self, writes: Vec<Write>, cx: &mut Context<'_>) -> SaveTicket {
+    fn start_save(&mut self, writes: Vec<Write>, cx: &mut RoleContext<'_>) -> SaveTicket {
         let saves = &mut self.saves;
         saves.last += 1;
         let ticket = SaveTicket(saves.last);
@@ -225,7 +225,7 @@ impl LocalVoter {
             }
         }
         if saves.in_flight.is_empty() {
-            let due = cx.now + limits::SAVE_PATIENCE;
+            let due = cx.now + limits::SAVE_TIMEOUT;
             cx.set_timer(Timer::Disk, due);
         }
         self.saves.in_flight.insert(ticket, cx.now);
@@ -245,10 +245,10 @@ impl LocalVoter {
     pub(crate) fn on_disk_timeout(
         &mut self,
         learner: &Learner,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> Participation {
         let oldest = self.saves.in_flight.values().min();
-        match oldest.map(|since| *since + limits::SAVE_PATIENCE) {
+        match oldest.map(|since| *since + limits::SAVE_TIMEOUT) {
             Some(due) if due <= cx.now => return self.on_storage_failed(cx),
             Some(due) => cx.set_timer(Timer::Disk, due),
             None if self.saves.failed => self.retry_storage(learner, cx),
@@ -261,11 +261,7 @@ impl LocalVoter {
     }
 
     /// The addresses of the other voters: from the member table if possible, otherwise as stored.
-    fn voters_addresses(
-        &self,
-        learner: &Learner,
-        cx: &Surroundings<'_>,
-    ) -> Vec<(Name, SocketAddr)> {
+    fn voters_addresses(&self, learner: &Learner, cx: &NodeState<'_>) -> Vec<(Name, SocketAddr)> {
         let known = |name: Name| {
             let held = cx.members.get(name.as_str());
             let held = held.map(|member| member.statement.record.addr);
@@ -287,7 +283,7 @@ impl LocalVoter {
         ticket: SaveTicket,
         done: bool,
         learner: &Learner,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> Participation {
         let waiting = self.saves.waiting.remove(&ticket);
         self.saves.in_flight.remove(&ticket);
@@ -309,7 +305,7 @@ impl LocalVoter {
         }
         let oldest = self.saves.in_flight.values().min();
         let next = oldest.map_or(cx.now + limits::SAVE_PAUSE, |since| {
-            *since + limits::SAVE_PATIENCE
+            *since + limits::SAVE_TIMEOUT
         });
         if self.saves.durable {
             cx.set_timer(Timer::Disk, next);

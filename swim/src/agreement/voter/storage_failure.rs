@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use super::{LocalVoter, Participation};
-use crate::agreement::{Context, Learner, Output, SaveTicket, Timer};
+use crate::agreement::{Learner, Output, RoleContext, SaveTicket, Timer};
 use crate::base::Time;
 use crate::history::{VoterId, VoterKey};
 
@@ -49,7 +49,7 @@ impl LocalVoter {
     }
 
     /// Stops voting, because the other voters cannot rely on this node's storage.
-    pub(super) fn on_storage_failed(&mut self, cx: &mut Context<'_>) -> Participation {
+    pub(super) fn on_storage_failed(&mut self, cx: &mut RoleContext<'_>) -> Participation {
         let retries = &mut self.saves.retries;
         retries.attempt = retries.attempt.map(|(ticket, _)| (ticket, false));
         if std::mem::replace(&mut self.saves.failed, true) {
@@ -70,7 +70,7 @@ impl LocalVoter {
         Participation::Ceased
     }
 
-    pub(super) fn retry_storage(&mut self, learner: &Learner, cx: &mut Context<'_>) {
+    pub(super) fn retry_storage(&mut self, learner: &Learner, cx: &mut RoleContext<'_>) {
         if cx.lifecycle.stays() && learner.roster().is_some() {
             self.saves.retries.attempt = Some((self.save_all(learner, cx), true));
         }
@@ -80,7 +80,7 @@ impl LocalVoter {
     pub(super) fn on_storage_recovered(
         &mut self,
         learner: &Learner,
-        cx: &mut Context<'_>,
+        cx: &mut RoleContext<'_>,
     ) -> Participation {
         if !cx.lifecycle.stays() {
             return Participation::Unchanged;

@@ -197,7 +197,7 @@ mod tests {
     }
 
     /// The time from the last renewal before a fault until the holder begins to stop.
-    fn patience(timing: LockTiming, coordinators: Duration) -> Duration {
+    fn allowance(timing: LockTiming, coordinators: Duration) -> Duration {
         let lease = timing.length_for(coordinators) - timing.request_interval();
         lease / 50 * 49 - timing.grace_within(lease) - timing.renewal()
     }
@@ -209,9 +209,9 @@ mod tests {
             for tolerance in [preset.outage_tolerance, ms(0), ms(10_000), ms(300_000)] {
                 let timing = LockTiming::of(&preset.clone().with_outage_tolerance(tolerance));
                 for lease in [shortest_lease(preset.lease), preset.lease] {
-                    let patience = patience(timing, lease);
-                    assert!(patience > lease, "{timing:?} {patience:?}");
-                    assert!(patience > tolerance, "{timing:?} {patience:?}");
+                    let allowance = allowance(timing, lease);
+                    assert!(allowance > lease, "{timing:?} {allowance:?}");
+                    assert!(allowance > tolerance, "{timing:?} {allowance:?}");
                     assert!(timing.length_for(lease) <= timing.longest());
                 }
             }

@@ -8,6 +8,8 @@ mod lease_timing;
 mod papers;
 mod tolerance;
 
+#[doc(hidden)]
+pub use crate::{Parts, Tell};
 pub(crate) use lease_timing::{
     LockTiming, is_short_lease, longest_under, nominal_lease, shortest_lease,
 };
@@ -88,7 +90,7 @@ pub struct Config {
     /// neither sends nor accepts messages of a later version.
     pub protocol: usize,
     /// Parts of the protocol that can be disabled for comparison with other protocols.
-    pub parts: Parts,
+    pub parts: Mechanisms,
 }
 
 /// Switches for each feature that distinguishes Muster's failure detection and gossip from SWIM's.
@@ -104,7 +106,7 @@ pub struct Config {
 /// assert!(config.check().is_empty());
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Parts {
+pub struct Mechanisms {
     /// Suspicions are reported to a coordinator, whose verdicts remove members. If disabled,
     /// members have only their own hints.
     pub verdicts: bool,
@@ -114,7 +116,7 @@ pub struct Parts {
     /// expect regular pings.
     pub stretch_period: bool,
     /// Which messages notify a member that it is suspected.
-    pub tell_suspects: Tell,
+    pub tell_suspects: NotifySuspects,
     /// A stream probe runs in parallel with the indirect probes.
     pub stream_probe: bool,
     /// Buddies keep links: idle streams whose closing triggers an immediate probe.
@@ -137,14 +139,14 @@ pub struct Parts {
 /// Which messages notify their receiver that it is suspected, ahead of any other update.
 ///
 /// ```
-/// use muster_swim::{Config, Tell};
+/// use muster_swim::{Config, NotifySuspects};
 ///
-/// assert_eq!(Config::swim().parts.tell_suspects, Tell::Nothing);
-/// assert_eq!(Config::lifeguard().parts.tell_suspects, Tell::Pings);
-/// assert_eq!(Config::lan().parts.tell_suspects, Tell::Everything);
+/// assert_eq!(Config::swim().parts.tell_suspects, NotifySuspects::Nothing);
+/// assert_eq!(Config::lifeguard().parts.tell_suspects, NotifySuspects::Pings);
+/// assert_eq!(Config::lan().parts.tell_suspects, NotifySuspects::Everything);
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Tell {
+pub enum NotifySuspects {
     /// None: the suspect learns of the suspicion through gossip (SWIM section 4.2).
     Nothing,
     /// Pings (the buddy system of Lifeguard section IV-C).
@@ -153,13 +155,13 @@ pub enum Tell {
     Everything,
 }
 
-impl Default for Parts {
-    fn default() -> Parts {
-        Parts {
+impl Default for Mechanisms {
+    fn default() -> Mechanisms {
+        Mechanisms {
             verdicts: true,
             local_health: true,
             stretch_period: false,
-            tell_suspects: Tell::Everything,
+            tell_suspects: NotifySuspects::Everything,
             stream_probe: true,
             links: true,
             refusals: true,
@@ -221,7 +223,7 @@ impl Config {
             stall_timeout: Duration::from_secs(6),
             readmission: Duration::from_secs(5),
             protocol: limits::PROTOCOL.into(),
-            parts: Parts::default(),
+            parts: Mechanisms::default(),
         }
     }
 
@@ -296,7 +298,7 @@ impl Config {
             s(30),
         );
         // Only the protocols of the papers may run without rings or suspicion.
-        let has_default_parts = self.parts == Parts::default();
+        let has_default_parts = self.parts == Mechanisms::default();
         let suspicion_min = if has_default_parts { ms(50) } else { ms(0) };
         range("suspicion", self.suspicion, suspicion_min, s(300));
         range("gossip_interval", self.gossip_interval, ms(1), s(10));

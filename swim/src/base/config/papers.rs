@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{Config, Parts, Tell};
+use super::{Config, Mechanisms, NotifySuspects};
 
 impl Config {
     /// SWIM as memberlist ran it for the Lifeguard paper (section V):
@@ -34,11 +34,11 @@ impl Config {
             gossip_interval: Duration::from_millis(200),
             gossip_fanout: 3,
             reconnect_interval: Duration::from_secs(3600),
-            parts: Parts {
+            parts: Mechanisms {
                 verdicts: false,
                 local_health: false,
                 stretch_period: false,
-                tell_suspects: Tell::Nothing,
+                tell_suspects: NotifySuspects::Nothing,
                 stream_probe: true,
                 links: false,
                 refusals: false,
@@ -75,7 +75,7 @@ impl Config {
     /// [`Config::lifeguard`].
     pub fn buddy_system() -> Config {
         let mut config = Config::swim();
-        config.parts.tell_suspects = Tell::Pings;
+        config.parts.tell_suspects = NotifySuspects::Pings;
         config
     }
 
@@ -91,8 +91,8 @@ impl Config {
     /// ```
     pub fn lifeguard() -> Config {
         Config {
-            parts: Parts {
-                tell_suspects: Tell::Pings,
+            parts: Mechanisms {
+                tell_suspects: NotifySuspects::Pings,
                 ..Config::lha_probe().parts
             },
             ..Config::lha_suspicion()
@@ -135,7 +135,7 @@ impl Config {
             suspicion,
             gossip_interval: Duration::from_secs(10),
             gossip_fanout: 0,
-            parts: Parts {
+            parts: Mechanisms {
                 stream_probe: false,
                 sends: None,
                 ..Config::swim().parts

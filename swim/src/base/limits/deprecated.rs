@@ -24,3 +24,8 @@ pub const LETTERS_OF_ONE: usize = LONG_MESSAGES_OF_ONE;
 /// The former name of [`CONSENSUS_BYTES`].
 #[deprecated(since = "0.2.0", note = "it is called CONSENSUS_BYTES")]
 pub const LETTER_BYTES: usize = CONSENSUS_BYTES;
+
+#[doc(hidden)]
+pub use super::{
+    HOLDER_TIMEOUT as HOLDER_PATIENCE, KEY_TIMEOUT as KEY_PATIENCE, SAVE_TIMEOUT as SAVE_PATIENCE,
+};

@@ -181,10 +181,10 @@ pub const STRANGERS: usize = 512;
 pub const STRANGER: Duration = Duration::from_secs(3);
 
 /// How long a member may take to report which keys it has.
-pub const KEY_PATIENCE: Duration = Duration::from_secs(3);
+pub const KEY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long the holder of a name may take to answer before a new member gets the name.
-pub const HOLDER_PATIENCE: Duration = Duration::from_secs(2);
+pub const HOLDER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maximum number of members that are sent a key change concurrently.
 pub const KEY_STREAMS: usize = 32;
@@ -284,7 +284,7 @@ pub const CONSENSUS_BYTES: usize = 2 * LOG_BYTES;
 pub const FRAME_CONSENSUS_BYTES: usize = CONSENSUS_BYTES + 1024;
 
 /// The deadline for saving state. A voter whose disk misses it stops voting and is replaced.
-pub const SAVE_PATIENCE: Duration = Duration::from_secs(5);
+pub const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A voter that has saved nothing for this long makes a test write, so that a failed disk is
 /// detected before it is needed.

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::any::{self, LimitedCall};
-use super::{CallNews, CallOutcome, Calls, ConsumerId, NotDone, OfferId, Unknown, internal};
+use super::{CallOutcome, CallUpdate, Calls, ConsumerId, NotDone, OfferId, Unknown, internal};
 use crate::base::{Binding, StreamId, Time, Timers, Token, limits};
-use crate::features::calls::Context;
+use crate::features::calls::CallContext;
 use crate::members::{Instance, Name};
 use crate::runtime::ToFeatures;
 use crate::wire::CallMessage;
@@ -190,7 +190,7 @@ impl Callee {
 impl Calls {
     /// Records the outcome of a call and sends it to the callers. The outcome is kept until they
     /// acknowledge it, or for longer if the call has an idempotency key.
-    pub(super) fn close(&mut self, id: OfferId, outcome: CallOutcome, cx: &mut Context<'_>) {
+    pub(super) fn close(&mut self, id: OfferId, outcome: CallOutcome, cx: &mut CallContext<'_>) {
         let Some(offer) = self.callee.offers.get_mut(&id) else {
             return;
         };
@@ -269,7 +269,7 @@ impl Calls {
         &mut self,
         stream: StreamId,
         message: CallMessage,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) {
         let mut connections = self.callee.connections.iter();
         let caller_id = connections.find(|(_, known)| **known == stream);
@@ -282,7 +282,7 @@ impl Calls {
         &mut self,
         caller_id: &CallerId,
         message: CallMessage,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) {
         let until = |echo: u64, left_ms: u32| {
             // The caller received the echoed timestamp before it sent this message, so it waits for
@@ -358,7 +358,7 @@ impl Calls {
         caller_id: &CallerId,
         number: u64,
         wanted: CallRequest,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) {
         let caller = (caller_id.clone(), number);
         let holder = self.callee.for_holders.remove(&caller);
@@ -479,7 +479,7 @@ impl Calls {
     }
 
     /// Queues a call for the consumers. Its caller must be known to be waiting.
-    fn enqueue(&mut self, id: OfferId, cx: &mut Context<'_>) {
+    fn enqueue(&mut self, id: OfferId, cx: &mut CallContext<'_>) {
         let Some(offer) = self.callee.offers.get_mut(&id) else {
             return;
         };
@@ -537,7 +537,7 @@ impl Calls {
         caller_id: &CallerId,
         number: u64,
         outcome: CallOutcome,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) {
         let stamp = cx.now.as_nanos();
         self.send_to_caller(
@@ -551,7 +551,7 @@ impl Calls {
         );
     }
 
-    fn ask_callers(&mut self, id: OfferId, cx: &mut Context<'_>) {
+    fn ask_callers(&mut self, id: OfferId, cx: &mut CallContext<'_>) {
         let callers = self.callee.offers.get(&id).map(|offer| &offer.callers);
         let stamp = cx.now.as_nanos();
         for (caller_id, number) in callers.cloned().unwrap_or_default() {
@@ -559,7 +559,7 @@ impl Calls {
         }
     }
 
-    fn send_to_caller(&self, caller_id: &CallerId, message: CallMessage, cx: &mut Context<'_>) {
+    fn send_to_caller(&self, caller_id: &CallerId, message: CallMessage, cx: &mut CallContext<'_>) {
         match self.callee.connections.get(caller_id) {
             Some(stream) => {
                 let stream = *stream;
@@ -573,7 +573,13 @@ impl Calls {
     }
 
     /// A caller confirms that it is still waiting.
-    fn on_waits(&mut self, caller_id: &CallerId, number: u64, until: Time, cx: &mut Context<'_>) {
+    fn on_waits(
+        &mut self,
+        caller_id: &CallerId,
+        number: u64,
+        until: Time,
+        cx: &mut CallContext<'_>,
+    ) {
         let Some(id) = self
             .callee
             .numbers
@@ -601,7 +607,7 @@ impl Calls {
     }
 
     /// A caller has stopped waiting, or has received the outcome.
-    fn on_forget(&mut self, caller_id: &CallerId, number: u64, cx: &mut Context<'_>) {
+    fn on_forget(&mut self, caller_id: &CallerId, number: u64, cx: &mut CallContext<'_>) {
         let caller = (caller_id.clone(), number);
         let Some(id) = self.callee.numbers.remove(&caller) else {
             return;
@@ -623,13 +629,13 @@ impl Calls {
     }
 
     /// Ends a call as expired, unless it has begun.
-    fn expire(&mut self, id: OfferId, cx: &mut Context<'_>) {
+    fn expire(&mut self, id: OfferId, cx: &mut CallContext<'_>) {
         let Some(offer) = self.callee.offers.get(&id) else {
             return;
         };
         let topic = offer.topic.clone();
         match offer.stage {
-            Stage::Confirming(_) => self.news.push_back(CallNews::Begun {
+            Stage::Confirming(_) => self.news.push_back(CallUpdate::Begun {
                 offer: id,
                 may: false,
             }),
@@ -645,7 +651,7 @@ impl Calls {
     }
 
     /// Refuses all calls that have not begun, and all future ones.
-    pub(super) fn stop_answering(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn stop_answering(&mut self, cx: &mut CallContext<'_>) {
         self.callee.is_leaving = true;
         let waits = |offer: &Incoming| !matches!(offer.stage, Stage::Begun(_) | Stage::Done(_));
         let offers = self.callee.offers.iter();
@@ -661,7 +667,7 @@ impl Calls {
         }
     }
 
-    pub(super) fn expire_offers(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn expire_offers(&mut self, cx: &mut CallContext<'_>) {
         while let Some(timer) = self.callee.timers.take_due(cx.now) {
             match timer {
                 Timer::Expire(id) => self.expire(id, cx),
@@ -672,7 +678,7 @@ impl Calls {
     }
 
     /// Expires the calls of an instance that has ended, and closes its streams.
-    pub(super) fn on_caller_gone(&mut self, name: &Name, gone: Instance, cx: &mut Context<'_>) {
+    pub(super) fn on_caller_gone(&mut self, name: &Name, gone: Instance, cx: &mut CallContext<'_>) {
         let is_gone = |caller_id: &CallerId| caller_id.0 == *name && caller_id.1 <= gone;
         let numbers = self.callee.numbers.iter();
         let numbers = numbers.filter(|((caller_id, _), _)| is_gone(caller_id));

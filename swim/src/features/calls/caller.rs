@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::any::{self, Attempt, Candidates, LimitedCall};
-use super::{CallError, CallId, CallNews, CallOutcome, Calls, NewCall, NotDone, Target, Unknown};
+use super::{CallError, CallId, CallOutcome, CallUpdate, Calls, NewCall, NotDone, Target, Unknown};
 use crate::base::{StreamId, Time, Timers, limits};
-use crate::features::calls::Context;
+use crate::features::calls::CallContext;
 use crate::members::{Instance, Name, Status};
 use crate::runtime::{ToFeatures, ToParticipation};
 use crate::wire::CallMessage;
@@ -196,7 +196,7 @@ impl Caller {
 }
 
 /// Resolves a target to the members that currently match it.
-pub(super) fn choose(target: &Target, cx: &Context<'_>) -> Result<Vec<Name>, CallError> {
+pub(super) fn choose(target: &Target, cx: &CallContext<'_>) -> Result<Vec<Name>, CallError> {
     let there = |tag: Option<&(String, String)>| {
         let members = cx.members.iter().map(|member| &member.statement);
         let there = members.filter(|held| matches!(held.status, Status::Alive | Status::Suspect));
@@ -246,7 +246,7 @@ impl Calls {
         &mut self,
         call: NewCall,
         members: Vec<Name>,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) -> Result<CallId, CallError> {
         let id = self.caller.register(members.len())?;
         let params = Arc::new(call);
@@ -261,7 +261,7 @@ impl Calls {
         &mut self,
         call: NewCall,
         mut candidates: Candidates,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) -> Result<CallId, CallError> {
         let id = self.caller.register(1)?;
         let first = candidates.next(call.deadline);
@@ -275,7 +275,7 @@ impl Calls {
         Ok(id)
     }
 
-    fn send_call(&mut self, open: Open, cx: &mut Context<'_>) {
+    fn send_call(&mut self, open: Open, cx: &mut CallContext<'_>) {
         self.caller.last_number += 1;
         let (number, to) = (self.caller.last_number, open.to.clone());
         let deadline = Timer::Deadline(number);
@@ -304,7 +304,7 @@ impl Calls {
         &mut self,
         stream: StreamId,
         message: CallMessage,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) {
         if let Some(name) = self.caller.member_of_stream(stream) {
             self.on_callee_message(&name, message, cx);
@@ -316,7 +316,7 @@ impl Calls {
         &mut self,
         name: &Name,
         message: CallMessage,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) {
         match message {
             CallMessage::Welcome { last, .. } if last >= self.caller.next_unsent(name) => {
@@ -386,7 +386,7 @@ impl Calls {
         }
     }
 
-    fn send_to(&self, name: &Name, message: CallMessage, cx: &mut Context<'_>) {
+    fn send_to(&self, name: &Name, message: CallMessage, cx: &mut CallContext<'_>) {
         match self
             .caller
             .connections
@@ -402,7 +402,7 @@ impl Calls {
     }
 
     /// Sends, in order, all calls to a member that have not been sent on the current stream.
-    fn send_pending(&mut self, name: &Name, cx: &mut Context<'_>) {
+    fn send_pending(&mut self, name: &Name, cx: &mut CallContext<'_>) {
         let Some(connection) = self.caller.connections.get(name) else {
             return;
         };
@@ -488,7 +488,7 @@ impl Calls {
 
     /// Reports the outcome of a call. After `not-done`, tries another candidate instead if there is
     /// one.
-    pub(super) fn finish(&mut self, number: u64, outcome: CallOutcome, cx: &mut Context<'_>) {
+    pub(super) fn finish(&mut self, number: u64, outcome: CallOutcome, cx: &mut CallContext<'_>) {
         let Some(mut open) = self.caller.open.remove(&number) else {
             return;
         };
@@ -511,7 +511,7 @@ impl Calls {
         }
         let call = open.call;
         self.report(
-            CallNews::Told {
+            CallUpdate::Told {
                 call,
                 member: open.to,
                 instance: open.sent_to.map(|(instance, _)| instance),
@@ -523,13 +523,13 @@ impl Calls {
             *missing -= 1;
             if *missing == 0 {
                 self.caller.calls.remove(&call);
-                self.report(CallNews::Over { call }, cx);
+                self.report(CallUpdate::Over { call }, cx);
             }
         }
         self.open_connections(cx);
     }
 
-    pub(super) fn expire_calls(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn expire_calls(&mut self, cx: &mut CallContext<'_>) {
         while let Some(timer) = self.caller.timers.take_due(cx.now) {
             match timer {
                 Timer::Deadline(number) => {
@@ -570,7 +570,7 @@ impl Calls {
     }
 
     /// Ends a call to a member that is not alive, because no reply will come.
-    fn fail_unreachable(&mut self, number: u64, cx: &mut Context<'_>) {
+    fn fail_unreachable(&mut self, number: u64, cx: &mut CallContext<'_>) {
         let sent_to = self.caller.open.get(&number).and_then(|open| open.sent_to);
         let outcome = match sent_to {
             Some(_) => CallOutcome::Unknown(Unknown::Silent),
@@ -580,7 +580,7 @@ impl Calls {
     }
 
     /// Ends all pending calls because this member is leaving.
-    pub(super) fn stop_calling(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn stop_calling(&mut self, cx: &mut CallContext<'_>) {
         let numbers: Vec<u64> = self.caller.open.keys().copied().collect();
         for number in numbers {
             let Some(open) = self.caller.open.get_mut(&number) else {
@@ -596,7 +596,7 @@ impl Calls {
     }
 
     /// Cancels a call, and discards its unread notifications.
-    pub(crate) fn give_up(&mut self, call: CallId, cx: &mut Context<'_>) {
+    pub(crate) fn give_up(&mut self, call: CallId, cx: &mut CallContext<'_>) {
         let open = self.caller.open.iter_mut();
         let mut numbers = Vec::new();
         for (number, open) in open.filter(|(_, open)| open.call == call) {
@@ -607,14 +607,14 @@ impl Calls {
             self.finish(number, CallOutcome::Unknown(Unknown::Silent), cx);
         }
         self.news.retain(|news| match news {
-            CallNews::Told { call: of, .. } | CallNews::Over { call: of } => *of != call,
-            CallNews::Offered { .. } | CallNews::Begun { .. } => true,
+            CallUpdate::Told { call: of, .. } | CallUpdate::Over { call: of } => *of != call,
+            CallUpdate::Offered { .. } | CallUpdate::Begun { .. } => true,
         });
     }
 
     /// Ends the calls to an instance that has ended: as `unknown` if they were sent, and as
     /// `not-done` otherwise.
-    pub(super) fn on_callee_gone(&mut self, name: &Name, gone: Instance, cx: &mut Context<'_>) {
+    pub(super) fn on_callee_gone(&mut self, name: &Name, gone: Instance, cx: &mut CallContext<'_>) {
         let Some(connection) = self.caller.connections.get(name) else {
             return;
         };

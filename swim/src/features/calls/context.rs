@@ -16,17 +16,14 @@ pub(crate) trait Host {
     fn holder(&self, lock: &Name, token: Token, now: Time) -> Option<Binding>;
 }
 
-pub(crate) struct Context<'a> {
-    node: crate::runtime::context::Context<'a>,
+pub(crate) struct CallContext<'a> {
+    node: crate::runtime::Context<'a>,
     host: &'a dyn Host,
 }
 
-impl<'a> Context<'a> {
-    pub(crate) fn new(
-        node: crate::runtime::context::Context<'a>,
-        host: &'a dyn Host,
-    ) -> Context<'a> {
-        Context { node, host }
+impl<'a> CallContext<'a> {
+    pub(crate) fn new(node: crate::runtime::Context<'a>, host: &'a dyn Host) -> CallContext<'a> {
+        CallContext { node, host }
     }
 
     pub(super) fn feature(&self, topic: &Name) -> Option<Topic> {
@@ -47,15 +44,15 @@ impl<'a> Context<'a> {
     }
 }
 
-impl<'a> Deref for Context<'a> {
-    type Target = crate::runtime::context::Context<'a>;
+impl<'a> Deref for CallContext<'a> {
+    type Target = crate::runtime::Context<'a>;
 
     fn deref(&self) -> &Self::Target {
         &self.node
     }
 }
 
-impl DerefMut for Context<'_> {
+impl DerefMut for CallContext<'_> {
     fn deref_mut(&mut self) -> &mut Self::Target {
         &mut self.node
     }

@@ -1,7 +1,9 @@
 //! Internal calls, which carry the messages of features such as ledgers and locks. They use
 //! reserved topics, are served by the member itself instead of a consumer, and are safe to repeat.
 
-use super::{CallNews, CallOutcome, Calls, ConsumerId, Context, NewCall, NotDone, OfferId, Target};
+use super::{
+    CallContext, CallOutcome, CallUpdate, Calls, ConsumerId, NewCall, NotDone, OfferId, Target,
+};
 use crate::members::Name;
 use crate::runtime::{Request, ToFeatures};
 
@@ -10,7 +12,7 @@ pub(super) const INTERNAL_CONSUMER: ConsumerId = ConsumerId(0);
 
 impl Calls {
     /// Sends a feature's request. [`ToFeatures::Responded`] follows.
-    pub(crate) fn request(&mut self, request: Request, cx: &mut Context<'_>) {
+    pub(crate) fn request(&mut self, request: Request, cx: &mut CallContext<'_>) {
         let call = NewCall {
             target: Target::Member(request.to.clone()),
             topic: Name::new(request.topic.0).expect("a feature's topic is a valid name"),
@@ -36,28 +38,28 @@ impl Calls {
     }
 
     /// Sends a feature's response.
-    pub(crate) fn respond(&mut self, offer: OfferId, body: Vec<u8>, cx: &mut Context<'_>) {
+    pub(crate) fn respond(&mut self, offer: OfferId, body: Vec<u8>, cx: &mut CallContext<'_>) {
         if let Some(body) = self.respond_urgently(offer, body, cx) {
             self.close(offer, CallOutcome::Answered { status: 0, body }, cx);
         }
     }
 
     /// Routes a notification to the feature that made the call, or else to the user.
-    pub(super) fn report(&mut self, news: CallNews, cx: &mut Context<'_>) {
+    pub(super) fn report(&mut self, news: CallUpdate, cx: &mut CallContext<'_>) {
         match news {
-            CallNews::Told { call, outcome, .. } if self.internal_calls.contains_key(&call) => {
+            CallUpdate::Told { call, outcome, .. } if self.internal_calls.contains_key(&call) => {
                 cx.emit(ToFeatures::Responded(self.internal_calls[&call], outcome));
             }
-            CallNews::Over { call } if self.internal_calls.remove(&call).is_some() => {}
-            CallNews::Told { .. }
-            | CallNews::Over { .. }
-            | CallNews::Offered { .. }
-            | CallNews::Begun { .. } => self.news.push_back(news),
+            CallUpdate::Over { call } if self.internal_calls.remove(&call).is_some() => {}
+            CallUpdate::Told { .. }
+            | CallUpdate::Over { .. }
+            | CallUpdate::Offered { .. }
+            | CallUpdate::Begun { .. } => self.news.push_back(news),
         }
     }
 
     /// Passes an incoming internal call to its feature.
-    pub(super) fn serve_internal(&mut self, id: OfferId, cx: &mut Context<'_>) {
+    pub(super) fn serve_internal(&mut self, id: OfferId, cx: &mut CallContext<'_>) {
         if let Some((topic, body)) = self.callee.begin_internal(id)
             && let Some(topic) = cx.feature(&topic)
         {

@@ -28,7 +28,7 @@ use urgent::Urgent;
 pub use crate::base::call_outcome::{CallOutcome, NotDone, OfferId, Unknown};
 #[cfg(test)]
 pub(crate) use any::LimitedCall;
-pub(crate) use context::{Context, Host};
+pub(crate) use context::{CallContext, Host};
 
 /// Identifies an outgoing call. A node never reuses an id. See the example of
 /// [`Node::call`](crate::Node::call).
@@ -145,7 +145,7 @@ pub struct Offer {
 /// A notification for a caller or a consumer; see the example of
 /// [`Node::attend`](crate::Node::attend).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CallNews {
+pub enum CallUpdate {
     /// The outcome of a call on one member.
     Told {
         /// The call.
@@ -208,7 +208,7 @@ pub(crate) struct Calls {
     caller: Caller,
     callee: Callee,
     urgent: Urgent,
-    news: VecDeque<CallNews>,
+    news: VecDeque<CallUpdate>,
     /// The pending internal calls, with the tickets of their requests.
     internal_calls: BTreeMap<CallId, Ticket>,
 }
@@ -222,13 +222,10 @@ impl Calls {
         calls
     }
 
-    pub(crate) fn poll_news(
-        &mut self,
-        cx: &mut crate::runtime::context::Context<'_>,
-    ) -> Option<CallNews> {
+    pub(crate) fn poll_news(&mut self, cx: &mut crate::runtime::Context<'_>) -> Option<CallUpdate> {
         let mut news = self.news.pop_front()?;
         match &mut news {
-            CallNews::Told {
+            CallUpdate::Told {
                 member, outcome, ..
             } => {
                 if *outcome == CallOutcome::NotDone(NotDone::Unreached) && is_removed(member, cx) {
@@ -242,13 +239,13 @@ impl Calls {
                     CallOutcome::Unknown(_) => cx.stats.calls_unknown += 1,
                 }
             }
-            CallNews::Begun { may, .. } => cx.stats.calls_begun += u64::from(*may),
-            CallNews::Offered { .. } | CallNews::Over { .. } => {}
+            CallUpdate::Begun { may, .. } => cx.stats.calls_begun += u64::from(*may),
+            CallUpdate::Offered { .. } | CallUpdate::Over { .. } => {}
         }
         Some(news)
     }
 
-    pub(crate) fn handle_change(&mut self, change: &Change, cx: &mut Context<'_>) {
+    pub(crate) fn handle_change(&mut self, change: &Change, cx: &mut CallContext<'_>) {
         match change {
             Change::MemberGone(name, instance) => {
                 self.on_callee_gone(name, *instance, cx);
@@ -275,7 +272,7 @@ impl Calls {
         role: Role,
         stream: StreamId,
         event: StreamEvent<'_>,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) {
         match (role, event) {
             (Role::CallsOut, StreamEvent::Ready) => self.on_callee_connected(stream, cx),
@@ -306,18 +303,18 @@ impl Calls {
         })
     }
 
-    pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn handle_timeout(&mut self, cx: &mut CallContext<'_>) {
         self.expire_calls(cx);
         self.expire_offers(cx);
         self.repeat_urgent(cx);
     }
 
-    fn session(&mut self, cx: &Context<'_>) -> Instance {
+    fn session(&mut self, cx: &CallContext<'_>) -> Instance {
         *self.session.get_or_insert(cx.me.instance)
     }
 
     /// Handles a message that this member sent to itself.
-    pub(crate) fn handle_loopback(&mut self, message: CallMessage, cx: &mut Context<'_>) {
+    pub(crate) fn handle_loopback(&mut self, message: CallMessage, cx: &mut CallContext<'_>) {
         let me = (cx.me.name.clone(), self.session(cx));
         self.callee.own = Some(me.clone());
         match message {
@@ -333,11 +330,11 @@ impl Calls {
         }
     }
 
-    /// Starts a call. Its outcomes are reported as [`CallNews`].
+    /// Starts a call. Its outcomes are reported as [`CallUpdate`].
     pub(crate) fn call(
         &mut self,
         call: NewCall,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) -> Result<CallId, CallError> {
         if call.body.len() > limits::CALL_BYTES {
             return Err(CallError::TooLong(call.body.len()));
@@ -363,7 +360,7 @@ impl Calls {
 }
 
 /// Whether a verdict has removed the last known instance of a member.
-fn is_removed(name: &Name, cx: &crate::runtime::context::Context<'_>) -> bool {
+fn is_removed(name: &Name, cx: &crate::runtime::Context<'_>) -> bool {
     let known = cx.record(name).zip(cx.agreed.roster());
     let agreed =
         known.and_then(|(record, roster)| roster.agreed_on(name.as_str(), record.instance));

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::Context;
-use crate::agreement::{Memory, Replica};
+use super::FeatureContext;
+use crate::agreement::{PersistentState, Replica};
 use crate::base::{Config, Lifecycle, Time};
 use crate::members::{Instance, Name, Record, Statement, Status, Table};
 use crate::protocol::versions::Versions;
@@ -18,7 +18,7 @@ pub(crate) struct Fixture {
 
 impl Fixture {
     pub(crate) fn new(name: Name, instance: Instance) -> Fixture {
-        let memory = Memory::never_votes();
+        let memory = PersistentState::never_votes();
         let me = Record {
             name: name.clone(),
             addr: "10.0.0.1:7946".parse().expect("an address"),
@@ -38,7 +38,7 @@ impl Fixture {
         }
     }
 
-    pub(crate) fn at<T>(&mut self, now: Time, act: impl FnOnce(&mut Context<'_>) -> T) -> T {
+    pub(crate) fn at<T>(&mut self, now: Time, act: impl FnOnce(&mut FeatureContext<'_>) -> T) -> T {
         let local = Local {
             lifecycle: Lifecycle::Member,
             health: Default::default(),
@@ -49,7 +49,7 @@ impl Fixture {
         let node = self
             .shared
             .context((&self.me, &self.members), &self.replica, local);
-        act(&mut Context::new(
+        act(&mut FeatureContext::new(
             node,
             &Versions::default(),
             Topic("test"),

@@ -20,7 +20,7 @@ use crate::history::Leader;
 use crate::members::{Instance, Name};
 use crate::protocol::versions::Versions;
 use crate::runtime::{Change, Deadline, Request, ToFeatures, Topic, Urgency};
-use crate::wire::Question;
+use crate::wire::CoordinatorRequest;
 #[cfg(test)]
 pub(crate) mod fixture;
 
@@ -34,24 +34,29 @@ pub(crate) trait Feature: Any + Debug + Send + Sync + UnwindSafe + RefUnwindSafe
         1
     }
 
-    /// A counterpart's request. Returns the response, or `None` to [respond](Context::respond)
+    /// A counterpart's request. Returns the response, or `None` to [respond](FeatureContext::respond)
     /// later.
     fn handle_request(
         &mut self,
         from: OfferId,
         body: &[u8],
-        cx: &mut Context<'_>,
+        cx: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>>;
 
-    /// The outcome of a [request](Context::request), or of [`Context::confirm_view`].
-    fn handle_response(&mut self, ticket: Ticket, outcome: &CallOutcome, cx: &mut Context<'_>);
+    /// The outcome of a [request](FeatureContext::request), or of [`FeatureContext::confirm_view`].
+    fn handle_response(
+        &mut self,
+        ticket: Ticket,
+        outcome: &CallOutcome,
+        cx: &mut FeatureContext<'_>,
+    );
 
-    fn handle_change(&mut self, change: &Change, cx: &mut Context<'_>);
+    fn handle_change(&mut self, change: &Change, cx: &mut FeatureContext<'_>);
 
     fn next_timer(&self) -> Option<Deadline>;
 
     /// Handles all timers that are due.
-    fn handle_timeout(&mut self, cx: &mut Context<'_>);
+    fn handle_timeout(&mut self, cx: &mut FeatureContext<'_>);
 
     /// How long after [`Change::Stopping`] the member should wait for this feature at most. Zero
     /// once it has finished.
@@ -65,22 +70,22 @@ pub(crate) trait Feature: Any + Debug + Send + Sync + UnwindSafe + RefUnwindSafe
 }
 
 /// The context of the node's parts, and the means to reach other members.
-pub(crate) struct Context<'a> {
-    node: crate::runtime::context::Context<'a>,
+pub(crate) struct FeatureContext<'a> {
+    node: crate::runtime::Context<'a>,
     versions: &'a Versions,
     topic: Topic,
     /// The feature that waits for each response.
     pending: &'a mut BTreeMap<Ticket, Topic>,
 }
 
-impl<'a> Context<'a> {
+impl<'a> FeatureContext<'a> {
     pub(crate) fn new(
-        node: crate::runtime::context::Context<'a>,
+        node: crate::runtime::Context<'a>,
         versions: &'a Versions,
         topic: Topic,
         pending: &'a mut BTreeMap<Ticket, Topic>,
-    ) -> Context<'a> {
-        Context {
+    ) -> FeatureContext<'a> {
+        FeatureContext {
             node,
             versions,
             topic,
@@ -89,8 +94,8 @@ impl<'a> Context<'a> {
     }
 
     /// The same context, for a shorter time.
-    pub(crate) fn reborrow(&mut self) -> Context<'_> {
-        Context::new(
+    pub(crate) fn reborrow(&mut self) -> FeatureContext<'_> {
+        FeatureContext::new(
             self.node.reborrow(),
             self.versions,
             self.topic,
@@ -146,7 +151,7 @@ impl<'a> Context<'a> {
     /// node has that view.
     pub(crate) fn confirm_view(&mut self) -> Ticket {
         let ticket = self.expect_response();
-        self.emit(ToReplica::Ask(ticket, Question::Current));
+        self.emit(ToReplica::Ask(ticket, CoordinatorRequest::Current));
         ticket
     }
 
@@ -181,15 +186,15 @@ impl<'a> Context<'a> {
     }
 }
 
-impl<'a> Deref for Context<'a> {
-    type Target = crate::runtime::context::Context<'a>;
+impl<'a> Deref for FeatureContext<'a> {
+    type Target = crate::runtime::Context<'a>;
 
     fn deref(&self) -> &Self::Target {
         &self.node
     }
 }
 
-impl DerefMut for Context<'_> {
+impl DerefMut for FeatureContext<'_> {
     fn deref_mut(&mut self) -> &mut Self::Target {
         &mut self.node
     }

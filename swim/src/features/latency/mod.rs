@@ -14,7 +14,7 @@ use crate::agreement::Ticket;
 use crate::base::bounded::at_most;
 use crate::base::{Time, limits};
 use crate::features::calls::{CallOutcome, NotDone, OfferId};
-use crate::features::feature::{Context, Feature, decode, encode};
+use crate::features::feature::{Feature, FeatureContext, decode, encode};
 use crate::members::Name;
 use crate::runtime::{Change, Deadline, Topic};
 use pinger::Pinger;
@@ -88,7 +88,7 @@ impl Feature for Latency {
         &mut self,
         from: OfferId,
         body: &[u8],
-        cx: &mut Context<'_>,
+        cx: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>> {
         let request = decode::<Request>(body).filter(|_| self.asked.len() < limits::CALLERS);
         let Some(request) = request.filter(|of| self.pinger.measure(&of.targets, cx)) else {
@@ -99,7 +99,12 @@ impl Feature for Latency {
         None
     }
 
-    fn handle_response(&mut self, ticket: Ticket, outcome: &CallOutcome, _: &mut Context<'_>) {
+    fn handle_response(
+        &mut self,
+        ticket: Ticket,
+        outcome: &CallOutcome,
+        _: &mut FeatureContext<'_>,
+    ) {
         let Some((collection, at)) = self.pending_calls.remove(&ticket) else {
             return;
         };
@@ -109,14 +114,14 @@ impl Feature for Latency {
         self.finish(collection);
     }
 
-    fn handle_change(&mut self, _: &Change, _: &mut Context<'_>) {}
+    fn handle_change(&mut self, _: &Change, _: &mut FeatureContext<'_>) {}
 
     fn next_timer(&self) -> Option<Deadline> {
         let (at, reason) = (self.pinger.next_timer()?, "latency");
         Some(Deadline { at, reason })
     }
 
-    fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+    fn handle_timeout(&mut self, cx: &mut FeatureContext<'_>) {
         if self.pinger.next_timer().is_some_and(|at| at <= cx.now) {
             self.pinger.handle_timeout(cx);
             self.respond(cx);
@@ -130,7 +135,11 @@ impl Feature for Latency {
 
 impl Latency {
     /// Asks each of the first [`limits::LATENCY_MEMBERS`] members to measure the others.
-    pub(crate) fn collect(&mut self, members: &[Name], cx: &mut Context<'_>) -> LatencyTicket {
+    pub(crate) fn collect(
+        &mut self,
+        members: &[Name],
+        cx: &mut FeatureContext<'_>,
+    ) -> LatencyTicket {
         self.last_ticket += 1;
         let collection = LatencyTicket(self.last_ticket);
         let members = &members[..members.len().min(limits::LATENCY_MEMBERS)];
@@ -151,14 +160,14 @@ impl Latency {
     }
 
     /// An ack has arrived that belongs to no probe.
-    pub(crate) fn on_ack(&mut self, seq: u32, cx: &mut Context<'_>) {
+    pub(crate) fn on_ack(&mut self, seq: u32, cx: &mut FeatureContext<'_>) {
         if self.pinger.on_ack(seq, cx.now) {
             self.respond(cx);
         }
     }
 
     /// Answers the requests whose targets have all been measured.
-    fn respond(&mut self, cx: &mut Context<'_>) {
+    fn respond(&mut self, cx: &mut FeatureContext<'_>) {
         self.asked.retain(|(offer, targets)| {
             let Some(times) = self.pinger.results(targets) else {
                 return true;

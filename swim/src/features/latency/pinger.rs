@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use crate::base::{Time, limits};
-use crate::features::feature::Context;
+use crate::features::feature::FeatureContext;
 use crate::members::{Name, NameHash};
 use crate::wire::Message;
 
@@ -42,7 +42,7 @@ struct Target {
 
 impl Pinger {
     /// Starts to measure those members that have no recent result. False if there is no room.
-    pub(super) fn measure(&mut self, members: &[Name], cx: &Context<'_>) -> bool {
+    pub(super) fn measure(&mut self, members: &[Name], cx: &FeatureContext<'_>) -> bool {
         let is_kept = |target: &Target| target.pending > 0 || cx.now < target.since + FRESH;
         self.targets.retain(|_, target| is_kept(target));
         let is_new = |name: &&Name| **name != cx.me.name && !self.targets.contains_key(*name);
@@ -83,7 +83,7 @@ impl Pinger {
         send.into_iter().chain(timeout).min()
     }
 
-    pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn handle_timeout(&mut self, cx: &mut FeatureContext<'_>) {
         while let Some((seq, _, at)) = self.sent.front()
             && *at + PING_TIMEOUT <= cx.now
         {

@@ -6,13 +6,13 @@ use std::time::Duration;
 use super::{DRIFT_DIVISOR, Requester};
 use crate::agreement::{Input as ToReplica, LockLimits};
 use crate::base::{CallOutcome, LockTiming, NotDone, Time};
-use crate::features::feature::Context;
+use crate::features::feature::FeatureContext;
 use crate::history::Epoch;
 use crate::members::{Instance, Name, Profile};
 use crate::runtime::Recheck;
 
 pub(crate) struct LeaseContext<'a> {
-    feature: Context<'a>,
+    feature: FeatureContext<'a>,
     /// The coordinator that this member knows of, with its instance and epoch.
     pub(crate) leader: Option<(Name, Instance, Epoch)>,
     /// Identifies the history that this member belongs to.
@@ -40,7 +40,7 @@ pub(crate) enum Barrier {
 }
 
 impl LeaseContext<'_> {
-    pub(crate) fn new<'a>(cx: &'a mut Context<'_>) -> LeaseContext<'a> {
+    pub(crate) fn new<'a>(cx: &'a mut FeatureContext<'_>) -> LeaseContext<'a> {
         let leader = cx.coordinator();
         let agreed = cx.agreed;
         let limits = agreed
@@ -136,9 +136,9 @@ impl LeaseContext<'_> {
 }
 
 impl<'a> Deref for LeaseContext<'a> {
-    type Target = Context<'a>;
+    type Target = FeatureContext<'a>;
 
-    fn deref(&self) -> &Context<'a> {
+    fn deref(&self) -> &FeatureContext<'a> {
         &self.feature
     }
 }

@@ -4,11 +4,11 @@
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Holder, LedgerId};
-use crate::features::feature::Context;
-use crate::history::Standing;
+use crate::features::feature::FeatureContext;
+use crate::history::RosterEntry;
 use crate::members::{Instance, Name};
 
-impl Context<'_> {
+impl FeatureContext<'_> {
     /// This member's current instance.
     pub(super) fn myself(&self) -> Holder {
         Holder {
@@ -19,7 +19,7 @@ impl Context<'_> {
 
     /// The instance of `name` that is in the view.
     pub(super) fn instance_of(&self, name: &Name) -> Option<Instance> {
-        let standing = self.agreed.roster()?.standing(name.as_str());
+        let standing = self.agreed.roster()?.entry(name.as_str());
         standing.map(|standing| standing.instance)
     }
 
@@ -42,30 +42,30 @@ impl Context<'_> {
     /// The highest instance number of `name` that is known to have ended.
     pub(super) fn last_gone(&self, name: &Name) -> Option<Instance> {
         let roster = self.agreed.roster()?;
-        let before = |standing: &Standing| Instance(standing.instance.0.saturating_sub(1));
+        let before = |standing: &RosterEntry| Instance(standing.instance.0.saturating_sub(1));
         let removed = roster
             .removal(name.as_str())
             .map(|removal| removal.instance);
-        roster.standing(name.as_str()).map(before).or(removed)
+        roster.entry(name.as_str()).map(before).or(removed)
     }
 
     /// The number of other members in the view.
     pub(super) fn others_count(&self) -> usize {
-        let standings = self
+        let entries = self
             .agreed
             .roster()
-            .map_or(0, |roster| roster.standings().len());
-        standings - usize::from(self.instance_of(&self.me.name).is_some())
+            .map_or(0, |roster| roster.entries().len());
+        entries - usize::from(self.instance_of(&self.me.name).is_some())
     }
 
     /// All other members, nearest to `of` first. This includes a newer instance of `of` itself.
     /// Every member computes the same order, so a search starts where the copies are.
     pub(super) fn others(&self, of: &Name) -> Vec<Holder> {
-        let standings = self
+        let entries = self
             .agreed
             .roster()
-            .map_or(&[][..], |roster| roster.standings());
-        let others = standings
+            .map_or(&[][..], |roster| roster.entries());
+        let others = entries
             .iter()
             .filter(|standing| standing.name != self.me.name);
         let mut ranked: Vec<(u64, Holder)> = others

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::base::{Time, limits};
 use crate::features::calls::CallOutcome;
-use crate::features::feature::Context;
+use crate::features::feature::FeatureContext;
 use crate::members::{Instance, Name};
 
 /// This member's entry for another member's ledger.
@@ -45,7 +45,7 @@ const MAX_REFILLS: usize = 16;
 
 impl Ledgers {
     /// Handles a request from another member, or from this one.
-    pub(super) fn respond(&mut self, request: Request, cx: &mut Context<'_>) -> Response {
+    pub(super) fn respond(&mut self, request: Request, cx: &mut FeatureContext<'_>) -> Response {
         match request {
             Request::Keep(keep) => outcome(self.store(keep, true, cx)),
             Request::Witness { id } => {
@@ -105,7 +105,7 @@ impl Ledgers {
         &mut self,
         keep: Keep,
         needs_room: bool,
-        cx: &mut Context<'_>,
+        cx: &mut FeatureContext<'_>,
     ) -> Result<(), Refusal> {
         if self.is_leaving {
             return Err(Refusal::Leaving);
@@ -222,7 +222,7 @@ impl Ledgers {
     }
 
     /// Deletes a ledger, unless this member has a version newer than `version`.
-    pub(super) fn drop_ledger(&mut self, id: &LedgerId, version: u64, cx: &mut Context<'_>) {
+    pub(super) fn drop_ledger(&mut self, id: &LedgerId, version: u64, cx: &mut FeatureContext<'_>) {
         if self.own.get(id).is_some_and(|own| own.version <= version)
             && let Some(own) = self.own.remove(id)
         {
@@ -250,7 +250,7 @@ impl Ledgers {
 
     /// Forwards the orphaned ledgers that have too few copies. The nearest remaining holder does
     /// this, and so does any holder that is leaving.
-    pub(super) fn refill(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn refill(&mut self, cx: &mut FeatureContext<'_>) {
         let me = cx.myself();
         let mut others: BTreeMap<Name, Vec<Holder>> = BTreeMap::new();
         let mut wanted = Vec::new();
@@ -297,7 +297,7 @@ impl Ledgers {
         id: &LedgerId,
         to: Holder,
         result: Result<Response, &CallOutcome>,
-        cx: &mut Context<'_>,
+        cx: &mut FeatureContext<'_>,
     ) {
         self.refills.remove(id);
         let refused = match result {
@@ -324,7 +324,7 @@ impl Ledgers {
     }
 
     /// Starts handing this member's copies to others, before it leaves.
-    pub(crate) fn begin_leaving(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn begin_leaving(&mut self, cx: &mut FeatureContext<'_>) {
         self.is_leaving = true;
         self.refill(cx);
     }
@@ -351,7 +351,7 @@ impl Ledgers {
     }
 
     /// Expires the ledgers that were orphaned long ago.
-    pub(super) fn sweep(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn sweep(&mut self, cx: &mut FeatureContext<'_>) {
         let is_old = |since: Time| cx.now.since(since) >= limits::LEDGER_KEPT;
         for (id, held) in &mut self.held {
             // A verdict may have been missed.

@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 use crate::agreement::Ticket;
 use crate::base::{Time, Timers, limits};
 use crate::features::calls::{CallOutcome, OfferId};
-use crate::features::feature::{Context, Feature};
+use crate::features::feature::{Feature, FeatureContext};
 use crate::members::{Attachment, Instance, Name, Record};
 use crate::runtime::{Change, Deadline, Topic};
 use crate::wire::stats::Stats;
@@ -410,7 +410,12 @@ impl Feature for Ledgers {
         Topic("muster.ledgers")
     }
 
-    fn handle_request(&mut self, _: OfferId, body: &[u8], cx: &mut Context<'_>) -> Option<Vec<u8>> {
+    fn handle_request(
+        &mut self,
+        _: OfferId,
+        body: &[u8],
+        cx: &mut FeatureContext<'_>,
+    ) -> Option<Vec<u8>> {
         let is_known = |request: &Request| is_supported(request.is_about_restarts(), cx);
         let response = match message::decode(body).filter(is_known) {
             Some(request) => self.respond(request, cx),
@@ -419,14 +424,19 @@ impl Feature for Ledgers {
         Some(message::encode(&response))
     }
 
-    fn handle_response(&mut self, ticket: Ticket, outcome: &CallOutcome, cx: &mut Context<'_>) {
+    fn handle_response(
+        &mut self,
+        ticket: Ticket,
+        outcome: &CallOutcome,
+        cx: &mut FeatureContext<'_>,
+    ) {
         match self.question.take_if(|asked| *asked == ticket) {
             Some(_) => self.handle_confirmed(*outcome == CallOutcome::Told, cx),
             None => self.handle_outcome(ticket, outcome, cx),
         }
     }
 
-    fn handle_change(&mut self, change: &Change, cx: &mut Context<'_>) {
+    fn handle_change(&mut self, change: &Change, cx: &mut FeatureContext<'_>) {
         match change {
             Change::MemberUp if !self.is_idle() => self.handle_members(None, cx),
             Change::MemberGone(name, instance) => self.handle_members(Some((name, *instance)), cx),
@@ -447,7 +457,7 @@ impl Feature for Ledgers {
         Deadline::of(&self.timers, |_| "ledgers")
     }
 
-    fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+    fn handle_timeout(&mut self, cx: &mut FeatureContext<'_>) {
         match self.timers.take_due(cx.now) {
             Some(Timer::Retry) => self.advance(cx),
             Some(Timer::Write(ticket)) => self.time_out_write(ticket),
@@ -480,7 +490,13 @@ impl Ledgers {
         Some((ticket, answer))
     }
 
-    fn call(&mut self, purpose: CallPurpose, to: &Holder, request: &Request, cx: &mut Context<'_>) {
+    fn call(
+        &mut self,
+        purpose: CallPurpose,
+        to: &Holder,
+        request: &Request,
+        cx: &mut FeatureContext<'_>,
+    ) {
         let ticket = cx.request(
             (&to.name, Some(to.instance)),
             message::encode(request),
@@ -503,7 +519,7 @@ impl Ledgers {
         &mut self,
         call_id: Ticket,
         outcome: &CallOutcome,
-        cx: &mut Context<'_>,
+        cx: &mut FeatureContext<'_>,
     ) {
         let Some((purpose, to)) = self.calls.remove(&call_id) else {
             return;
@@ -527,7 +543,11 @@ impl Ledgers {
     }
 
     /// Handles a membership change. `gone` is an instance that has ended.
-    pub(crate) fn handle_members(&mut self, gone: Option<(&Name, Instance)>, cx: &mut Context<'_>) {
+    pub(crate) fn handle_members(
+        &mut self,
+        gone: Option<(&Name, Instance)>,
+        cx: &mut FeatureContext<'_>,
+    ) {
         if let Some((name, instance)) = gone {
             self.ended
                 .retain(|_, (_, heard)| cx.now.since(*heard) < FENCING_DELAY);
@@ -541,7 +561,7 @@ impl Ledgers {
 
     /// This process continues as a new instance. Its own ledgers are closed, and the copies that it
     /// holds are discarded, because their writers may have written newer versions.
-    pub(crate) fn handle_new_instance(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn handle_new_instance(&mut self, cx: &mut FeatureContext<'_>) {
         let own = std::mem::take(&mut self.own);
         self.held.clear();
         self.held_bytes = 0;
@@ -558,7 +578,7 @@ impl Ledgers {
     }
 
     /// Advances every operation that waits for other members.
-    fn advance(&mut self, cx: &mut Context<'_>) {
+    fn advance(&mut self, cx: &mut FeatureContext<'_>) {
         if self.is_awaited() {
             self.is_membership_confirmed(cx);
         }
@@ -617,7 +637,7 @@ impl Ledgers {
 }
 
 /// Whether the protocol version of this member includes a message.
-fn is_supported(is_about_restarts: bool, cx: &Context<'_>) -> bool {
+fn is_supported(is_about_restarts: bool, cx: &FeatureContext<'_>) -> bool {
     !is_about_restarts || cx.config.protocol >= resume::SINCE
 }
 

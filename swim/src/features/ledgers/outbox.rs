@@ -4,7 +4,7 @@ use super::message::{Request, Response};
 use super::{CallPurpose, Holder, Ledgers, RETRY_DELAY};
 use crate::base::Time;
 use crate::features::calls::{CallOutcome, NotDone};
-use crate::features::feature::Context;
+use crate::features::feature::FeatureContext;
 use crate::members::Attachment;
 
 #[derive(Debug)]
@@ -30,7 +30,7 @@ impl Ledgers {
         self.outbox.insert(number, outgoing);
     }
 
-    pub(super) fn flush_outbox(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn flush_outbox(&mut self, cx: &mut FeatureContext<'_>) {
         self.outbox
             .retain(|_, outgoing| cx.is_in_view(&outgoing.to));
         let mut due = Vec::new();

@@ -12,7 +12,7 @@ use super::holder::Content;
 use super::message::{Entry, Keep, Part, Refusal, Response, Vote};
 use super::{Holder, LedgerId, Ledgers};
 use crate::base::{Time, limits};
-use crate::features::feature::Context;
+use crate::features::feature::FeatureContext;
 use crate::members::{Instance, Name};
 
 /// The state that decides between a returning app and a taker. It can exist before the copy does.
@@ -48,7 +48,7 @@ impl Reservation {
 
 impl Ledgers {
     /// The writer is stopping, and its app is still attached.
-    pub(super) fn reserve(&mut self, id: LedgerId, grace: Duration, cx: &mut Context<'_>) {
+    pub(super) fn reserve(&mut self, id: LedgerId, grace: Duration, cx: &mut FeatureContext<'_>) {
         let is_over = self.held.get(&id).is_some_and(|held| held.is_over()) || cx.is_over(&id);
         if !is_over && self.has_room_for(&id) {
             let owner = Some((id.writer(), grace.min(limits::RESTART_GRACE)));
@@ -57,7 +57,12 @@ impl Ledgers {
     }
 
     /// The app that wrote one of `ids` is attached again, to the instance `by`.
-    pub(super) fn vote(&mut self, ids: &[LedgerId], by: &Holder, cx: &mut Context<'_>) -> Response {
+    pub(super) fn vote(
+        &mut self,
+        ids: &[LedgerId],
+        by: &Holder,
+        cx: &mut FeatureContext<'_>,
+    ) -> Response {
         if cx.has_ended(by) {
             return Response::Refused(Refusal::Closed);
         }
@@ -92,7 +97,7 @@ impl Ledgers {
         &mut self,
         from: &[LedgerId],
         keep: Keep,
-        cx: &mut Context<'_>,
+        cx: &mut FeatureContext<'_>,
     ) -> Result<(), Refusal> {
         let by = keep.id.writer();
         let is_claimed = |id: &&LedgerId| {
@@ -124,7 +129,12 @@ impl Ledgers {
     ///
     /// Both forms also work on takers of release 0.2. They leave a deleted ledger out of a list.
     /// They cannot decode [`Part::Reserved`], so they repeat the request.
-    pub(super) fn offer(&mut self, entries: &mut [Entry], is_list: bool, cx: &mut Context<'_>) {
+    pub(super) fn offer(
+        &mut self,
+        entries: &mut [Entry],
+        is_list: bool,
+        cx: &mut FeatureContext<'_>,
+    ) {
         for reservation in self.reservations.values_mut() {
             reservation.lapse_if(|owner| cx.has_ended(owner), cx.now);
         }
@@ -159,7 +169,7 @@ impl Ledgers {
         }
     }
 
-    pub(super) fn sweep_reservations(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn sweep_reservations(&mut self, cx: &mut FeatureContext<'_>) {
         self.reservations.retain(|id, reservation| {
             reservation.lapse_if(|owner| cx.has_ended(owner), cx.now);
             let is_claimed = (reservation.owner.iter()).any(|(owner, _)| cx.is_in_view(owner));

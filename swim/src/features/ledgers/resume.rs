@@ -13,7 +13,7 @@ use super::message::{Entry, Part, Request};
 use super::writer::Own;
 use super::{Holder, LedgerError, LedgerId, LedgerTicket, Ledgers, NewLedger, attachment_of};
 use crate::base::{Time, limits};
-use crate::features::feature::Context;
+use crate::features::feature::FeatureContext;
 use crate::members::{Attachment, Instance, Name, Record};
 use claim::Claim;
 
@@ -86,7 +86,7 @@ impl Resumed {
 impl Ledgers {
     /// Asks the holders to withhold the ledgers of attached apps for `grace` after this instance
     /// ends.
-    pub(crate) fn reserve_own(&mut self, grace: Duration, cx: &mut Context<'_>) {
+    pub(crate) fn reserve_own(&mut self, grace: Duration, cx: &mut FeatureContext<'_>) {
         if !grace.is_zero() && cx.config.protocol >= SINCE && self.stopping.is_none() {
             self.stopping = Some(Stopping {
                 grace,
@@ -104,13 +104,18 @@ impl Ledgers {
     }
 
     /// Claims the ledger that `history` describes, for the attachment in `id`.
-    pub(crate) fn resume(&mut self, app: &str, history: LedgerHistory, cx: &mut Context<'_>) {
+    pub(crate) fn resume(
+        &mut self,
+        app: &str,
+        history: LedgerHistory,
+        cx: &mut FeatureContext<'_>,
+    ) {
         if let Some(id) = ledger_of(cx.me, app) {
             self.resume_ledger(id, history, cx);
         }
     }
 
-    fn resume_ledger(&mut self, id: LedgerId, history: LedgerHistory, cx: &mut Context<'_>) {
+    fn resume_ledger(&mut self, id: LedgerId, history: LedgerHistory, cx: &mut FeatureContext<'_>) {
         let mut earlier = history.owners;
         let can_claim = history.member.as_ref() == Some(&id.member)
             && cx.config.protocol >= SINCE
@@ -206,7 +211,7 @@ impl Ledgers {
         &mut self,
         attachment: Attachment,
         new: NewLedger,
-        cx: &mut Context<'_>,
+        cx: &mut FeatureContext<'_>,
     ) -> Result<LedgerTicket, LedgerError> {
         let delayed = self.claims().map(|claim| claim.writes.len());
         if delayed.sum::<usize>() >= limits::LEDGER_WRITES {
@@ -241,7 +246,7 @@ impl Ledgers {
     }
 
     /// This process continues as a new instance. Its ledgers are orphaned, and its claims lapse.
-    pub(super) fn restart_claims(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn restart_claims(&mut self, cx: &mut FeatureContext<'_>) {
         self.outbox.clear();
         self.replaced.clear();
         for (attachment, resumed) in std::mem::take(&mut self.resumed) {
@@ -281,7 +286,7 @@ impl Ledgers {
     }
 
     /// Continues the claims and reservations of this member.
-    pub(super) fn advance_restarts(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn advance_restarts(&mut self, cx: &mut FeatureContext<'_>) {
         self.flush_outbox(cx);
         let claiming: Vec<Attachment> = self.claims().map(|claim| claim.id.attachment).collect();
         for attachment in claiming {

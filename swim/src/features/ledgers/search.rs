@@ -16,7 +16,7 @@ use super::{
 };
 use crate::base::Time;
 use crate::features::calls::{CallOutcome, NotDone};
-use crate::features::feature::Context;
+use crate::features::feature::FeatureContext;
 use crate::members::{Instance, Name};
 use selection::{Wanted, has_writer};
 
@@ -103,21 +103,21 @@ enum Next {
 
 impl Ledgers {
     /// Lists all orphaned ledgers.
-    pub(crate) fn list(&mut self, cx: &mut Context<'_>) -> LedgerTicket {
+    pub(crate) fn list(&mut self, cx: &mut FeatureContext<'_>) -> LedgerTicket {
         self.search(Task::List, cx)
     }
 
     /// Reads a member's last write.
-    pub(crate) fn read(&mut self, pick: LedgerPick, cx: &mut Context<'_>) -> LedgerTicket {
+    pub(crate) fn read(&mut self, pick: LedgerPick, cx: &mut FeatureContext<'_>) -> LedgerTicket {
         self.search(Task::Read(pick), cx)
     }
 
     /// Deletes a ledger from all its holders.
-    pub(crate) fn delete(&mut self, pick: LedgerPick, cx: &mut Context<'_>) -> LedgerTicket {
+    pub(crate) fn delete(&mut self, pick: LedgerPick, cx: &mut FeatureContext<'_>) -> LedgerTicket {
         self.search(Task::Drop(pick), cx)
     }
 
-    fn search(&mut self, task: Task, cx: &mut Context<'_>) -> LedgerTicket {
+    fn search(&mut self, task: Task, cx: &mut FeatureContext<'_>) -> LedgerTicket {
         let ticket = LedgerTicket(self.next());
         let scope = match &task {
             Task::List => Scope::All,
@@ -144,7 +144,7 @@ impl Ledgers {
     }
 
     /// Advances a search as far as possible.
-    pub(super) fn advance_search(&mut self, ticket: LedgerTicket, cx: &mut Context<'_>) {
+    pub(super) fn advance_search(&mut self, ticket: LedgerTicket, cx: &mut FeatureContext<'_>) {
         let Some(mut search) = self.searches.remove(&ticket) else {
             return;
         };
@@ -175,7 +175,7 @@ impl Ledgers {
     }
 
     /// Fails the searches that have waited too long for the coordinator to confirm the view.
-    pub(super) fn time_out_searches(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn time_out_searches(&mut self, cx: &mut FeatureContext<'_>) {
         let is_late = |search: &Search| cx.now.since(search.since) >= NO_QUORUM_TIMEOUT;
         let waiting = self.searches.iter();
         let waiting = waiting.filter(|(_, search)| search.asked.is_empty() && is_late(search));
@@ -187,7 +187,12 @@ impl Ledgers {
         }
     }
 
-    fn step(&mut self, ticket: LedgerTicket, search: &mut Search, cx: &mut Context<'_>) -> Next {
+    fn step(
+        &mut self,
+        ticket: LedgerTicket,
+        search: &mut Search,
+        cx: &mut FeatureContext<'_>,
+    ) -> Next {
         loop {
             match &mut search.step {
                 Step::Asking => {
@@ -269,7 +274,12 @@ impl Ledgers {
     }
 
     /// Sends the requests that are due, and returns whether all members have answered.
-    fn ask_all(&mut self, ticket: LedgerTicket, search: &mut Search, cx: &mut Context<'_>) -> bool {
+    fn ask_all(
+        &mut self,
+        ticket: LedgerTicket,
+        search: &mut Search,
+        cx: &mut FeatureContext<'_>,
+    ) -> bool {
         let me = cx.myself();
         search
             .asked
@@ -307,7 +317,7 @@ impl Ledgers {
         (ticket, step_number): (LedgerTicket, u32),
         to: &Holder,
         result: Result<Response, &CallOutcome>,
-        cx: &mut Context<'_>,
+        cx: &mut FeatureContext<'_>,
     ) {
         let search = self.searches.get_mut(&ticket);
         let Some(search) = search.filter(|search| search.step_number == step_number) else {
@@ -378,7 +388,7 @@ impl Search {
     }
 
     /// The members to ask.
-    fn targets(&self, cx: &Context<'_>) -> BTreeSet<Holder> {
+    fn targets(&self, cx: &FeatureContext<'_>) -> BTreeSet<Holder> {
         let me = cx.myself();
         let Some(pick) = self.pick() else {
             let mut all: BTreeSet<Holder> = cx.others(&me.name).into_iter().collect();
@@ -410,7 +420,7 @@ impl Search {
         targets
     }
 
-    fn request_for(&self, holder: &Holder, ended: &Ended, cx: &Context<'_>) -> Request {
+    fn request_for(&self, holder: &Holder, ended: &Ended, cx: &FeatureContext<'_>) -> Request {
         let told = self.found.iter().rev();
         let mut told = told.filter(|(_, by)| by.contains_key(holder));
         let after = told.next().map(|(id, _)| id.clone());
@@ -445,7 +455,7 @@ impl Search {
 
     /// Decides how to continue once enough members have answered. `None` means that the search has
     /// moved to another step, or must ask more members.
-    fn decide(&mut self, ended: &Ended, cx: &Context<'_>) -> Option<Next> {
+    fn decide(&mut self, ended: &Ended, cx: &FeatureContext<'_>) -> Option<Next> {
         let Some(pick) = self.pick().cloned() else {
             // An instance ended during the listing, so earlier answers may omit its ledgers.
             let mut heard = ended.values().map(|(_, heard)| *heard);
@@ -518,7 +528,7 @@ impl Search {
         pick: &LedgerPick,
         has_existed: bool,
         ended: &Ended,
-        cx: &Context<'_>,
+        cx: &FeatureContext<'_>,
     ) -> Option<Next> {
         if self.scope != Scope::All {
             self.scope = match self.scope {
@@ -590,7 +600,7 @@ impl Search {
     }
 
     /// The result of a search that has timed out.
-    fn time_out(&self, cx: &Context<'_>) -> Result<LedgerAnswer, LedgerError> {
+    fn time_out(&self, cx: &FeatureContext<'_>) -> Result<LedgerAnswer, LedgerError> {
         let open = match &self.step {
             Step::Updating { open, .. } => open,
             Step::Asking | Step::Fetching { .. } => &self.asked,

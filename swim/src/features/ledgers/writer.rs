@@ -14,7 +14,7 @@ use super::{
 };
 use crate::base::{Time, limits};
 use crate::features::calls::CallOutcome;
-use crate::features::feature::Context;
+use crate::features::feature::FeatureContext;
 use crate::members::{Attachment, Instance, Name};
 
 /// How many members other than the holders record that a ledger exists.
@@ -131,7 +131,7 @@ impl Ledgers {
     pub(crate) fn write(
         &mut self,
         new: NewLedger,
-        cx: &mut Context<'_>,
+        cx: &mut FeatureContext<'_>,
     ) -> Result<LedgerTicket, LedgerError> {
         if new.body.len() > limits::LEDGER_BYTES {
             return Err(LedgerError::TooLong(new.body.len()));
@@ -162,7 +162,7 @@ impl Ledgers {
         id: &LedgerId,
         new: NewLedger,
         ticket: Option<LedgerTicket>,
-        cx: &mut Context<'_>,
+        cx: &mut FeatureContext<'_>,
     ) -> Result<LedgerTicket, LedgerError> {
         self.check_room(id)?;
         let version = self.next();
@@ -219,7 +219,7 @@ impl Ledgers {
 
     /// Whether this member has the latest view, as confirmed by a request to the coordinator made
     /// at or after `since`. If not, requests a confirmation.
-    pub(super) fn confirm(&mut self, since: Time, cx: &mut Context<'_>) -> bool {
+    pub(super) fn confirm(&mut self, since: Time, cx: &mut FeatureContext<'_>) -> bool {
         let is_known = self.confirmed.is_some_and(|asked| asked >= since);
         if !is_known && self.confirming.is_none() {
             self.confirming = Some(cx.now);
@@ -230,7 +230,7 @@ impl Ledgers {
 
     /// Whether this instance's membership was confirmed recently. Only then may it acknowledge
     /// writes.
-    pub(super) fn is_membership_confirmed(&mut self, cx: &mut Context<'_>) -> bool {
+    pub(super) fn is_membership_confirmed(&mut self, cx: &mut FeatureContext<'_>) -> bool {
         let nanos = u64::try_from(CONFIRMATION_VALIDITY.as_nanos()).unwrap_or(u64::MAX);
         let since = cx.now.as_nanos().saturating_sub(nanos);
         self.confirm(Time::from_nanos(since), cx)
@@ -238,7 +238,7 @@ impl Ledgers {
 
     /// Handles the result of a confirmation. If `is_known`, this member has everything that was
     /// agreed before the request.
-    pub(crate) fn handle_confirmed(&mut self, is_known: bool, cx: &mut Context<'_>) {
+    pub(crate) fn handle_confirmed(&mut self, is_known: bool, cx: &mut FeatureContext<'_>) {
         let asked = self.confirming.take();
         if is_known {
             self.confirmed = asked;
@@ -262,7 +262,7 @@ impl Ledgers {
     }
 
     /// Orphans the ledger of an app that has ended.
-    pub(crate) fn handle_app_gone(&mut self, attachment: Attachment, cx: &mut Context<'_>) {
+    pub(crate) fn handle_app_gone(&mut self, attachment: Attachment, cx: &mut FeatureContext<'_>) {
         let own = self.own.iter_mut();
         let of_app = own.filter(|(id, _)| id.attachment == attachment);
         for (_, own) in of_app {
@@ -274,7 +274,7 @@ impl Ledgers {
 
     /// Sends a ledger to the holders that lack its latest version, and acknowledges completed
     /// writes. A node that is not in the view yet cannot choose holders.
-    pub(super) fn replicate(&mut self, id: &LedgerId, cx: &mut Context<'_>) {
+    pub(super) fn replicate(&mut self, id: &LedgerId, cx: &mut FeatureContext<'_>) {
         if !cx.is_in_view(&cx.myself()) {
             return self.wait_for_admission(id, cx);
         }
@@ -312,7 +312,7 @@ impl Ledgers {
 
     /// Delays writes until this member is admitted, which is quick after a start and slower after a
     /// removal.
-    fn wait_for_admission(&mut self, id: &LedgerId, cx: &mut Context<'_>) {
+    fn wait_for_admission(&mut self, id: &LedgerId, cx: &mut FeatureContext<'_>) {
         let Some(own) = self.own.get_mut(id) else {
             return;
         };
@@ -330,7 +330,7 @@ impl Ledgers {
     }
 
     /// Adds holders until there are enough, and notifies the witnesses once.
-    fn find_holders(&mut self, id: &LedgerId, own: &mut Own, cx: &mut Context<'_>) {
+    fn find_holders(&mut self, id: &LedgerId, own: &mut Own, cx: &mut FeatureContext<'_>) {
         if own.has_witnesses && own.holders.len() >= own.copies {
             return;
         }
@@ -360,7 +360,7 @@ impl Ledgers {
 
     /// Acknowledges the writes that all holders have stored, provided that there are enough
     /// holders.
-    fn acknowledge_writes(&mut self, id: &LedgerId, own: &mut Own, cx: &mut Context<'_>) {
+    fn acknowledge_writes(&mut self, id: &LedgerId, own: &mut Own, cx: &mut FeatureContext<'_>) {
         if own.waiting.is_empty() {
             return;
         }
@@ -394,7 +394,7 @@ impl Ledgers {
     }
 
     /// Fails the pending writes immediately if no other member can take the missing copies.
-    fn fail_if_no_holder_is_left(&mut self, own: &mut Own, cx: &mut Context<'_>) {
+    fn fail_if_no_holder_is_left(&mut self, own: &mut Own, cx: &mut FeatureContext<'_>) {
         let others = cx.others_count();
         let wanted = own.copies.min(others);
         let refusing: Vec<(Name, &'static str)> = self
@@ -430,7 +430,7 @@ impl Ledgers {
         version: u64,
         to: &Holder,
         result: Result<Response, &CallOutcome>,
-        cx: &mut Context<'_>,
+        cx: &mut FeatureContext<'_>,
     ) {
         let Some(own) = self.own.get_mut(id) else {
             return;

@@ -7,7 +7,7 @@ use super::message::{Refusal, Request, Response, Stand, Value, WANTS, Want, enco
 use super::request::{Freed, Hold, LocalRequest, Reported, Sent, Stage, WAITS};
 use super::resume::RESUMABLE;
 use super::{
-    LockError, LockId, LockNews, Locks, LostCause, NewLock, Purpose, RESPONSE_TIMEOUT, RETRY,
+    LockError, LockId, LockUpdate, Locks, LostCause, NewLock, Purpose, RESPONSE_TIMEOUT, RETRY,
     SINCE, Timer, Token,
 };
 use crate::base::{Time, limits};
@@ -70,7 +70,7 @@ impl Locks {
         Ok(())
     }
 
-    /// Requests a lock for a local program. Progress is reported as [`LockNews`]. A random `nonce`
+    /// Requests a lock for a local program. Progress is reported as [`LockUpdate`]. A random `nonce`
     /// makes the lock resumable.
     pub(crate) fn want(
         &mut self,
@@ -87,12 +87,12 @@ impl Locks {
         let wanted = LocalRequest::new(new, request, nonce.is_some());
         self.local.wanted.insert(id, wanted);
         if let Some(timeout) = timeout {
-            let patience = if timeout.is_zero() {
+            let allowance = if timeout.is_zero() {
                 RESPONSE_TIMEOUT
             } else {
                 timeout
             };
-            self.timers.set(Timer::Timeout(id), cx.now + patience);
+            self.timers.set(Timer::Timeout(id), cx.now + allowance);
         }
         if cx.leader.is_some() {
             self.send_requests(cx);
@@ -419,7 +419,7 @@ impl Locks {
             };
             if let Some(wanted) = self.local.wanted.get_mut(id).filter(waits) {
                 wanted.told = Reported::NoCoordinator;
-                self.news.push_back(LockNews::Waits {
+                self.news.push_back(LockUpdate::Waits {
                     lock: *id,
                     ahead: None,
                     holder: None,
@@ -430,7 +430,7 @@ impl Locks {
 
     fn refuse(&mut self, id: LockId, error: LockError) {
         self.forget(id);
-        self.news.push_back(LockNews::Refused { lock: id, error });
+        self.news.push_back(LockUpdate::Refused { lock: id, error });
     }
 
     fn on_status(&mut self, id: LockId, stand: Stand, lease: Lease, cx: &mut LeaseContext<'_>) {
@@ -467,7 +467,7 @@ impl Locks {
                     return self.on_timeout(id, cx);
                 }
                 if is_new {
-                    self.news.push_back(LockNews::Waits {
+                    self.news.push_back(LockUpdate::Waits {
                         lock: id,
                         ahead: Some(ahead.into()),
                         holder,
@@ -520,7 +520,7 @@ impl Locks {
                 .set(Timer::Renew, cx.now + cx.timing().renewal());
         }
         if warn_at > cx.now {
-            self.news.push_back(LockNews::Held {
+            self.news.push_back(LockUpdate::Held {
                 lock: id,
                 token,
                 until,
@@ -592,7 +592,7 @@ impl Locks {
         cx.emit(ToMembership::Holds(hold.token, false));
         self.timers.cancel(&Timer::Lost(id));
         wanted.stage = Stage::Lost;
-        self.news.push_back(LockNews::Lost { lock: id, cause });
+        self.news.push_back(LockUpdate::Lost { lock: id, cause });
     }
 
     /// Fails a request whose timeout has passed. If the coordinator has not answered it yet, the
@@ -620,7 +620,7 @@ impl Locks {
             (None, None) => LockError::NoCoordinator,
         };
         self.free(id, cx);
-        self.news.push_back(LockNews::Refused { lock: id, error });
+        self.news.push_back(LockUpdate::Refused { lock: id, error });
     }
 
     /// This member leaves. If it `may_return`, resumable locks stay held.
@@ -635,7 +635,7 @@ impl Locks {
                 Stage::Waits { .. } | Stage::Offered(_) => {
                     self.free(id, cx);
                     let error = LockError::Stopped;
-                    self.news.push_back(LockNews::Refused { lock: id, error });
+                    self.news.push_back(LockUpdate::Refused { lock: id, error });
                 }
             }
         }

@@ -29,7 +29,7 @@ use serde::{Deserialize, Serialize};
 use crate::agreement::Ticket;
 use crate::base::{Binding, Time, Timers, limits};
 use crate::features::calls::{CallOutcome, OfferId};
-use crate::features::feature::{Context, Feature};
+use crate::features::feature::{Feature, FeatureContext};
 use crate::features::leases::{LeaseContext, RELEASE_TIME, RESPONSE_TIMEOUT, RETRY};
 use crate::history::Epoch;
 use crate::members::{Instance, Name};
@@ -69,7 +69,7 @@ pub struct NewLock {
 
 /// A notification about a lock; see the example of [`Node::lock`](crate::Node::lock).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LockNews {
+pub enum LockUpdate {
     /// The request is waiting.
     Waits {
         /// The request.
@@ -360,7 +360,7 @@ pub(crate) struct Locks {
     pending_calls: BTreeMap<Ticket, Purpose>,
     /// The last number used for an id or a ticket.
     last: u64,
-    news: VecDeque<LockNews>,
+    news: VecDeque<LockUpdate>,
     answers: VecDeque<(LockTicket, Result<LockAnswer, LockError>)>,
     waiters: VecDeque<(LockTicket, Result<Vec<LockWaiter>, LockError>)>,
 }
@@ -377,12 +377,17 @@ impl Feature for Locks {
         &mut self,
         from: OfferId,
         body: &[u8],
-        cx: &mut Context<'_>,
+        cx: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>> {
         self.on_message(from, body, &mut LeaseContext::new(cx))
     }
 
-    fn handle_response(&mut self, ticket: Ticket, outcome: &CallOutcome, cx: &mut Context<'_>) {
+    fn handle_response(
+        &mut self,
+        ticket: Ticket,
+        outcome: &CallOutcome,
+        cx: &mut FeatureContext<'_>,
+    ) {
         let Some(purpose) = self.pending_calls.remove(&ticket) else {
             return;
         };
@@ -401,7 +406,7 @@ impl Feature for Locks {
         }
     }
 
-    fn handle_change(&mut self, change: &Change, cx: &mut Context<'_>) {
+    fn handle_change(&mut self, change: &Change, cx: &mut FeatureContext<'_>) {
         if self.local.is_idle() && self.table.is_none() && !self.watching.is_wanted {
             return;
         }
@@ -432,7 +437,7 @@ impl Feature for Locks {
         Deadline::of(&self.timers, |_| "locks")
     }
 
-    fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+    fn handle_timeout(&mut self, cx: &mut FeatureContext<'_>) {
         if let Some(timer) = self.timers.take_due(cx.now) {
             self.on_timer(timer, &mut LeaseContext::new(cx));
         }
@@ -455,10 +460,10 @@ impl Feature for Locks {
 }
 
 impl Locks {
-    pub(crate) fn poll_news(&mut self, stats: &mut Stats) -> Option<LockNews> {
+    pub(crate) fn poll_news(&mut self, stats: &mut Stats) -> Option<LockUpdate> {
         let news = self.news.pop_front()?;
-        stats.locks_lost += u64::from(matches!(news, LockNews::Lost { .. }));
-        stats.locks_refused += u64::from(matches!(news, LockNews::Refused { .. }));
+        stats.locks_lost += u64::from(matches!(news, LockUpdate::Lost { .. }));
+        stats.locks_refused += u64::from(matches!(news, LockUpdate::Refused { .. }));
         Some(news)
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::message::{self, Change, Refusal, Request, Response};
 use super::table::Table;
-use super::{LockChange, LockNews, Locks, Purpose, RETRY, Timer, Token};
+use super::{LockChange, LockUpdate, Locks, Purpose, RETRY, Timer, Token};
 use crate::base::limits;
 use crate::features::calls::{CallOutcome, OfferId};
 use crate::features::leases::{LeaseContext, LongPoll, POLL_TIMEOUT, PendingPolls};
@@ -91,7 +91,7 @@ impl Locks {
         let held = (token, member.clone());
         let before = self.watching.known.insert(name.clone(), held);
         if is_news && before.is_none_or(|(before, _)| before != token) {
-            self.news.push_back(LockNews::Changed(LockChange {
+            self.news.push_back(LockUpdate::Changed(LockChange {
                 name,
                 token,
                 member,
@@ -102,7 +102,7 @@ impl Locks {
 
     fn note_free(&mut self, name: Name) {
         if let Some((token, member)) = self.watching.known.remove(&name) {
-            self.news.push_back(LockNews::Changed(LockChange {
+            self.news.push_back(LockUpdate::Changed(LockChange {
                 name,
                 token,
                 member,

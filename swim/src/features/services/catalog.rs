@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::endpoint::Endpoint;
 use super::published::{Published, is_over};
 use crate::base::{LockTiming, Time, Timers, limits};
-use crate::features::feature::Context;
+use crate::features::feature::FeatureContext;
 use crate::members::{Manifest, Name};
 use crate::runtime::ToMembership;
 
@@ -81,7 +81,7 @@ impl Entry {
         &mut self,
         name: &Name,
         mut offered: Option<Arc<Manifest>>,
-        cx: &mut Context<'_>,
+        cx: &mut FeatureContext<'_>,
     ) {
         let held = cx
             .members
@@ -130,7 +130,7 @@ impl Entry {
 }
 
 /// How long a lock's holder keeps working without its agent.
-fn time_to_resume(cx: &Context<'_>) -> Duration {
+fn time_to_resume(cx: &FeatureContext<'_>) -> Duration {
     let timing = LockTiming::of(cx.config);
     timing.usual() - timing.grace_within(timing.usual())
 }
@@ -176,7 +176,7 @@ impl Catalog {
         &mut self,
         name: &Name,
         offered: Option<Arc<Manifest>>,
-        cx: &mut Context<'_>,
+        cx: &mut FeatureContext<'_>,
     ) -> Option<u64> {
         self.change(name, cx.now, |entry| entry.follow_table(name, offered, cx));
         self.members.get(name)?.published.as_ref()?.missing()

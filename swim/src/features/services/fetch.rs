@@ -11,7 +11,7 @@ use super::catalog::Catalog;
 use super::message::{BATCH, RESPONSE_BYTES, Request, Response, TIMEOUT};
 use crate::agreement::Ticket;
 use crate::base::Time;
-use crate::features::feature::{Context, encode};
+use crate::features::feature::{FeatureContext, encode};
 use crate::members::{Manifest, Name, Status};
 
 /// The most requests in flight.
@@ -60,7 +60,7 @@ impl Wanted {
     }
 
     /// The sender, and then the owner and random members in turn.
-    fn source(&self, owner: &Name, cx: &mut Context<'_>) -> Name {
+    fn source(&self, owner: &Name, cx: &mut FeatureContext<'_>) -> Name {
         let source = match self.attempts.checked_sub(SENDER_ATTEMPTS) {
             None => self.sender.clone(),
             Some(later) if later.is_multiple_of(2) => None,
@@ -72,7 +72,7 @@ impl Wanted {
 
 impl Fetches {
     /// Sets which manifest of a member is missing, if any.
-    pub(super) fn want(&mut self, member: &Name, hash: Option<u64>, cx: &Context<'_>) {
+    pub(super) fn want(&mut self, member: &Name, hash: Option<u64>, cx: &FeatureContext<'_>) {
         let Some(hash) = hash else {
             self.wanted.remove(member);
             return;
@@ -118,7 +118,7 @@ impl Fetches {
         self.next.filter(|_| self.requests.len() < REQUESTS)
     }
 
-    pub(super) fn send_due(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn send_due(&mut self, cx: &mut FeatureContext<'_>) {
         while self.next_timer().is_some_and(|at| at <= cx.now) {
             let now = cx.now;
             let due = self.wanted.iter_mut();

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use crate::agreement::Ticket;
 use crate::base::{CallOutcome, OfferId, Time};
-use crate::features::feature::{Context, Feature, decode, encode};
+use crate::features::feature::{Feature, FeatureContext, decode, encode};
 use crate::members::{MANIFESTS_SINCE, Manifest, Name};
 use crate::runtime::{Change, Deadline, Topic};
 use catalog::Catalog;
@@ -36,7 +36,7 @@ pub(crate) struct Services {
 
 impl Services {
     /// Starts to synchronize, and to track which services change.
-    pub(crate) fn open(&mut self, grace: Duration, cx: &mut Context<'_>) {
+    pub(crate) fn open(&mut self, grace: Duration, cx: &mut FeatureContext<'_>) {
         self.catalog.track_changes();
         self.startup.open(grace, cx.now);
     }
@@ -59,14 +59,19 @@ impl Services {
     }
 
     /// Brings the catalog up to date with a member's entry in the table.
-    fn refresh(&mut self, name: &Name, manifest: Option<Arc<Manifest>>, cx: &mut Context<'_>) {
+    fn refresh(
+        &mut self,
+        name: &Name,
+        manifest: Option<Arc<Manifest>>,
+        cx: &mut FeatureContext<'_>,
+    ) {
         let manifest = manifest.or_else(|| self.own.clone().filter(|_| *name == cx.me.name));
         let missing = self.catalog.refresh(name, manifest, cx);
         self.fetches
             .want(name, missing.filter(|_| *name != cx.me.name), cx);
     }
 
-    fn advance_startup(&mut self, cx: &mut Context<'_>) {
+    fn advance_startup(&mut self, cx: &mut FeatureContext<'_>) {
         let had_quorum = self.startup.has_quorum();
         self.startup.advance(self.fetches.is_settled(), cx);
         if had_quorum != self.startup.has_quorum() {
@@ -80,7 +85,12 @@ impl Feature for Services {
         Topic("muster.services")
     }
 
-    fn handle_request(&mut self, _: OfferId, body: &[u8], cx: &mut Context<'_>) -> Option<Vec<u8>> {
+    fn handle_request(
+        &mut self,
+        _: OfferId,
+        body: &[u8],
+        cx: &mut FeatureContext<'_>,
+    ) -> Option<Vec<u8>> {
         let response = match decode(body).filter(|_| cx.config.protocol >= MANIFESTS_SINCE) {
             Some(Request::Manifests(wanted)) => fetch::serve(&wanted, &self.catalog),
             Some(Request::Retained(request)) => self.startup.serve(&request, &self.catalog, cx),
@@ -89,7 +99,12 @@ impl Feature for Services {
         Some(encode(&response))
     }
 
-    fn handle_response(&mut self, ticket: Ticket, outcome: &CallOutcome, cx: &mut Context<'_>) {
+    fn handle_response(
+        &mut self,
+        ticket: Ticket,
+        outcome: &CallOutcome,
+        cx: &mut FeatureContext<'_>,
+    ) {
         let response = match outcome {
             CallOutcome::Answered { body, .. } => decode(body),
             CallOutcome::Told | CallOutcome::NotDone(_) | CallOutcome::Unknown(_) => None,
@@ -104,7 +119,7 @@ impl Feature for Services {
         self.advance_startup(cx);
     }
 
-    fn handle_change(&mut self, change: &Change, cx: &mut Context<'_>) {
+    fn handle_change(&mut self, change: &Change, cx: &mut FeatureContext<'_>) {
         match change {
             _ if cx.config.protocol < MANIFESTS_SINCE => {}
             Change::Summary { member, from } => {
@@ -142,7 +157,7 @@ impl Feature for Services {
         })
     }
 
-    fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+    fn handle_timeout(&mut self, cx: &mut FeatureContext<'_>) {
         for name in self.catalog.expire(cx.now) {
             self.refresh(&name, None, cx);
         }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::endpoint::Endpoint;
 use crate::agreement::Quorum;
-use crate::base::{Silence, limits};
-use crate::features::feature::Context;
+use crate::base::{ProbeFailure, limits};
+use crate::features::feature::FeatureContext;
 use crate::history::{Evidence, Finding, Reason, Verdict};
 use crate::members::{AppState, Apps, Manifest, Record, SlotState, Statement, Status};
 
@@ -39,7 +39,7 @@ impl Published {
         &mut self,
         held: &Statement,
         offered: Option<&Arc<Manifest>>,
-        cx: &Context<'_>,
+        cx: &FeatureContext<'_>,
     ) {
         self.record = Arc::clone(&held.record);
         let Record { name, instance, .. } = &*held.record;
@@ -140,14 +140,14 @@ impl Published {
     }
 
     /// Whether its endpoints are not listed, because it is unreachable.
-    pub(super) fn is_avoided(&self, cx: &Context<'_>) -> bool {
+    pub(super) fn is_avoided(&self, cx: &FeatureContext<'_>) -> bool {
         let has_quorum = || cx.agreed.quorum(&cx.around()) == Quorum::Held;
         self.is_agreed_unreachable || self.is_unreachable && !has_quorum()
     }
 
     /// How long the endpoints stay after this instance has ended: zero unless its host is still up,
     /// and `None` if its manifest never arrived. `was_avoided` is from before its end.
-    pub(super) fn grace(&self, was_avoided: bool, cx: &Context<'_>) -> Option<Duration> {
+    pub(super) fn grace(&self, was_avoided: bool, cx: &FeatureContext<'_>) -> Option<Duration> {
         let Record { name, instance, .. } = &*self.record;
         let held = cx
             .members
@@ -182,7 +182,7 @@ impl Published {
 }
 
 /// Whether an instance has ended, as far as its endpoints are concerned.
-pub(super) fn is_over(held: &Statement, cx: &Context<'_>) -> bool {
+pub(super) fn is_over(held: &Statement, cx: &FeatureContext<'_>) -> bool {
     let Record { name, instance, .. } = &*held.record;
     let roster = cx.agreed.roster();
     match roster.map(|roster| roster.agreed_on(name.as_str(), *instance)) {
@@ -210,9 +210,9 @@ fn shows_that_host_is_up(evidence: &Evidence) -> bool {
             })
     };
     let cut_off = silences()
-        .filter(|silence| *silence == Silence::CutOff)
+        .filter(|silence| *silence == ProbeFailure::CutOff)
         .count();
-    let has_exited = silences().any(|silence| silence == Silence::Refused);
+    let has_exited = silences().any(|silence| silence == ProbeFailure::Refused);
     evidence.reason == Reason::Unreached && (has_exited || 2 * cut_off < silences().count())
 }
 
@@ -222,8 +222,8 @@ mod tests {
     use crate::history::Testimony;
     use crate::members::Name;
 
-    fn is_host_up(silences: &[Silence]) -> bool {
-        let testimony = |silence: &Silence| Testimony {
+    fn is_host_up(silences: &[ProbeFailure]) -> bool {
+        let testimony = |silence: &ProbeFailure| Testimony {
             by: Name::new("n0").expect("a valid name"),
             asked: true,
             finding: Finding::Unreached(*silence),
@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn one_closed_link_or_a_majority_of_answers_shows_that_the_host_is_up() {
-        use Silence::{CutOff, Refused, Stalled};
+        use ProbeFailure::{CutOff, Refused, Stalled};
         assert!(is_host_up(&[Refused, CutOff, CutOff]));
         assert!(is_host_up(&[Stalled, Stalled, CutOff]));
         assert!(!is_host_up(&[Stalled, CutOff, CutOff]));

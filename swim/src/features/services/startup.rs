@@ -14,7 +14,7 @@ use super::message::{
 };
 use crate::agreement::{Quorum, Ticket};
 use crate::base::{Lifecycle, Time, limits};
-use crate::features::feature::{Context, encode};
+use crate::features::feature::{FeatureContext, encode};
 use crate::members::{App, MANIFESTS_SINCE, Member, Name};
 
 /// How many peers are asked. In a new cluster, none of them is synchronized.
@@ -95,7 +95,7 @@ impl Startup {
         matches!(self.stage, Stage::Asking { ticket, .. } if ticket == response)
     }
 
-    pub(super) fn advance(&mut self, has_manifests: bool, cx: &mut Context<'_>) {
+    pub(super) fn advance(&mut self, has_manifests: bool, cx: &mut FeatureContext<'_>) {
         let has_quorum = cx.agreed.quorum(&cx.around()) == Quorum::Held;
         let had_quorum = std::mem::replace(&mut self.has_quorum, has_quorum);
         match self.stage {
@@ -140,7 +140,7 @@ impl Startup {
         &mut self,
         response: Option<Response>,
         catalog: &mut Catalog,
-        cx: &mut Context<'_>,
+        cx: &mut FeatureContext<'_>,
     ) {
         let Stage::Asking {
             peer,
@@ -188,7 +188,7 @@ impl Startup {
         &self,
         request: &RetainedRequest,
         catalog: &Catalog,
-        cx: &Context<'_>,
+        cx: &FeatureContext<'_>,
     ) -> Response {
         let mut bytes = 0;
         let mut fits = |size: usize| {
@@ -223,7 +223,7 @@ impl Startup {
     }
 
     /// Whether this node knows all members that it can know.
-    fn has_table(&self, cx: &Context<'_>) -> bool {
+    fn has_table(&self, cx: &FeatureContext<'_>) -> bool {
         let Some(roster) = cx.agreed.roster() else {
             return false;
         };
@@ -232,9 +232,9 @@ impl Startup {
             return has_joined && cx.now.since(self.opened) >= QUORUM_WAIT;
         }
         cx.agreed.admitted_instance(&cx.me.name) == Some(cx.me.instance)
-            && roster.standings().iter().all(|standing| {
-                cx.record(&standing.name)
-                    .is_some_and(|held| held.instance >= standing.instance)
+            && roster.entries().iter().all(|entry| {
+                cx.record(&entry.name)
+                    .is_some_and(|held| held.instance >= entry.instance)
             })
     }
 
@@ -243,7 +243,7 @@ impl Startup {
         peer: Name,
         after: Option<(Name, Arc<str>)>,
         (attempts, pages): (u32, u32),
-        cx: &mut Context<'_>,
+        cx: &mut FeatureContext<'_>,
     ) {
         let request = Request::Retained(RetainedRequest {
             from: cx.me.name.clone(),
@@ -265,7 +265,7 @@ impl Startup {
 }
 
 /// Every other attempt prefers a member with services, which cannot run an older release.
-fn choose_peer(attempts: u32, cx: &mut Context<'_>) -> Option<Name> {
+fn choose_peer(attempts: u32, cx: &mut FeatureContext<'_>) -> Option<Name> {
     if attempts >= ATTEMPTS || cx.config.protocol < MANIFESTS_SINCE {
         return None;
     }

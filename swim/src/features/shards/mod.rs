@@ -33,7 +33,7 @@ use std::time::Duration;
 use crate::agreement::Ticket;
 use crate::base::{Binding, Time, Timers, Token};
 use crate::features::calls::{CallOutcome, OfferId};
-use crate::features::feature::{Context, Feature, decode, encode};
+use crate::features::feature::{Feature, FeatureContext, decode, encode};
 use crate::features::leases::{FailureKind, LeaseContext, RELEASE_TIME, RESPONSE_TIMEOUT};
 use crate::history::Epoch;
 use crate::members::{Instance, Name};
@@ -135,7 +135,7 @@ impl Feature for Shards {
         &mut self,
         offer: OfferId,
         body: &[u8],
-        cx: &mut Context<'_>,
+        cx: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>> {
         let cx = &mut LeaseContext::new(cx);
         let response = match decode(body) {
@@ -180,7 +180,12 @@ impl Feature for Shards {
         Some(encode(&response.unwrap_or(Response::NotLeading)))
     }
 
-    fn handle_response(&mut self, ticket: Ticket, outcome: &CallOutcome, cx: &mut Context<'_>) {
+    fn handle_response(
+        &mut self,
+        ticket: Ticket,
+        outcome: &CallOutcome,
+        cx: &mut FeatureContext<'_>,
+    ) {
         let Some(purpose) = self.pending_calls.remove(&ticket) else {
             return;
         };
@@ -197,7 +202,7 @@ impl Feature for Shards {
         }
     }
 
-    fn handle_change(&mut self, change: &Change, cx: &mut Context<'_>) {
+    fn handle_change(&mut self, change: &Change, cx: &mut FeatureContext<'_>) {
         if self.local.is_idle() && self.table.is_none() && !self.watching.is_wanted {
             return;
         }
@@ -228,7 +233,7 @@ impl Feature for Shards {
         Deadline::of(&self.timers, |_| "shards")
     }
 
-    fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+    fn handle_timeout(&mut self, cx: &mut FeatureContext<'_>) {
         if self.timers.first().is_some_and(|(at, _)| at <= cx.now) {
             self.on_timers(&mut LeaseContext::new(cx));
         }

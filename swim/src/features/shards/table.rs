@@ -7,7 +7,6 @@ use super::group::{Group, Serial, Session};
 use super::message::{Report, Status};
 use super::{ShardCause, ShardLimit, WorkerId};
 use crate::base::{Time, limits};
-use crate::features::calls::OfferId;
 use crate::features::leases::PendingPolls;
 use crate::features::leases::{Leading, Requester, Tenure};
 use crate::members::Name;

@@ -8,7 +8,6 @@ use std::time::Duration;
 use super::message::{Change, Request, Response, Room};
 use super::table::Table;
 use super::{Purpose, ShardChange, ShardOwner, Shards, Timer};
-use crate::base::limits;
 use crate::features::calls::{CallOutcome, OfferId};
 use crate::features::feature::encode;
 use crate::features::leases::{LeaseContext, LongPoll, POLL_TIMEOUT, RETRY};

@@ -8,12 +8,12 @@ use super::{ms, name, secs};
 use crate::agreement::{encode_roster, encoded_size_bound};
 use crate::base::{Config, limits};
 use crate::history::{
-    Change, Cut, Epoch, Evidence, Leader, Lineage, Reason, Removal, Roster, RosterHead, Signed,
-    SignedHash, Standing, Testimony, Verdict, View, Voter, Voters, key_of,
+    Change, Cut, Epoch, Evidence, Leader, Lineage, Reason, Removal, Roster, RosterEntry,
+    RosterHead, Signed, SignedHash, Testimony, Verdict, View, Voter, Voters, key_of,
 };
 use crate::members::Instance;
-use crate::node::{Memory, RecoverError, StreamId};
-use crate::wire::{CoordinatorMessage, Frame, LineageTag, Message, Outlook, Update};
+use crate::node::{PersistentState, RecoverError, StreamId};
+use crate::wire::{CoordinatorMessage, Frame, LineageTag, Message, Update, ViewHeader};
 
 pub(super) const LINEAGE: Lineage = Lineage {
     family: 5,
@@ -47,8 +47,8 @@ fn voters(configuration: u32) -> Voters {
     }
 }
 
-pub(super) fn standing(of: &str, instance: u64) -> Standing {
-    Standing {
+pub(super) fn entry(of: &str, instance: u64) -> RosterEntry {
+    RosterEntry {
         name: name(of),
         instance: Instance(instance),
         since: View(1),
@@ -57,8 +57,8 @@ pub(super) fn standing(of: &str, instance: u64) -> Standing {
     }
 }
 
-pub(super) fn outlook_of(lineage: Lineage, view: u64) -> Outlook {
-    Outlook {
+pub(super) fn outlook_of(lineage: Lineage, view: u64) -> ViewHeader {
+    ViewHeader {
         lineage: LineageTag::of(lineage),
         view: View(view),
         quorum_age: u8::MAX,
@@ -66,8 +66,13 @@ pub(super) fn outlook_of(lineage: Lineage, view: u64) -> Outlook {
 }
 
 /// Receives a message with this outlook in its header.
-pub(super) fn receive(node: &mut TestNode, from: &Peer, outlook: Outlook, message: &Message) {
-    let bytes = from.datagram_with_outlook(outlook, node.node.digest(), message, &[]);
+pub(super) fn receive(
+    node: &mut TestNode,
+    from: &Peer,
+    view_header: ViewHeader,
+    message: &Message,
+) {
+    let bytes = from.datagram_with_outlook(view_header, node.node.digest(), message, &[]);
     node.call(|node, now| node.handle_datagram(from.addr, &bytes, now));
 }
 
@@ -75,11 +80,11 @@ pub(super) fn receive(node: &mut TestNode, from: &Peer, outlook: Outlook, messag
 pub(super) fn start_catch_up(
     node: &mut TestNode,
     from: &Peer,
-    outlook: Outlook,
+    view_header: ViewHeader,
 ) -> (StreamId, Frame) {
     node.wait(secs(3));
     node.actions();
-    receive(node, from, outlook, &Message::Gossip);
+    receive(node, from, view_header, &Message::Gossip);
     let connects = node.connects();
     let to = |(stream, to)| (to == from.addr).then_some(stream);
     let stream = connects.into_iter().find_map(to).expect("it catches up");
@@ -93,29 +98,25 @@ pub(super) fn adopts(
     node: &mut TestNode,
     from: &Peer,
     head: RosterHead,
-    standings: Vec<Standing>,
+    entries: Vec<RosterEntry>,
 ) -> bool {
-    adopts_with(node, from, head, standings, Vec::new())
+    adopts_with(node, from, head, entries, Vec::new())
 }
 
 fn adopts_with(
     node: &mut TestNode,
     from: &Peer,
     head: RosterHead,
-    standings: Vec<Standing>,
+    entries: Vec<RosterEntry>,
     removed: Vec<Removal>,
 ) -> bool {
     let (stream, _) = start_catch_up(node, from, outlook_of(head.lineage, head.view.0));
-    let (lists, lineage, view) = (
-        (standings.clone(), removed.clone()),
-        head.lineage,
-        head.view,
-    );
+    let (lists, lineage, view) = ((entries.clone(), removed.clone()), head.lineage, head.view);
     let roster = Roster::from_parts(head.clone(), lists.0, lists.1);
     let hash = roster.map(|roster| SignedHash::roster(lineage, view, &encode_roster(&roster)));
     let response = Frame::Roster {
         head: Box::new(head.clone()),
-        standings,
+        entries,
         removed,
         last: true,
         signature: hash.map(|hash| key_of("a").sign(&hash)),
@@ -130,7 +131,7 @@ pub(super) fn following() -> (TestNode, Peer) {
     let mut node = TestNode::new();
     let a = peer("a", 11);
     node.meet(&[&a]);
-    let members = vec![standing("a", 1011), standing("me", 100)];
+    let members = vec![entry("a", 1011), entry("me", 100)];
     assert!(adopts(&mut node, &a, head(LINEAGE), members));
     (node, a)
 }
@@ -298,7 +299,7 @@ fn a_removal_learned_late_is_reported_with_its_view() {
         base: View(599),
         ..head(LINEAGE)
     };
-    let members = vec![standing("a", 1011)];
+    let members = vec![entry("a", 1011)];
     assert!(adopts_with(&mut node, &a, later, members, vec![removed]));
     let events = node.events();
     assert!(events.contains(&"me removed in 9".to_owned()), "{events:?}");
@@ -311,7 +312,7 @@ fn a_node_removed_at_the_last_instance_number_keeps_it() {
     let mut node = TestNode::with(Config::lan(), me);
     let a = peer("a", 11);
     node.meet(&[&a]);
-    let members = vec![standing("a", 1011), standing("me", limits::INSTANCES)];
+    let members = vec![entry("a", 1011), entry("me", limits::INSTANCES)];
     assert!(adopts(&mut node, &a, head(LINEAGE), members));
     node.events();
     let gone = Change::Left {
@@ -331,7 +332,7 @@ fn a_node_removed_at_the_last_instance_number_keeps_it() {
 #[test]
 fn a_view_advertised_in_an_older_history_does_not_block_recovery() {
     let me = identity("me", 1, 100);
-    let memory = Memory::volatile(key_of("me"));
+    let memory = PersistentState::volatile(key_of("me"));
     let mut node = TestNode::with_memory(Config::lan(), me, memory);
     // A seed that never answers keeps the node from forming its own cluster.
     node.call(|node, now| node.join(&["n1:7946".to_owned()], now))
@@ -390,7 +391,7 @@ fn no_change_exceeds_its_size_bound() {
                 let testimony = Testimony {
                     by: by.clone(),
                     asked: true,
-                    finding: crate::history::Finding::Unreached(crate::Silence::Replaced),
+                    finding: crate::history::Finding::Unreached(crate::ProbeFailure::Replaced),
                     after_ms: u32::MAX,
                     weight: 100,
                 };

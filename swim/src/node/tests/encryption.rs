@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use super::harness::{TestNode, address};
 use super::peers::{KNOWS_NO_VIEW, Peer, peer};
-use super::views::{VIEW, outlook, voting};
+use super::views::{VIEW, view_header, voting};
 use super::{name, secs};
 use crate::Quorum;
 use crate::members::{Instance, NameHash};
 use crate::node::Node;
 use crate::wire::encryption::{Crypto, Key, Keyring, Plaintext};
-use crate::wire::{CoordinatorMessage, Message, Outlook, Question, Update};
+use crate::wire::{CoordinatorMessage, CoordinatorRequest, Message, Update, ViewHeader};
 
 fn keys() -> Option<Keyring> {
     Some(Keyring::new(1, vec![(Key::new([1; 32]), None)]).expect("a ring"))
@@ -38,12 +38,12 @@ impl Process {
     fn encrypt(
         &mut self,
         to: &str,
-        outlook: Outlook,
+        view_header: ViewHeader,
         message: &Message,
         updates: &[Update],
     ) -> Vec<u8> {
         let peer = &self.peer;
-        let mut bytes = peer.datagram_with_outlook(outlook, 0, message, updates);
+        let mut bytes = peer.datagram_with_outlook(view_header, 0, message, updates);
         self.crypto
             .encrypt_datagram(peer.name, NameHash::of(to), &mut bytes);
         bytes
@@ -56,11 +56,11 @@ impl Process {
 
     /// An encrypted datagram that advertises this view and a quorum.
     fn advertisement(&mut self, to: &str, view: u64) -> Vec<u8> {
-        let outlook = Outlook {
+        let view_header = ViewHeader {
             quorum_age: 0,
-            ..outlook(view)
+            ..view_header(view)
         };
-        self.encrypt(to, outlook, &Message::Gossip, &[])
+        self.encrypt(to, view_header, &Message::Gossip, &[])
     }
 }
 
@@ -218,9 +218,9 @@ fn the_outlook_of_an_older_instance_is_ignored() {
         node.catch_ups();
         node.sent();
         let (seq, target) = (1, Instance(100));
-        let advertised = Outlook {
+        let advertised = ViewHeader {
             quorum_age: 0,
-            ..outlook(VIEW.0 + 1)
+            ..view_header(VIEW.0 + 1)
         };
         let ping = Message::Ping { seq, target };
         let bytes = a.datagram_with_outlook(advertised, node.node.digest(), &ping, &[]);
@@ -254,10 +254,10 @@ fn the_request_of_an_older_instance_is_ignored() {
     let mut node = voting(&[&a, &b]);
     node.receive(&b, Message::Gossip, &[Update::Record(newer.record())]);
     node.sent();
-    let (seq, question) = (1, Question::Current);
+    let (seq, question) = (1, CoordinatorRequest::Current);
     let asked = Message::Coordinator(CoordinatorMessage::Ask { seq, question });
     for (by, answers) in [(&a, 0), (&newer, 1)] {
-        let bytes = by.datagram_with_outlook(outlook(VIEW.0), node.node.digest(), &asked, &[]);
+        let bytes = by.datagram_with_outlook(view_header(VIEW.0), node.node.digest(), &asked, &[]);
         node.call(|node, now| node.handle_datagram(by.addr, &bytes, now));
         let is_reply = |message: &Message| {
             matches!(

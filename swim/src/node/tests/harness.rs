@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::name;
-use crate::agreement::{Context, Replica};
+use crate::agreement::{Replica, RoleContext};
 use crate::base::{Config, Time, limits};
 use crate::members::{Incarnation, Instance, Name, NameHash, Tags};
-use crate::node::{Action, Identity, Memory, Node, Stop, StreamId};
+use crate::node::{Action, Identity, Node, PersistentState, Stop, StreamId};
 use crate::runtime::{
     DeadCause, Effect, Event, EventKind, RemovedCause, ToDetection, UnreachableCause,
     WitnessRequest,
@@ -71,10 +71,14 @@ impl TestNode {
     }
 
     pub(super) fn with(config: Config, identity: Identity) -> TestNode {
-        TestNode::with_memory(config, identity, Memory::never_votes())
+        TestNode::with_memory(config, identity, PersistentState::never_votes())
     }
 
-    pub(super) fn with_memory(config: Config, identity: Identity, memory: Memory) -> TestNode {
+    pub(super) fn with_memory(
+        config: Config,
+        identity: Identity,
+        memory: PersistentState,
+    ) -> TestNode {
         let now = Time::from_nanos(1_000_000_000);
         let node = Node::new(config, identity, memory, 1, now).expect("valid settings");
         TestNode {
@@ -90,7 +94,7 @@ impl TestNode {
     /// Calls the node's replica, delivers the effects, and drains the outputs.
     pub(super) fn with_replica<T>(
         &mut self,
-        act: impl FnOnce(&mut Replica, &mut Context<'_>) -> T,
+        act: impl FnOnce(&mut Replica, &mut RoleContext<'_>) -> T,
     ) -> T {
         self.call(|node, now| {
             node.shared.now = now;

@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 
 use super::harness::{TestNode, address, identity};
 use super::peers::{Peer, peer};
-use super::views::{VIEW, outlook, voting};
+use super::views::{VIEW, view_header, voting};
 use super::{claim, ms, secs};
 use crate::base::{Config, Time, limits};
 use crate::history::View;
 use crate::members::{Incarnation, Instance, Status};
-use crate::node::{Memory, Node, StreamEnd, StreamId};
-use crate::wire::{CoordinatorMessage, Frame, Message, Question, Refusal, Update};
+use crate::node::{Node, PersistentState, StreamEnd, StreamId};
+use crate::wire::{CoordinatorMessage, CoordinatorRequest, Frame, Message, Refusal, Update};
 
 fn open(node: &mut TestNode, from: SocketAddr) -> StreamId {
     let stream = node.call(|node, now| node.handle_stream_accepted(from, now));
@@ -105,9 +105,10 @@ fn requests_to_the_coordinator_are_rate_limited_per_peer() {
     let (liar, other) = (peer("a", 11), peer("b", 12));
     let mut node = voting(&[&liar, &other]);
     let ask = |node: &mut TestNode, by: &Peer, seq| {
-        let question = Question::Current;
+        let question = CoordinatorRequest::Current;
         let message = Message::Coordinator(CoordinatorMessage::Ask { seq, question });
-        let bytes = by.datagram_with_outlook(outlook(VIEW.0), node.node.digest(), &message, &[]);
+        let bytes =
+            by.datagram_with_outlook(view_header(VIEW.0), node.node.digest(), &message, &[]);
         node.call(|node, now| node.handle_datagram(by.addr, &bytes, now));
         let is_reply = |message: &Message| {
             matches!(
@@ -375,7 +376,7 @@ fn a_node_whose_clock_is_beyond_the_last_instance_does_not_start() {
         Node::new(
             Config::lan(),
             identity,
-            Memory::never_votes(),
+            PersistentState::never_votes(),
             1,
             Time::ZERO,
         )

@@ -8,7 +8,7 @@ use super::peers::{Network, Peer, peer};
 use super::{ms, name, secs};
 use crate::base::{Config, Time, limits};
 use crate::members::Instance;
-use crate::node::{Lifecycle, Memory, NewError, SeedError, SeedInfo, StreamEnd};
+use crate::node::{Lifecycle, NewError, PersistentState, SeedError, SeedInfo, StreamEnd};
 use crate::wire::{Frame, Message, Refusal, Update};
 
 fn join(node: &mut TestNode, seeds: &[&str]) -> Result<(), SeedError> {
@@ -353,7 +353,7 @@ fn a_node_with_an_unusable_address_is_refused() {
         let created = crate::Node::new(
             Config::lan(),
             identity,
-            Memory::never_votes(),
+            PersistentState::never_votes(),
             1,
             Time::ZERO,
         );
@@ -366,7 +366,7 @@ fn a_node_with_an_unusable_address_is_refused() {
     let created = crate::Node::new(
         config,
         identity("me", 1, 100),
-        Memory::never_votes(),
+        PersistentState::never_votes(),
         1,
         Time::ZERO,
     );

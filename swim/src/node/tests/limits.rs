@@ -80,7 +80,7 @@ fn relay_requests_beyond_the_limit_are_dropped() {
     let a = peer("a", 11);
     node.meet(&[&a]);
     let target = RelayTarget {
-        patience_ms: 60_000,
+        timeout_ms: 60_000,
         addr: address(12),
         instance: Instance(1),
         name: NameHash::of("b"),
@@ -209,7 +209,7 @@ fn datagrams_stay_within_the_limit_with_the_longest_fields() {
         &[me],
     );
     let target = RelayTarget {
-        patience_ms: u16::MAX,
+        timeout_ms: u16::MAX,
         addr: crowd[1].addr,
         instance: Instance(crowd[1].instance),
         name: NameHash::of(crowd[1].name),

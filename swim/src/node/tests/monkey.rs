@@ -14,7 +14,7 @@ use super::{fullest_tags, ms};
 use crate::base::Config;
 use crate::history::{Lineage, View, key_of};
 use crate::members::{Incarnation, Instance, Name};
-use crate::node::{Action, Lifecycle, Memory, Node, StreamId};
+use crate::node::{Action, Lifecycle, Node, PersistentState, StreamId};
 use crate::runtime::State;
 use crate::wire::{self, Frame, Message, Update};
 
@@ -44,7 +44,7 @@ impl Monkey {
                     agreement::fit_message(message, from.name, &self.harness.node);
                     advertised = Advertised::OURS;
                 }
-                let advertised = advertised.outlook(&self.harness.node);
+                let advertised = advertised.view_header(&self.harness.node);
                 let digest = digest.unwrap_or(self.harness.node.digest());
                 let mut bytes = from.datagram_with_outlook(advertised, digest, &message, updates);
                 damage.apply(&mut bytes);
@@ -70,8 +70,8 @@ impl Monkey {
                 damage,
             } => {
                 let mut frame = frame.clone();
-                if let Frame::Ack { outlook, .. } = &mut frame {
-                    *outlook = advertised.outlook(&self.harness.node);
+                if let Frame::Ack { view_header, .. } = &mut frame {
+                    *view_header = advertised.view_header(&self.harness.node);
                 }
                 if *fits {
                     agreement::fit_frame(&mut frame, &self.harness.node);
@@ -281,9 +281,9 @@ proptest! {
     ) {
         let me = identity("me", 1, 100);
         let memory = if votes {
-            Memory::volatile(key_of("me"))
+            PersistentState::volatile(key_of("me"))
         } else {
-            Memory::never_votes()
+            PersistentState::never_votes()
         };
         let harness = TestNode::with_memory(Config::local(), me, memory);
         let mut monkey = Monkey { harness, resolving: Vec::new(), opened: Vec::new() };

@@ -10,10 +10,10 @@ use crate::base::Time;
 use crate::history::{View, VoterId};
 use crate::members::{Apps, Incarnation, Instance, Record, Tags};
 use crate::node::{Action, Node, StreamEnd, StreamId};
-use crate::wire::{self, Frame, Header, LineageTag, Message, Outlook, Update};
+use crate::wire::{self, Frame, Header, LineageTag, Message, Update, ViewHeader};
 
 /// The outlook of a member that has no history.
-pub(super) const KNOWS_NO_VIEW: Outlook = Outlook {
+pub(super) const KNOWS_NO_VIEW: ViewHeader = ViewHeader {
     lineage: LineageTag::NONE,
     view: View(0),
     quorum_age: u8::MAX,
@@ -24,7 +24,7 @@ pub(super) fn stream_ack(seq: u32, digest: u64) -> Frame {
     Frame::Ack {
         seq,
         digest,
-        outlook: KNOWS_NO_VIEW,
+        view_header: KNOWS_NO_VIEW,
     }
 }
 
@@ -67,7 +67,7 @@ impl Peer {
     /// A datagram with this outlook in its header.
     pub(super) fn datagram_with_outlook(
         &self,
-        outlook: Outlook,
+        view_header: ViewHeader,
         digest: u64,
         message: &Message,
         updates: &[Update],
@@ -78,7 +78,7 @@ impl Peer {
             instance: Instance(self.instance),
             incarnation: Incarnation(self.incarnation),
             digest: digest.to_le_bytes(),
-            outlook,
+            view_header,
         };
         let mut bytes = Vec::new();
         wire::encode_head(&header, message, &mut bytes);

@@ -238,7 +238,7 @@ fn an_ack_through_a_relay_clears_the_target_but_measures_nothing() {
 fn a_relay_caps_the_requested_timeout() {
     let (mut node, peers) = among_five();
     let target = RelayTarget {
-        patience_ms: u16::MAX,
+        timeout_ms: u16::MAX,
         addr: address(99),
         instance: Instance(1),
         name: NameHash::of("z"),
@@ -326,7 +326,7 @@ fn a_relay_passes_the_answer_on_under_the_askers_number() {
     let mut node = TestNode::new();
     let (asker, target) = (peer("a", 11), peer("b", 12));
     let request = RelayTarget {
-        patience_ms: 1000,
+        timeout_ms: 1000,
         addr: target.addr,
         instance: Instance(target.instance),
         name: NameHash::of(target.name),
@@ -365,7 +365,7 @@ fn a_relay_nacks_before_the_asker_gives_up_and_passes_on_a_late_answer() {
     let mut node = TestNode::new();
     let (asker, target) = (peer("a", 11), peer("b", 12));
     let request = RelayTarget {
-        patience_ms: 1000,
+        timeout_ms: 1000,
         addr: target.addr,
         instance: Instance(target.instance),
         name: NameHash::of(target.name),

@@ -41,7 +41,7 @@ fn a_relay_without_a_route_sends_no_nack() {
             name: NameHash::of("a"),
             addr: peers[0].addr,
             instance: Instance(peers[0].instance),
-            patience_ms: 500,
+            timeout_ms: 500,
         };
         node.receive(&peers[1], Message::PingRequest { seq: 9, target }, &[]);
         if !has_route {

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use super::catch_up::{
-    LINEAGE, following, head, outlook_of, receive, signed, standing, start_catch_up,
+    LINEAGE, entry, following, head, outlook_of, receive, signed, start_catch_up,
 };
 use super::harness::TestNode;
 use super::peers::{Peer, peer};
-use super::views::{VIEW, founder, outlook, voting};
+use super::views::{VIEW, founder, view_header, voting};
 use super::{claim, name, secs};
 use crate::Quorum;
 use crate::agreement::encode_roster;
@@ -19,7 +19,7 @@ use crate::history::{
 };
 use crate::members::{Incarnation, Instance, Record, Status};
 use crate::node::StreamId;
-use crate::wire::{CoordinatorMessage, Frame, LineageTag, Message, Outlook, Update};
+use crate::wire::{CoordinatorMessage, Frame, LineageTag, Message, Update, ViewHeader};
 
 /// The cut that a liar tries to get accepted.
 fn removal_of(of: &str, instance: u64) -> Cut {
@@ -166,7 +166,7 @@ impl VoterChannel {
         let digest = self.node.node.digest();
         let datagram = self
             .a
-            .datagram_with_outlook(outlook(VIEW.0), digest, &message, &[]);
+            .datagram_with_outlook(view_header(VIEW.0), digest, &message, &[]);
         let from = self.a.addr;
         self.node
             .call(|node, now| node.handle_datagram(from, &datagram, now));
@@ -244,13 +244,13 @@ fn receive_roster(node: &mut TestNode, stream: StreamId, by: Option<&VoterKey>) 
         base: View(899),
         ..head(LINEAGE)
     };
-    let standings = vec![standing("a", 1011), standing("me", 100)];
-    let roster = Roster::from_parts(head.clone(), standings.clone(), Vec::new());
+    let entries = vec![entry("a", 1011), entry("me", 100)];
+    let roster = Roster::from_parts(head.clone(), entries.clone(), Vec::new());
     let bytes = encode_roster(&roster.expect("it fits together"));
     let hash = SignedHash::roster(LINEAGE, View(900), &bytes);
     let frame = Frame::Roster {
         head: Box::new(head),
-        standings,
+        entries,
         removed: Vec::new(),
         last: true,
         signature: by.map(|key| key.sign(&hash)),
@@ -260,8 +260,8 @@ fn receive_roster(node: &mut TestNode, stream: StreamId, by: Option<&VoterKey>) 
 }
 
 /// An outlook with a view far ahead and a current quorum.
-fn far_ahead() -> Outlook {
-    Outlook {
+fn far_ahead() -> ViewHeader {
+    ViewHeader {
         lineage: LineageTag::of(LINEAGE),
         view: View(900),
         quorum_age: 0,
@@ -486,8 +486,8 @@ fn a_voter_keeps_its_id_for_the_instance_that_was_appointed() {
     let mut named = |base: View, instance: u64, incarnation: u32, claimed_id: VoterId| {
         let mut head = roster.head.clone();
         head.base = base;
-        let standings = roster.standings().to_vec();
-        let roster = Roster::from_parts(head, standings, Vec::new());
+        let entries = roster.entries().to_vec();
+        let roster = Roster::from_parts(head, entries, Vec::new());
         node.node.replica.learner_mut().forget_history();
         let roster = roster.expect("it fits together");
         node.node.replica.learner_mut().begin_history(roster);

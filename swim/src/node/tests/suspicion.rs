@@ -9,7 +9,7 @@ use crate::base::Time;
 use crate::members::{Incarnation, Instance, Status};
 use crate::node::StreamEnd;
 use crate::runtime::ToDetection;
-use crate::wire::{Message, Outlook, Update};
+use crate::wire::{Message, Update, ViewHeader};
 
 /// A node with the peers `a`, `b` and `c`, none of which is suspected.
 fn among_three() -> (TestNode, Peer, Peer, Peer) {
@@ -366,7 +366,7 @@ fn with_a_quorum_a_buddy_waits_to_be_asked() {
     for held in [true, false] {
         let mut node = following_among(&[&a, &b, &c]);
         let quorum_age = if held { 0 } else { u8::MAX };
-        let advertised = Outlook {
+        let advertised = ViewHeader {
             quorum_age,
             ..outlook_of(LINEAGE, 7)
         };

@@ -1,7 +1,7 @@
 //! The traffic that a new view or an accusation causes. Nothing is requested, compared or sent
 //! twice.
 
-use super::catch_up::{LINEAGE, head, outlook_of, signed, standing};
+use super::catch_up::{LINEAGE, entry, head, outlook_of, signed};
 use super::harness::TestNode;
 use super::peers::{Peer, peer};
 use super::suspicion::{claimed, updates_about};
@@ -11,7 +11,7 @@ use crate::base::{Role, Time};
 use crate::history::{Change, Cut, Epoch, Leader, Roster, SignedHash, View, key_of};
 use crate::members::{Instance, Status};
 use crate::node::StreamId;
-use crate::runtime::Silence;
+use crate::runtime::ProbeFailure;
 use crate::wire::{CoordinatorMessage, Frame, Message, Update};
 
 /// A digest that no table of these tests has.
@@ -22,9 +22,9 @@ const OTHER: u64 = 0x5555_5555_5555_5555;
 pub(super) fn following_among(peers: &[&Peer]) -> TestNode {
     let mut node = TestNode::new();
     node.meet(peers);
-    let others = peers.iter().map(|peer| standing(peer.name, peer.instance));
-    let standings = others.chain([standing("me", 100)]).collect();
-    let roster = Roster::from_parts(head(LINEAGE), standings, Vec::new()).expect("it can be");
+    let others = peers.iter().map(|peer| entry(peer.name, peer.instance));
+    let entries = others.chain([entry("me", 100)]).collect();
+    let roster = Roster::from_parts(head(LINEAGE), entries, Vec::new()).expect("it can be");
     node.with_replica(|replica, cx| replica.adopt(roster, cx));
     node.wait_among(peers, secs(3));
     node.discard_pending();
@@ -248,7 +248,7 @@ fn with_unacknowledged_reports() -> (TestNode, [Peer; 4]) {
         let (subject, instance) = (name(accused.name), Instance(accused.instance));
         node.with_replica(|replica, cx| {
             replica.handle(
-                crate::agreement::Input::Report(subject, instance, Silence::CutOff),
+                crate::agreement::Input::Report(subject, instance, ProbeFailure::CutOff),
                 cx,
             )
         });

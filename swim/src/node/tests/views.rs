@@ -10,9 +10,9 @@ use crate::history::{
     Change, Cut, Lineage, Roster, Signature, SignedHash, View, Voter, Voters, key_of,
 };
 use crate::members::{Instance, Status};
-use crate::node::{Memory, RecoverError, StreamEnd, StreamId};
+use crate::node::{PersistentState, RecoverError, StreamEnd, StreamId};
 use crate::runtime::{EventKind, ToMembership};
-use crate::wire::{CoordinatorMessage, Frame, LineageTag, Message, Outlook, Update};
+use crate::wire::{CoordinatorMessage, Frame, LineageTag, Message, Update, ViewHeader};
 
 pub(super) const LINEAGE: Lineage = Lineage {
     family: 7,
@@ -30,7 +30,7 @@ fn voter(of: &str) -> Voter {
 
 /// A node that knows a view in which it and these peers are the voters.
 pub(super) fn voting(with: &[&Peer]) -> TestNode {
-    let memory = Memory::volatile(key_of("me"));
+    let memory = PersistentState::volatile(key_of("me"));
     let mut node = TestNode::with_memory(Config::lan(), identity("me", 1, 100), memory);
     node.meet(with);
     let mut roster = Roster::genesis(LINEAGE, voter("me"));
@@ -45,8 +45,8 @@ pub(super) fn voting(with: &[&Peer]) -> TestNode {
     node
 }
 
-pub(super) fn outlook(view: u64) -> Outlook {
-    Outlook {
+pub(super) fn view_header(view: u64) -> ViewHeader {
+    ViewHeader {
         lineage: LineageTag::of(LINEAGE),
         view: View(view),
         quorum_age: u8::MAX,
@@ -57,7 +57,7 @@ impl TestNode {
     /// Receives a datagram in which a peer advertises this view.
     pub(super) fn advertise(&mut self, peer: &Peer, view: u64) {
         let digest = self.node.digest();
-        let bytes = peer.datagram_with_outlook(outlook(view), digest, &Message::Gossip, &[]);
+        let bytes = peer.datagram_with_outlook(view_header(view), digest, &Message::Gossip, &[]);
         self.call(|node, now| node.handle_datagram(peer.addr, &bytes, now));
     }
 
@@ -187,13 +187,13 @@ impl TestNode {
     /// Whether a member is in the view.
     fn is_in_view(&self, of: &str) -> bool {
         let roster = self.node.replica.roster();
-        roster.is_some_and(|roster| roster.standing(of).is_some())
+        roster.is_some_and(|roster| roster.entry(of).is_some())
     }
 }
 
 /// A node that may vote and knows no other member.
 pub(super) fn newcomer() -> TestNode {
-    let memory = Memory::volatile(key_of("me"));
+    let memory = PersistentState::volatile(key_of("me"));
     TestNode::with_memory(Config::lan(), identity("me", 1, 100), memory)
 }
 
@@ -223,7 +223,7 @@ fn a_sole_voter_still_decides_as_a_new_instance() {
 fn a_cluster_formed_after_losing_all_storage_has_higher_epochs() {
     let began = 1_700_000_000;
     let epoch = |start_s: u64| {
-        let memory = Memory::volatile(key_of("me"));
+        let memory = PersistentState::volatile(key_of("me"));
         let me = identity("me", 1, start_s * 1_000_000);
         let mut node = TestNode::with_memory(Config::lan(), me, memory);
         node.wait(secs(2));
@@ -240,7 +240,7 @@ fn a_single_member_cluster_admits_nobody_from_another_history() {
     let (other, free) = (peer("a", 11), peer("b", 12));
     let record = Update::Record(other.record());
     let digest = node.node.digest();
-    let bytes = other.datagram_with_outlook(outlook(7), digest, &Message::Gossip, &[record]);
+    let bytes = other.datagram_with_outlook(view_header(7), digest, &Message::Gossip, &[record]);
     node.call(|node, now| node.handle_datagram(other.addr, &bytes, now));
     node.wait(ms(300));
     assert_eq!(node.state("a"), "alive");
@@ -411,7 +411,7 @@ fn a_pushed_view_far_ahead_counts_as_an_advertised_one() {
         cut: vec![],
         signature: Signature::invalid(),
     });
-    let bytes = liar.datagram_with_outlook(outlook(VIEW.0 + 9), node.node.digest(), &push, &[]);
+    let bytes = liar.datagram_with_outlook(view_header(VIEW.0 + 9), node.node.digest(), &push, &[]);
     node.call(|node, now| node.handle_datagram(liar.addr, &bytes, now));
     let catch_ups = node.catch_ups();
     assert_eq!(
@@ -567,9 +567,9 @@ fn a_restarted_node_does_not_continue_as_a_removed_instance() {
         }],
         ..Cut::default()
     });
-    let memory = Memory {
+    let memory = PersistentState {
         stored: vec![(ROSTER.to_vec(), encode_roster(&roster))],
-        ..Memory::volatile(key_of("me"))
+        ..PersistentState::volatile(key_of("me"))
     };
     let node = TestNode::with_memory(Config::lan(), identity("me", 1, 100), memory);
     assert!(node.node.me().instance > Instance(100));
@@ -581,14 +581,14 @@ fn a_quorum_from_before_the_start_of_the_clock_is_not_taken_for_a_recent_one() {
     for (quorum_age, expected) in [(8, Quorum::Held), (200, Quorum::Forming)] {
         let mut node = voting(&[&a, &b]);
         assert!(node.now.since(crate::Time::ZERO) < limits::QUORUM_AGE_STEP * 8);
-        let theirs = Outlook {
+        let theirs = ViewHeader {
             quorum_age,
-            ..outlook(VIEW.0)
+            ..view_header(VIEW.0)
         };
         let bytes = a.datagram_with_outlook(theirs, node.node.digest(), &Message::Gossip, &[]);
         node.call(|node, now| node.handle_datagram(a.addr, &bytes, now));
         assert_eq!(node.node.agreement(node.now).quorum, expected);
-        let ours = node.with_replica(|replica, cx| replica.outlook(cx));
+        let ours = node.with_replica(|replica, cx| replica.view_header(cx));
         assert_eq!(ours.quorum_age, quorum_age);
     }
 }

@@ -24,7 +24,7 @@ use self::expected::Expected;
 use self::probes::{Answer, Probes};
 use self::relayed::Relays;
 use crate::agreement::Input as ToReplica;
-use crate::base::{Config, Lifecycle, Rng, StreamId, Tell, Time, Timers};
+use crate::base::{Config, Lifecycle, NotifySuspects, Rng, StreamId, Time, Timers};
 use crate::members::{Instance, Name, NameHash, Table};
 use crate::runtime::{Context, Deadline, Effect, Health, LinkBreak, ToDetection};
 use crate::wire::updates::Notice;
@@ -398,7 +398,7 @@ fn answer_ping(
     let sender = cx
         .members
         .get(header.from)
-        .filter(|_| cx.config.parts.tell_suspects == Tell::Everything);
+        .filter(|_| cx.config.parts.tell_suspects == NotifySuspects::Everything);
     let shown = (header.instance, header.incarnation);
     let notice =
         sender.and_then(|sender| Notice::correction(&sender.statement, shown, &cx.me.name));
@@ -417,7 +417,7 @@ pub(crate) fn answer_stream_ping(
             true => Frame::Ack {
                 seq,
                 digest: cx.members.digest().total(),
-                outlook: cx.agreed.outlook(&cx.around()),
+                view_header: cx.agreed.view_header(&cx.around()),
             },
             false => Frame::Refuse(Refusal::Instance),
         };

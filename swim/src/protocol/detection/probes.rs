@@ -8,7 +8,7 @@ use std::time::Duration;
 use hashbrown::HashMap;
 use smallvec::SmallVec;
 
-use crate::base::{Silence, Time, limits};
+use crate::base::{ProbeFailure, Time, limits};
 use crate::members::{Instance, Name, NameHash};
 
 /// Why a member is probed.
@@ -156,16 +156,16 @@ impl Round {
     }
 
     /// Classifies the failure of the round (design: Watching).
-    pub(crate) fn silence(&self) -> Silence {
+    pub(crate) fn silence(&self) -> ProbeFailure {
         // An ICMP error counts even if streams are blocked.
         let refused = self.port_refused || self.stream == StreamProbe::Refused;
         match self.stream {
-            StreamProbe::Accepted => Silence::Stalled,
-            _ if self.ended && refused => Silence::Refused,
+            StreamProbe::Accepted => ProbeFailure::Stalled,
+            _ if self.ended && refused => ProbeFailure::Refused,
             StreamProbe::Untried
             | StreamProbe::Pending
             | StreamProbe::Refused
-            | StreamProbe::Failed => Silence::CutOff,
+            | StreamProbe::Failed => ProbeFailure::CutOff,
         }
     }
 }

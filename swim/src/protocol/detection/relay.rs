@@ -41,9 +41,9 @@ impl Detection {
         // The nack is sent after 80% of the asker's timeout (Lifeguard, section IV-A). No honest
         // asker waits longer than one with the worst health.
         let longest = cx.config.probe_timeout_max * 2 * (u32::from(limits::HEALTH) + 1);
-        let patience = Duration::from_millis(target.patience_ms.into()).min(longest);
+        let probe_timeout = Duration::from_millis(target.timeout_ms.into()).min(longest);
         self.timers
-            .set(Timer::Relay(seq), cx.now + patience * 4 / 5);
+            .set(Timer::Relay(seq), cx.now + probe_timeout * 4 / 5);
     }
 
     /// Passes an ack on to the member that asked for the ping. False if none did.

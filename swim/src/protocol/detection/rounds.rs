@@ -6,12 +6,12 @@ use std::time::Duration;
 use super::probes::{Answer, Purpose, Round, Stage, StreamProbe};
 use super::{Detection, Timer, witness};
 use crate::agreement::Input as ToReplica;
-use crate::base::{Role, StreamEnd, StreamId, Tell};
+use crate::base::{NotifySuspects, Role, StreamEnd, StreamId};
 use crate::history::Finding;
 use crate::members::{Name, NameHash, Record, Status};
-use crate::runtime::{Context, Silence, StreamEvent, ToFeatures, ToMembership, ToSync};
+use crate::runtime::{Context, ProbeFailure, StreamEvent, ToFeatures, ToMembership, ToSync};
 use crate::wire::updates::Notice;
-use crate::wire::{Frame, Header, Message, Outlook, RelayTarget};
+use crate::wire::{Frame, Header, Message, RelayTarget, ViewHeader};
 
 /// How often a member whose host refuses is pinged.
 const REPEAT: Duration = Duration::from_millis(100);
@@ -75,12 +75,12 @@ impl Detection {
             StreamEvent::Frame(Frame::Ack {
                 seq: acked,
                 digest,
-                outlook,
+                view_header,
             }) if acked == seq => {
-                self.on_stream_ack(seq, digest, outlook, cx);
+                self.on_stream_ack(seq, digest, view_header, cx);
             }
             StreamEvent::Frame(Frame::Refuse(_)) => {
-                self.fail_round(seq, Some(Silence::Replaced), cx)
+                self.fail_round(seq, Some(ProbeFailure::Replaced), cx)
             }
             StreamEvent::Frame(_) => cx.streams().reject(stream),
             StreamEvent::Closed(StreamEnd::Refused) => {
@@ -139,9 +139,9 @@ impl Detection {
     }
 
     /// How long the second stage of a round waits for this member.
-    pub(super) fn patience(&self, target: &Name, cx: &Context<'_>) -> Duration {
+    pub(super) fn probe_timeout(&self, target: &Name, cx: &Context<'_>) -> Duration {
         let round_trip = cx.members.round_trip_of(target.as_str(), cx.config);
-        self.health.stretch(round_trip.patience(cx.config))
+        self.health.stretch(round_trip.probe_timeout(cx.config))
     }
 
     pub(super) fn on_round_timeout(&mut self, seq: u32, cx: &mut Context<'_>) {
@@ -187,7 +187,7 @@ impl Detection {
         let Some(target) = target else {
             return self.abandon_round(seq, cx);
         };
-        let patience = self.patience(&target.name, cx);
+        let probe_timeout = self.probe_timeout(&target.name, cx);
         // A node that hears nobody would hear no relay either.
         let count = if self.is_isolated() {
             0
@@ -198,7 +198,7 @@ impl Detection {
             other.statement.status == Status::Alive && other.statement.record.name != target.name
         });
         let target = RelayTarget {
-            patience_ms: u16::try_from(patience.as_millis()).unwrap_or(u16::MAX),
+            timeout_ms: u16::try_from(probe_timeout.as_millis()).unwrap_or(u16::MAX),
             addr: target.addr,
             instance: target.instance,
             name: NameHash::of(target.name.as_str()),
@@ -209,7 +209,7 @@ impl Detection {
         }
         self.probes.widen(seq, relays);
         self.start_stream_probe(seq, cx);
-        self.timers.set(Timer::Round(seq), cx.now + patience);
+        self.timers.set(Timer::Round(seq), cx.now + probe_timeout);
     }
 
     /// Opens the stream of a round, unless that has been tried.
@@ -261,12 +261,17 @@ impl Detection {
             self.abandon_round(seq, cx);
             cx.emit(ToSync::Pull(from));
         } else {
-            self.fail_round(seq, Some(Silence::Replaced), cx);
+            self.fail_round(seq, Some(ProbeFailure::Replaced), cx);
         }
     }
 
     /// A round has ended without an answer. `silence` overrides what the round itself shows.
-    pub(super) fn fail_round(&mut self, seq: u32, silence: Option<Silence>, cx: &mut Context<'_>) {
+    pub(super) fn fail_round(
+        &mut self,
+        seq: u32,
+        silence: Option<ProbeFailure>,
+        cx: &mut Context<'_>,
+    ) {
         let Some(round) = self.probes.end(seq) else {
             return;
         };
@@ -275,7 +280,7 @@ impl Detection {
         if round.purpose != Purpose::Watch {
             return witness::testify(&round, Finding::Unreached(silence), cx);
         }
-        if silence != Silence::Refused && self.isolation.ended_during(&round) {
+        if silence != ProbeFailure::Refused && self.isolation.ended_during(&round) {
             cx.stats.probes_void += 1;
             return self.probe(&round.target, cx);
         }
@@ -283,10 +288,10 @@ impl Detection {
         // Plain SWIM and Lifeguard, which have no verdicts, know no isolation.
         match silence {
             _ if !cx.config.parts.verdicts => {}
-            Silence::CutOff | Silence::Stalled => {
+            ProbeFailure::CutOff | ProbeFailure::Stalled => {
                 self.isolation.note_silence(&round, cx.config, cx.now)
             }
-            Silence::Refused | Silence::Replaced => self.note_traffic(None, cx),
+            ProbeFailure::Refused | ProbeFailure::Replaced => self.note_traffic(None, cx),
         }
         // Relays that did not even nack speak against this node (Lifeguard, section IV-A). An
         // isolated node has asked none.
@@ -333,14 +338,20 @@ impl Detection {
     }
 
     /// Where no datagram passes, the digest and the view in this ack are the only news.
-    fn on_stream_ack(&mut self, seq: u32, digest: u64, outlook: Outlook, cx: &mut Context<'_>) {
+    fn on_stream_ack(
+        &mut self,
+        seq: u32,
+        digest: u64,
+        view_header: ViewHeader,
+        cx: &mut Context<'_>,
+    ) {
         let Some(round) = self.probes.end(seq) else {
             return;
         };
         self.on_reached(seq, &round, false, cx);
         if let Some(record) = cx.record(&round.target) {
-            cx.emit(ToReplica::PeerView(round.target, record.addr, outlook));
-            cx.emit(ToSync::Compare(digest, outlook, record.addr));
+            cx.emit(ToReplica::PeerView(round.target, record.addr, view_header));
+            cx.emit(ToSync::Compare(digest, view_header, record.addr));
         }
     }
 
@@ -379,7 +390,7 @@ impl Detection {
 fn notify_suspect(round: &Round, cx: &mut Context<'_>) {
     let member = cx.members.get(round.target.as_str());
     let is_suspect = member.is_some_and(|member| member.is_suspect());
-    if is_suspect && cx.config.parts.tell_suspects == Tell::Everything {
+    if is_suspect && cx.config.parts.tell_suspects == NotifySuspects::Everything {
         send_ping(round, cx.next_seq(), None, cx);
     }
 }
@@ -388,7 +399,7 @@ fn send_ping(round: &Round, seq: u32, ring: Option<u8>, cx: &mut Context<'_>) {
     let (name, target) = (round.target.as_str(), round.instance);
     let held = cx.members.get(name).map(|member| &member.statement);
     let held = held.filter(|held| {
-        held.record.instance == target && cx.config.parts.tell_suspects != Tell::Nothing
+        held.record.instance == target && cx.config.parts.tell_suspects != NotifySuspects::Nothing
     });
     let notice = held
         .and_then(|held| Notice::correction(held, (target, held.record.incarnation), &cx.me.name));

@@ -3,7 +3,7 @@ use std::time::Duration;
 use super::expected::Expected;
 use super::probes::{Answer, Probes, Purpose, Round, StreamProbe};
 use super::relayed::{Relay, Relays};
-use crate::base::{Config, Silence, Time, limits};
+use crate::base::{Config, ProbeFailure, Time, limits};
 use crate::members::{Instance, Name, NameHash, RoundTrip};
 use crate::runtime::Health;
 
@@ -37,7 +37,7 @@ fn unknown_round_trip_waits_longest_and_a_known_one_within_bounds() {
     let mut round_trip = RoundTrip::default();
     assert_eq!(round_trip.estimate(), None);
     assert_eq!(round_trip.timeout(&config), config.probe_timeout_max);
-    assert_eq!(round_trip.patience(&config), config.probe_timeout_max);
+    assert_eq!(round_trip.probe_timeout(&config), config.probe_timeout_max);
     round_trip.sample(ms(40));
     // RFC 6298 (2.2): RTTVAR = R/2, so RTO = R + 4 R/2.
     assert_eq!(round_trip.timeout(&config), ms(120));
@@ -45,7 +45,10 @@ fn unknown_round_trip_waits_longest_and_a_known_one_within_bounds() {
         round_trip.sample(Duration::from_micros(200));
     }
     assert_eq!(round_trip.timeout(&config), config.probe_timeout_min);
-    assert_eq!(round_trip.patience(&config), config.probe_timeout_min * 4);
+    assert_eq!(
+        round_trip.probe_timeout(&config),
+        config.probe_timeout_min * 4
+    );
     for _ in 0..100 {
         round_trip.sample(Duration::from_secs(20_000));
     }
@@ -60,7 +63,7 @@ fn widened() -> Probes {
     probes
 }
 
-fn silence_of(probes: &Probes) -> Silence {
+fn silence_of(probes: &Probes) -> ProbeFailure {
     probes.get(1).expect("the round runs").silence()
 }
 
@@ -129,8 +132,8 @@ fn a_relay_that_nacked_may_still_bring_the_answer() {
 #[test]
 fn a_round_ends_early_when_every_relay_nacked_and_the_stream_failed() {
     for (over, ended, silence) in [
-        (StreamProbe::Refused, true, Silence::Refused),
-        (StreamProbe::Failed, true, Silence::CutOff),
+        (StreamProbe::Refused, true, ProbeFailure::Refused),
+        (StreamProbe::Failed, true, ProbeFailure::CutOff),
     ] {
         let mut probes = widened();
         if ended {
@@ -153,14 +156,14 @@ fn a_round_ends_early_when_every_relay_nacked_and_the_stream_failed() {
 #[test]
 fn a_stream_that_is_open_may_still_answer() {
     let mut probes = widened();
-    assert_eq!(silence_of(&probes), Silence::CutOff);
+    assert_eq!(silence_of(&probes), ProbeFailure::CutOff);
     assert!(matches!(
         probes.streamed(1, StreamProbe::Accepted),
         Answer::Noted
     ));
     assert!(matches!(probes.nacked(1, "r1"), Answer::Noted));
     assert!(matches!(probes.nacked(1, "r2"), Answer::Noted));
-    assert_eq!(silence_of(&probes), Silence::Stalled);
+    assert_eq!(silence_of(&probes), ProbeFailure::Stalled);
 }
 
 #[test]
@@ -309,7 +312,7 @@ fn a_refusal_alone_is_retried_for_one_second() {
         [at(999), at(1000)].map(|now| round.should_ping_again(now)),
         [true, false]
     );
-    assert_eq!(round.silence(), Silence::CutOff);
+    assert_eq!(round.silence(), ProbeFailure::CutOff);
     probes.ended(&round.target, round.instance);
     assert!(!probes.get(1).expect("it runs").should_ping_again(at(0)));
 }

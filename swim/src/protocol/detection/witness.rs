@@ -4,7 +4,7 @@ use super::probes::{Purpose, Round};
 use super::{Detection, Timer};
 use crate::agreement::Input as ToReplica;
 use crate::history::Finding;
-use crate::runtime::{Context, Silence, WitnessRequest};
+use crate::runtime::{Context, ProbeFailure, WitnessRequest};
 
 /// The number of pings that are spread over a witness's round. Any ack counts, so the round
 /// survives lost packets, and an outage that is over before the last ping.
@@ -23,7 +23,7 @@ impl Detection {
             .record(&subject)
             .filter(|record| record.instance == instance);
         let Some(addr) = known.map(|record| record.addr).or(addr) else {
-            let finding = Finding::Unreached(Silence::CutOff);
+            let finding = Finding::Unreached(ProbeFailure::CutOff);
             return cx.emit(ToReplica::Testimony {
                 subject,
                 instance,
@@ -40,7 +40,7 @@ impl Detection {
             self.start_stream_probe(seq, cx);
             self.timers.set(
                 Timer::Round(seq),
-                cx.now + self.patience(&subject, cx) / PINGS,
+                cx.now + self.probe_timeout(&subject, cx) / PINGS,
             );
         }
     }
@@ -54,7 +54,7 @@ impl Detection {
         self.ping(seq, None, cx);
         self.timers.set(
             Timer::Round(seq),
-            cx.now + self.patience(&subject, cx) / PINGS,
+            cx.now + self.probe_timeout(&subject, cx) / PINGS,
         );
     }
 }

@@ -124,7 +124,7 @@ impl Gossip {
             instance: cx.me.instance,
             incarnation: cx.me.incarnation,
             digest: table.digest().total().to_le_bytes(),
-            outlook: cx.agreed.outlook(&cx.around()),
+            view_header: cx.agreed.view_header(&cx.around()),
         };
         wire::encode_head(&header, &datagram.message, buffer);
         let first = datagram.first.as_ref().and_then(|notice| {

@@ -41,8 +41,8 @@ pub enum LinkState {
 /// use muster_swim::LinkState;
 ///
 /// let links = node.links();
-/// let standing = links.iter().filter(|link| link.state == LinkState::Up);
-/// assert_eq!(standing.count(), 0, "there is nobody else");
+/// let entry = links.iter().filter(|link| link.state == LinkState::Up);
+/// assert_eq!(entry.count(), 0, "there is nobody else");
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use hashbrown::HashMap;
 
-use crate::agreement::{Input as ToReplica, Replica, Surroundings, state_with_verdict};
+use crate::agreement::{Input as ToReplica, NodeState, Replica, state_with_verdict};
 use crate::base::{Rng, Time, Timers};
 use crate::history::View;
 use crate::members::{
@@ -197,10 +197,9 @@ impl Membership {
         cx.local.lifecycle.stays() && !self.is_replaced
     }
 
-    fn around<'a>(&'a self, cx: &Context<'a>) -> Surroundings<'a> {
+    fn around<'a>(&'a self, cx: &Context<'a>) -> NodeState<'a> {
         let members = (&self.me, &self.table);
-        cx.local
-            .surroundings(cx.now, cx.config, cx.cluster, members)
+        cx.local.node_state(cx.now, cx.config, cx.cluster, members)
     }
 
     fn report_own(&self, kind: EventKind, cx: &mut Context<'_>) {

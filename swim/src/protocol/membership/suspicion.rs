@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use super::{Context, Membership, Timer, notify_coordinator, spread};
 use crate::agreement::Input as ToReplica;
-use crate::base::Tell;
+use crate::base::NotifySuspects;
 use crate::members::{Instance, Name, Rank, Statement, Status, Suspicion};
 use crate::runtime::{
-    EventKind, Priority, Silence, State, ToDetection, ToGossip, UnreachableCause,
+    EventKind, Priority, ProbeFailure, State, ToDetection, ToGossip, UnreachableCause,
 };
 use crate::wire::Message;
 use crate::wire::updates::Notice;
@@ -27,7 +27,7 @@ impl Membership {
         &mut self,
         name: &Name,
         instance: Instance,
-        silence: Silence,
+        silence: ProbeFailure,
         cx: &mut Context<'_>,
     ) {
         let held = self
@@ -40,8 +40,8 @@ impl Membership {
         let (status, me) = (held.status, self.me.name.clone());
         cx.emit(ToReplica::Report(name.clone(), instance, silence));
         let refused = match silence {
-            Silence::Refused => std::slice::from_ref(&me),
-            Silence::CutOff | Silence::Stalled | Silence::Replaced => &[],
+            ProbeFailure::Refused => std::slice::from_ref(&me),
+            ProbeFailure::CutOff | ProbeFailure::Stalled | ProbeFailure::Replaced => &[],
         };
         match status {
             Status::Alive => {
@@ -51,7 +51,7 @@ impl Membership {
             Status::Unreachable | Status::Left => return,
         }
         // The suspect is told directly, and its ack brings the refutation.
-        if cx.config.parts.tell_suspects == Tell::Everything
+        if cx.config.parts.tell_suspects == NotifySuspects::Everything
             && let Some(held) = self
                 .table
                 .get(name.as_str())
@@ -156,7 +156,7 @@ impl Membership {
     fn suspect(
         &mut self,
         name: &Name,
-        (by, silence): (&Name, Option<Silence>),
+        (by, silence): (&Name, Option<ProbeFailure>),
         refused: &[Name],
         is_silent: bool,
         cx: &mut Context<'_>,

@@ -12,8 +12,8 @@ use crate::base::limits;
 use crate::history::{Cut, Evidence, Finding, Leader, Transition, Verdict};
 use crate::members::{Instance, MemberId, Name, Record, Status};
 use crate::runtime::{
-    AppDownCause, Change, DeadCause, Event, EventKind, MemberInfo, RemovedCause, Silence, State,
-    ToDetection, ToGossip, ToParticipation, ToSync, UnreachableCause,
+    AppDownCause, Change, DeadCause, Event, EventKind, MemberInfo, ProbeFailure, RemovedCause,
+    State, ToDetection, ToGossip, ToParticipation, ToSync, UnreachableCause,
 };
 use crate::wire::{self, CoordinatorMessage};
 
@@ -325,7 +325,7 @@ impl Membership {
 /// Whether the first observer got no answer even from the member's host.
 fn is_host_failure(evidence: &Evidence) -> bool {
     let first = evidence.testimonies.first();
-    first.is_some_and(|first| first.finding == Finding::Unreached(Silence::CutOff))
+    first.is_some_and(|first| first.finding == Finding::Unreached(ProbeFailure::CutOff))
 }
 
 /// The event for an instance that is dead without a case of its own.

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use super::Participation;
 use super::name::Claim;
-use crate::agreement::{Quorum, Replica, Surroundings};
+use crate::agreement::{NodeState, Quorum, Replica};
 use crate::members::Name;
 
 /// What a member is waiting for when it cannot make progress alone.
@@ -83,7 +83,7 @@ impl fmt::Display for Awaited {
 
 impl Participation {
     /// Cheap while the quorum is held.
-    pub(crate) fn awaited(&self, agreed: &Replica, around: &Surroundings<'_>) -> Option<Awaited> {
+    pub(crate) fn awaited(&self, agreed: &Replica, around: &NodeState<'_>) -> Option<Awaited> {
         if let Claim::Lost(holder) = self.claim {
             return Some(Awaited::Name(holder.addr));
         }

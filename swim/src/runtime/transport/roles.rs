@@ -39,9 +39,9 @@ impl Role {
     /// How long the stream may make no progress.
     pub(super) fn idle_timeout(self) -> Duration {
         if matches!(self, Role::KeyOffer(_)) {
-            limits::KEY_PATIENCE
+            limits::KEY_TIMEOUT
         } else if matches!(self, Role::NameCheck | Role::Version) {
-            limits::HOLDER_PATIENCE
+            limits::HOLDER_TIMEOUT
         } else {
             limits::STREAM_IDLE
         }

@@ -11,7 +11,7 @@ use super::{Findings, Property, Violation};
 use crate::base::Time;
 use crate::history::{Epoch, Lineage, View};
 use crate::members::{Instance, Name};
-use crate::node::{Answer, Mark, Node, Ticket};
+use crate::node::{Answer, Node, Ticket, ViewPosition};
 use crate::runtime::{Event, EventKind};
 use crate::sim::process::Pid;
 
@@ -25,7 +25,7 @@ pub(in crate::sim) struct AgreementCheck {
     /// The latest view and epoch of each lineage.
     last: BTreeMap<Lineage, (View, Epoch)>,
     /// The last mark seen at each process.
-    shown: BTreeMap<Pid, Mark>,
+    shown: BTreeMap<Pid, ViewPosition>,
     /// The first and last view seen in each epoch of a history.
     terms: BTreeMap<(Lineage, Epoch), (View, View)>,
     /// The view that removed each instance.
@@ -251,12 +251,12 @@ impl AgreementCheck {
         }
     }
 
-    fn compare(&mut self, pid: Pid, mark: Mark, report: &mut impl FnMut(Property, String)) {
+    fn compare(&mut self, pid: Pid, mark: ViewPosition, report: &mut impl FnMut(Property, String)) {
         if self.shown.get(&pid) == Some(&mark) {
             return;
         }
         let before = self.shown.insert(pid, mark.clone());
-        let Mark {
+        let ViewPosition {
             lineage,
             view,
             epoch,

@@ -145,8 +145,8 @@ impl KeyGroups {
                 found,
             );
         }
-        let standings = node.standings();
-        for held in standings.filter(|held| outside(&held.name, held.instance)) {
+        let entries = node.standings();
+        for held in entries.filter(|held| outside(&held.name, held.instance)) {
             let text = format!("has an outsider in its view: {held:?}");
             report(launch, now, text, found);
         }

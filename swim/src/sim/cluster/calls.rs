@@ -2,7 +2,7 @@
 
 use super::Cluster;
 use crate::features::calls::{
-    CallError, CallId, CallNews, ConsumerId, NewCall, OfferError, OfferId,
+    CallError, CallId, CallUpdate, ConsumerId, NewCall, OfferError, OfferId,
 };
 use crate::features::latency::{LatencyRow, LatencyTicket};
 use crate::members::Name;
@@ -43,7 +43,7 @@ impl Cluster {
     }
 
     /// Takes the pending notifications for a process's callers and consumers.
-    pub fn take_calls(&mut self, pid: Pid) -> Vec<CallNews> {
+    pub fn take_calls(&mut self, pid: Pid) -> Vec<CallUpdate> {
         std::mem::take(&mut self.process_mut(pid).calls)
     }
 

@@ -9,7 +9,7 @@ use crate::members::{Apps, Incarnation, Instance, Name, Record};
 use crate::runtime::MemberInfo;
 use crate::sim::process::{Input, Pid};
 use crate::wire::lies::{self, Person};
-use crate::wire::{self, ClusterId, Header, LineageTag, Message, Outlook, Update};
+use crate::wire::{self, ClusterId, Header, LineageTag, Message, Update, ViewHeader};
 
 /// A datagram to forge in the name of the member `by`.
 struct Forgery<'a> {
@@ -82,7 +82,7 @@ impl Cluster {
             instance: forgery.by.instance,
             incarnation: forgery.by.incarnation,
             digest: self.node(at).digest().to_le_bytes(),
-            outlook: Outlook {
+            view_header: ViewHeader {
                 lineage: LineageTag::of(mark.lineage),
                 view: View(mark.view.0 + forgery.views_ahead),
                 quorum_age: 0,

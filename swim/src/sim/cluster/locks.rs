@@ -6,7 +6,7 @@ use super::Cluster;
 use crate::base::Time;
 use crate::features::leases::Failure;
 use crate::features::locks::{
-    LockAnswer, LockError, LockId, LockNews, LockSecret, LockTicket, NewLock, Token,
+    LockAnswer, LockError, LockId, LockSecret, LockTicket, LockUpdate, NewLock, Token,
 };
 use crate::history::Lineage;
 use crate::members::Name;
@@ -129,7 +129,7 @@ impl Cluster {
 
     /// Takes a process's pending lock notifications, each with the time and the history in which it
     /// was emitted.
-    pub fn take_lock_news(&mut self, pid: Pid) -> Vec<(Time, Option<Lineage>, LockNews)> {
+    pub fn take_lock_news(&mut self, pid: Pid) -> Vec<(Time, Option<Lineage>, LockUpdate)> {
         std::mem::take(&mut self.process_mut(pid).locks)
     }
 }

@@ -49,7 +49,7 @@ macro_rules! stats {
         /// Monotonic counters since the node was created.
         ///
         /// ```
-        /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time};
+        /// # use muster_swim::{Config, Identity, Instance, PersistentState, Name, Node, Tags, Time};
         /// # use muster_swim::VoterKey;
         /// # fn drain(node: &mut Node) {
         /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
@@ -63,7 +63,7 @@ macro_rules! stats {
         /// #     instance: Instance(1),
         /// #     tags: Tags::default(),
         /// # };
-        /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+        /// # let memory = PersistentState::volatile(VoterKey::from_seed(&[7; 32]));
         /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
         /// # let mut now = Time::ZERO;
         /// # while node.mark().is_none() {

@@ -57,7 +57,7 @@ fn vectors() -> Vec<Vector> {
         Frame::Ack {
             seq: 300,
             digest: 0x0123_4567_89ab_cdef,
-            outlook: samples::outlook(),
+            view_header: samples::view_header(),
         },
         frame_after,
     ) {
@@ -111,7 +111,7 @@ pub(super) fn chain<T>(first: T, after: impl Fn(&T) -> Option<T>) -> Vec<T> {
 /// Enumerates all kinds of message. The exhaustive match forces a new kind to be added here.
 fn message_after(message: &Message) -> Option<Message> {
     let target = RelayTarget {
-        patience_ms: 550,
+        timeout_ms: 550,
         addr: address("192.0.2.7:7946"),
         instance: Instance(1_767_225_600_000_007),
         name: NameHash::of("n7"),
@@ -472,7 +472,7 @@ fn every_file_decodes() {
         Frame::Ack {
             seq: 300,
             digest: 0x0123_4567_89ab_cdef,
-            outlook: samples::outlook(),
+            view_header: samples::view_header(),
         },
         frame_after,
     ) {

@@ -109,7 +109,7 @@ fn an_address_nobody_can_listen_at_is_malformed() {
             "record at {text}"
         );
         let target = crate::wire::RelayTarget {
-            patience_ms: 1,
+            timeout_ms: 1,
             addr: record.addr,
             instance: record.instance,
             name: NameHash::of(record.name.as_str()),

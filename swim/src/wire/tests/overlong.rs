@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use super::*;
-use crate::base::Silence;
+use crate::base::ProbeFailure;
 use crate::history::{
     Evidence, Finding, MessageId, Reason, RosterHead, Signature, Testimony, View, Voter,
 };
@@ -146,10 +146,10 @@ fn a_configuration_needs_one_to_seven_distinct_voters() {
 
 #[test]
 fn a_roster_part_with_too_many_members_is_malformed() {
-    let part = |standings: usize, removed: usize| {
-        let standings: Vec<_> = (0..standings).map(short_standing).collect();
+    let part = |entries: usize, removed: usize| {
+        let entries: Vec<_> = (0..entries).map(short_standing).collect();
         let removed: Vec<_> = (0..removed).map(short_removal).collect();
-        foreign(ROSTER, &(samples::head(), standings, removed, true, false)).is_ok()
+        foreign(ROSTER, &(samples::head(), entries, removed, true, false)).is_ok()
     };
     let most = limits::ROSTER_PART;
     assert!(part(most, most));
@@ -157,8 +157,8 @@ fn a_roster_part_with_too_many_members_is_malformed() {
     assert!(!part(0, most + 1));
 }
 
-fn short_standing(at: usize) -> crate::history::Standing {
-    crate::history::Standing {
+fn short_standing(at: usize) -> crate::history::RosterEntry {
+    crate::history::RosterEntry {
         name: name(&at.to_string()),
         ..samples::longest_standing(at)
     }
@@ -239,7 +239,7 @@ fn health_beyond_the_worst_is_malformed() {
             seq: 1,
             subject: name("n"),
             instance: Instance(1),
-            silence: Silence::Stalled,
+            silence: ProbeFailure::Stalled,
             health,
         };
         let testimony = CoordinatorMessage::ProbeReport {

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use super::{address, longest_name, name};
-use crate::base::{Silence, limits};
+use crate::base::{ProbeFailure, limits};
 use crate::history::{
-    Change, Cut, Epoch, Evidence, Finding, Leader, Lineage, MessageId, Reason, Removal, RosterHead,
-    Signature, Signed, Standing, Testimony, Verdict, View, Voter, VoterId, Voters,
+    Change, Cut, Epoch, Evidence, Finding, Leader, Lineage, MessageId, Reason, Removal,
+    RosterEntry, RosterHead, Signature, Signed, Testimony, Verdict, View, Voter, VoterId, Voters,
 };
 use crate::members::{Instance, Name};
-use crate::wire::{CoordinatorMessage, Frame, LineageTag, Outlook, Question, Reply};
+use crate::wire::{CoordinatorMessage, CoordinatorRequest, Frame, LineageTag, Reply, ViewHeader};
 
 const INSTANCE: Instance = Instance(1_767_225_600_000_002);
 
@@ -20,8 +20,8 @@ pub(super) fn lineage() -> Lineage {
     }
 }
 
-pub(super) fn outlook() -> Outlook {
-    Outlook {
+pub(super) fn view_header() -> ViewHeader {
+    ViewHeader {
         lineage: LineageTag::of(lineage()),
         view: View(300),
         quorum_age: 3,
@@ -57,7 +57,7 @@ pub(super) fn message_after(message: &CoordinatorMessage) -> Option<CoordinatorM
         }),
         CoordinatorMessage::Cut { .. } => Some(CoordinatorMessage::Ask {
             seq,
-            question: Question::Current,
+            question: CoordinatorRequest::Current,
         }),
         CoordinatorMessage::Ask { .. } => Some(CoordinatorMessage::Told {
             seq,
@@ -72,10 +72,10 @@ pub(super) fn message_after(message: &CoordinatorMessage) -> Option<CoordinatorM
 }
 
 pub(super) fn first_message() -> CoordinatorMessage {
-    report(Silence::Stalled)
+    report(ProbeFailure::Stalled)
 }
 
-fn report(silence: Silence) -> CoordinatorMessage {
+fn report(silence: ProbeFailure) -> CoordinatorMessage {
     CoordinatorMessage::Report {
         seq: 70_000,
         subject: name("n2"),
@@ -114,7 +114,7 @@ pub(super) fn message_samples(
         CoordinatorMessage::Consensus { .. } => ("letter", plain(message)),
         CoordinatorMessage::Cut { .. } => ("cut", plain(message)),
         CoordinatorMessage::Ask { seq, .. } => {
-            let ask = |question: Question| CoordinatorMessage::Ask {
+            let ask = |question: CoordinatorRequest| CoordinatorMessage::Ask {
                 seq: *seq,
                 question,
             };
@@ -139,7 +139,7 @@ fn plain(message: &CoordinatorMessage) -> Vec<(String, CoordinatorMessage)> {
     vec![(String::new(), message.clone())]
 }
 
-fn word(silence: Silence) -> String {
+fn word(silence: ProbeFailure) -> String {
     format!("-{silence}")
 }
 
@@ -158,30 +158,30 @@ fn testimony(finding: Finding) -> (String, CoordinatorMessage) {
     (word, message)
 }
 
-fn silences() -> Vec<Silence> {
-    super::golden::chain(Silence::Stalled, |silence| match silence {
-        Silence::Stalled => Some(Silence::CutOff),
-        Silence::CutOff => Some(Silence::Refused),
-        Silence::Refused => Some(Silence::Replaced),
-        Silence::Replaced => None,
+fn silences() -> Vec<ProbeFailure> {
+    super::golden::chain(ProbeFailure::Stalled, |silence| match silence {
+        ProbeFailure::Stalled => Some(ProbeFailure::CutOff),
+        ProbeFailure::CutOff => Some(ProbeFailure::Refused),
+        ProbeFailure::Refused => Some(ProbeFailure::Replaced),
+        ProbeFailure::Replaced => None,
     })
 }
 
 fn findings() -> Vec<Finding> {
     super::golden::chain(Finding::Reached, |finding| match finding {
         Finding::Reached => Some(Finding::NoTestimony),
-        Finding::NoTestimony => Some(Finding::Unreached(Silence::Refused)),
+        Finding::NoTestimony => Some(Finding::Unreached(ProbeFailure::Refused)),
         Finding::Unreached(_) => None,
     })
 }
 
-fn questions() -> Vec<(&'static str, Question)> {
-    let all = super::golden::chain(Question::Current, |question| match question {
-        Question::Current => Some(Question::Remove {
+fn questions() -> Vec<(&'static str, CoordinatorRequest)> {
+    let all = super::golden::chain(CoordinatorRequest::Current, |question| match question {
+        CoordinatorRequest::Current => Some(CoordinatorRequest::Remove {
             name: name("n2"),
             force: true,
         }),
-        Question::Remove { .. } => None,
+        CoordinatorRequest::Remove { .. } => None,
     });
     ["current", "remove"].into_iter().zip(all).collect()
 }
@@ -315,8 +315,8 @@ pub(super) fn head() -> RosterHead {
     }
 }
 
-fn standing(of: &str, degraded: bool) -> Standing {
-    Standing {
+fn entry(of: &str, degraded: bool) -> RosterEntry {
+    RosterEntry {
         name: name(of),
         instance: INSTANCE,
         since: View(7),
@@ -360,7 +360,7 @@ pub(super) fn frame_samples(frame: &Frame) -> Vec<(String, Frame)> {
                     leader: None,
                     ..(**head).clone()
                 }),
-                standings: Vec::new(),
+                entries: Vec::new(),
                 removed: Vec::new(),
                 last: false,
                 signature: None,
@@ -408,7 +408,7 @@ pub(super) fn cuts_frame() -> Frame {
 pub(super) fn roster() -> Frame {
     Frame::Roster {
         head: Box::new(head()),
-        standings: vec![standing("n1", false), standing("n4", true)],
+        entries: vec![entry("n1", false), entry("n4", true)],
         removed: vec![removal("n2", Verdict::Dead), removal("n3", Verdict::Left)],
         last: true,
         signature: Some(Signature::invalid()),
@@ -466,8 +466,8 @@ pub(super) fn numbered(number: usize) -> Name {
     name(&format!("{number:0>width$}", width = limits::NAME_BYTES))
 }
 
-pub(super) fn longest_standing(number: usize) -> Standing {
-    Standing {
+pub(super) fn longest_standing(number: usize) -> RosterEntry {
+    RosterEntry {
         name: numbered(number),
         instance: Instance(u64::MAX),
         since: View(u64::MAX),
@@ -491,7 +491,7 @@ pub(super) fn longest_change(number: usize, testimonies: usize) -> Change {
     let testimony = Testimony {
         by: longest_name(),
         asked: true,
-        finding: Finding::Unreached(Silence::Replaced),
+        finding: Finding::Unreached(ProbeFailure::Replaced),
         after_ms: u32::MAX,
         weight: u8::MAX,
     };

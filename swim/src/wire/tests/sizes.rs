@@ -6,10 +6,10 @@ use super::*;
 use crate::base::Time;
 use crate::history::{CatchUp, Cut, History, MessageId, Roster, Signature, View, Voter};
 use crate::members::{NameHash, Status};
-use crate::wire::{CoordinatorMessage, LineageTag, Outlook, Refusal, RelayTarget};
+use crate::wire::{CoordinatorMessage, LineageTag, Refusal, RelayTarget, ViewHeader};
 
-fn longest_outlook() -> Outlook {
-    Outlook {
+fn longest_outlook() -> ViewHeader {
+    ViewHeader {
         lineage: LineageTag::of(samples::lineage()),
         view: View(u64::MAX),
         quorum_age: u8::MAX,
@@ -23,7 +23,7 @@ fn longest_head(message: &Message) -> usize {
         instance: Instance(u64::MAX),
         incarnation: Incarnation(u32::MAX),
         digest: [255; 8],
-        outlook: longest_outlook(),
+        view_header: longest_outlook(),
         ..HEADER()
     };
     datagram(&header, message, &[]).len()
@@ -49,7 +49,7 @@ fn longest_claim() -> Update {
 #[test]
 fn the_longest_head_equals_its_limit() {
     let target = RelayTarget {
-        patience_ms: u16::MAX,
+        timeout_ms: u16::MAX,
         addr: longest_record().addr,
         instance: Instance(u64::MAX),
         name: NameHash::of("n7"),
@@ -134,7 +134,7 @@ fn a_datagram_full_of_the_smallest_updates_is_accepted() {
     let header = Header {
         from: "c",
         instance: Instance(1),
-        outlook: Outlook::default(),
+        view_header: ViewHeader::default(),
         ..HEADER()
     };
     let mut bytes = datagram(&header, &Message::Gossip, &[]);
@@ -168,7 +168,7 @@ fn the_largest_frames_keep_the_limits_of_their_kinds() {
         Frame::Ack {
             seq: u32::MAX,
             digest: u64::MAX,
-            outlook: longest_outlook(),
+            view_header: longest_outlook(),
         },
         Frame::Catch {
             cluster: longest_name(),
@@ -220,7 +220,7 @@ fn the_largest_message_and_cut_of_a_datagram_fit() {
             seq: u32::MAX,
             subject: longest_name(),
             instance: Instance(u64::MAX),
-            silence: crate::runtime::event::Silence::Replaced,
+            silence: crate::runtime::event::ProbeFailure::Replaced,
             health: limits::HEALTH,
         },
         CoordinatorMessage::ProbeRequest {
@@ -235,7 +235,7 @@ fn the_largest_message_and_cut_of_a_datagram_fit() {
             from: from.as_str(),
             instance: Instance(u64::MAX),
             incarnation: Incarnation(u32::MAX),
-            outlook: longest_outlook(),
+            view_header: longest_outlook(),
             ..HEADER()
         };
         let bytes = datagram(&header, &message, &[]);
@@ -252,20 +252,20 @@ fn the_largest_message_and_cut_of_a_datagram_fit() {
 /// Every part repeats the head, and all names have the maximum length.
 #[test]
 fn the_largest_part_of_a_roster_keeps_its_limit() {
-    let standings: Vec<_> = (0..limits::ROSTER_PART)
+    let entries: Vec<_> = (0..limits::ROSTER_PART)
         .map(samples::longest_standing)
         .collect();
     let removed: Vec<_> = (0..limits::ROSTER_PART)
         .map(samples::longest_removal)
         .collect();
-    let part = |standings, removed| Frame::Roster {
+    let part = |entries, removed| Frame::Roster {
         head: Box::new(samples::longest_head()),
-        standings,
+        entries,
         removed,
         last: true,
         signature: Some(Signature::invalid()),
     };
-    for frame in [part(standings, Vec::new()), part(Vec::new(), removed)] {
+    for frame in [part(entries, Vec::new()), part(Vec::new(), removed)] {
         let bytes = encode_frame(&frame);
         assert!(bytes.len() <= 6 + limits::FRAME_STATE_BYTES);
         assert_eq!(one_frame(&bytes), Ok(frame));

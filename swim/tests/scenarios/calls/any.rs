@@ -1,7 +1,7 @@
 //! Calls for any member with a tag go to one that is free.
 
 use muster_swim::sim::{Cluster, Pid};
-use muster_swim::{CallNews, CallOutcome, OfferId, Target};
+use muster_swim::{CallOutcome, CallUpdate, OfferId, Target};
 
 use super::{of, to, topic};
 use crate::support::*;
@@ -42,13 +42,13 @@ fn milliseconds_for(cluster: &mut Cluster, pids: &[Pid], calls: usize, job_ms: u
         }
         for pid in [pids[0], pids[2], pids[3]] {
             for news in cluster.take_calls(pid) {
-                if let CallNews::Offered { offer, .. } = &news {
+                if let CallUpdate::Offered { offer, .. } = &news {
                     cluster
                         .begin_call(pid, offer.id)
                         .expect("the call is pending");
                     running.push((now + job_ms, pid, offer.id));
                 }
-                if let CallNews::Told { outcome, .. } = news {
+                if let CallUpdate::Told { outcome, .. } = news {
                     assert!(
                         matches!(outcome, CallOutcome::Answered { .. }),
                         "{outcome:?}"

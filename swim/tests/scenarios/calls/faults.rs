@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use muster_swim::sim::{Cluster, Condition, Dice, Pid};
-use muster_swim::{CallId, CallNews, CallOutcome, NewCall, OfferId, Time};
+use muster_swim::{CallId, CallOutcome, CallUpdate, NewCall, OfferId, Time};
 
 use super::{to, topic};
 use crate::support::*;
@@ -58,12 +58,12 @@ impl Busy {
         for pid in self.running() {
             for news in self.cluster.take_calls(pid) {
                 match news {
-                    CallNews::Offered { offer, .. } => {
+                    CallUpdate::Offered { offer, .. } => {
                         let at = self.soon();
                         self.tasks
                             .insert((pid, offer.id), (at, Task::Begin, offer.body));
                     }
-                    CallNews::Begun { offer, may } => {
+                    CallUpdate::Begun { offer, may } => {
                         let at = self.soon();
                         let Some(task) = self.tasks.get_mut(&(pid, offer)) else {
                             continue;
@@ -75,11 +75,11 @@ impl Busy {
                             self.tasks.remove(&(pid, offer));
                         }
                     }
-                    CallNews::Told { call, outcome, .. } => {
+                    CallUpdate::Told { call, outcome, .. } => {
                         self.outcomes
                             .insert(self.calls[&(pid, call)].clone(), outcome);
                     }
-                    CallNews::Over { .. } => {}
+                    CallUpdate::Over { .. } => {}
                 }
             }
         }

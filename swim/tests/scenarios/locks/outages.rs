@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use muster_swim::sim::Launch;
-use muster_swim::{Config, LockNews};
+use muster_swim::{Config, LockUpdate};
 
 use super::{coordinator, new, next_news, read_for, until_held};
 use crate::support::*;
@@ -26,11 +26,11 @@ fn the_lease_setting_determines_the_lease_of_locks() {
         let holder = *pids.iter().find(|pid| **pid != leader).expect("a member");
         let lock = cluster.lock(holder, new(None)).expect("a valid request");
         let granted = (0..3).find_map(|_| match next_news(&mut cluster, holder, lock, 5_000)? {
-            LockNews::Held { lease, .. } => Some(lease),
-            LockNews::Waits { .. }
-            | LockNews::Lost { .. }
-            | LockNews::Refused { .. }
-            | LockNews::Changed(_) => None,
+            LockUpdate::Held { lease, .. } => Some(lease),
+            LockUpdate::Waits { .. }
+            | LockUpdate::Lost { .. }
+            | LockUpdate::Refused { .. }
+            | LockUpdate::Changed(_) => None,
         });
         let granted = granted.expect("the lock is free");
         assert!(
@@ -80,7 +80,7 @@ fn with_short_leases_a_holder_outlasts_the_failure_of_the_coordinators_host() {
         let (mut stops_at, mut margin) = (None, Duration::MAX);
         for renewal in 0..30 {
             let news = next_news(&mut cluster, holder, lock, 3_000);
-            let Some(LockNews::Held { until, lease, .. }) = news else {
+            let Some(LockUpdate::Held { until, lease, .. }) = news else {
                 panic!("seed {seed}: {news:?}");
             };
             let left = cluster.clock(holder);

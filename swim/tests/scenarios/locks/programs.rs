@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use muster_swim::sim::{Cluster, Condition, Dice, Pid};
-use muster_swim::{LockId, LockNews, LockSecret, Name, NewLock, Time};
+use muster_swim::{LockId, LockSecret, LockUpdate, Name, NewLock, Time};
 
 use super::checker::{Histories, Note};
 use crate::support::ms;
@@ -38,7 +38,7 @@ struct Program {
     /// Whether the program is suspended, and reads nothing.
     is_paused: bool,
     /// The notifications that it has not read yet.
-    unread: Vec<(Time, LockNews)>,
+    unread: Vec<(Time, LockUpdate)>,
     /// The lock's name, followed by the history that granted it. Members that lost all their
     /// storage form a new cluster, whose locks are unrelated.
     qualified_name: String,
@@ -72,15 +72,15 @@ impl Programs {
     pub(crate) fn step(&mut self, cluster: &mut Cluster, pids: &[Pid]) {
         for pid in pids {
             for (at, of, news) in cluster.take_lock_news(*pid) {
-                let (LockNews::Waits { lock, .. }
-                | LockNews::Held { lock, .. }
-                | LockNews::Lost { lock, .. }
-                | LockNews::Refused { lock, .. }) = &news
+                let (LockUpdate::Waits { lock, .. }
+                | LockUpdate::Held { lock, .. }
+                | LockUpdate::Lost { lock, .. }
+                | LockUpdate::Refused { lock, .. }) = &news
                 else {
                     continue;
                 };
                 if let Some(program) = self.running.get_mut(&(*pid, *lock)) {
-                    let is_held = |news: &LockNews| matches!(news, LockNews::Held { .. });
+                    let is_held = |news: &LockUpdate| matches!(news, LockUpdate::Held { .. });
                     let had = program.holds_lock
                         || program.unread.iter().any(|(_, before)| is_held(before));
                     if !had && is_held(&news) {
@@ -154,8 +154,8 @@ impl Programs {
         if !program.is_paused {
             for (at, news) in std::mem::take(&mut program.unread) {
                 let note = match news {
-                    LockNews::Waits { .. } => Note::Waits,
-                    LockNews::Held { token, until, .. } => {
+                    LockUpdate::Waits { .. } => Note::Waits,
+                    LockUpdate::Held { token, until, .. } => {
                         if !std::mem::replace(&mut program.holds_lock, true) {
                             let held = ms(self.dice.number(1..2_000) as u64);
                             program.ends = now + held;
@@ -177,11 +177,11 @@ impl Programs {
                             until: until.as_nanos(),
                         }
                     }
-                    LockNews::Lost { .. } | LockNews::Refused { .. } => {
+                    LockUpdate::Lost { .. } | LockUpdate::Refused { .. } => {
                         is_over = true;
                         continue;
                     }
-                    LockNews::Changed(_) => continue,
+                    LockUpdate::Changed(_) => continue,
                 };
                 self.histories
                     .note(at.as_nanos(), program.number, &program.qualified_name, note);

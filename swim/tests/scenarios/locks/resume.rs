@@ -1,7 +1,7 @@
 //! Locks survive a restart of their holder's agent.
 
 use muster_swim::sim::{Cluster, Condition, Launch, Pid};
-use muster_swim::{LockError, LockId, LockNews, LockSecret, LostCause, Time, Token};
+use muster_swim::{LockError, LockId, LockSecret, LockUpdate, LostCause, Time, Token};
 
 use super::programs::Programs;
 use super::{new, next_news, read_for, until_held};
@@ -21,7 +21,7 @@ fn acquire(cluster: &mut Cluster, pid: Pid) -> Holder {
         .lock_resumably(pid, new(None), 0x5ec2e7)
         .expect("a valid request");
     until_held(cluster, pid, id, 5000).expect("the lock is free");
-    let Some(LockNews::Held { token, until, .. }) = next_news(cluster, pid, id, 300) else {
+    let Some(LockUpdate::Held { token, until, .. }) = next_news(cluster, pid, id, 300) else {
         panic!("the lock was not renewed");
     };
     let secret = cluster.node(pid).lock_secret(id).expect("the lock is held");
@@ -49,7 +49,7 @@ fn stop(cluster: &mut Cluster, pid: Pid, gracefully: bool) {
     }
 }
 
-fn resume(cluster: &mut Cluster, pid: Pid, holder: &Holder) -> Option<LockNews> {
+fn resume(cluster: &mut Cluster, pid: Pid, holder: &Holder) -> Option<LockUpdate> {
     let id = cluster.resume_lock(pid, new(None), &holder.secret, holder.until);
     next_news(cluster, pid, id.expect("the lease has not expired"), 3000)
 }
@@ -81,7 +81,8 @@ fn a_lock_survives_a_restart_of_any_agent_and_nobody_else_gets_it() {
         stop(&mut cluster, at, gracefully);
         cluster.run_for(ms(if seed < 12 { 100 } else { 900 }));
         let again = cluster.restart(at);
-        let Some(LockNews::Held { lock, token, .. }) = resume(&mut cluster, again, &holder) else {
+        let Some(LockUpdate::Held { lock, token, .. }) = resume(&mut cluster, again, &holder)
+        else {
             panic!("seed {seed}: the lock is lost");
         };
         assert_eq!(token, holder.token);
@@ -132,16 +133,16 @@ fn only_the_holder_resumes_and_only_a_lock_that_it_still_has() {
     guessed.replace_range(3..4, other);
     let secret = guessed.parse().expect("a well-formed secret");
     let news = resume(&mut cluster, again, &Holder { secret, ..holder });
-    assert!(matches!(news, Some(LockNews::Lost { .. })), "{news:?}");
+    assert!(matches!(news, Some(LockUpdate::Lost { .. })), "{news:?}");
 
-    let Some(LockNews::Held { lock, .. }) = resume(&mut cluster, again, &holder) else {
+    let Some(LockUpdate::Held { lock, .. }) = resume(&mut cluster, again, &holder) else {
         panic!("the wrong guess cost the holder its lock");
     };
     cluster.unlock(again, lock);
     cluster.run_for(ms(10));
     let news = resume(&mut cluster, again, &holder);
     assert!(
-        matches!(news, Some(LockNews::Lost { .. })),
+        matches!(news, Some(LockUpdate::Lost { .. })),
         "a released lock cannot be resumed: {news:?}"
     );
 }
@@ -155,7 +156,7 @@ fn a_member_that_leaves_permanently_keeps_no_lock() {
     let (lock, cause) = (holder.id, LostCause::Leaving);
     assert_eq!(
         next_news(&mut cluster, at, lock, 100),
-        Some(LockNews::Lost { lock, cause })
+        Some(LockUpdate::Lost { lock, cause })
     );
 }
 
@@ -172,7 +173,7 @@ fn with_a_voter_of_release_0_2_the_lock_is_lost() {
     stop(&mut cluster, pids[2], true);
     let again = cluster.restart(pids[2]);
     let news = resume(&mut cluster, again, &holder);
-    assert!(matches!(news, Some(LockNews::Lost { .. })), "{news:?}");
+    assert!(matches!(news, Some(LockUpdate::Lost { .. })), "{news:?}");
 }
 
 /// Checks mutual exclusion while agents restart at every point of a renewal, and before, during and

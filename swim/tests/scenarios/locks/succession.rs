@@ -2,7 +2,7 @@
 
 use muster_swim::sim::{Cluster, Launch, Pid};
 use muster_swim::{
-    Failure, FailureKind, LockAnswer, LockEnding, LockError, LockId, LockNews, LockTicket,
+    Failure, FailureKind, LockAnswer, LockEnding, LockError, LockId, LockTicket, LockUpdate,
     LostCause, Registration, Service, Token,
 };
 
@@ -214,7 +214,7 @@ fn no_member_ever_lists_two_holders() {
         for _ in 0..6_000 {
             race.cluster.run_for(ms(1));
             for (.., news) in race.cluster.take_lock_news(race.pids[1]) {
-                if let LockNews::Held { lock, token, .. } = news {
+                if let LockUpdate::Held { lock, token, .. } = news {
                     race.cluster.note_lock_read(race.pids[1], lock);
                     if !std::mem::replace(&mut has_published, true) {
                         race.publish(1, token);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use muster_swim::sim::{Cluster, Condition, Launch, Pid};
-use muster_swim::{LockId, LockNews, Name, NewLock, ProtocolSettings, Time, WorkerUpdate};
+use muster_swim::{LockId, LockUpdate, Name, NewLock, ProtocolSettings, Time, WorkerUpdate};
 
 use crate::support::*;
 use crate::verdicts::{agree, coordinator};
@@ -113,14 +113,14 @@ impl Jobs {
 
     fn read(&mut self, pid: Pid) {
         for (at, _, news) in self.cluster.take_lock_news(pid) {
-            if let LockNews::Held {
+            if let LockUpdate::Held {
                 lock, until, lease, ..
             } = news
             {
                 self.cluster.note_lock_read(pid, lock);
                 self.granted.entry((pid, lock)).or_insert(at);
                 self.renew((pid, "job"), until, lease);
-            } else if !matches!(news, LockNews::Waits { .. }) {
+            } else if !matches!(news, LockUpdate::Waits { .. }) {
                 self.effects.push(format!("{at:?}: {news:?} on {pid:?}"));
             }
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use muster_swim::{
-    CallNews, CallOutcome, NewCall, NotDone, ShardError, ShardQuery, Target, Token, limits,
+    CallOutcome, CallUpdate, NewCall, NotDone, ShardError, ShardQuery, Target, Token, limits,
 };
 
 use super::{GROUP, World, name, worker};
@@ -92,7 +92,7 @@ fn target(world: &mut World, shard: u32) -> Target {
 }
 
 /// Calls from member 1, and returns what member 0 is notified of.
-fn call(world: &mut World, target: Target) -> Vec<CallNews> {
+fn call(world: &mut World, target: Target) -> Vec<CallUpdate> {
     let call = NewCall {
         target,
         topic: name("refresh"),
@@ -121,7 +121,7 @@ fn a_call_reaches_the_owning_worker_and_never_begins_after_a_release() {
     let offered = |world: &mut World, shard| {
         let target = target(world, shard);
         match call(world, target).pop() {
-            Some(CallNews::Offered { consumer, offer }) => {
+            Some(CallUpdate::Offered { consumer, offer }) => {
                 assert_eq!(world.cluster.node(pid).called_shard(offer.id), Some(shard));
                 (consumer, offer.id)
             }
@@ -146,7 +146,7 @@ fn a_call_reaches_the_owning_worker_and_never_begins_after_a_release() {
     let not_holder = CallOutcome::NotDone(NotDone::NotHolder);
     let news = world.cluster.take_calls(world.pids[1]).into_iter();
     let is_refusal =
-        |of: &CallNews| matches!(of, CallNews::Told { outcome, .. } if *outcome == not_holder);
+        |of: &CallUpdate| matches!(of, CallUpdate::Told { outcome, .. } if *outcome == not_holder);
     assert_eq!(news.filter(is_refusal).count(), 2);
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::degraded::Degraded;
 use super::weights::{CORROBORATED, FailureKind, Tally};
-use crate::base::{Silence, Time, limits};
+use crate::base::{ProbeFailure, Time, limits};
 use crate::history::{Evidence, Finding, Reason, Testimony};
 use crate::members::{Instance, Name};
 
@@ -450,7 +450,7 @@ impl Case {
     /// The timeout counts from the start of this inquiry. If this is the first inquiry and a stall
     /// report opened it, it counts from one probe round earlier, when the unanswered ping was sent.
     pub(super) fn note_stalled(&mut self, stall_timeout: Duration, round: Duration) -> Time {
-        let stalled = Finding::Unreached(Silence::Stalled);
+        let stalled = Finding::Unreached(ProbeFailure::Stalled);
         let first = self.first.as_ref().is_some_and(|(_, said, at)| {
             self.inquiry == 0 && !self.refuted && *said == stalled && *at == self.opened
         });

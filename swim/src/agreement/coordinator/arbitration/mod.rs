@@ -35,7 +35,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::base::{ProtocolSettings, Silence, Time, limits};
+use crate::base::{ProbeFailure, ProtocolSettings, Time, limits};
 use crate::history::{Evidence, Finding, Impairment, OpenCase, Reason};
 use crate::members::{Instance, Name};
 use case::Case;
@@ -63,7 +63,7 @@ pub(crate) struct Report {
     /// The accuser.
     pub(crate) by: Name,
     /// How its probe failed.
-    pub(crate) silence: Silence,
+    pub(crate) silence: ProbeFailure,
     /// The accuser's local health, from 0 (healthy) to [`limits::HEALTH`].
     pub(crate) health: u8,
 }

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use crate::base::{Silence, limits};
+use crate::base::{ProbeFailure, limits};
 
 /// The weight of a fully trusted observer's report.
 pub(super) const FULL: u32 = 100;
@@ -72,12 +72,12 @@ pub(super) enum FailureKind {
     Refused,
 }
 
-impl From<Silence> for FailureKind {
-    fn from(silence: Silence) -> FailureKind {
+impl From<ProbeFailure> for FailureKind {
+    fn from(silence: ProbeFailure) -> FailureKind {
         match silence {
-            Silence::Stalled => FailureKind::Stalled,
-            Silence::CutOff => FailureKind::CutOff,
-            Silence::Refused | Silence::Replaced => FailureKind::Refused,
+            ProbeFailure::Stalled => FailureKind::Stalled,
+            ProbeFailure::CutOff => FailureKind::CutOff,
+            ProbeFailure::Refused | ProbeFailure::Replaced => FailureKind::Refused,
         }
     }
 }

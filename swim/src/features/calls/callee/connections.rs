@@ -2,7 +2,7 @@
 
 use super::{Callee, CallerId};
 use crate::base::{Role, StreamId, Time, limits};
-use crate::features::calls::{Calls, Context};
+use crate::features::calls::{CallContext, Calls};
 use crate::members::{Instance, Name};
 use crate::wire::CallMessage;
 
@@ -13,7 +13,7 @@ impl Calls {
         stream: StreamId,
         cluster: &Name,
         caller_id: CallerId,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) {
         if cluster != cx.cluster || cx.transport().count(Role::CallsIn) >= limits::CALLERS {
             cx.stats.dropped.busy += 1;
@@ -29,7 +29,7 @@ impl Calls {
     }
 
     /// Notifies all callers that this process continues as a new instance.
-    pub(in crate::features::calls) fn handle_new_instance(&mut self, cx: &mut Context<'_>) {
+    pub(in crate::features::calls) fn handle_new_instance(&mut self, cx: &mut CallContext<'_>) {
         for (caller_id, stream) in &self.callee.connections {
             let message = self.callee.welcome(caller_id, cx.me.instance, cx.now);
             let stream = *stream;

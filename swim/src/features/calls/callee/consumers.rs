@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use super::{Calls, Consumer, SLACK, Stage, Timer, TopicKey, expiry};
 use crate::base::{Binding, limits};
 use crate::features::calls::{
-    CallNews, CallOutcome, ConsumerId, Context, NotDone, Offer, OfferError, OfferId, Unknown,
+    CallContext, CallOutcome, CallUpdate, ConsumerId, NotDone, Offer, OfferError, OfferId, Unknown,
 };
 use crate::members::Name;
 use crate::wire::CallMessage;
@@ -16,7 +16,7 @@ impl Calls {
         &mut self,
         (name, binding): (&Name, Binding),
         capacity: usize,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) -> ConsumerId {
         let name = name.clone();
         let topic = &TopicKey { name, binding };
@@ -35,7 +35,7 @@ impl Calls {
 
     /// Removes a consumer. Its calls are requeued, except that a call that has begun and may not be
     /// redelivered ends with an unknown outcome.
-    pub(crate) fn dismiss(&mut self, id: ConsumerId, cx: &mut Context<'_>) {
+    pub(crate) fn dismiss(&mut self, id: ConsumerId, cx: &mut CallContext<'_>) {
         let Some(consumer) = self.callee.consumers.remove(&id) else {
             return;
         };
@@ -69,7 +69,7 @@ impl Calls {
     }
 
     /// Refuses the queued calls of a topic that has no consumer left.
-    pub(super) fn refuse_queued(&mut self, topic: &TopicKey, cx: &mut Context<'_>) {
+    pub(super) fn refuse_queued(&mut self, topic: &TopicKey, cx: &mut CallContext<'_>) {
         let Some(held) = self.callee.topics.get_mut(topic) else {
             return;
         };
@@ -90,7 +90,7 @@ impl Calls {
     }
 
     /// Returns a call to its caller if no consumer has taken it.
-    pub(super) fn return_queued(&mut self, id: OfferId, cx: &mut Context<'_>) {
+    pub(super) fn return_queued(&mut self, id: OfferId, cx: &mut CallContext<'_>) {
         let offer = self.callee.offers.get(&id);
         let Some(offer) = offer.filter(|offer| offer.stage == Stage::Queued && offer.begins == 0)
         else {
@@ -105,7 +105,7 @@ impl Calls {
     }
 
     /// Offers queued calls to the consumers that have capacity, round-robin.
-    pub(super) fn assign_queued(&mut self, topic: &TopicKey, cx: &mut Context<'_>) {
+    pub(super) fn assign_queued(&mut self, topic: &TopicKey, cx: &mut CallContext<'_>) {
         while let Some(held) = self.callee.topics.get_mut(topic) {
             let consumers = &self.callee.consumers;
             let has_capacity =
@@ -127,7 +127,7 @@ impl Calls {
                 taking.capacity -= 1;
             }
             offer.stage = Stage::Offered(consumer);
-            self.news.push_back(CallNews::Offered {
+            self.news.push_back(CallUpdate::Offered {
                 consumer,
                 offer: Offer {
                     id,
@@ -140,12 +140,12 @@ impl Calls {
         }
     }
 
-    /// A consumer asks to begin a call. The reply is [`CallNews::Begun`]. It is immediate unless
+    /// A consumer asks to begin a call. The reply is [`CallUpdate::Begun`]. It is immediate unless
     /// the caller must be asked whether it is still waiting.
     pub(crate) fn begin_offer(
         &mut self,
         id: OfferId,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) -> Result<(), OfferError> {
         let offer = self.callee.offers.get_mut(&id).ok_or(OfferError::Gone)?;
         let Stage::Offered(consumer) = offer.stage else {
@@ -170,14 +170,14 @@ impl Calls {
         Ok(())
     }
 
-    pub(super) fn start(&mut self, id: OfferId, consumer: ConsumerId, cx: &mut Context<'_>) {
+    pub(super) fn start(&mut self, id: OfferId, consumer: ConsumerId, cx: &mut CallContext<'_>) {
         let Some(offer) = self.callee.offers.get_mut(&id) else {
             return;
         };
         // The lock may have been lost while the caller was being asked.
         if cx.holder(offer.holder.as_ref()).is_none() {
             let (topic, may) = (offer.topic.clone(), false);
-            self.news.push_back(CallNews::Begun { offer: id, may });
+            self.news.push_back(CallUpdate::Begun { offer: id, may });
             self.close(id, CallOutcome::NotDone(NotDone::NotHolder), cx);
             return self.assign_queued(&topic, cx);
         }
@@ -188,14 +188,14 @@ impl Calls {
         for (caller_id, number) in offer.callers.clone() {
             self.send_to_caller(&caller_id, CallMessage::Begun { number, stamp }, cx);
         }
-        self.news.push_back(CallNews::Begun {
+        self.news.push_back(CallUpdate::Begun {
             offer: id,
             may: true,
         });
     }
 
     /// Returns a begun call to the state in which it was offered.
-    pub(crate) fn undo_begin(&mut self, id: OfferId, cx: &mut Context<'_>) {
+    pub(crate) fn undo_begin(&mut self, id: OfferId, cx: &mut CallContext<'_>) {
         let Some(offer) = self.callee.offers.get_mut(&id) else {
             return;
         };
@@ -221,7 +221,7 @@ impl Calls {
     pub(in crate::features::calls) fn expire_own(
         &mut self,
         number: u64,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) -> Option<CallOutcome> {
         let caller = (self.callee.own.clone()?, number);
         let id = *self.callee.numbers.get(&caller)?;
@@ -246,7 +246,7 @@ impl Calls {
         id: OfferId,
         status: u8,
         body: Vec<u8>,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) -> Result<(), OfferError> {
         if body.len() > limits::CALL_BYTES {
             return Err(OfferError::TooLong);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Stage, Timer};
 use crate::base::{Role, StreamEnd, StreamId, Time, limits};
-use crate::features::calls::{CallOutcome, Calls, Context, NotDone};
+use crate::features::calls::{CallContext, CallOutcome, Calls, NotDone};
 use crate::members::{Name, Status};
 use crate::wire::CallMessage;
 
@@ -20,7 +20,7 @@ const MAX_SILENT_CLOSES: u32 = 3;
 impl Calls {
     /// Opens the waiting connections, up to the limit. At the limit, idle connections are closed to
     /// make room.
-    pub(super) fn open_connections(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn open_connections(&mut self, cx: &mut CallContext<'_>) {
         while let Some(to) = self.caller.waiting.first().cloned() {
             let connections = &mut self.caller.connections;
             let open = connections
@@ -67,7 +67,7 @@ impl Calls {
         }
     }
 
-    pub(super) fn close_connection(&mut self, stream: StreamId, cx: &mut Context<'_>) {
+    pub(super) fn close_connection(&mut self, stream: StreamId, cx: &mut CallContext<'_>) {
         if let Some(name) = self.caller.member_of_stream(stream) {
             self.caller.connections.remove(&name);
             self.caller.timers.cancel(&Timer::Connection(name));
@@ -79,7 +79,7 @@ impl Calls {
     pub(in crate::features::calls) fn on_callee_connected(
         &mut self,
         stream: StreamId,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) {
         let message = CallMessage::Hello {
             cluster: cx.cluster.clone(),
@@ -94,7 +94,7 @@ impl Calls {
         &mut self,
         stream: StreamId,
         end: StreamEnd,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) {
         let Some(name) = self.caller.member_of_stream(stream) else {
             return;

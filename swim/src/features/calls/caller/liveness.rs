@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{Stage, Timer};
 use crate::base::{Time, limits};
-use crate::features::calls::{Calls, Context};
+use crate::features::calls::{CallContext, Calls};
 use crate::members::Name;
 use crate::wire::CallMessage;
 
@@ -45,7 +45,7 @@ impl Liveness {
 
 impl Calls {
     /// A call is about to be sent on an established connection.
-    pub(super) fn expect_answer(&mut self, name: &Name, cx: &Context<'_>) {
+    pub(super) fn expect_answer(&mut self, name: &Name, cx: &CallContext<'_>) {
         let connection = self.caller.connections.get_mut(name);
         let Some(connection) = connection.filter(|of| of.stage.uses_stream()) else {
             return;
@@ -59,21 +59,22 @@ impl Calls {
     }
 
     /// A stream is being opened, or a ping is being sent.
-    pub(super) fn expect_welcome(&mut self, name: &Name, cx: &Context<'_>) {
+    pub(super) fn expect_welcome(&mut self, name: &Name, cx: &CallContext<'_>) {
         let Some(connection) = self.caller.connections.get_mut(name) else {
             return;
         };
         connection.liveness.is_asked = true;
         let round_trip = cx.members.round_trip_of(name.as_str(), cx.config);
         let factor = 2u32.pow(connection.liveness.replacements(cx.now).min(8));
-        let allowed = (round_trip.patience(cx.config).max(QUIET) * factor).min(limits::STREAM_IDLE);
+        let allowed =
+            (round_trip.probe_timeout(cx.config).max(QUIET) * factor).min(limits::STREAM_IDLE);
         self.caller
             .timers
             .set(Timer::Silence(name.clone()), cx.now + allowed);
     }
 
     /// The member has sent something on the stream.
-    pub(super) fn note_answer(&mut self, name: &Name, cx: &Context<'_>) {
+    pub(super) fn note_answer(&mut self, name: &Name, cx: &CallContext<'_>) {
         let Some(connection) = self.caller.connections.get_mut(name) else {
             return;
         };
@@ -90,7 +91,7 @@ impl Calls {
         self.caller.timers.set(timer, cx.now + quiet);
     }
 
-    pub(super) fn on_silence(&mut self, name: &Name, cx: &mut Context<'_>) {
+    pub(super) fn on_silence(&mut self, name: &Name, cx: &mut CallContext<'_>) {
         let Some(connection) = self.caller.connections.get_mut(name) else {
             return;
         };

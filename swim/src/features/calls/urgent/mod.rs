@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::callee::CallerId;
-use super::{CallOutcome, Calls, Context, NotDone, OfferId};
+use super::{CallContext, CallOutcome, Calls, NotDone, OfferId};
 use crate::base::{Time, limits};
 use crate::members::{Member, Name, NameHash};
 use crate::runtime::{ToFeatures, Urgency};
@@ -63,7 +63,7 @@ struct Path {
 }
 
 impl Path {
-    fn send(&self, parts: &[CallPart], cx: &mut Context<'_>) {
+    fn send(&self, parts: &[CallPart], cx: &mut CallContext<'_>) {
         for part in parts {
             let route = self.route.clone();
             cx.send(
@@ -112,7 +112,7 @@ impl Urgent {
 
 impl Calls {
     /// Repeats a call that was just sent, unless its answer arrives in time.
-    pub(super) fn make_urgent(&mut self, number: u64, urgency: Urgency, cx: &Context<'_>) {
+    pub(super) fn make_urgent(&mut self, number: u64, urgency: Urgency, cx: &CallContext<'_>) {
         let Some((to, call)) = self.caller.open_call(number) else {
             return;
         };
@@ -127,7 +127,7 @@ impl Calls {
         }
     }
 
-    pub(super) fn repeat_urgent(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn repeat_urgent(&mut self, cx: &mut CallContext<'_>) {
         let Some((_, is_again)) = self.urgent.next.filter(|(at, _)| *at <= cx.now) else {
             return;
         };
@@ -154,7 +154,7 @@ impl Calls {
         &mut self,
         part: CallPart,
         (sender, addr): (Name, SocketAddr),
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) {
         let next = (NameHash::of(sender.as_str()), addr);
         let (from, route) = match &part.route {
@@ -197,7 +197,7 @@ impl Calls {
         request: Serving,
         urgency: Urgency,
         body: Vec<u8>,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) {
         let Some(feature) = cx
             .feature(&request.topic)
@@ -243,7 +243,7 @@ impl Calls {
         &mut self,
         id: OfferId,
         body: Vec<u8>,
-        cx: &mut Context<'_>,
+        cx: &mut CallContext<'_>,
     ) -> Option<Vec<u8>> {
         let Some(request) = self.urgent.serving.remove(&id) else {
             return Some(body);
@@ -261,7 +261,7 @@ impl Calls {
 }
 
 impl Serving {
-    fn answer(&self, body: &[u8], cx: &mut Context<'_>) {
+    fn answer(&self, body: &[u8], cx: &mut CallContext<'_>) {
         let parts = parts::split(&PartKind::Answer, (self.caller.1, self.number), body);
         self.back.send(&parts, cx);
     }
@@ -276,14 +276,14 @@ fn has_profile(member: &Member) -> bool {
 }
 
 /// Where to send datagrams for another member, if it understands them.
-fn recipient(name: &Name, cx: &Context<'_>) -> Option<(NameHash, SocketAddr)> {
+fn recipient(name: &Name, cx: &CallContext<'_>) -> Option<(NameHash, SocketAddr)> {
     let member = cx.members.get(name.as_str());
     let member = member.filter(|member| has_profile(member) && *name != cx.me.name)?;
     Some(member.statement.record.recipient())
 }
 
 /// The direct path to a member, and paths through random relays.
-fn paths(to: &Name, relays: usize, cx: &mut Context<'_>) -> Vec<Path> {
+fn paths(to: &Name, relays: usize, cx: &mut CallContext<'_>) -> Vec<Path> {
     let (members, me) = (cx.members, cx.me);
     // A member that was cut off suspects healthy ones, so suspects are relays too.
     let relays = members.random_present(relays, cx.rng, |member| {

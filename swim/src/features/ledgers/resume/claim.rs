@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{Resumed, State};
 use crate::base::Time;
-use crate::features::feature::Context;
+use crate::features::feature::FeatureContext;
 use crate::features::ledgers::message::{Keep, Refusal, Request, Response, Vote};
 use crate::features::ledgers::search::{MAX_SILENT, NEAREST};
 use crate::features::ledgers::{
@@ -93,7 +93,7 @@ impl Claim {
     }
 
     /// The result of the vote, once enough members have answered.
-    fn result(&self, cx: &Context<'_>) -> Option<Tally> {
+    fn result(&self, cx: &FeatureContext<'_>) -> Option<Tally> {
         let silent = self.votes.iter();
         let silent = silent.filter(|(member, votes)| votes.is_none() && cx.is_in_view(member));
         let silent: Vec<&Holder> = silent.map(|(member, _)| member).collect();
@@ -109,7 +109,7 @@ impl Claim {
 }
 
 impl Ledgers {
-    pub(super) fn advance_claim(&mut self, attachment: Attachment, cx: &mut Context<'_>) {
+    pub(super) fn advance_claim(&mut self, attachment: Attachment, cx: &mut FeatureContext<'_>) {
         let Some(created) = self.claim_mut(attachment).map(|claim| claim.created) else {
             return;
         };
@@ -123,7 +123,7 @@ impl Ledgers {
         self.expire_delayed_writes(attachment, cx);
     }
 
-    fn request_votes(&mut self, attachment: Attachment, cx: &mut Context<'_>) {
+    fn request_votes(&mut self, attachment: Attachment, cx: &mut FeatureContext<'_>) {
         let claim = self.claim_mut(attachment);
         let Some(claim) = claim.filter(|claim| claim.replacing.is_empty()) else {
             return;
@@ -192,7 +192,7 @@ impl Ledgers {
         claim.votes.insert(member, Some(votes));
     }
 
-    fn decide_claim(&mut self, attachment: Attachment, cx: &mut Context<'_>) {
+    fn decide_claim(&mut self, attachment: Attachment, cx: &mut FeatureContext<'_>) {
         let Some(claim) = self.claim_mut(attachment) else {
             return;
         };
@@ -217,7 +217,7 @@ impl Ledgers {
         }
     }
 
-    fn request_replacement(&mut self, attachment: Attachment, cx: &mut Context<'_>) {
+    fn request_replacement(&mut self, attachment: Attachment, cx: &mut FeatureContext<'_>) {
         let version = self.next();
         self.outbox.retain(|_, one| one.claim != Some(attachment));
         let Some(claim) = self.claim_mut(attachment) else {
@@ -245,7 +245,7 @@ impl Ledgers {
         }
     }
 
-    fn settle(&mut self, attachment: Attachment, tally: Tally, cx: &mut Context<'_>) {
+    fn settle(&mut self, attachment: Attachment, tally: Tally, cx: &mut FeatureContext<'_>) {
         let Some(Resumed {
             earlier,
             state: State::Claiming(mut claim),
@@ -312,7 +312,7 @@ impl Ledgers {
         }
     }
 
-    fn expire_delayed_writes(&mut self, attachment: Attachment, cx: &mut Context<'_>) {
+    fn expire_delayed_writes(&mut self, attachment: Attachment, cx: &mut FeatureContext<'_>) {
         let Some(claim) = self.claim_mut(attachment) else {
             return;
         };

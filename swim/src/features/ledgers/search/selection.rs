@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{RequestState, Search};
-use crate::features::feature::Context;
+use crate::features::feature::FeatureContext;
 use crate::features::ledgers::message::{Entry, Part};
 use crate::features::ledgers::{
     Holder, LedgerAnswer, LedgerError, LedgerId, LedgerInfo, LedgerPick, RETRY_DELAY,
@@ -36,7 +36,11 @@ type Entries = BTreeMap<Holder, Entry>;
 
 impl Search {
     /// If the ledger is reserved, schedules another round of requests and returns true.
-    pub(super) fn waits_for_reservation(&mut self, pick: &LedgerPick, cx: &Context<'_>) -> bool {
+    pub(super) fn waits_for_reservation(
+        &mut self,
+        pick: &LedgerPick,
+        cx: &FeatureContext<'_>,
+    ) -> bool {
         let has = |by: &Entries, part| by.values().any(|entry| entry.part == part);
         let reserved = self.found.iter().rev();
         let mut reserved = reserved
@@ -56,7 +60,7 @@ impl Search {
 
     /// Whether the search can finish before all members have answered. That is safe if the ledger's
     /// holders have answered, because several of the nearest members know of each ledger.
-    pub(super) fn can_finish_early(&self, cx: &Context<'_>) -> bool {
+    pub(super) fn can_finish_early(&self, cx: &FeatureContext<'_>) -> bool {
         let is_silent = |holder: &Holder| {
             let state = self.asked.get(holder);
             cx.is_in_view(holder) && state.is_none_or(|state| *state != RequestState::Answered)
@@ -78,7 +82,7 @@ impl Search {
     }
 
     /// The matching ledgers, newest first: the orphaned ones, or else those being written.
-    pub(super) fn candidates(&self, cx: &Context<'_>) -> Vec<(&LedgerId, &Entries)> {
+    pub(super) fn candidates(&self, cx: &FeatureContext<'_>) -> Vec<(&LedgerId, &Entries)> {
         let Some(pick) = self.pick() else {
             return Vec::new();
         };
@@ -93,7 +97,7 @@ impl Search {
         }
     }
 
-    pub(super) fn all_orphans(&self, silent: Vec<Name>, cx: &Context<'_>) -> LedgerAnswer {
+    pub(super) fn all_orphans(&self, silent: Vec<Name>, cx: &FeatureContext<'_>) -> LedgerAnswer {
         let left = self.found.iter().filter_map(|(id, by)| {
             let is_done = by.values().any(|entry| entry.part == Part::Done);
             let former_writer = by.values().find(|entry| entry.part == Part::FormerWriter);
@@ -132,7 +136,7 @@ impl LedgerPick {
     pub(super) fn is_exact(
         &self,
         candidates: &[(&LedgerId, &Entries)],
-        cx: &Context<'_>,
+        cx: &FeatureContext<'_>,
     ) -> Result<(), LedgerError> {
         let (member, name) = (self.member.clone(), self.name.clone());
         match candidates {
@@ -166,7 +170,7 @@ impl Part {
 }
 
 /// Whether the ledger's writer or app has ended.
-fn is_orphaned(id: &LedgerId, by: &Entries, cx: &Context<'_>) -> bool {
+fn is_orphaned(id: &LedgerId, by: &Entries, cx: &FeatureContext<'_>) -> bool {
     !cx.is_in_view(&id.writer()) || by.values().any(|entry| entry.part == Part::FormerWriter)
 }
 

@@ -10,13 +10,14 @@ use super::super::peers::KNOWS_NO_VIEW;
 use super::steps::{NAMES, any_instance, any_of};
 use crate::base::limits;
 use crate::history::{
-    Change, Cut, Epoch, Evidence, Finding, Leader, Lineage, MessageId, Reason, Removal, RosterHead,
-    Signature, SignedHash, Standing, Testimony, Verdict, View, Voter, VoterId, Voters, key_of,
+    Change, Cut, Epoch, Evidence, Finding, Leader, Lineage, MessageId, Reason, Removal,
+    RosterEntry, RosterHead, Signature, SignedHash, Testimony, Verdict, View, Voter, VoterId,
+    Voters, key_of,
 };
 use crate::members::{Instance, Name};
 use crate::node::Node;
-use crate::runtime::Silence;
-use crate::wire::{CoordinatorMessage, Frame, LineageTag, Outlook, Question, Reply};
+use crate::runtime::ProbeFailure;
+use crate::wire::{CoordinatorMessage, CoordinatorRequest, Frame, LineageTag, Reply, ViewHeader};
 
 /// The outlook that a peer advertises. It is resolved against the node's state when it is sent.
 #[derive(Clone, Copy, Debug)]
@@ -41,15 +42,15 @@ impl Advertised {
         quorum_age: 0,
     };
 
-    pub(super) fn outlook(self, node: &Node) -> Outlook {
+    pub(super) fn view_header(self, node: &Node) -> ViewHeader {
         match self {
             Advertised::Nothing => KNOWS_NO_VIEW,
-            Advertised::Ours { ahead, quorum_age } => Outlook {
+            Advertised::Ours { ahead, quorum_age } => ViewHeader {
                 lineage: node.replica.tag(),
                 view: View(node.replica.view().0.saturating_add(ahead)),
                 quorum_age,
             },
-            Advertised::Other { view, quorum_age } => Outlook {
+            Advertised::Other { view, quorum_age } => ViewHeader {
                 lineage: LineageTag::of(OTHER),
                 view: View(view),
                 quorum_age,
@@ -73,12 +74,12 @@ fn any_name() -> impl Strategy<Value = Name> {
     any_of(&NAMES).prop_map(name)
 }
 
-fn any_silence() -> impl Strategy<Value = Silence> {
+fn any_silence() -> impl Strategy<Value = ProbeFailure> {
     any_of(&[
-        Silence::Stalled,
-        Silence::CutOff,
-        Silence::Refused,
-        Silence::Replaced,
+        ProbeFailure::Stalled,
+        ProbeFailure::CutOff,
+        ProbeFailure::Refused,
+        ProbeFailure::Replaced,
     ])
 }
 
@@ -150,8 +151,9 @@ pub(super) fn any_message() -> impl Strategy<Value = CoordinatorMessage> {
         signature: Signature::invalid(),
     });
     let question = prop_oneof![
-        Just(Question::Current),
-        (any_name(), any::<bool>()).prop_map(|(name, force)| Question::Remove { name, force }),
+        Just(CoordinatorRequest::Current),
+        (any_name(), any::<bool>())
+            .prop_map(|(name, force)| CoordinatorRequest::Remove { name, force }),
     ];
     let reply = prop_oneof![
         any_view().prop_map(Reply::Current),
@@ -292,10 +294,10 @@ fn any_roster() -> impl Strategy<Value = Frame> {
     let parts = (any_head(), of(), numbers(), of(), numbers(), any::<bool>());
     let last = prop::bool::weighted(0.8);
     (parts, last).prop_map(|((head, here, instances, gone, ends, degraded), last)| {
-        let mut here: Vec<Standing> = here
+        let mut here: Vec<RosterEntry> = here
             .into_iter()
             .zip(instances)
-            .map(|(of, instance)| Standing {
+            .map(|(of, instance)| RosterEntry {
                 name: name(of),
                 instance,
                 since: View(0),
@@ -321,7 +323,7 @@ fn any_roster() -> impl Strategy<Value = Frame> {
             .collect();
         Frame::Roster {
             head: Box::new(head),
-            standings: here,
+            entries: here,
             removed,
             last,
             signature: last.then(Signature::invalid),
@@ -445,8 +447,8 @@ fn fit_cut(cut: &mut Cut, node: &Node) {
             | Change::Left { name, instance }
             | Change::Degraded { name, instance, .. }
             | Change::Restored { name, instance } => {
-                let standing = roster.standing(name.as_str());
-                *instance = standing.map_or(*instance, |standing| standing.instance);
+                let entry = roster.entry(name.as_str());
+                *instance = entry.map_or(*instance, |entry| entry.instance);
             }
         }
     }

@@ -191,9 +191,9 @@ fn any_update() -> impl Strategy<Value = Update> {
 fn any_message() -> impl Strategy<Value = Message> {
     let seq = any_of(&[0u32, 1, 2, 3, 4, 5, u32::MAX]);
     let target =
-        (any::<u16>(), 1u16..20, any_instance()).prop_map(|(patience_ms, host, instance)| {
+        (any::<u16>(), 1u16..20, any_instance()).prop_map(|(timeout_ms, host, instance)| {
             RelayTarget {
-                patience_ms,
+                timeout_ms,
                 addr: address(host),
                 instance,
                 name: NameHash::of("a"),

@@ -1,7 +1,7 @@
 //! Tests of how much accusers are trusted, and how much work a faulty one can cause.
 
 use super::harness::{Bench, Condition, at, ms, name, number};
-use crate::base::Silence;
+use crate::base::ProbeFailure;
 
 #[test]
 fn an_observer_that_reports_everybody_convicts_nobody_and_costs_little() {
@@ -11,7 +11,7 @@ fn an_observer_that_reports_everybody_convicts_nobody_and_costs_little() {
             at(round * 100),
             7,
             8 + (round as usize * 5) % 41,
-            Silence::CutOff,
+            ProbeFailure::CutOff,
         );
     }
     bench.run(at(60_000));
@@ -43,7 +43,7 @@ fn a_burst_from_one_accuser_opens_few_cases() {
         bench.set(number, Condition::Mute);
     }
     for subject in 1..90 {
-        bench.report(at(0), 95, subject, Silence::Refused);
+        bench.report(at(0), 95, subject, ProbeFailure::Refused);
     }
     bench.run(at(10));
     let asked = bench.asked.iter();
@@ -61,7 +61,7 @@ fn one_faulty_observer_convicts_nobody_whatever_its_weight() {
         bench.set(number, Condition::Mute);
     }
     for round in 0..30 {
-        bench.report(at(round * 1000), 4, 5, Silence::Refused);
+        bench.report(at(round * 1000), 4, 5, ProbeFailure::Refused);
     }
     bench.run(at(60_000));
     assert!(bench.cuts.is_empty());
@@ -71,14 +71,14 @@ fn one_faulty_observer_convicts_nobody_whatever_its_weight() {
 fn a_starved_accuser_among_three_counts_little() {
     // The accuser has 20 of 120 in weight, so the member counts as reached.
     let mut bench = Bench::new(3, 3);
-    bench.report_with_health(at(0), 1, 2, Silence::CutOff, 8);
+    bench.report_with_health(at(0), 1, 2, ProbeFailure::CutOff, 8);
     bench.run(at(5_000));
     assert!(bench.cuts.is_empty());
     assert!(bench.arbitration.open_case(&name(2)).is_none());
     // A healthy accuser has half of the weight. As a witness, it fails to reach the member too.
     let mut bench = Bench::new(3, 3);
     bench.set(1, Condition::Liar);
-    bench.report(at(0), 1, 2, Silence::CutOff);
+    bench.report(at(0), 1, 2, ProbeFailure::CutOff);
     bench.run(at(5_000));
     assert_eq!(bench.degraded().len(), 1);
     assert!(bench.gone().is_empty());
@@ -91,8 +91,8 @@ fn a_deaf_member_that_accuses_its_buddies_is_removed_alone() {
         bench.set(6, Condition::Deaf);
         for (turn, buddy) in bench.buddies(&name(6)).iter().enumerate() {
             let when = at(100 + turn as u64 * spread);
-            bench.report(when, 6, number(buddy), Silence::CutOff);
-            bench.report(when + ms(7), number(buddy), 6, Silence::CutOff);
+            bench.report(when, 6, number(buddy), ProbeFailure::CutOff);
+            bench.report(when + ms(7), number(buddy), 6, ProbeFailure::CutOff);
         }
         bench.run(at(30_000));
         assert_eq!(bench.gone(), [6], "spread {spread}");
@@ -109,9 +109,9 @@ fn three_deaf_members_of_ten_get_nobody_else_removed() {
     for deaf in [4, 6, 8] {
         for (turn, buddy) in bench.buddies(&name(deaf)).iter().enumerate() {
             let when = at(100 + turn as u64 * 150 + deaf as u64 * 11);
-            bench.report(when, deaf, number(buddy), Silence::CutOff);
+            bench.report(when, deaf, number(buddy), ProbeFailure::CutOff);
             if ![4, 6, 8].contains(&number(buddy)) {
-                bench.report(when + ms(60), number(buddy), deaf, Silence::CutOff);
+                bench.report(when + ms(60), number(buddy), deaf, ProbeFailure::CutOff);
             }
         }
     }
@@ -124,14 +124,14 @@ fn three_deaf_members_of_ten_get_nobody_else_removed() {
 #[test]
 fn a_refuted_accuser_counts_if_the_coordinator_confirms_it() {
     let mut bench = Bench::new(50, 5);
-    bench.report(at(0), 7, 20, Silence::CutOff);
+    bench.report(at(0), 7, 20, ProbeFailure::CutOff);
     bench.run(at(1_000));
     assert!(
         bench.arbitration.open_case(&name(20)).is_none(),
         "acquitted"
     );
     bench.set(30, Condition::Killed);
-    bench.report(at(2_000), 7, 30, Silence::Refused);
+    bench.report(at(2_000), 7, 30, ProbeFailure::Refused);
     bench.run(at(3_000));
     assert_eq!(bench.gone(), [30]);
 }
@@ -139,20 +139,20 @@ fn a_refuted_accuser_counts_if_the_coordinator_confirms_it() {
 #[test]
 fn a_refuted_accuser_counts_if_a_second_accuser_confirms_it() {
     let mut bench = Bench::new(50, 5);
-    bench.report(at(0), 7, 20, Silence::CutOff);
+    bench.report(at(0), 7, 20, ProbeFailure::CutOff);
     bench.run(at(1_000));
     let before = bench.asked.len();
     // The coordinator's own probe gives no result.
     bench.set(0, Condition::Mute);
     bench.set(30, Condition::Killed);
-    bench.report(at(2_000), 7, 30, Silence::Refused);
+    bench.report(at(2_000), 7, 30, ProbeFailure::Refused);
     bench.run(at(2_100));
     assert_eq!(
         bench.asked.len(),
         before + 1,
         "only this coordinator is asked"
     );
-    bench.report(at(2_200), 31, 30, Silence::Refused);
+    bench.report(at(2_200), 31, 30, ProbeFailure::Refused);
     bench.run(at(3_000));
     assert_eq!(bench.gone(), [30]);
 }
@@ -161,8 +161,8 @@ fn a_refuted_accuser_counts_if_a_second_accuser_confirms_it() {
 fn a_refuted_accuser_is_trusted_again_after_a_minute() {
     let asked_after = |wait: u64| {
         let mut bench = Bench::new(50, 5);
-        bench.report(at(0), 7, 20, Silence::CutOff);
-        bench.report(at(wait), 7, 21, Silence::CutOff);
+        bench.report(at(0), 7, 20, ProbeFailure::CutOff);
+        bench.report(at(wait), 7, 21, ProbeFailure::CutOff);
         bench.run(at(wait - 1));
         let before = bench.asked.len();
         bench.run(at(wait + 100));
@@ -176,7 +176,7 @@ fn a_refuted_accuser_is_trusted_again_after_a_minute() {
 fn accusers_of_a_real_pause_stay_trusted() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Stalled(at(2_000)));
-    bench.buddies_report(at(0), 20, Silence::Stalled, ms(5));
+    bench.buddies_report(at(0), 20, ProbeFailure::Stalled, ms(5));
     bench.refute(at(2_001), 20);
     bench.run(at(3_000));
     assert!(
@@ -185,7 +185,7 @@ fn accusers_of_a_real_pause_stay_trusted() {
     );
     // One of those accusers can still open a case alone.
     let before = bench.asked.len();
-    bench.report(at(4_000), 19, 25, Silence::CutOff);
+    bench.report(at(4_000), 19, 25, ProbeFailure::CutOff);
     bench.run(at(4_100));
     assert!(bench.asked.len() >= before + 7);
 }
@@ -193,9 +193,9 @@ fn accusers_of_a_real_pause_stay_trusted() {
 #[test]
 fn reports_about_oneself_or_the_coordinator_are_ignored() {
     let mut bench = Bench::new(10, 3);
-    bench.report(at(0), 4, 4, Silence::Refused);
-    bench.report(at(0), 4, 0, Silence::Refused);
-    bench.report(at(0), 5, 0, Silence::Refused);
+    bench.report(at(0), 4, 4, ProbeFailure::Refused);
+    bench.report(at(0), 4, 0, ProbeFailure::Refused);
+    bench.report(at(0), 5, 0, ProbeFailure::Refused);
     bench.run(at(10_000));
     assert!(bench.asked.is_empty() && bench.cuts.is_empty());
 }

@@ -2,7 +2,7 @@
 //! long.
 
 use super::harness::{Bench, Condition, at, ms};
-use crate::base::Silence;
+use crate::base::ProbeFailure;
 
 #[test]
 fn ten_killed_at_once_are_one_or_two_cuts_within_half_a_second() {
@@ -13,7 +13,12 @@ fn ten_killed_at_once_are_one_or_two_cuts_within_half_a_second() {
             bench.set(*subject, Condition::Killed);
         }
         for (turn, subject) in killed.iter().enumerate() {
-            bench.buddies_report(at(turn as u64 / 4), *subject, Silence::Refused, ms(step));
+            bench.buddies_report(
+                at(turn as u64 / 4),
+                *subject,
+                ProbeFailure::Refused,
+                ms(step),
+            );
         }
         bench.run(at(5_000));
         let mut gone = bench.gone();
@@ -36,8 +41,8 @@ fn ten_killed_ring_neighbours_are_one_or_two_cuts() {
         bench.set(subject, Condition::Killed);
     }
     for subject in 40..50 {
-        bench.buddies_report(at(0), subject, Silence::Refused, ms(1));
-        bench.report(at(3), 60 + subject % 7, subject, Silence::Refused);
+        bench.buddies_report(at(0), subject, ProbeFailure::Refused, ms(1));
+        bench.report(at(3), 60 + subject % 7, subject, ProbeFailure::Refused);
     }
     bench.run(at(5_000));
     assert_eq!(bench.gone().len(), 10);
@@ -55,7 +60,7 @@ fn ten_cut_off_hosts_are_one_or_two_cuts_within_three_seconds() {
         for turn in 0..10 {
             // Each host's first failed round ends at a different time.
             let first = at(500 + turn as u64 * 37);
-            bench.buddies_report(first, 50 + turn * 90, Silence::CutOff, ms(step));
+            bench.buddies_report(first, 50 + turn * 90, ProbeFailure::CutOff, ms(step));
         }
         bench.run(at(10_000));
         assert_eq!(bench.gone().len(), 10, "step {step}");
@@ -69,9 +74,9 @@ fn ten_cut_off_hosts_are_one_or_two_cuts_within_three_seconds() {
 fn a_lone_conviction_is_not_held() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Killed);
-    bench.report(at(0), 19, 20, Silence::Refused);
+    bench.report(at(0), 19, 20, ProbeFailure::Refused);
     // Another case rests on a single report, so it does not hold this one.
-    bench.report(at(0), 33, 30, Silence::CutOff);
+    bench.report(at(0), 33, 30, ProbeFailure::CutOff);
     bench.set(31, Condition::Mute);
     bench.run(at(30));
     assert_eq!(bench.gone(), [20]);
@@ -81,7 +86,7 @@ fn a_lone_conviction_is_not_held() {
 fn a_lone_cut_off_host_waits_for_nobody() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::CutOff);
-    bench.report(at(0), 19, 20, Silence::CutOff);
+    bench.report(at(0), 19, 20, ProbeFailure::CutOff);
     // The last witness answers after one probe round plus a round trip.
     bench.run(at(455));
     assert_eq!(bench.gone(), [20]);
@@ -92,7 +97,7 @@ fn a_cut_off_host_waits_for_an_inquiry_with_a_single_report() {
     let mut bench = Bench::new(50, 5);
     for (subject, when) in [(20, at(0)), (40, at(400))] {
         bench.set(subject, Condition::CutOff);
-        bench.report(when, subject - 1, subject, Silence::CutOff);
+        bench.report(when, subject - 1, subject, ProbeFailure::CutOff);
     }
     bench.run(at(2_000));
     assert_eq!(bench.gone(), [20, 40]);
@@ -106,7 +111,7 @@ fn a_hold_ends_two_seconds_after_the_first_report() {
         bench.set(subject, Condition::CutOff);
         // One witness never answers, so the inquiry runs until its deadline.
         bench.set(subject + 2, Condition::Mute);
-        bench.report(when, subject - 1, subject, Silence::CutOff);
+        bench.report(when, subject - 1, subject, ProbeFailure::CutOff);
     }
     bench.run(at(1_990));
     assert!(bench.cuts.is_empty(), "it is held");
@@ -118,12 +123,12 @@ fn a_hold_ends_two_seconds_after_the_first_report() {
 fn refusals_wait_no_longer_than_300_ms_for_others() {
     let mut bench = Bench::new(50, 5);
     bench.set(30, Condition::CutOff);
-    bench.report(at(0), 29, 30, Silence::CutOff);
-    bench.report(at(1), 31, 30, Silence::CutOff);
+    bench.report(at(0), 29, 30, ProbeFailure::CutOff);
+    bench.report(at(1), 31, 30, ProbeFailure::CutOff);
     // One witness never answers, so the inquiry runs until its deadline.
     bench.set(32, Condition::Mute);
     bench.set(10, Condition::Killed);
-    bench.report(at(5), 9, 10, Silence::Refused);
+    bench.report(at(5), 9, 10, ProbeFailure::Refused);
     bench.run(at(290));
     assert!(bench.cuts.is_empty(), "it is held");
     bench.run(at(340));
@@ -136,14 +141,14 @@ fn refusals_wait_no_longer_than_300_ms_for_others() {
 fn a_cut_off_host_waits_no_longer_than_a_second_for_others() {
     let mut bench = Bench::new(50, 5);
     bench.set(30, Condition::CutOff);
-    bench.report(at(0), 29, 30, Silence::CutOff);
+    bench.report(at(0), 29, 30, ProbeFailure::CutOff);
     // More failures keep coming, so that another case is always close to a decision.
     for turn in 0..6 {
         let subject = 5 + turn * 4;
         bench.set(subject, Condition::CutOff);
         let when = at(100 + turn as u64 * 350);
-        bench.report(when, subject - 1, subject, Silence::CutOff);
-        bench.report(when, subject + 1, subject, Silence::CutOff);
+        bench.report(when, subject - 1, subject, ProbeFailure::CutOff);
+        bench.report(when, subject + 1, subject, ProbeFailure::CutOff);
     }
     bench.run(at(1_400));
     assert!(bench.cuts.is_empty(), "it is held");
@@ -159,8 +164,8 @@ fn two_members_killed_together_are_removed_together() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Killed);
     bench.set(40, Condition::Killed);
-    bench.report(at(0), 19, 20, Silence::Refused);
-    bench.report(at(2), 39, 40, Silence::Refused);
+    bench.report(at(0), 19, 20, ProbeFailure::Refused);
+    bench.report(at(2), 39, 40, ProbeFailure::Refused);
     bench.run(at(1_000));
     assert_eq!(bench.gone(), [20, 40]);
     assert_eq!(bench.cuts.len(), 1);

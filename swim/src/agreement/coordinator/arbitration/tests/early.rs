@@ -1,7 +1,7 @@
 //! Tests of inquiries that start at a missed ack, and of witnesses that do not answer.
 
 use super::harness::{Bench, Condition, at, name};
-use crate::base::Silence;
+use crate::base::ProbeFailure;
 
 /// Fifty members, of which `n0020` is cut off.
 fn cut_off() -> Bench {
@@ -14,7 +14,7 @@ fn cut_off() -> Bench {
 fn the_witnesses_probe_while_the_accusers_round_runs() {
     let mut bench = cut_off();
     bench.miss_ack(at(0), 19, 20);
-    bench.report(at(450), 19, 20, Silence::CutOff);
+    bench.report(at(450), 19, 20, ProbeFailure::CutOff);
     bench.run(at(449));
     assert!(bench.gone().is_empty());
     let asked = bench.asked.len();
@@ -38,7 +38,7 @@ fn a_late_report_gets_fresh_witnesses() {
     let mut bench = cut_off();
     bench.miss_ack(at(0), 19, 20);
     bench.set_at(at(480), 20, Condition::Well);
-    bench.report(at(600), 19, 20, Silence::CutOff);
+    bench.report(at(600), 19, 20, ProbeFailure::CutOff);
     bench.run(at(30_000));
     assert!(bench.cuts.is_empty());
 }
@@ -49,7 +49,7 @@ fn a_refutation_discards_the_early_results() {
     bench.miss_ack(at(0), 19, 20);
     bench.set_at(at(460), 20, Condition::Well);
     bench.refute(at(460), 20);
-    bench.report(at(470), 19, 20, Silence::CutOff);
+    bench.report(at(470), 19, 20, ProbeFailure::CutOff);
     bench.run(at(30_000));
     assert!(bench.cuts.is_empty());
 }
@@ -69,9 +69,9 @@ fn false_alarms_cost_one_inquiry_a_second() {
 fn a_conviction_waits_for_a_host_that_has_only_missed_an_ack() {
     let mut bench = cut_off();
     bench.set(40, Condition::CutOff);
-    bench.report(at(0), 19, 20, Silence::CutOff);
+    bench.report(at(0), 19, 20, ProbeFailure::CutOff);
     bench.miss_ack(at(400), 39, 40);
-    bench.report(at(850), 39, 40, Silence::CutOff);
+    bench.report(at(850), 39, 40, ProbeFailure::CutOff);
     bench.run(at(860));
     assert_eq!((bench.gone(), bench.cuts.len()), (vec![20, 40], 1));
 }
@@ -86,7 +86,7 @@ fn a_burst_of_loss_convicts_nobody() {
             bench.set(member, Condition::Mute);
         }
         (1..50).for_each(|member| bench.set_at(at(lasts), member, Condition::Well));
-        bench.report(at(0), 19, 20, Silence::CutOff);
+        bench.report(at(0), 19, 20, ProbeFailure::CutOff);
         bench.run(at(30_000));
         assert!(bench.gone().is_empty(), "a burst of {lasts} ms");
     }

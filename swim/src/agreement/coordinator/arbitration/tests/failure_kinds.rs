@@ -2,13 +2,13 @@
 
 use super::harness::{Bench, Condition, INSTANCE, at, ms, name};
 use crate::agreement::coordinator::arbitration::Ruling;
-use crate::base::Silence;
+use crate::base::ProbeFailure;
 use crate::history::{Finding, Reason, Testimony};
 use crate::members::Instance;
 
 #[test]
 fn a_killed_process_is_convicted_within_two_round_trips() {
-    for silence in [Silence::Refused, Silence::Replaced] {
+    for silence in [ProbeFailure::Refused, ProbeFailure::Replaced] {
         let mut bench = Bench::new(50, 5);
         bench.set(20, Condition::Killed);
         bench.buddies_report(at(0), 20, silence, ms(1));
@@ -25,7 +25,7 @@ fn a_killed_process_does_not_wait_for_a_mute_witness() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Killed);
     bench.set(21, Condition::Mute);
-    bench.report(at(0), 19, 20, Silence::Refused);
+    bench.report(at(0), 19, 20, ProbeFailure::Refused);
     bench.run(at(10_000));
     let convicted = bench.convicted();
     assert_eq!(convicted.len(), 1);
@@ -37,7 +37,7 @@ fn the_evidence_records_who_found_what_and_when() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Killed);
     bench.set(23, Condition::Mute);
-    bench.report(at(1_000), 19, 20, Silence::Refused);
+    bench.report(at(1_000), 19, 20, ProbeFailure::Refused);
     bench.run(at(1_002));
     let so_far = bench
         .arbitration
@@ -65,7 +65,7 @@ fn the_evidence_records_who_found_what_and_when() {
         (&first.by, first.asked, first.after_ms),
         (&name(19), false, 0)
     );
-    assert_eq!(first.finding, Finding::Unreached(Silence::Refused));
+    assert_eq!(first.finding, Finding::Unreached(ProbeFailure::Refused));
     // No other buddy reported the exit, so witnesses are asked after 20 ms. One of them is enough.
     let told = |observation: &&Testimony| observation.asked && observation.weight == 100;
     let witness = evidence.testimonies.iter().find(told);
@@ -82,8 +82,8 @@ fn the_evidence_records_who_found_what_and_when() {
 fn a_cut_off_host_is_convicted_by_the_rounds_of_witnesses() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::CutOff);
-    bench.report(at(0), 19, 20, Silence::CutOff);
-    bench.report(at(10), 21, 20, Silence::CutOff);
+    bench.report(at(0), 19, 20, ProbeFailure::CutOff);
+    bench.report(at(10), 21, 20, ProbeFailure::CutOff);
     bench.run(at(400));
     assert!(bench.cuts.is_empty(), "the witnesses probe first");
     bench.run(at(10_000));
@@ -100,7 +100,7 @@ fn silent_witnesses_are_replaced() {
         bench.set(super::harness::number(&witness), Condition::CutOff);
     }
     // The only accuser is not a buddy, and most of the witnesses are cut off too.
-    bench.report(at(0), 10, 30, Silence::CutOff);
+    bench.report(at(0), 10, 30, ProbeFailure::CutOff);
     bench.run(at(20_000));
     assert!(
         bench.gone().contains(&30),
@@ -116,7 +116,7 @@ fn the_voters_are_asked_when_all_witnesses_are_gone() {
         bench.set(gone, Condition::Mute);
     }
     bench.set(30, Condition::CutOff);
-    bench.report(at(0), 0, 30, Silence::CutOff);
+    bench.report(at(0), 0, 30, ProbeFailure::CutOff);
     bench.run(at(1_200));
     assert!(bench.gone().is_empty());
     bench.run(at(1_400));
@@ -127,9 +127,9 @@ fn the_voters_are_asked_when_all_witnesses_are_gone() {
 fn the_evidence_of_a_long_case_keeps_the_first_report() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Stalled(at(1_000_000)));
-    bench.report(at(0), 19, 20, Silence::Stalled);
+    bench.report(at(0), 19, 20, ProbeFailure::Stalled);
     // The first accuser later reports a different finding.
-    bench.report(at(4_000), 19, 20, Silence::CutOff);
+    bench.report(at(4_000), 19, 20, ProbeFailure::CutOff);
     bench.run(at(30_000));
     let rulings = bench.cuts.iter().flat_map(|(_, rulings)| rulings);
     let evidence = rulings.filter_map(|ruling| match ruling {
@@ -142,7 +142,7 @@ fn the_evidence_of_a_long_case_keeps_the_first_report() {
         (&first.by, first.asked, first.after_ms),
         (&name(19), false, 0)
     );
-    assert_eq!(first.finding, Finding::Unreached(Silence::Stalled));
+    assert_eq!(first.finding, Finding::Unreached(ProbeFailure::Stalled));
     assert!(evidence[0].took_ms > 5_000, "{}", evidence[0].took_ms);
 }
 
@@ -152,7 +152,7 @@ fn a_stalled_process_that_resumes_is_acquitted() {
         for refutes in [true, false] {
             let mut bench = Bench::new(50, 5);
             bench.set(20, Condition::Stalled(at(pause)));
-            bench.buddies_report(at(0), 20, Silence::Stalled, ms(5));
+            bench.buddies_report(at(0), 20, ProbeFailure::Stalled, ms(5));
             if refutes {
                 bench.refute(at(pause + 2), 20);
             }
@@ -167,7 +167,7 @@ fn a_stalled_process_that_resumes_is_acquitted() {
 fn a_refutation_ends_the_wait_for_a_stalled_process() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Stalled(at(1_500)));
-    bench.buddies_report(at(0), 20, Silence::Stalled, ms(5));
+    bench.buddies_report(at(0), 20, ProbeFailure::Stalled, ms(5));
     bench.run(at(1_500));
     assert!(bench.arbitration.open_case(&name(20)).is_some());
     bench.refute(at(1_502), 20);
@@ -179,7 +179,7 @@ fn a_refutation_ends_the_wait_for_a_stalled_process() {
 fn a_process_that_stays_stalled_is_convicted_by_a_second_inquiry() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Stalled(at(1_000_000)));
-    bench.buddies_report(at(0), 20, Silence::Stalled, ms(5));
+    bench.buddies_report(at(0), 20, ProbeFailure::Stalled, ms(5));
     bench.run(at(30_000));
     let convicted = bench.convicted();
     assert_eq!(convicted.len(), 1);
@@ -194,7 +194,7 @@ fn a_process_that_stays_stalled_is_convicted_by_a_second_inquiry() {
 fn the_stall_timeout_survives_a_lease_gap() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Stalled(at(1_000_000)));
-    bench.buddies_report(at(0), 20, Silence::Stalled, ms(5));
+    bench.buddies_report(at(0), 20, ProbeFailure::Stalled, ms(5));
     bench.run(at(5_000));
     bench.recheck_cases(at(5_000));
     bench.run(at(6_350));
@@ -206,7 +206,7 @@ fn a_pending_conviction_is_rechecked_after_a_lease_gap() {
     let mut bench = Bench::new(50, 5);
     bench.commits = false;
     bench.set(20, Condition::Killed);
-    bench.buddies_report(at(0), 20, Silence::Refused, ms(1));
+    bench.buddies_report(at(0), 20, ProbeFailure::Refused, ms(1));
     bench.run(at(500));
     assert_eq!(bench.gone(), [20]);
     // It responds again before the ruling is committed.
@@ -224,7 +224,7 @@ fn a_timed_out_witness_is_not_awaited_after_a_lease_gap() {
     bench.set(20, Condition::CutOff);
     // This witness has failed too, which nobody has noticed.
     bench.set(21, Condition::Mute);
-    bench.report(at(0), 19, 20, Silence::CutOff);
+    bench.report(at(0), 19, 20, ProbeFailure::CutOff);
     bench.run(at(1_400));
     assert_eq!(bench.convicted().len(), 1, "after the full timeout");
     bench.recheck_cases(at(1_400));
@@ -237,7 +237,7 @@ fn a_witness_keeps_its_deadline_across_a_lease_gap() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::CutOff);
     bench.set(21, Condition::Mute);
-    bench.report(at(0), 19, 20, Silence::CutOff);
+    bench.report(at(0), 19, 20, ProbeFailure::CutOff);
     bench.run(at(200));
     bench.recheck_cases(at(200));
     bench.run(at(1_250));
@@ -252,8 +252,8 @@ fn testimonies_are_listed_in_order_of_arrival() {
     let mut bench = Bench::new(50, 5);
     bench.set(21, Condition::Mute);
     bench.degraded_in_view(20);
-    bench.report(at(100), 30, 20, Silence::Stalled);
-    bench.report(at(200), 30, 20, Silence::Stalled);
+    bench.report(at(100), 30, 20, ProbeFailure::Stalled);
+    bench.report(at(200), 30, 20, ProbeFailure::Stalled);
     bench.run(at(300));
     let case = bench
         .arbitration
@@ -280,7 +280,7 @@ fn repeated_short_pauses_do_not_add_up() {
         let begins = cycle * 2_500;
         bench.set_at(at(begins), 20, Condition::Stalled(at(begins + 2_000)));
     }
-    bench.buddies_report(at(0), 20, Silence::Stalled, ms(5));
+    bench.buddies_report(at(0), 20, ProbeFailure::Stalled, ms(5));
     bench.refute(at(4_490), 20);
     bench.run(at(8_000));
     assert!(bench.gone().is_empty(), "{:?}", bench.gone());
@@ -290,9 +290,9 @@ fn repeated_short_pauses_do_not_add_up() {
 fn a_stalled_process_that_is_killed_is_convicted_immediately() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Stalled(at(1_000_000)));
-    bench.buddies_report(at(0), 20, Silence::Stalled, ms(5));
+    bench.buddies_report(at(0), 20, ProbeFailure::Stalled, ms(5));
     bench.set_at(at(2_000), 20, Condition::Killed);
-    bench.buddies_report(at(2_001), 20, Silence::Refused, ms(1));
+    bench.buddies_report(at(2_001), 20, ProbeFailure::Refused, ms(1));
     bench.run(at(10_000));
     let convicted = bench.convicted();
     assert_eq!(convicted.len(), 1);
@@ -303,7 +303,7 @@ fn a_stalled_process_that_is_killed_is_convicted_immediately() {
 fn a_refutation_prevents_a_conviction_in_the_same_inquiry() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::CutOff);
-    bench.report(at(0), 19, 20, Silence::CutOff);
+    bench.report(at(0), 19, 20, ProbeFailure::CutOff);
     bench.refute(at(100), 20);
     bench.run(at(1_000));
     assert!(bench.gone().is_empty());
@@ -317,10 +317,10 @@ fn a_refutation_cancels_a_held_conviction() {
     let mut bench = Bench::new(50, 5);
     // Another case, whose witnesses are slow, holds the conviction.
     bench.set(40, Condition::CutOff);
-    bench.report(at(0), 39, 40, Silence::CutOff);
-    bench.report(at(0), 41, 40, Silence::CutOff);
+    bench.report(at(0), 39, 40, ProbeFailure::CutOff);
+    bench.report(at(0), 41, 40, ProbeFailure::CutOff);
     bench.set(20, Condition::Killed);
-    bench.report(at(100), 19, 20, Silence::Refused);
+    bench.report(at(100), 19, 20, ProbeFailure::Refused);
     bench.set_at(at(150), 20, Condition::Well);
     bench.refute(at(200), 20);
     bench.run(at(5_000));
@@ -333,7 +333,7 @@ fn an_accuser_is_refuted_by_the_subject_without_witnesses() {
     for witness in 0..50 {
         bench.set(witness, Condition::Mute);
     }
-    bench.report(at(0), 7, 20, Silence::CutOff);
+    bench.report(at(0), 7, 20, ProbeFailure::CutOff);
     bench.refute(at(10), 20);
     bench.run(at(20_000));
     assert!(bench.cuts.is_empty());
@@ -345,8 +345,8 @@ fn a_newer_instance_or_a_leave_closes_a_case() {
     for witness in 0..50 {
         bench.set(witness, Condition::Mute);
     }
-    bench.report(at(0), 19, 20, Silence::CutOff);
-    bench.report(at(0), 19, 21, Silence::CutOff);
+    bench.report(at(0), 19, 20, ProbeFailure::CutOff);
+    bench.report(at(0), 19, 21, ProbeFailure::CutOff);
     bench.run(at(10));
     bench.arbitration.on_admitted(&name(20), bench.now);
     bench.arbitration.on_gone(&name(21), bench.now);
@@ -359,14 +359,14 @@ fn a_newer_instance_or_a_leave_closes_a_case() {
 fn reports_about_another_instance_do_not_count() {
     let mut bench = Bench::new(10, 3);
     bench.set(4, Condition::Mute);
-    bench.report(at(0), 3, 4, Silence::Refused);
+    bench.report(at(0), 3, 4, ProbeFailure::Refused);
     bench.run(at(0));
     let before = bench
         .arbitration
         .open_case(&name(4))
         .map(|file| file.testimonies);
     let other = Instance(9);
-    let refused = Finding::Unreached(Silence::Refused);
+    let refused = Finding::Unreached(ProbeFailure::Refused);
     (bench.arbitration).on_probe_report(&name(4), other, &name(5), refused, 0, bench.now);
     let after = bench
         .arbitration
@@ -375,7 +375,7 @@ fn reports_about_another_instance_do_not_count() {
     assert_eq!(before, after);
     // Reports about a removed instance do not count either.
     bench.arbitration.on_removed(&name(4), INSTANCE, bench.now);
-    bench.report(at(10), 3, 4, Silence::Refused);
+    bench.report(at(10), 3, 4, ProbeFailure::Refused);
     bench.run(at(20));
     assert!(bench.arbitration.open_case(&name(4)).is_none());
 }
@@ -385,7 +385,7 @@ fn a_witness_that_is_gone_is_not_waited_for() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::CutOff);
     bench.set(21, Condition::Mute);
-    bench.report(at(0), 19, 20, Silence::CutOff);
+    bench.report(at(0), 19, 20, ProbeFailure::CutOff);
     bench.run(at(100));
     bench.arbitration.on_gone(&name(21), bench.now);
     bench.run(at(600));
@@ -397,7 +397,7 @@ fn a_ruling_that_is_never_committed_is_rechecked() {
     let mut bench = Bench::new(50, 5);
     bench.commits = false;
     bench.set(20, Condition::Killed);
-    bench.buddies_report(at(0), 20, Silence::Refused, ms(1));
+    bench.buddies_report(at(0), 20, ProbeFailure::Refused, ms(1));
     bench.run(at(9_900));
     assert_eq!(bench.gone(), [20]);
     bench.run(at(10_200));
@@ -412,13 +412,13 @@ fn a_ruling_that_is_never_committed_is_rechecked() {
 fn with_two_members_the_coordinators_probe_decides() {
     let mut bench = Bench::new(2, 1);
     bench.set(1, Condition::Killed);
-    bench.report(at(0), 0, 1, Silence::Refused);
+    bench.report(at(0), 0, 1, ProbeFailure::Refused);
     bench.run(at(2_000));
     assert_eq!(bench.gone(), [1]);
     // The stall timeout applies with two members too.
     let mut bench = Bench::new(2, 1);
     bench.set(1, Condition::Stalled(at(4_000)));
-    bench.report(at(0), 0, 1, Silence::Stalled);
+    bench.report(at(0), 0, 1, ProbeFailure::Stalled);
     bench.run(at(20_000));
     assert!(bench.cuts.is_empty());
 }

@@ -1,7 +1,7 @@
 //! Tests of gray failures: members that only some observers can reach.
 
 use super::harness::{Bench, Condition, INSTANCE, at, ms, name};
-use crate::base::{Silence, Time};
+use crate::base::{ProbeFailure, Time};
 use crate::history::Reason;
 
 /// Until `until_ms`, half of the members cannot reach member 20. Those that monitor it report every
@@ -13,7 +13,7 @@ fn gray(bench: &mut Bench, until_ms: u64) {
         for (turn, by) in [17, 19, 21, 23].into_iter().enumerate() {
             let when = round * 4_000 + turn as u64 * 900;
             if when < until_ms {
-                bench.report(at(when), by, 20, Silence::CutOff);
+                bench.report(at(when), by, 20, ProbeFailure::CutOff);
             }
         }
     }
@@ -65,7 +65,7 @@ fn a_broken_link_between_two_of_three_removes_nobody() {
     let mut bench = Bench::new(3, 3);
     bench.set(2, Condition::Gray);
     for round in 0..30 {
-        bench.report(at(round * 4_000), 1, 2, Silence::CutOff);
+        bench.report(at(round * 4_000), 1, 2, ProbeFailure::CutOff);
     }
     bench.run(at(120_000));
     assert_eq!(bench.degraded().len(), 1);
@@ -77,7 +77,7 @@ fn a_degraded_member_that_dies_is_convicted_without_waiting() {
     let mut bench = Bench::new(50, 5);
     gray(&mut bench, 5_000);
     bench.set_at(at(5_001), 20, Condition::Killed);
-    bench.buddies_report(at(5_002), 20, Silence::Refused, ms(1));
+    bench.buddies_report(at(5_002), 20, ProbeFailure::Refused, ms(1));
     bench.run(at(30_000));
     let convicted = bench.convicted();
     assert_eq!(convicted.len(), 1);
@@ -127,7 +127,7 @@ fn a_degraded_member_is_asked_about_at_a_bounded_rate() {
             at(report * 5),
             17 + (report as usize % 2) * 2,
             20,
-            Silence::CutOff,
+            ProbeFailure::CutOff,
         );
     }
     bench.run(at(10_000));
@@ -157,7 +157,7 @@ fn a_degradation_committed_in_the_next_term_is_still_restored() {
     for accusers in 0..3 {
         let mut bench = Bench::new(50, 5);
         for by in 0..accusers {
-            bench.report(at(0), 18 + 4 * by, 20, Silence::CutOff);
+            bench.report(at(0), 18 + 4 * by, 20, ProbeFailure::CutOff);
         }
         bench.run(at(1));
         bench.degraded_in_view(20);
@@ -187,7 +187,7 @@ fn a_ruling_of_degraded_survives_a_lease_gap() {
         let mut bench = Bench::new(50, 5);
         bench.set(20, Condition::Gray);
         bench.set(19, Condition::Mute);
-        bench.report(at(0), 21, 20, Silence::CutOff);
+        bench.report(at(0), 21, 20, ProbeFailure::CutOff);
         bench
     };
     let mut other = begin();
@@ -209,7 +209,7 @@ fn slow_witnesses_do_not_remove_a_member_that_answers_the_coordinator() {
     for buddy in [17, 18, 19, 21, 22, 23] {
         bench.set(buddy, Condition::Slow);
     }
-    bench.report(at(0), 19, 20, Silence::Stalled);
+    bench.report(at(0), 19, 20, ProbeFailure::Stalled);
     bench.run(at(90_000));
     assert_eq!(bench.degraded().len(), 1);
     assert!(bench.gone().is_empty(), "{:?}", bench.convicted());

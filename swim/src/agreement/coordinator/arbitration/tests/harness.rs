@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::agreement::coordinator::arbitration::{Arbitration, Order, ProbePlan, Report, Ruling};
-use crate::base::{ProtocolSettings, Silence, Time};
+use crate::base::{ProbeFailure, ProtocolSettings, Time};
 use crate::history::{Finding, Impairment, Reason};
 use crate::members::{Instance, Name};
 
@@ -133,7 +133,7 @@ impl Bench {
     }
 
     /// Schedules a report by one member about another.
-    pub(super) fn report(&mut self, when: Time, by: usize, subject: usize, silence: Silence) {
+    pub(super) fn report(&mut self, when: Time, by: usize, subject: usize, silence: ProbeFailure) {
         self.report_with_health(when, by, subject, silence, 0);
     }
 
@@ -142,7 +142,7 @@ impl Bench {
         when: Time,
         by: usize,
         subject: usize,
-        silence: Silence,
+        silence: ProbeFailure,
         health: u8,
     ) {
         let report = Report {
@@ -160,7 +160,7 @@ impl Bench {
         &mut self,
         when: Time,
         subject: usize,
-        silence: Silence,
+        silence: ProbeFailure,
         step: Duration,
     ) {
         let mut when = when;
@@ -359,7 +359,7 @@ impl Bench {
     /// The result of a probe that a witness starts at `when`, and the time at which it finishes.
     fn find(&self, witness: &Name, subject: &Name, when: Time) -> Option<(Finding, Time)> {
         let mine = *witness == name(0);
-        let lost = Some((Finding::Unreached(Silence::CutOff), when + ROUND));
+        let lost = Some((Finding::Unreached(ProbeFailure::CutOff), when + ROUND));
         match self.is(witness) {
             Condition::Deaf if mine => return lost,
             Condition::Killed | Condition::CutOff | Condition::Deaf | Condition::Mute => {
@@ -367,7 +367,9 @@ impl Bench {
             }
             Condition::Stalled(until) if until > when => return None,
             Condition::Liar => return lost,
-            Condition::Slow => return Some((Finding::Unreached(Silence::Stalled), when + ROUND)),
+            Condition::Slow => {
+                return Some((Finding::Unreached(ProbeFailure::Stalled), when + ROUND));
+            }
             Condition::Stalled(_) | Condition::Well | Condition::Gray => {}
         }
         let reached = Some((Finding::Reached, when + ms(1)));
@@ -375,11 +377,13 @@ impl Bench {
             Condition::Well | Condition::Mute | Condition::Liar | Condition::Slow => reached,
             Condition::Gray if number(witness).is_multiple_of(2) => reached,
             Condition::Gray | Condition::CutOff | Condition::Deaf => lost,
-            Condition::Killed => Some((Finding::Unreached(Silence::Refused), when + ms(1))),
+            Condition::Killed => Some((Finding::Unreached(ProbeFailure::Refused), when + ms(1))),
             Condition::Stalled(until) if until <= when + ROUND => {
                 Some((Finding::Reached, when.max(until) + ms(1)))
             }
-            Condition::Stalled(_) => Some((Finding::Unreached(Silence::Stalled), when + ROUND)),
+            Condition::Stalled(_) => {
+                Some((Finding::Unreached(ProbeFailure::Stalled), when + ROUND))
+            }
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::harness::{Bench, INSTANCE, at, name};
 use crate::agreement::coordinator::arbitration::{Order, ProbePlan, Report, Ruling};
-use crate::base::{Silence, limits};
+use crate::base::{ProbeFailure, limits};
 use crate::members::{Instance, Name};
 
 fn report(by: usize, subject: usize) -> Report {
@@ -10,7 +10,7 @@ fn report(by: usize, subject: usize) -> Report {
         subject: name(subject),
         instance: INSTANCE,
         by: name(by),
-        silence: Silence::CutOff,
+        silence: ProbeFailure::CutOff,
         health: 0,
     }
 }
@@ -99,7 +99,7 @@ fn refuted_accusers_have_a_maximum() {
     let mut bench = Bench::new(10, 3);
     for accuser in 0..limits::REFUTED + 200 {
         let when = at(accuser as u64 * 10);
-        bench.report(when, 1_000 + accuser, 5, Silence::CutOff);
+        bench.report(when, 1_000 + accuser, 5, ProbeFailure::CutOff);
     }
     bench.run(at(20_000));
     bench.arbitration.check_invariants();

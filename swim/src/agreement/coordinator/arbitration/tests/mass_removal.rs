@@ -1,7 +1,7 @@
 //! Tests that removing more than a minority needs the voters' confirmation.
 
 use super::harness::{Bench, Condition, at, ms, name, secs};
-use crate::base::Silence;
+use crate::base::ProbeFailure;
 
 /// Cuts off the members in `gone`, and schedules the reports about them.
 fn cut_off(bench: &mut Bench, gone: &[usize]) {
@@ -10,9 +10,9 @@ fn cut_off(bench: &mut Bench, gone: &[usize]) {
     }
     for (turn, subject) in gone.iter().enumerate() {
         let when = at(500 + turn as u64 * 13);
-        bench.buddies_report(when, *subject, Silence::CutOff, ms(40));
+        bench.buddies_report(when, *subject, ProbeFailure::CutOff, ms(40));
         // A random probe by a remaining member detects it too.
-        bench.report(when + ms(100), 0, *subject, Silence::CutOff);
+        bench.report(when + ms(100), 0, *subject, ProbeFailure::CutOff);
     }
 }
 
@@ -60,7 +60,7 @@ fn removals_within_a_minute_add_up() {
     bench.set(1, Condition::Mute);
     bench.set(2, Condition::Mute);
     bench.set(4, Condition::CutOff);
-    bench.report(at(11_000), 3, 4, Silence::CutOff);
+    bench.report(at(11_000), 3, 4, ProbeFailure::CutOff);
     bench.run(at(55_000));
     assert_eq!(bench.gone().len(), 4, "{:?}", bench.gone());
     assert!(
@@ -79,7 +79,7 @@ fn confirmation_by_the_voters_releases_a_held_conviction() {
     bench.run(at(10_000));
     bench.set(1, Condition::Mute);
     bench.set(4, Condition::CutOff);
-    bench.report(at(11_000), 3, 4, Silence::CutOff);
+    bench.report(at(11_000), 3, 4, ProbeFailure::CutOff);
     // Voter 2 and the coordinator are a majority.
     bench.run(at(14_000));
     assert_eq!(bench.gone().len(), 5);
@@ -97,7 +97,7 @@ fn readmitted_members_do_not_count_as_removed() {
     bench.set(1, Condition::Mute);
     bench.set(2, Condition::Mute);
     bench.set(4, Condition::CutOff);
-    bench.report(at(11_000), 3, 4, Silence::CutOff);
+    bench.report(at(11_000), 3, 4, ProbeFailure::CutOff);
     bench.run(at(14_000));
     assert_eq!(bench.gone().len(), 5);
 }
@@ -111,7 +111,7 @@ fn a_deaf_coordinator_convicts_nobody() {
             at(round * 1_000),
             0,
             1 + round as usize % 19,
-            Silence::CutOff,
+            ProbeFailure::CutOff,
         );
     }
     bench.run(at(120_000));
@@ -131,7 +131,7 @@ fn a_coordinator_that_reaches_nobody_and_hears_the_others_convicts_nobody() {
             at(round * 1_000),
             0,
             1 + round as usize % 19,
-            Silence::CutOff,
+            ProbeFailure::CutOff,
         );
     }
     bench.run(at(120_000));

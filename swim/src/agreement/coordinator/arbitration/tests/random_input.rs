@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::harness::name;
 use crate::agreement::coordinator::arbitration::{Arbitration, Order, ProbePlan, Report, Ruling};
-use crate::base::{Config, Silence, Time};
+use crate::base::{Config, ProbeFailure, Time};
 use crate::history::{Finding, Testimony};
 use crate::members::{Instance, Name};
 
@@ -16,7 +16,7 @@ enum Step {
         subject: usize,
         instance: u64,
         by: usize,
-        silence: Silence,
+        silence: ProbeFailure,
         health: u8,
     },
     PlanProbes {
@@ -70,12 +70,12 @@ enum Step {
     LeaseGap,
 }
 
-fn any_silence() -> impl Strategy<Value = Silence> {
+fn any_silence() -> impl Strategy<Value = ProbeFailure> {
     prop::sample::select(vec![
-        Silence::Stalled,
-        Silence::CutOff,
-        Silence::Refused,
-        Silence::Replaced,
+        ProbeFailure::Stalled,
+        ProbeFailure::CutOff,
+        ProbeFailure::Refused,
+        ProbeFailure::Replaced,
     ])
 }
 

@@ -3,7 +3,7 @@
 use super::harness::{Bench, Condition, INSTANCE, at, ms, name, secs};
 use crate::agreement::coordinator::arbitration::readmission::wait;
 use crate::agreement::coordinator::arbitration::{Report, removals_after};
-use crate::base::Silence;
+use crate::base::ProbeFailure;
 use crate::members::Instance;
 
 #[test]
@@ -105,7 +105,7 @@ fn one_faulty_observer_keeps_nobody_out() {
             subject: name(20),
             instance: Instance(INSTANCE.0 + 1),
             by: name(19),
-            silence: Silence::CutOff,
+            silence: ProbeFailure::CutOff,
             health: 0,
         };
         assert!(
@@ -132,7 +132,7 @@ fn without_witnesses_a_report_restarts_the_wait() {
         subject: name(20),
         instance: INSTANCE,
         by: name(19),
-        silence: Silence::CutOff,
+        silence: ProbeFailure::CutOff,
         health: 0,
     };
     bench.arbitration.on_report(report, bench.now);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::agreement::coordinator::arbitration::weights::{
     Discounts, FailureKind, Outcome, Tally, judge, needs_voters, voters_agree, weight,
 };
-use crate::base::Silence;
+use crate::base::ProbeFailure;
 
 #[test]
 fn weight_depends_on_health_accusations_and_refutations() {
@@ -136,10 +136,19 @@ fn the_heaviest_failure_kind_wins_and_ties_go_to_the_longer_wait() {
         };
         assert_eq!(tally.kind(), expected, "{tally:?}");
     }
-    assert_eq!(FailureKind::from(Silence::Replaced), FailureKind::Refused);
-    assert_eq!(FailureKind::from(Silence::Refused), FailureKind::Refused);
-    assert_eq!(FailureKind::from(Silence::CutOff), FailureKind::CutOff);
-    assert_eq!(FailureKind::from(Silence::Stalled), FailureKind::Stalled);
+    assert_eq!(
+        FailureKind::from(ProbeFailure::Replaced),
+        FailureKind::Refused
+    );
+    assert_eq!(
+        FailureKind::from(ProbeFailure::Refused),
+        FailureKind::Refused
+    );
+    assert_eq!(FailureKind::from(ProbeFailure::CutOff), FailureKind::CutOff);
+    assert_eq!(
+        FailureKind::from(ProbeFailure::Stalled),
+        FailureKind::Stalled
+    );
 }
 
 #[test]
