@@ -6,6 +6,15 @@
 //! that the node returns. The sidecar, the embedded agent and the simulator all drive it through
 //! the same calls.
 //!
+//! | To | Use |
+//! |---|---|
+//! | create a member | [`Node::new`], with a [`Config`], an [`Identity`] and a [`PersistentState`] |
+//! | drive it | the `handle_*` and `poll_*` methods of [`Node`], and [`Action`] |
+//! | learn who has joined or failed | [`Event`], [`Node::members`], [`Agreement`] |
+//! | see two nodes find each other | `examples/two_nodes.rs` |
+//!
+//! Most other items are the arguments and results of locks, shards, calls, ledgers and services.
+//!
 //! A node without seeds forms a cluster by itself when its timers fire:
 //!
 //! ```
@@ -33,11 +42,6 @@
 //! assert_eq!(node.present(), 1);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
-//!
-//! - Two nodes that find each other in memory: `examples/two_nodes.rs`.
-//! - Driving a node: [`Node`], [`Action`], [`Event`].
-//! - The agreed state: [`Agreement`], [`View`], [`Verdict`].
-//! - Settings and limits: [`Config`], [`limits`].
 
 #![cfg_attr(
     test,

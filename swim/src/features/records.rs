@@ -10,7 +10,7 @@ use crate::base::{Time, limits};
 use crate::features::calls::{CallOutcome, OfferId};
 use crate::features::feature::{Feature, FeatureContext};
 use crate::members::Name;
-use crate::runtime::{Change, Deadline, Topic};
+use crate::runtime::Topic;
 
 /// The first protocol version whose members store a history.
 const SINCE: u8 = 6;
@@ -83,14 +83,6 @@ impl Feature for RecordsExchange {
         let response = from.map(|from| RecordsMessage::Response(from, body));
         self.messages.extend(response);
     }
-
-    fn handle_change(&mut self, _: &Change, _: &mut FeatureContext<'_>) {}
-
-    fn next_timer(&self) -> Option<Deadline> {
-        None
-    }
-
-    fn handle_timeout(&mut self, _: &mut FeatureContext<'_>) {}
 
     fn drain_time(&self, _: Time) -> Duration {
         Duration::ZERO

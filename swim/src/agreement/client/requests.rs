@@ -34,7 +34,7 @@ const RESEND_INTERVAL: Duration = Duration::from_millis(200);
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Client {
-    pub(crate) fn answer(&mut self, ticket: Ticket, outcome: Outcome, cx: &mut RoleContext<'_>) {
+    fn answer(&mut self, ticket: Ticket, outcome: Outcome, cx: &mut RoleContext<'_>) {
         cx.emit(Output::Answered { ticket, outcome });
     }
 

@@ -87,25 +87,18 @@ impl Replica {
             ..
         } = self;
         match input {
-            Input::MissedAck(subject, instance) => client.notify_missed_ack(
-                subject,
-                instance,
-                &mut coordinator.link(learner, voter, cx),
-                cx,
-            ),
-            Input::Report(subject, instance, silence) => client.report(
-                &subject,
-                instance,
-                silence,
-                &mut coordinator.link(learner, voter, cx),
-                cx,
-            ),
-            Input::Ask(ticket, question) => client.ask(
-                ticket,
-                question,
-                &mut coordinator.link(learner, voter, cx),
-                cx,
-            ),
+            Input::MissedAck(subject, instance) => {
+                let link = &mut coordinator.link(learner, voter, cx);
+                client.notify_missed_ack(subject, instance, link, cx);
+            }
+            Input::Report(subject, instance, silence) => {
+                let link = &mut coordinator.link(learner, voter, cx);
+                client.report(&subject, instance, silence, link, cx);
+            }
+            Input::Ask(ticket, question) => {
+                let link = &mut coordinator.link(learner, voter, cx);
+                client.ask(ticket, question, link, cx);
+            }
             Input::ResumeReports => client.resume_reports(cx),
             Input::Testimony {
                 subject,
@@ -181,7 +174,7 @@ impl Replica {
         cx.agenda.timers.catch_up(cx.around.now);
     }
 
-    /// Begins every call of the node; see [`Coordinator::notice_lapse`](super::Coordinator).
+    /// Notices a lease that expired while the replica was idle.
     pub(crate) fn notice_lapse(&mut self, cx: &mut RoleContext<'_>) {
         self.coordinator
             .notice_lapse(&self.learner, &self.voter, cx);

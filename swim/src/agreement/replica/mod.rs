@@ -18,7 +18,7 @@ use crate::history::{Cut, Signed, SignedHash, Transition, View};
 
 pub(crate) use dispatch::Input;
 
-/// One member's part in the agreement. Each role may read those before it.
+/// One member's part in the agreement. A role may use those before it, and no later one.
 ///
 /// After any call, the caller performs the outputs of the [`Agenda`] and then calls
 /// [`Replica::step`]. It repeats both until that returns false.

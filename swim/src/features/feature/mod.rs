@@ -51,12 +51,14 @@ pub(crate) trait Feature: Any + Debug + Send + Sync + UnwindSafe + RefUnwindSafe
         cx: &mut FeatureContext<'_>,
     );
 
-    fn handle_change(&mut self, change: &Change, cx: &mut FeatureContext<'_>);
+    fn handle_change(&mut self, _: &Change, _: &mut FeatureContext<'_>) {}
 
-    fn next_timer(&self) -> Option<Deadline>;
+    fn next_timer(&self) -> Option<Deadline> {
+        None
+    }
 
     /// Handles all timers that are due.
-    fn handle_timeout(&mut self, cx: &mut FeatureContext<'_>);
+    fn handle_timeout(&mut self, _: &mut FeatureContext<'_>) {}
 
     /// How long after [`Change::Stopping`] the member should wait for this feature at most. Zero
     /// once it has finished.

@@ -1,4 +1,4 @@
-// The counters. `stats.rs` defines the macros and includes this file. The generator of the OpenAPI
+// The counters. `mod.rs` defines the macros and includes this file. The generator of the OpenAPI
 // description, in `bindings/rust/tests/openapi`, also includes it.
 
 stats! {
