@@ -14,8 +14,8 @@ use smol::future::{block_on, poll_once};
 
 use crate::agent::{KeyFileError, read_keys, render_keys};
 use crate::api::Consul;
+use crate::catalog::{SharedCatalog, sample};
 use crate::clock::Clock;
-use crate::directory::{Directory, sample};
 use crate::dns::{Responder, Transport, Zone};
 use crate::service::{HttpProbe, Origin, Probe, ServiceSpec};
 use crate::settings::{Flags, Problem, Settings, SettingsError};
@@ -29,18 +29,18 @@ pub fn http(input: &[u8]) {
 
 /// Handles a DNS query, a request to Consul's API, or a registration. The first byte selects which.
 pub fn discovery(input: &[u8]) {
-    static DIRECTORY: LazyLock<Arc<Directory>> =
-        LazyLock::new(|| sample::directory(&[("web", 2), ("many", 100), ("down", 0)]));
+    static CATALOG: LazyLock<Arc<SharedCatalog>> =
+        LazyLock::new(|| sample::catalog(&[("web", 2), ("many", 100), ("down", 0)]));
     match input {
-        [0, query @ ..] => dns_query(query, Transport::Udp, &DIRECTORY),
-        [1, query @ ..] => dns_query(query, Transport::Tcp, &DIRECTORY),
-        [2, target @ ..] => consul_request(target, &DIRECTORY),
+        [0, query @ ..] => dns_query(query, Transport::Udp, &CATALOG),
+        [1, query @ ..] => dns_query(query, Transport::Tcp, &CATALOG),
+        [2, target @ ..] => consul_request(target, &CATALOG),
         [3, body @ ..] => registration(body),
         _ => {}
     }
 }
 
-fn dns_query(query: &[u8], transport: Transport, directory: &Arc<Directory>) {
+fn dns_query(query: &[u8], transport: Transport, catalog: &Arc<SharedCatalog>) {
     let zone = Zone {
         domain: "muster".to_owned(),
         cluster: "prod".to_owned(),
@@ -49,7 +49,7 @@ fn dns_query(query: &[u8], transport: Transport, directory: &Arc<Directory>) {
     };
     let responder = Responder {
         zone,
-        directory: Arc::clone(directory),
+        catalog: Arc::clone(catalog),
     };
     let Some(response) = responder.respond(query, transport) else {
         return;
@@ -61,7 +61,7 @@ fn dns_query(query: &[u8], transport: Transport, directory: &Arc<Directory>) {
     assert!(message.iter().all(|record| record.is_ok()));
 }
 
-fn consul_request(target: &[u8], directory: &Arc<Directory>) {
+fn consul_request(target: &[u8], catalog: &Arc<SharedCatalog>) {
     let Ok(request) = hyper::Request::get(target)
         .header("host", "localhost")
         .body(())
@@ -72,7 +72,7 @@ fn consul_request(target: &[u8], directory: &Arc<Directory>) {
         identity: sample::identity(),
         confirmations: smol::channel::bounded(1).0,
         hosts: Vec::new(),
-        directory: Arc::clone(directory),
+        catalog: Arc::clone(catalog),
     };
     // A blocking query has no response yet.
     let response = block_on(poll_once(consul.respond(&request.into_parts().0)));

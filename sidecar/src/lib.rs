@@ -16,16 +16,17 @@
 pub mod access;
 pub mod agent;
 pub mod api;
+mod catalog;
 pub mod cli;
 pub mod clock;
 mod compat;
 mod connection;
 pub mod daemon;
-mod directory;
 mod dns;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 mod history;
+mod listener_thread;
 pub mod log;
 mod probe;
 mod proc_status;
@@ -33,4 +34,3 @@ mod service;
 mod service_manager;
 pub mod settings;
 pub mod shapes;
-mod worker;

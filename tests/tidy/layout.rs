@@ -116,7 +116,7 @@ fn the_core_has_no_io_dependencies() {
 /// The sidecar's top-level modules, from the lowest layer up. None may import a higher layer.
 const LAYERS: [&[&str]; 8] = [
     &["access", "clock", "connection", "service", "shapes"],
-    &["directory", "history", "probe", "worker"],
+    &["catalog", "history", "listener_thread", "probe"],
     &["settings"],
     &["log"],
     &["agent"],

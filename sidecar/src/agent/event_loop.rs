@@ -18,7 +18,7 @@ use smol::{LocalExecutor, Task};
 
 use super::handle::Handle;
 use super::input::{self, INPUTS, Input, Resolver, poll_channel};
-use super::keys::{KeyFileManager, KeyFileOp};
+use super::key_manager::{KeyFileManager, KeyFileOp};
 use super::process::Signal;
 use super::publisher::Publisher;
 use super::report::{self, RejectionLog, SeedLog, SendErrorLog, WaitLog};

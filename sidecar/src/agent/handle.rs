@@ -22,8 +22,8 @@ use super::recorder::Recorder;
 use super::storage::StoreMetrics;
 use super::trigger::{JobId, Trigger};
 use crate::agent::EventLog;
+use crate::catalog::SharedCatalog;
 use crate::clock::Clock;
-use crate::directory::Directory;
 
 /// The capacity of the command queue. Senders wait while it is full.
 const COMMAND_QUEUE: usize = 64;
@@ -60,12 +60,12 @@ struct Shared {
     waiting: RefCell<Waiting>,
     /// The app that must attach before this member joins.
     waits_for: RefCell<Option<String>>,
-    /// Unset without a data directory.
+    /// Unset without a data catalog.
     store: OnceCell<StoreMetrics>,
     paths: RefCell<Paths>,
     /// Where reload requests go, once the loop runs.
     reloads: RefCell<Option<Sender<ReloadAnswer>>>,
-    directory: Arc<Directory>,
+    catalog: Arc<SharedCatalog>,
     /// Weak, because its tasks have handles.
     executor: RefCell<Weak<LocalExecutor<'static>>>,
     listeners: Cell<Listeners>,
@@ -109,7 +109,7 @@ impl Handle {
     ) -> (Handle, Receiver<Request>) {
         let (requests, receiver) = bounded(COMMAND_QUEUE);
         let shared = Shared {
-            directory: Arc::new(Directory::new(node.identity().instance.0)),
+            catalog: Arc::new(SharedCatalog::new(node.identity().instance.0)),
             recorder: RefCell::new(Recorder::new(node.identity().instance)),
             history_turn: Mutex::new(()),
             executor: RefCell::default(),
@@ -178,8 +178,8 @@ impl Handle {
         self.0.waits_for.borrow().clone()
     }
 
-    pub(crate) fn directory(&self) -> &Arc<Directory> {
-        &self.0.directory
+    pub(crate) fn catalog(&self) -> &Arc<SharedCatalog> {
+        &self.0.catalog
     }
 
     pub(crate) fn listeners(&self) -> Listeners {
@@ -227,7 +227,7 @@ impl Handle {
         is_far_behind(deadline, self.0.clock.now()) && self.waits_for().is_none()
     }
 
-    /// The storage metrics; `None` without a data directory.
+    /// The storage metrics; `None` without a data catalog.
     pub(crate) fn store(&self) -> Option<&StoreMetrics> {
         self.0.store.get()
     }

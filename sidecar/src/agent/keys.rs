@@ -6,8 +6,7 @@
 //! has never been used to encrypt. Lines that start with `#` are comments, except for `# generation
 //! N`, which counts the changes.
 
-mod file;
-mod key_manager;
+pub(super) mod file;
 #[cfg(test)]
 mod tests;
 
@@ -21,7 +20,6 @@ use zeroize::Zeroizing;
 use crate::clock::Clock;
 
 pub(crate) use self::file::read;
-pub(super) use self::key_manager::{KeyFileManager, KeyFileOp, LoadedKeys, WriteKeys};
 
 const GENERATION: &str = "generation";
 
@@ -120,7 +118,7 @@ fn advice(error: &io::Error) -> &'static str {
 }
 
 impl KeyFileError {
-    fn is_missing(&self) -> bool {
+    pub(super) fn is_missing(&self) -> bool {
         if let KeyFileError::Unreadable { error, .. } = self {
             return error.kind() == io::ErrorKind::NotFound;
         }
@@ -232,4 +230,13 @@ pub(crate) fn render(ring: &Keyring, clock: &Clock) -> Zeroizing<String> {
         text.push('\n');
     }
     text
+}
+
+/// The result of loading the key file.
+#[derive(Debug)]
+pub(super) struct LoadedKeys {
+    /// None without a key file.
+    pub(super) ring: Option<Keyring>,
+    /// The file's revision: a count of the external changes that the agent has seen.
+    pub(super) revision: u64,
 }

@@ -12,6 +12,7 @@ pub(crate) mod events;
 mod features;
 mod handle;
 mod input;
+mod key_manager;
 mod keys;
 mod log_limit;
 pub(crate) mod notify;
@@ -74,7 +75,7 @@ pub use crate::{
 use crate::log::LogError;
 use crate::settings::Settings;
 pub(crate) use event_loop::EventLoop;
-use keys::KeyFileManager;
+use key_manager::KeyFileManager;
 pub(crate) use process::Signal;
 pub(crate) use process_watch::ProcessWatch;
 pub(crate) use reactor::Reactor;

@@ -16,9 +16,9 @@ use smol::channel::{Receiver, bounded};
 use smol::io::{AsyncRead, AsyncWrite};
 
 use super::listener::{self, Acceptor, Caller, ListenerName};
-use super::routes::Context;
+use super::routes::Handler;
 use super::server::{Bounds, serve};
-use super::shared::Shared;
+use super::state::Shared;
 use crate::access::{Access, Peer};
 use crate::agent::events::EventLog;
 use crate::agent::{Command, CommandError, Handle, KeyCommand, Outcome, Request};
@@ -70,7 +70,7 @@ pub(crate) fn connection(input: &[u8]) {
     };
     let (caller, listener) = caller(*who);
     let member = Member::new();
-    let context = Rc::new(member.context(listener));
+    let handler = Rc::new(member.handler(listener));
     let connection = FakeConnection {
         caller: caller.clone(),
         input: rest.to_vec(),
@@ -81,14 +81,14 @@ pub(crate) fn connection(input: &[u8]) {
     let (_keep, stopped) = bounded(1);
     let bounds = Bounds::default();
     let slot = smol::future::block_on(bounds.slots().reserve());
-    let serving = serve::<FakeListener>(connection, slot, context.clone(), bounds, stopped);
+    let serving = serve::<FakeListener>(connection, slot, handler.clone(), bounds, stopped);
     let requested = member.run(serving, &state);
     let output = state.output.borrow();
     assert!(
         !output.starts_with(b"HTTP/1.1 500"),
         "the server returned status 500"
     );
-    let [succeeded, ..] = &context.traffic().answers;
+    let [succeeded, ..] = &handler.traffic().answers;
     let uid = caller.peer().map(|peer| peer.uid);
     if uid != Some(WRITER) {
         assert!(!requested.changed, "{caller:?} may not change things");
@@ -133,14 +133,14 @@ impl Member {
         member
     }
 
-    fn context(&self, listener: ListenerName) -> Context {
+    fn handler(&self, listener: ListenerName) -> Handler {
         let access = Access {
             allow_users: vec![WRITER.to_string()],
             read_users: vec![READER.to_string()],
             ..Access::default()
         };
         let bounds = Bounds::default();
-        Context {
+        Handler {
             shared: Rc::new(Shared::new(self.handle.clone(), access)),
             listener,
             hosts: vec!["muster.example".to_owned()],

@@ -1,48 +1,29 @@
 //! The agent's API: HTTP/1.1 and JSON on a UNIX socket, with events as server-sent events.
 //!
-//! `socket` and `http` bind the two listeners, and `listener` identifies and authorizes their
-//! clients. `server` accepts and limits connections, `routes` handles requests, `stream` has the
-//! response bodies, and `metrics` renders the Prometheus metrics.
+//! `listener` binds the two listeners and identifies their clients, `server` accepts and limits
+//! connections, `routes` handles requests, and `body` streams the responses.
 
-mod app_body;
-mod app_resume;
-mod call_body;
-mod client_clock;
+mod body;
 mod consul;
-mod delivery_check;
 #[cfg(feature = "fuzz")]
 pub(crate) mod fuzz;
-mod http;
-mod inbox_answers;
-mod lease_stream;
-mod ledger_owners;
 mod listener;
-mod lock_body;
-mod member_list;
 mod metrics;
 mod problem;
-mod query;
-mod readiness;
+mod request;
 mod routes;
 mod server;
-mod sessions;
-mod shard_call;
-mod shared;
-mod slots;
-mod socket;
-mod stream;
+mod state;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
-mod timer;
 mod ui;
-mod worker_body;
 
 pub(crate) use consul::Consul;
-pub use http::{HttpError, HttpListener, bind_http};
+pub use listener::tcp::{HttpError, HttpListener, bind_http};
+pub use listener::unix::{Listener, SocketError, bind};
 pub use server::in_turns;
-pub use socket::{Listener, SocketError, bind};
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "paths of release 0.1")]
@@ -80,6 +61,6 @@ pub(crate) async fn serve_with_rules(
     rules: Rules,
     stop: impl Future<Output = ()>,
 ) {
-    let shared = shared::Shared::new(handle, rules);
+    let shared = state::Shared::new(handle, rules);
     server::run(listener, http, shared, server::Bounds::default(), stop).await;
 }

@@ -19,15 +19,15 @@ use smol::future::{or, yield_now};
 use smol::{LocalExecutor, Timer};
 use smol_hyper::rt::FuturesIo;
 
-use super::http::HttpListener;
+use super::body::ResponseBody;
+use super::listener::slots::{Slot, Slots, Usage};
+use super::listener::tcp::HttpListener;
+use super::listener::timer::HeadTimer;
+use super::listener::unix::Listener;
 use super::listener::{Acceptor, Caller, ListenerName};
 use super::problem::{Kind, Problem};
-use super::routes::Context;
-use super::shared::Shared;
-use super::slots::{Slot, Slots, Usage};
-use super::socket::Listener;
-use super::stream::ResponseBody;
-use super::timer::HeadTimer;
+use super::routes::Handler;
+use super::state::Shared;
 use crate::agent::AcceptErrorLog;
 use crate::connection::check_sockets;
 
@@ -183,7 +183,7 @@ pub async fn in_turns<T>(executor: &LocalExecutor<'_>, main: impl Future<Output 
 
 /// The server for one listener.
 struct Server {
-    context: Rc<Context>,
+    handler: Rc<Handler>,
     bounds: Bounds,
     stopped: Receiver<Infallible>,
     alive: Sender<Infallible>,
@@ -198,7 +198,7 @@ impl Server {
         stopped: Receiver<Infallible>,
         alive: Sender<Infallible>,
     ) -> Server {
-        let context = Context {
+        let handler = Handler {
             shared: shared.clone(),
             listener,
             hosts,
@@ -208,7 +208,7 @@ impl Server {
             max_waiting: bounds.waiting,
         };
         Server {
-            context: Rc::new(context),
+            handler: Rc::new(handler),
             bounds,
             stopped,
             alive,
@@ -225,7 +225,7 @@ impl Server {
                 Ok(stream) => stream,
                 Err(error) if is_client_error(&error) => continue,
                 Err(error) => {
-                    let now = self.context.handle.clock().now();
+                    let now = self.handler.handle.clock().now();
                     watch.failed(D::NAME.as_str(), &error, now);
                     wait(ACCEPT_PAUSE).await;
                     continue;
@@ -235,11 +235,11 @@ impl Server {
             // its calls are delivered in order.
             check_sockets().await;
             let (stopped, alive) = (self.stopped.clone(), self.alive.clone());
-            let (context, bounds) = (self.context.clone(), self.bounds);
+            let (handler, bounds) = (self.handler.clone(), self.bounds);
             // If this pool is full, the request may still fit into another.
             let _ = slot.claim(Usage::Short);
             let task = async move {
-                serve::<D>(stream, slot, context, bounds, stopped).await;
+                serve::<D>(stream, slot, handler, bounds, stopped).await;
                 drop(alive);
             };
             executor.spawn(task).detach();
@@ -261,7 +261,7 @@ fn is_client_error(error: &io::Error) -> bool {
 pub(super) async fn serve<D: Acceptor>(
     stream: D::Stream,
     slot: Slot,
-    context: Rc<Context>,
+    handler: Rc<Handler>,
     bounds: Bounds,
     stopped: Receiver<Infallible>,
 ) {
@@ -273,7 +273,7 @@ pub(super) async fn serve<D: Acceptor>(
             return;
         }
     };
-    let _open = OpenConnection::new(&context);
+    let _open = OpenConnection::new(&handler);
     let read_check = D::read_check(&stream);
     let has_request = Cell::new(false);
     let service = service_fn(|mut request: Request<Incoming>| {
@@ -281,7 +281,7 @@ pub(super) async fn serve<D: Acceptor>(
         if let Some(read_check) = read_check.clone() {
             request.extensions_mut().insert(read_check);
         }
-        let answer = answer(&context, &caller, &slot, bounds.head_timeout, request);
+        let answer = answer(&handler, &caller, &slot, bounds.head_timeout, request);
         async move { Ok::<_, Infallible>(answer.await) }
     });
     let connection = http1::Builder::new()
@@ -313,7 +313,7 @@ pub(super) async fn serve<D: Acceptor>(
         }
     };
     if slot.is_overflow() && !has_request.get() {
-        count_refusal(&context);
+        count_refusal(&handler);
     }
     if let Err(error) = result {
         let pid = caller.peer().map(|peer| peer.pid);
@@ -323,13 +323,13 @@ pub(super) async fn serve<D: Acceptor>(
 }
 
 /// Counts a connection as open until it is dropped.
-struct OpenConnection<'a>(&'a Context);
+struct OpenConnection<'a>(&'a Handler);
 
 impl OpenConnection<'_> {
-    fn new(context: &Context) -> OpenConnection<'_> {
-        let open = &context.traffic().connections;
+    fn new(handler: &Handler) -> OpenConnection<'_> {
+        let open = &handler.traffic().connections;
         open.set(open.get() + 1);
-        OpenConnection(context)
+        OpenConnection(handler)
     }
 }
 
@@ -342,13 +342,13 @@ impl Drop for OpenConnection<'_> {
 
 /// Over the limit, serves only the paths in [`ALWAYS_SERVED`], and then closes the connection.
 async fn answer(
-    context: &Context,
+    handler: &Handler,
     caller: &Caller,
     slot: &Slot,
     idle_timeout: Duration,
     request: Request<Incoming>,
 ) -> Response<ResponseBody> {
-    let usage = context.usage(caller, &request);
+    let usage = handler.usage(caller, &request);
     let may_reuse = request.headers().get(REUSE).is_some_and(|it| it == "true")
         && (usage == Usage::Short || request.uri().path().starts_with("/v1/calls/"));
     let admitted = match may_reuse && slot.is_reused() {
@@ -359,7 +359,7 @@ async fn answer(
         let buffers = request.headers().get(BUFFER).is_some_and(|it| it == "true");
         let (head, mut body) = request.into_parts();
         let request = Request::from_parts(head, &mut body);
-        let mut response = context.answer(caller, request).await;
+        let mut response = handler.answer(caller, request).await;
         if let ResponseBody::Inbox(inbox) = response.body_mut() {
             inbox.read_answers(body);
             return response;
@@ -375,9 +375,9 @@ async fn answer(
         return response;
     };
     let mut response = if ALWAYS_SERVED.contains(&request.uri().path()) {
-        context.answer(caller, request).await
+        handler.answer(caller, request).await
     } else {
-        count_refusal(context);
+        count_refusal(handler);
         let problem = Problem::new(Kind::TooManyConnections, detail);
         problem
             .respond(Some(request.uri().path()))
@@ -388,8 +388,8 @@ async fn answer(
     response
 }
 
-fn count_refusal(context: &Context) {
-    let refused = &context.traffic().refused;
+fn count_refusal(handler: &Handler) {
+    let refused = &handler.traffic().refused;
     refused.set(refused.get() + 1);
 }
 

@@ -3,49 +3,13 @@
 #[deprecated(since = "0.2.0", note = "use `muster_client::AsyncClient`")]
 #[allow(deprecated, reason = "the module uses its own items")]
 pub mod client;
-mod dev;
 #[deprecated(since = "0.2.0", note = "use `muster_client::Events`")]
 pub mod sse;
-mod switchover;
-mod table;
 
-mod answer;
-mod attach;
-mod call;
-mod coordinator;
-mod doctor;
-mod drain;
-mod explain;
-mod health;
-mod history;
-mod http_check;
-mod join;
-mod keys;
-mod ledger;
-mod lock;
-mod locks;
-mod manual;
-mod members;
-mod messages;
+mod commands;
 mod output;
-mod own_address;
-mod recover;
-mod reload;
-mod remove;
-mod retry;
-mod ring;
-mod rtt;
-mod services;
-mod shard;
-mod shards;
-mod show_settings;
-mod simulate;
-mod status;
-mod supervisor;
-mod tag;
-mod unit;
-mod values;
-mod watch;
+mod support;
+mod wrapper;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -56,10 +20,15 @@ use clap::{Args, CommandFactory, Parser, Subcommand, ValueHint};
 use clap_complete::Shell;
 use muster_client::AsyncClient;
 
-use self::output::{Format, notice, print_line};
 #[cfg(feature = "fuzz")]
-pub(crate) use self::simulate::check_only;
-use self::supervisor::Termination;
+pub(crate) use self::commands::simulate::check_only;
+use self::commands::{
+    answer, attach, call, coordinator, dev, doctor, drain, explain, history, join, keys, ledger,
+    lock, locks, manual, members, recover, reload, remove, ring, rtt, services, shard, shards,
+    show_settings, simulate, status, tag, watch,
+};
+use self::output::{Format, messages, notice, print_line};
+use self::wrapper::supervisor::{self, Termination};
 use crate::{daemon, settings};
 
 const EXAMPLES: &str = "\
@@ -403,7 +372,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         }
         Command::Rtt(args) => with_client(socket, async |client| rtt::run(client, &args).await),
         Command::Join(args) => with_client(socket, async |client| join::run(client, &args).await),
-        Command::AwaitClients => with_client(socket, unit::shutdown::await_clients),
+        Command::AwaitClients => with_client(socket, wrapper::shutdown::await_clients),
         Command::Reload => with_client(socket, reload::run),
         Command::Leave => with_client(socket, async |client| leave(client).await),
     }

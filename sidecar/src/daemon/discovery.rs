@@ -7,8 +7,8 @@ use std::sync::Arc;
 use crate::agent::{AgentError, Handle, Listeners, system};
 use crate::api::{self, Consul, HttpError, HttpListener};
 use crate::dns::{self, Zone};
+use crate::listener_thread::ListenerThread;
 use crate::settings::Settings;
-use crate::worker::Worker;
 
 /// The sockets of the listeners that are enabled.
 pub(super) struct Sockets {
@@ -40,7 +40,7 @@ impl Sockets {
         self,
         settings: &Settings,
         handle: &Handle,
-    ) -> Result<Vec<Worker>, AgentError> {
+    ) -> Result<Vec<ListenerThread>, AgentError> {
         handle.set_listeners(Listeners {
             dns: self.dns.as_ref().map(|listener| listener.addr),
             consul_http: self.consul.as_ref().map(HttpListener::addr),
@@ -55,7 +55,7 @@ impl Sockets {
                 cluster: settings.cluster.to_string(),
                 ttl: u32::try_from(settings.dns_ttl.as_secs()).unwrap_or(u32::MAX),
             };
-            listener.start(zone, Arc::clone(handle.directory()))
+            listener.start(zone, Arc::clone(handle.catalog()))
         });
         let consul = self.consul.map(|listener| {
             tracing::info!(addr = %listener.addr(), "consul-http-started");
@@ -63,7 +63,7 @@ impl Sockets {
                 identity: handle.read(|node| node.identity()),
                 confirmations: handle.confirm_views(),
                 hosts: settings.http_hosts.clone(),
-                directory: Arc::clone(handle.directory()),
+                catalog: Arc::clone(handle.catalog()),
             };
             consul.start(listener)
         });

@@ -10,7 +10,7 @@ use domain::rdata::{A, Aaaa, AllRecordData, Ns, Ptr, Soa, Srv, Txt};
 use muster_swim::Tags;
 
 use super::zone::{Found, ID_DIGITS, SERVER, Zone};
-use crate::directory::Directory;
+use crate::catalog::SharedCatalog;
 
 /// The size of a UDP response without EDNS, and the most that a datagram holds.
 const UDP_BYTES: u16 = 512;
@@ -31,11 +31,11 @@ pub(crate) enum Transport {
     Tcp,
 }
 
-/// Answers queries from the directory.
+/// Answers queries from the shared catalog.
 #[derive(Debug)]
 pub(crate) struct Responder {
     pub(crate) zone: Zone,
-    pub(crate) directory: Arc<Directory>,
+    pub(crate) catalog: Arc<SharedCatalog>,
 }
 
 struct Query {
@@ -70,7 +70,7 @@ impl Responder {
     pub(crate) fn respond(&self, input: &[u8], transport: Transport) -> Option<Vec<u8>> {
         let query = Query::parse(input)?;
         let (rcode, reply) = self.reply(&query);
-        self.directory.counters.dns[usize::from(rcode.to_int())].increment();
+        self.catalog.counters.dns[usize::from(rcode.to_int())].increment();
         self.write(&query, (rcode, &reply), transport).ok()
     }
 
@@ -93,7 +93,7 @@ impl Responder {
         let labels: Vec<String> = labels
             .map(|label| String::from_utf8_lossy(label.as_slice()).to_ascii_lowercase())
             .collect();
-        let snapshot = self.directory.snapshot();
+        let snapshot = self.catalog.snapshot();
         let found = self.zone.find(
             &labels.iter().map(String::as_str).collect::<Vec<_>>(),
             &snapshot,
@@ -186,7 +186,7 @@ impl Responder {
         (rcode, reply): (Rcode, &Reply),
         transport: Transport,
     ) -> Result<Vec<u8>, PushError> {
-        let counters = &self.directory.counters;
+        let counters = &self.catalog.counters;
         let (limit, incomplete) = match (transport, query.edns) {
             (Transport::Tcp, _) => (u16::MAX, &counters.dns_subsets),
             (Transport::Udp, edns) => {

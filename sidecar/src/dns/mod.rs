@@ -21,9 +21,9 @@ use smol::{Async, Timer};
 
 pub(crate) use self::message::{Responder, Transport};
 pub(crate) use self::zone::Zone;
+use crate::catalog::SharedCatalog;
 use crate::connection::Connection;
-use crate::directory::Directory;
-use crate::worker::{Worker, serve_connections};
+use crate::listener_thread::{ListenerThread, serve_connections};
 
 /// The most TCP connections.
 const CONNECTIONS: usize = 128;
@@ -58,9 +58,13 @@ impl Listener {
     }
 
     /// Serves until the result is dropped.
-    pub(crate) fn start(self, zone: Zone, directory: Arc<Directory>) -> io::Result<Worker> {
-        Worker::start("muster-dns", async move || {
-            let responder = Responder { zone, directory };
+    pub(crate) fn start(
+        self,
+        zone: Zone,
+        catalog: Arc<SharedCatalog>,
+    ) -> io::Result<ListenerThread> {
+        ListenerThread::start("muster-dns", async move || {
+            let responder = Responder { zone, catalog };
             let tcp = serve_connections(&self.tcp, CONNECTIONS, async |stream| {
                 // An error ends only this connection.
                 let _ = serve_tcp(stream, &responder).await;

@@ -6,7 +6,7 @@ use domain::rdata::AllRecordData;
 use muster_swim::CatalogState;
 
 use super::{Responder, Transport, Zone};
-use crate::directory::sample;
+use crate::catalog::sample;
 
 type Response = Message<Vec<u8>>;
 
@@ -19,7 +19,7 @@ fn responder(services: &[(&str, u32)]) -> Responder {
     };
     Responder {
         zone,
-        directory: sample::directory(services),
+        catalog: sample::catalog(services),
     }
 }
 
@@ -187,7 +187,7 @@ fn an_answer_has_as_many_whole_records_as_fit() {
             "{service}"
         );
     }
-    let counters = &responder.directory.counters;
+    let counters = &responder.catalog.counters;
     assert_eq!(
         (counters.dns_truncated.get(), counters.dns_subsets.get()),
         (2, 0)
@@ -205,7 +205,7 @@ fn an_answer_has_as_many_whole_records_as_fit() {
 fn the_zone_names_its_server_even_before_the_agent_has_synchronized() {
     let responder = responder(&[]);
     responder
-        .directory
+        .catalog
         .update(|snapshot| snapshot.state = CatalogState::Synchronizing);
     let servers = ask(&responder, "muster", Rtype::NS);
     assert!(servers.header().aa());
@@ -253,9 +253,7 @@ fn members_have_their_tags_and_known_addresses_have_names() {
 fn no_answer_is_falsely_empty() {
     let responder = responder(&[("web", 1), ("down", 0)]);
     let rcodes = |state| {
-        responder
-            .directory
-            .update(|snapshot| snapshot.state = state);
+        responder.catalog.update(|snapshot| snapshot.state = state);
         [
             "web.service.muster",
             "down.service.muster",

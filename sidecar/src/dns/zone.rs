@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use muster_swim::Tags;
 
-use crate::directory::{Snapshot, has_tags};
+use crate::catalog::{Snapshot, has_tags};
 
 /// The labels that only have names below them.
 const BRANCHES: [&str; 7] = ["service", "node", "endpoint", "addr", "dc", "ns", "ap"];
@@ -38,7 +38,7 @@ pub(super) enum Found {
     Apex,
     /// It only has names below it.
     Branch,
-    /// An address that does not depend on the directory.
+    /// An address that does not depend on the shared catalog.
     Fixed(IpAddr),
     Host(IpAddr, Tags),
     /// The ID and address of each listed endpoint.

@@ -207,3 +207,14 @@ impl Reader<'_> {
         })
     }
 }
+
+/// The keys of such tags in a settings file, each with its problem.
+pub(crate) fn misplaced_in_file(path: &Path) -> Vec<(String, Problem)> {
+    let layer = read(path, Scope::Agent, &mut Vec::new());
+    let tags = layer.values("tags").iter();
+    let found = tags.filter_map(|given| {
+        let key = given.tag_key();
+        Some((key.to_owned(), misplaced::check(key, &given.place)?))
+    });
+    found.collect()
+}

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
+use super::lookalikes;
 use super::problem::{Place, Problem};
 use super::services::Defined;
 use super::table::{Form, Setting, TABLE};
@@ -154,4 +155,18 @@ fn items(text: &str, separator: Option<Separator>) -> impl Iterator<Item = &str>
     text.split(separator.unwrap_or(|_| false))
         .map(move |item| if is_list { item.trim() } else { item })
         .filter(move |item| !is_list || !item.is_empty())
+}
+
+impl Problem {
+    pub(super) fn value(given: &Given, setting: &Setting) -> Problem {
+        Problem::Value {
+            place: given.place.clone(),
+            name: given.name.clone(),
+            given: match lookalikes::first(&given.text) {
+                Some(description) => format!("{} with {description}", given.shown),
+                None => given.shown.clone(),
+            },
+            allowed: setting.allowed_with_form(),
+        }
+    }
 }

@@ -3,10 +3,8 @@
 //! In TOML every key below `[tags]` belongs to that table, so a setting that is appended to such a
 //! file becomes a tag.
 
-use std::path::Path;
-
 use super::layer::Layer;
-use super::{Place, Problem, Scope, file, table};
+use super::{Place, Problem, table};
 
 /// The setting that a tag's key names, also in the spelling of its flag or variable.
 pub(crate) fn setting_named_by_tag(key: &str) -> Option<&'static str> {
@@ -37,15 +35,4 @@ pub(super) fn check(key: &str, place: &Place) -> Option<Problem> {
 pub(super) fn in_layer(layer: &Layer) -> impl Iterator<Item = Problem> {
     let tags = layer.values("tags").iter();
     tags.filter_map(|given| check(given.tag_key(), &given.place))
-}
-
-/// The keys of such tags in a settings file, each with its problem.
-pub(crate) fn misplaced_in_file(path: &Path) -> Vec<(String, Problem)> {
-    let layer = file::read(path, Scope::Agent, &mut Vec::new());
-    let tags = layer.values("tags").iter();
-    let found = tags.filter_map(|given| {
-        let key = given.tag_key();
-        Some((key.to_owned(), check(key, &given.place)?))
-    });
-    found.collect()
 }

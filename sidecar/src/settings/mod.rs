@@ -47,10 +47,11 @@ pub use table::{Setting, TABLE};
 
 pub(crate) use document::{Document, read_text};
 pub(crate) use effective::Effective;
+pub(crate) use file::misplaced_in_file;
 pub(crate) use file::{Scope, from_table};
 pub(crate) use flags::ProtocolFlags;
 pub(crate) use layer::Layer;
-pub(crate) use misplaced::{misplaced_in_file, setting_named_by_tag};
+pub(crate) use misplaced::setting_named_by_tag;
 pub(crate) use protocol::{merge_protocol, protocol_of_file, protocol_of_flags};
 pub(crate) use tolerance::undercut;
 pub(crate) use values::{human, is_secret, key_grace, nearest, seed, tidy_range};

@@ -5,10 +5,6 @@ use std::path::{Path, PathBuf};
 
 use muster_swim::NameError;
 
-use super::layer::Given;
-use super::lookalikes;
-use super::table::Setting;
-
 /// All errors in the settings. There is at least one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SettingsError(pub Vec<Problem>);
@@ -108,18 +104,6 @@ pub enum Place {
 }
 
 impl Problem {
-    pub(super) fn value(given: &Given, setting: &Setting) -> Problem {
-        Problem::Value {
-            place: given.place.clone(),
-            name: given.name.clone(),
-            given: match lookalikes::first(&given.text) {
-                Some(description) => format!("{} with {description}", given.shown),
-                None => given.shown.clone(),
-            },
-            allowed: setting.allowed_with_form(),
-        }
-    }
-
     /// The file that the problem is in, if any.
     pub(crate) fn file(&self) -> Option<&Path> {
         let place = match self {

@@ -5,7 +5,8 @@ use smol::channel::{Receiver, Sender};
 use smol::{LocalExecutor, Task};
 
 use super::super::input::Input;
-use super::super::keys::{self, KeyFileError, KeyFileManager, KeyFileOp, LoadedKeys, WriteKeys};
+use super::super::key_manager::{KeyFileManager, KeyFileOp, WriteKeys};
+use super::super::keys::{self, KeyFileError, LoadedKeys};
 use super::super::paths;
 use super::EventLoop;
 use crate::agent::command::{ReloadAnswer, ReloadError};

@@ -16,7 +16,7 @@ use super::{KeyFileError, Parsed, parse};
 use crate::clock::Clock;
 
 /// The size limit, ample for eight keys and some comments.
-pub(super) const FILE_BYTES: usize = 16 * 1024;
+pub(crate) const FILE_BYTES: usize = 16 * 1024;
 
 /// The prefix of the temporary files that replace a key file.
 const TEMP_PREFIX: &str = ".muster-keys-";
@@ -28,7 +28,7 @@ pub(crate) fn read(path: &Path, clock: &Clock) -> Result<Keyring, KeyFileError> 
 }
 
 /// Reads a key file, after checking its type and permissions.
-pub(super) fn contents(path: &Path) -> Result<Zeroizing<String>, KeyFileError> {
+pub(crate) fn contents(path: &Path) -> Result<Zeroizing<String>, KeyFileError> {
     let unreadable = |error| KeyFileError::Unreadable {
         path: path.into(),
         error,
@@ -103,7 +103,7 @@ pub(crate) fn resolve(path: &Path) -> (PathBuf, PathBuf) {
 }
 
 /// Replaces a key file atomically. Blocks.
-pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
+pub(crate) fn replace(path: &Path, text: &str) -> io::Result<()> {
     let (path, folder) = resolve(path);
     let mut file = create_temp_file(&folder)?;
     if let Ok(before) = fs::metadata(&path) {
@@ -151,7 +151,7 @@ fn copy_ownership(file: &File, before: &Metadata) -> io::Result<()> {
 }
 
 /// Removes the temporary files of processes that died while writing.
-pub(super) fn remove_stale_files(path: &Path) {
+pub(crate) fn remove_stale_files(path: &Path) {
     let (_, folder) = resolve(path);
     let Ok(entries) = fs::read_dir(folder) else {
         return;

@@ -12,7 +12,7 @@ use super::documents::{self, Instance, Node};
 use super::near::Origin;
 use super::query::{Query, Refusal};
 use super::routes::{AgentRoute, Route};
-use crate::directory::{Presence, RoundTrips, Snapshot};
+use crate::catalog::{Presence, RoundTrips, Snapshot};
 
 pub(super) struct Answer {
     pub(super) status: StatusCode,

@@ -7,7 +7,7 @@ use muster_swim::{AppHealth, Endpoint, Identity, Name, Tags};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::directory::{MemberEntry, Presence, Snapshot};
+use crate::catalog::{MemberEntry, Presence, Snapshot};
 use crate::shapes;
 
 /// A member.

@@ -29,12 +29,12 @@ use smol_hyper::rt::FuturesIo;
 use self::answers::Answers;
 use self::query::{Query, Refusal};
 use self::routes::Route;
-use super::http::{self, HttpListener};
+use super::listener::tcp::{self, HttpListener};
+use super::listener::timer::HeadTimer;
 use super::routes::add_browser_protections;
-use super::timer::HeadTimer;
+use crate::catalog::SharedCatalog;
 use crate::connection::Connection;
-use crate::directory::Directory;
-use crate::worker::{Worker, serve_connections};
+use crate::listener_thread::{ListenerThread, serve_connections};
 
 /// The most connections. Prometheus keeps one open for each service.
 const CONNECTIONS: usize = 4096;
@@ -51,13 +51,13 @@ pub(crate) struct Consul {
     /// Takes a channel for the answer: whether the coordinator has confirmed the latest view.
     pub(crate) confirmations: Sender<Sender<bool>>,
     pub(crate) hosts: Vec<String>,
-    pub(crate) directory: Arc<Directory>,
+    pub(crate) catalog: Arc<SharedCatalog>,
 }
 
 impl Consul {
     /// Serves until the result is dropped.
-    pub(crate) fn start(self, listener: HttpListener) -> io::Result<Worker> {
-        Worker::start("muster-consul", async move || {
+    pub(crate) fn start(self, listener: HttpListener) -> io::Result<ListenerThread> {
+        ListenerThread::start("muster-consul", async move || {
             serve_connections(&listener.inner, CONNECTIONS, async |stream| {
                 self.serve(stream).await
             })
@@ -95,12 +95,12 @@ impl Consul {
         let status = response.status();
         let class =
             usize::from(status.is_client_error()) + 2 * usize::from(status.is_server_error());
-        self.directory.counters.consul[class].increment();
+        self.catalog.counters.consul[class].increment();
         response
     }
 
     async fn answer(&self, head: &Parts) -> Result<Response<Full<Bytes>>, Refusal> {
-        http::check(head, &self.hosts)
+        tcp::check(head, &self.hosts)
             .map_err(|problem| Refusal(problem.status(), problem.into_detail()))?;
         if head.method != Method::GET && head.method != Method::HEAD {
             let text = "this is Muster, which serves Consul's API read-only; register a service with \
@@ -114,15 +114,15 @@ impl Consul {
         )?;
         if let Some(known) = query.index {
             let changed = self
-                .directory
+                .catalog
                 .until(|snapshot| route.index(snapshot) != Some(known));
             or(changed, async { _ = Timer::after(query.wait).await }).await;
         }
-        if query.is_consistent && route.index(&self.directory.snapshot()).is_some() {
+        if query.is_consistent && route.index(&self.catalog.snapshot()).is_some() {
             self.confirm_view().await?;
         }
-        let snapshot = self.directory.snapshot();
-        let round_trips = Arc::clone(&self.directory.round_trips());
+        let snapshot = self.catalog.snapshot();
+        let round_trips = Arc::clone(&self.catalog.round_trips());
         let answers = Answers {
             query: &query,
             snapshot: &snapshot,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use muster_swim::{Name, Tags};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::directory::{RoundTrips, Snapshot};
+use crate::catalog::{RoundTrips, Snapshot};
 
 /// The member from which distances are measured.
 pub(super) struct Origin<'a> {

@@ -5,8 +5,8 @@ use std::time::Duration;
 use hyper::StatusCode;
 use muster_swim::{Endpoint, Tags};
 
-use crate::api::query::parameters;
-use crate::directory::has_tags;
+use crate::api::request::query::parameters;
+use crate::catalog::has_tags;
 
 /// The default and the longest time of a blocking query, as in Consul.
 const WAIT: Duration = Duration::from_secs(300);

@@ -3,8 +3,8 @@
 use hyper::StatusCode;
 
 use super::query::Refusal;
-use crate::api::query::decode;
-use crate::directory::Snapshot;
+use crate::api::request::query::decode;
+use crate::catalog::Snapshot;
 
 #[derive(Debug)]
 pub(super) enum Route {

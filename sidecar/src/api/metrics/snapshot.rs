@@ -12,9 +12,9 @@ use muster_swim::{
 use super::process;
 use crate::agent::StoreMetrics;
 use crate::api::listener::{ListenerName, Traffic};
-use crate::api::readiness::why_not_ready;
-use crate::api::shared::Shared;
-use crate::directory::Directory;
+use crate::api::state::Shared;
+use crate::api::state::readiness::why_not_ready;
+use crate::catalog::SharedCatalog;
 use crate::shapes::{EVENT_TYPES, RESET, STATES, is_removed};
 
 #[derive(Debug)]
@@ -45,7 +45,7 @@ pub(super) struct Snapshot {
     pub(super) vacant_locks: Vec<(Name, usize)>,
     pub(super) services_down: Vec<String>,
     /// Its counters are not part of the snapshot, because other threads update them.
-    pub(super) directory: Arc<Directory>,
+    pub(super) catalog: Arc<SharedCatalog>,
     pub(super) seeds: usize,
     pub(super) failing_seeds: usize,
     pub(super) stats: Stats,
@@ -93,8 +93,8 @@ impl Snapshot {
             subscribers: log.readers(),
             listeners: listeners.into(),
             store: shared.handle.store().cloned(),
-            services_down: services_down(shared.handle.directory(), node, now),
-            directory: Arc::clone(shared.handle.directory()),
+            services_down: services_down(shared.handle.catalog(), node, now),
+            catalog: Arc::clone(shared.handle.catalog()),
             start: start.unwrap_or_default(),
             cpu_seconds: process::cpu_seconds(),
             resident_bytes: process::resident_bytes(),
@@ -146,7 +146,7 @@ impl Snapshot {
                 false => Vec::new(),
             },
             services_down: Vec::new(),
-            directory: Arc::new(Directory::new(0)),
+            catalog: Arc::new(SharedCatalog::new(0)),
             seeds: node.seeds().len(),
             failing_seeds: node
                 .seed_errors()
@@ -182,8 +182,8 @@ impl Snapshot {
 }
 
 /// Empty if this agent cannot tell: it may lack endpoints, or be the one that is cut off.
-fn services_down(directory: &Directory, node: &Node, now: Time) -> Vec<String> {
-    let services = directory.snapshot();
+fn services_down(catalog: &SharedCatalog, node: &Node, now: Time) -> Vec<String> {
+    let services = catalog.snapshot();
     if services.state != CatalogState::Complete || node.agreement(now).quorum != Quorum::Held {
         return Vec::new();
     }

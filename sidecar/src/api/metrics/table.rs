@@ -9,7 +9,7 @@ use prometheus_client::registry::Unit;
 use super::snapshot::{Snapshot, TrafficSnapshot};
 use super::{Kind, Metric, Read, Samples};
 use crate::agent::StoreMetrics;
-use crate::directory::{Counter, DNS_OUTCOMES};
+use crate::catalog::{Counter, DNS_OUTCOMES};
 use crate::shapes;
 
 const QUORUMS: [Quorum; 3] = [Quorum::Forming, Quorum::Held, Quorum::Lost];
@@ -229,12 +229,12 @@ static TABLE: &[Metric] = &[
     metric!(
         Gauge "muster_services_synchronized"
         "1 once this agent has the cluster's endpoints and answers queries about them",
-        |s| whole(flag(s.directory.snapshot().refusal(false).is_none()))
+        |s| whole(flag(s.catalog.snapshot().refusal(false).is_none()))
     ),
     metric!(
         Gauge "muster_services"
         "Services that this agent knows",
-        |s| count(s.directory.snapshot().services().count())
+        |s| count(s.catalog.snapshot().services().count())
     ),
     metric!(
         Gauge "muster_services_down"
@@ -274,27 +274,27 @@ static TABLE: &[Metric] = &[
     metric!(
         Counter "muster_checks"
         "Health checks that this agent ran, by result",
-        |s| counted("result", AppHealth::ALL.map(AppHealth::as_str), &s.directory.counters.checks)
+        |s| counted("result", AppHealth::ALL.map(AppHealth::as_str), &s.catalog.counters.checks)
     ),
     metric!(
         Counter "muster_dns_queries"
         "DNS queries by response code",
-        |s| counted("rcode", DNS_OUTCOMES, &s.directory.counters.dns)
+        |s| counted("rcode", DNS_OUTCOMES, &s.catalog.counters.dns)
     ),
     metric!(
         Counter "muster_dns_truncated"
         "DNS answers that did not fit into a datagram, so that the client had to use TCP",
-        |s| whole(s.directory.counters.dns_truncated.get())
+        |s| whole(s.catalog.counters.dns_truncated.get())
     ),
     metric!(
         Counter "muster_dns_subsets"
         "DNS answers that were too large even for TCP, and had a random subset of the endpoints",
-        |s| whole(s.directory.counters.dns_subsets.get())
+        |s| whole(s.catalog.counters.dns_subsets.get())
     ),
     metric!(
         Counter "muster_consul_responses"
         "Responses of the listener for Consul's API, by class of status",
-        |s| counted("status", ["2xx", "4xx", "5xx"], &s.directory.counters.consul)
+        |s| counted("status", ["2xx", "4xx", "5xx"], &s.catalog.counters.consul)
     ),
     metric!(
         Counter "muster_shards_acquired"
@@ -353,7 +353,7 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Gauge "muster_storage_failed"
-        "1 from a failed write to the data directory until the disk works again; this member does not vote meanwhile",
+        "1 from a failed write to the data catalog until the disk works again; this member does not vote meanwhile",
         storage_failed
     ),
     metric!(
@@ -363,12 +363,12 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Histogram "muster_store_save" in Seconds
-        "Duration of durable writes to the data directory; absent without one",
+        "Duration of durable writes to the data catalog; absent without one",
         |s| s.store.as_ref().map_or(Samples::None, |store| Samples::Histogram(store.saves.clone()))
     ),
     metric!(
         Gauge "muster_store" in Bytes
-        "Size of the state file in the data directory; absent without one",
+        "Size of the state file in the data catalog; absent without one",
         |s| optional(s.store.as_ref().map(StoreMetrics::bytes))
     ),
     metric!(
@@ -448,7 +448,7 @@ fn counted<const N: usize>(
 }
 
 fn endpoints(snapshot: &Snapshot) -> Samples {
-    let (services, mut counts) = (snapshot.directory.snapshot(), [0; 3]);
+    let (services, mut counts) = (snapshot.catalog.snapshot(), [0; 3]);
     for endpoint in services
         .services()
         .flat_map(|entry| &entry.listing.endpoints)

@@ -5,12 +5,12 @@ use std::time::Duration;
 use hyper::{Response, StatusCode};
 use muster_swim::{Agreement, Node, Quorum, View};
 
-use super::context::{Context, Result, json, unknown_parameter};
+use super::handler::{Handler, Result, json, unknown_parameter};
 use super::state::no_such_member;
 use super::waiting::{switch, timeout};
 use crate::agent::{Command, Outcome};
+use crate::api::body::ResponseBody;
 use crate::api::problem::{Kind, Problem};
-use crate::api::stream::ResponseBody;
 use crate::shapes;
 
 /// The default time to wait for a coordinator.
@@ -19,7 +19,7 @@ const COORDINATOR: Duration = Duration::from_secs(30);
 /// An upper bound on the time for a removal. The core times out earlier.
 const REMOVAL: Duration = Duration::from_secs(60);
 
-impl Context {
+impl Handler {
     pub(super) async fn coordinator(
         &self,
         query: &[(String, String)],

@@ -1,17 +1,16 @@
 //! Routes for the apps on this member.
 
-use hyper::body::{Body, Bytes};
 use hyper::header::{CACHE_CONTROL, HeaderMap, HeaderValue};
 use hyper::{Response, StatusCode};
 use muster_swim::Attachment;
 use rustix::process::Pid;
 
-use super::context::{Context, Result, empty, json, unknown_parameter, with_type};
+use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter, with_type};
 use crate::agent::{AppCommand, Command, Outcome, ProcessWatch, Serving};
-use crate::api::app_body::AttachedBody;
-use crate::api::app_resume;
+use crate::api::body::ResponseBody;
+use crate::api::body::app::AttachedBody;
 use crate::api::problem::Problem;
-use crate::api::stream::ResponseBody;
+use crate::api::request::app_resume;
 use crate::service::{Origin, ServiceSpec};
 use crate::shapes::{self, HEALTHS};
 
@@ -37,7 +36,7 @@ struct AttachBody {
     rest: serde_json::Map<String, serde_json::Value>,
 }
 
-impl Context {
+impl Handler {
     /// Lists this member's apps, optionally filtered by name.
     pub(super) fn apps(&self, query: &[(String, String)]) -> Result<Response<ResponseBody>> {
         if let Some((key, _)) = query.iter().find(|(key, _)| key != "name") {
@@ -52,15 +51,12 @@ impl Context {
     }
 
     /// Attaches an app, which stays up while the response is open.
-    pub(super) async fn attach<B>(
+    pub(super) async fn attach<B: RequestBody>(
         &self,
         app: String,
         headers: &HeaderMap,
         body: B,
-    ) -> Result<Response<ResponseBody>>
-    where
-        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
-    {
+    ) -> Result<Response<ResponseBody>> {
         let example = r#"{"pid":4711}, {"port":8080}, or empty"#;
         let AttachBody { attach, rest } = self
             .document_if_any(headers, body, ATTACH_BYTES, example)
@@ -119,15 +115,12 @@ impl Context {
     }
 
     /// Ends an app with the status that it or its parent reports.
-    pub(super) async fn end_app<B>(
+    pub(super) async fn end_app<B: RequestBody>(
         &self,
         app: String,
         headers: &HeaderMap,
         body: B,
-    ) -> Result<Response<ResponseBody>>
-    where
-        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
-    {
+    ) -> Result<Response<ResponseBody>> {
         let example = r#"{"status":3}, {"signal":"SIGKILL"}, or empty"#;
         let ended: shapes::Ended = self
             .document_if_any(headers, body, APP_BYTES, example)
@@ -144,15 +137,12 @@ impl Context {
     }
 
     /// Records an app's health.
-    pub(super) async fn report_app<B>(
+    pub(super) async fn report_app<B: RequestBody>(
         &self,
         app: String,
         headers: &HeaderMap,
         body: B,
-    ) -> Result<Response<ResponseBody>>
-    where
-        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
-    {
+    ) -> Result<Response<ResponseBody>> {
         let example = r#"{"health":"warning","note":"queue long"}"#;
         let report: shapes::Health = self.document(headers, body, REPORT_BYTES, example).await?;
         let Some(health) = shapes::health(&report) else {

@@ -2,23 +2,22 @@
 
 use std::time::Duration;
 
-use hyper::body::{Body, Bytes};
-use hyper::header::{CACHE_CONTROL, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
-use muster_swim::{CallError, Instance, Name, NewCall, OfferId, ShardQuery, Target, limits};
+use muster_swim::{CallError, Instance, NewCall, OfferId, ShardQuery, Target, limits};
 
-use super::context::{Context, Result, empty, unknown_parameter, with_type};
+use super::handler::{Handler, RequestBody, Result, empty, lines, unknown_parameter};
 use super::shards::{group_name, key_query, session, shard_number};
 use crate::agent::{Attending, CallCommand, Command, Outcome};
-use crate::api::call_body::{CallBody, InboxBody};
-use crate::api::client_clock::ClientClock;
-use crate::api::delivery_check::DeliveryCheck;
-use crate::api::inbox_answers::InboxAnswers;
+use crate::api::body::ResponseBody;
+use crate::api::body::call::{CallBody, InboxBody};
+use crate::api::body::delivery_check::DeliveryCheck;
+use crate::api::body::inbox_answers::InboxAnswers;
+use crate::api::body::shard_call::ShardCall;
 use crate::api::listener::ReadCheck;
 use crate::api::problem::{Kind, Problem};
-use crate::api::shard_call::ShardCall;
-use crate::api::stream::ResponseBody;
+use crate::api::request::client_clock::ClientClock;
+use crate::api::request::query::{name, number};
 
 /// The default deadline of a call.
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -28,21 +27,15 @@ const DEADLINE_MAX: Duration = Duration::from_secs(3600);
 /// The limit on concurrent calls for one consumer.
 const AT_ONCE: usize = 64;
 
-/// The media type of JSON lines.
-const LINES: &str = "application/x-ndjson";
-
-impl Context {
+impl Handler {
     /// Starts a call, and streams one line per member as the outcomes arrive.
-    pub(super) async fn call<B>(
+    pub(super) async fn call<B: RequestBody>(
         &self,
         (target, topic): (&str, &str),
         query: &[(String, String)],
         clock: ClientClock,
         body: B,
-    ) -> Result<Response<ResponseBody>>
-    where
-        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
-    {
+    ) -> Result<Response<ResponseBody>> {
         let started = self.handle.clock().now();
         let shard = shard_of(target, query)?;
         let target = match target.strip_prefix("@lock.") {
@@ -206,15 +199,12 @@ impl Context {
     }
 
     /// Passes a consumer's answer to the caller.
-    pub(super) async fn answer_call<B>(
+    pub(super) async fn answer_call<B: RequestBody>(
         &self,
         id: &str,
         query: &[(String, String)],
         body: B,
-    ) -> Result<Response<ResponseBody>>
-    where
-        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
-    {
+    ) -> Result<Response<ResponseBody>> {
         let (offer, mut status) = (OfferId(number("the call's ID", id)?), 0);
         for (key, value) in query {
             match key.as_str() {
@@ -236,13 +226,6 @@ impl Context {
         .await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
-}
-
-pub(super) fn lines(body: ResponseBody) -> Response<ResponseBody> {
-    let mut response = with_type(StatusCode::OK, LINES, body);
-    let headers = response.headers_mut();
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    response
 }
 
 /// Parses the target `@shard.GROUP.N`, or `@shard.GROUP` with `shard_key`. `None` for any other.
@@ -294,16 +277,6 @@ fn target_of(text: &str) -> Result<Target> {
              @shard.GROUP.N, @any.KEY=VALUE, @all or @all.KEY=VALUE"
         ))
     })
-}
-
-pub(super) fn name(what: &str, text: &str) -> Result<Name> {
-    let refused = |error| Problem::invalid(format!("invalid {what} {text:?}: {error}"));
-    Name::new(text).map_err(refused)
-}
-
-pub(super) fn number(what: &str, text: &str) -> Result<u64> {
-    let refused = |_| Problem::invalid(format!("{what} must be a whole number, not {text:?}"));
-    text.parse().map_err(refused)
 }
 
 /// Parses a choice between two values, and returns whether it is the first.

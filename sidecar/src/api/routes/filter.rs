@@ -2,7 +2,7 @@
 
 use muster_swim::{App, MemberInfo, State};
 
-use super::context::Result;
+use super::handler::Result;
 use crate::api::problem::Problem;
 use crate::shapes::STATES;
 

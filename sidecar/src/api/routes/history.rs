@@ -2,10 +2,10 @@
 
 use hyper::{Response, StatusCode};
 
-use super::context::{Context, Result, json, unknown_parameter};
+use super::handler::{Handler, Result, json, unknown_parameter};
 use super::waiting::switch;
+use crate::api::body::ResponseBody;
 use crate::api::problem::{Kind, Problem};
-use crate::api::stream::ResponseBody;
 use crate::history::{Millis, Query, parse_timestamp};
 
 const DEFAULT_LIMIT: usize = 1000;
@@ -14,7 +14,7 @@ const MAX_LIMIT: usize = 100_000;
 /// How long a query may wait for earlier ones.
 const QUEUED: std::time::Duration = std::time::Duration::from_secs(30);
 
-impl Context {
+impl Handler {
     pub(super) async fn history(
         &self,
         parameters: &[(String, String)],

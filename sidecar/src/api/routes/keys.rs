@@ -3,23 +3,22 @@
 
 use std::time::Duration;
 
-use hyper::body::{Body, Bytes};
 use hyper::header::HeaderMap;
 use hyper::{Response, StatusCode};
 use muster_swim::{Key, KeyId, KeyReport};
 
-use super::context::{Context, Result, json, unknown_parameter};
+use super::handler::{Handler, RequestBody, Result, json, unknown_parameter};
 use super::waiting::switch;
 use crate::agent::{Command, KeyCommand, Outcome, generate_key};
+use crate::api::body::ResponseBody;
 use crate::api::problem::{Kind, Problem};
-use crate::api::stream::ResponseBody;
 use crate::settings::key_grace;
 use crate::shapes;
 
 /// The time limit for a key change. Members are queried 32 at a time, each for up to three seconds.
 const CHANGE: Duration = Duration::from_secs(60);
 
-impl Context {
+impl Handler {
     /// Lists the keyring, and the members that have each key.
     pub(super) async fn keys(&self) -> Result<Response<ResponseBody>> {
         let has_none = self.handle.read(|node| node.keyring().is_none());
@@ -31,14 +30,11 @@ impl Context {
 
     /// Installs the key in the body on all members. Without a body, generates one and never shows
     /// it.
-    pub(super) async fn add_key<B>(
+    pub(super) async fn add_key<B: RequestBody>(
         &self,
         headers: &HeaderMap,
         body: B,
-    ) -> Result<Response<ResponseBody>>
-    where
-        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
-    {
+    ) -> Result<Response<ResponseBody>> {
         let secret = self.secret(headers, body).await?;
         let key = match secret.as_str() {
             "" => generate_key().map_err(|error| {

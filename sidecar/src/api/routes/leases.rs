@@ -9,12 +9,12 @@ use hyper::http::request::Parts;
 use muster_client::shapes;
 use muster_swim::{Failure, FailureKind};
 
-use super::context::{Context, Result};
+use super::handler::{Handler, Result};
 use crate::agent::Resumption;
-use crate::api::client_clock::ClientClock;
-use crate::api::lease_stream::LeaseClient;
+use crate::api::body::lease::LeaseClient;
 use crate::api::listener::ReadCheck;
 use crate::api::problem::Problem;
+use crate::api::request::client_clock::ClientClock;
 
 /// Longer than any lease.
 const LONGEST_LEASE_SECONDS: f64 = 86_400.0;
@@ -39,7 +39,7 @@ impl ResumeParameters<'_> {
     }
 }
 
-impl Context {
+impl Handler {
     pub(super) fn lease_client(&self, head: &Parts) -> Result<LeaseClient> {
         Ok(LeaseClient {
             read_check: head.extensions.get::<ReadCheck>().cloned(),

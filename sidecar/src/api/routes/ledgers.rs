@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
-use hyper::body::{Body, Bytes};
+use hyper::body::Bytes;
 use hyper::header::{CACHE_CONTROL, HeaderMap, HeaderName, HeaderValue};
 use hyper::{Response, StatusCode};
 use muster_swim::{
     Attachment, Instance, LedgerAnswer, LedgerInfo, LedgerPick, NewLedger, Node, limits,
 };
 
-use super::calls::{name, number};
-use super::context::{Context, Result, empty, json, unknown_parameter, whole};
+use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter, whole};
 use crate::agent::{Command, LedgerCommand, Outcome};
+use crate::api::body::ResponseBody;
 use crate::api::listener::Caller;
 use crate::api::problem::{Kind, Problem};
-use crate::api::stream::ResponseBody;
+use crate::api::request::query::{name, number};
 use crate::shapes::{LeftLedger, LeftLedgers, WrittenLedger};
 
 /// The default number of copies on other members.
@@ -28,19 +28,16 @@ const INSTANCE: HeaderName = HeaderName::from_static("muster-instance");
 const ATTACHMENT: HeaderName = HeaderName::from_static("muster-attachment");
 const VERSION: HeaderName = HeaderName::from_static("muster-version");
 
-impl Context {
+impl Handler {
     /// Writes a ledger, and responds once it is replicated.
-    pub(super) async fn write_ledger<B>(
+    pub(super) async fn write_ledger<B: RequestBody>(
         &self,
         caller: &Caller,
         of: &str,
         query: &[(String, String)],
         headers: &HeaderMap,
         body: B,
-    ) -> Result<Response<ResponseBody>>
-    where
-        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
-    {
+    ) -> Result<Response<ResponseBody>> {
         let mut ledger = NewLedger {
             name: name("ledger name", of)?,
             body: Vec::new(),

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use hyper::body::{Body, Bytes};
 use hyper::http::request::Parts;
 use hyper::{HeaderMap, Response, StatusCode};
 use muster_client::shapes::{LockWaiter, LockWaiters};
@@ -10,13 +9,14 @@ use muster_swim::{
     LockAnswer, LockError, LockInfo, LockNews, NewLock, Node, Target, Token, limits,
 };
 
-use super::calls::{lines, name, number};
-use super::context::{Context, Result, empty, json, unknown_parameter};
+use super::handler::{Handler, Result, empty, json, unknown_parameter};
+use super::handler::{RequestBody, lines};
 use super::leases::{ResumeParameters, failure};
 use crate::agent::{Command, CommandError, LockCommand, Outcome, Watching};
-use crate::api::lock_body::LockBody;
+use crate::api::body::ResponseBody;
+use crate::api::body::lock::LockBody;
 use crate::api::problem::{Kind, Problem};
-use crate::api::stream::ResponseBody;
+use crate::api::request::query::{name, number};
 use crate::shapes;
 
 /// The default and the longest time that a holder gets to release a lock that is moved.
@@ -25,7 +25,7 @@ const MOVE_TIMEOUT: (Duration, Duration) = (Duration::from_secs(30), Duration::f
 /// The size limit of a failure. Its detail can be a whole stack trace, which is then shortened.
 const FAILURE_BYTES: usize = 256 * 1024;
 
-impl Context {
+impl Handler {
     /// Requests a lock, and streams one line for each change of state. An immediate refusal is
     /// reported as an HTTP error instead.
     pub(super) async fn acquire_lock(
@@ -119,16 +119,13 @@ impl Context {
     }
 
     /// Records why the holder is about to release its lock.
-    pub(super) async fn fail_lock<B>(
+    pub(super) async fn fail_lock<B: RequestBody>(
         &self,
         of: &str,
         query: &[(String, String)],
         headers: &HeaderMap,
         body: B,
-    ) -> Result<Response<ResponseBody>>
-    where
-        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
-    {
+    ) -> Result<Response<ResponseBody>> {
         let (name, token) = (name("lock name", of)?, required_token(query)?);
         let example = r#"{"reason":"error","detail":"no database"}"#;
         let failure = failure(&self.document(headers, body, FAILURE_BYTES, example).await?)?;
@@ -203,15 +200,12 @@ impl Context {
     }
 
     /// Publishes the holder's value.
-    pub(super) async fn publish_lock<B>(
+    pub(super) async fn publish_lock<B: RequestBody>(
         &self,
         of: &str,
         query: &[(String, String)],
         body: B,
-    ) -> Result<Response<ResponseBody>>
-    where
-        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
-    {
+    ) -> Result<Response<ResponseBody>> {
         let name = name("lock name", of)?;
         let token = required_token(query)?;
         let value = self.read(body, limits::LOCK_VALUE_BYTES).await?;

@@ -3,14 +3,14 @@
 use hyper::header::{ACCEPT, HeaderMap};
 use hyper::{Response, StatusCode};
 
-use super::context::{Context, Result, json, whole};
+use super::handler::{Handler, Result, json, whole};
+use crate::api::body::ResponseBody;
 use crate::api::metrics::{self, Exposition};
 use crate::api::problem::{Kind, Problem};
-use crate::api::readiness::why_not_ready;
-use crate::api::stream::ResponseBody;
+use crate::api::state::readiness::why_not_ready;
 use crate::shapes::Probe;
 
-impl Context {
+impl Handler {
     /// Renders the metrics in the format that the scraper accepts.
     pub(super) fn metrics(&self, headers: &HeaderMap) -> Response<ResponseBody> {
         let accept = headers.get_all(ACCEPT).iter();

@@ -6,19 +6,19 @@
 use hyper::Method;
 use muster_swim::{Attachment, LedgerAnswer, LedgerId, LedgerPick, LockError, NewLedger, Token};
 
-use super::calls::name;
-use super::context::{Context, Result};
+use super::handler::{Handler, Result};
 use super::ledgers::pick;
 use super::locks::required_token;
 use super::table::Endpoint;
 use crate::access::{Class, Peer};
 use crate::agent::{CommandError, LedgerCommand, LockCommand};
-use crate::api::ledger_owners::Claim;
 use crate::api::listener::Caller;
 use crate::api::problem::Problem;
-use crate::api::sessions::Holding;
+use crate::api::request::query::name;
+use crate::api::state::ledger_owners::Claim;
+use crate::api::state::sessions::Holding;
 
-impl Context {
+impl Handler {
     pub(super) async fn require_owner(
         &self,
         caller: &Caller,

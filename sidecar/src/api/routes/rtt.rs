@@ -3,13 +3,13 @@
 use hyper::{Response, StatusCode};
 use muster_swim::limits;
 
-use super::calls::name;
-use super::context::{Context, Result, json, unknown_parameter};
+use super::handler::{Handler, Result, json, unknown_parameter};
 use crate::agent::Selection;
+use crate::api::body::ResponseBody;
 use crate::api::problem::{Kind, Problem};
-use crate::api::stream::ResponseBody;
+use crate::api::request::query::name;
 
-impl Context {
+impl Handler {
     pub(super) async fn rtt(&self, query: &[(String, String)]) -> Result<Response<ResponseBody>> {
         let mut selection = Selection::default();
         for (key, value) in query {

@@ -11,12 +11,12 @@ use serde::Serialize;
 use smol::Timer;
 use smol::future::or;
 
-use super::context::{Context, Result, empty, unknown_parameter, whole};
+use super::handler::{Handler, Result, empty, unknown_parameter, whole};
 use super::waiting::{duration, switch};
 use crate::agent::Drain;
+use crate::api::body::ResponseBody;
 use crate::api::problem::{Kind, Problem};
-use crate::api::stream::ResponseBody;
-use crate::directory::{ServiceEntry, Snapshot, endpoint_hash, has_tags};
+use crate::catalog::{ServiceEntry, Snapshot, endpoint_hash, has_tags};
 use crate::shapes;
 
 /// A response with more endpoints is built on another thread, so that the protocol need not wait.
@@ -55,17 +55,17 @@ struct TargetGroup {
     labels: BTreeMap<String, String>,
 }
 
-impl Context {
+impl Handler {
     pub(super) async fn services(
         &self,
         form: Form,
         query: &[(String, String)],
     ) -> Result<Response<ResponseBody>> {
         let selection = self.selection(form, query)?;
-        let directory = self.handle.directory();
+        let catalog = self.handle.catalog();
         if let Some(wait) = selection.wait.or(selection.since.map(|_| WAIT)) {
             let _waiting = self.start_waiting()?;
-            let changed = directory.until(|snapshot| {
+            let changed = catalog.until(|snapshot| {
                 Some(selection.index(snapshot)) != selection.since
                     && selection.refusal(snapshot).is_none()
             });
@@ -76,7 +76,7 @@ impl Context {
             };
             or(over, self.until(|_| None)).await?;
         }
-        let snapshot = directory.snapshot();
+        let snapshot = catalog.snapshot();
         if let Some(why) = selection.refusal(&snapshot) {
             return Err(Problem::new(Kind::NotSynchronized, why));
         }

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use hyper::body::{Body, Bytes};
 use hyper::http::request::Parts;
 use hyper::{HeaderMap, Response, StatusCode};
 use muster_client::shapes::{FailedShard, FailedShards, ShardTokens};
@@ -10,31 +9,29 @@ use muster_swim::{
     Name, NewWorker, ShardAnswer, ShardError, ShardQuery, Token, WorkerId, WorkerUpdate, limits,
 };
 
-use super::calls::{lines, name, number};
-use super::context::{Context, Result, empty, json, unknown_parameter};
+use super::handler::{Handler, Result, empty, json, unknown_parameter};
+use super::handler::{RequestBody, lines};
 use super::leases::{ResumeParameters, failure};
 use crate::agent::{CommandError, Resumption};
+use crate::api::body::ResponseBody;
+use crate::api::body::shard_worker::WorkerBody;
 use crate::api::problem::Problem;
-use crate::api::stream::ResponseBody;
-use crate::api::worker_body::WorkerBody;
+use crate::api::request::query::{name, number};
 use crate::shapes;
 
 /// The size limit for a list of shards: all shards of the largest group, as indented JSON.
 const SHARDS_BYTES: usize = 128 * limits::GROUP_SHARDS as usize;
 
-impl Context {
+impl Handler {
     /// Adds a worker to a group, and streams its updates. An immediate refusal is reported as an
     /// HTTP error instead.
-    pub(super) async fn join_group<B>(
+    pub(super) async fn join_group<B: RequestBody>(
         &self,
         group: &str,
         query: &[(String, String)],
         head: &Parts,
         body: B,
-    ) -> Result<Response<ResponseBody>>
-    where
-        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
-    {
+    ) -> Result<Response<ResponseBody>> {
         let client = self.lease_client(head)?;
         let (new, resume) = worker_parameters(group, query)?;
         let resumption = self.resumption(&resume, &head.headers, client.clock)?;
@@ -62,16 +59,13 @@ impl Context {
     }
 
     /// Records that a worker has stopped working on some shards.
-    pub(super) async fn release_shards<B>(
+    pub(super) async fn release_shards<B: RequestBody>(
         &self,
         group: &str,
         query: &[(String, String)],
         headers: &HeaderMap,
         body: B,
-    ) -> Result<Response<ResponseBody>>
-    where
-        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
-    {
+    ) -> Result<Response<ResponseBody>> {
         let (group, worker) = (group_name(group)?, required_session(query)?);
         let shards = self.shard_tokens(headers, body).await?;
         self.handle.release_shards(group, worker, shards).await?;
@@ -79,16 +73,13 @@ impl Context {
     }
 
     /// Releases shards whose work has failed.
-    pub(super) async fn fail_shards<B>(
+    pub(super) async fn fail_shards<B: RequestBody>(
         &self,
         group: &str,
         query: &[(String, String)],
         headers: &HeaderMap,
         body: B,
-    ) -> Result<Response<ResponseBody>>
-    where
-        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
-    {
+    ) -> Result<Response<ResponseBody>> {
         let (group, worker) = (group_name(group)?, required_session(query)?);
         let example =
             r#"{"shards":[{"shard":3,"token":17,"reason":"error","detail":"no database"}]}"#;
@@ -148,10 +139,11 @@ impl Context {
         }
     }
 
-    async fn shard_tokens<B>(&self, headers: &HeaderMap, body: B) -> Result<Vec<(u32, Token)>>
-    where
-        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
-    {
+    async fn shard_tokens<B: RequestBody>(
+        &self,
+        headers: &HeaderMap,
+        body: B,
+    ) -> Result<Vec<(u32, Token)>> {
         let example = r#"{"shards":[{"shard":3,"token":17}]}"#;
         let given: ShardTokens = self.document(headers, body, SHARDS_BYTES, example).await?;
         let shards = given.shards.into_iter();

@@ -7,16 +7,16 @@ use hyper::header::{CACHE_CONTROL, HeaderMap, HeaderValue};
 use hyper::{Response, StatusCode};
 use muster_swim::{Lifecycle, Node, Quorum, Time, Verdict};
 
-use super::context::{Context, Result, json, unknown_parameter, whole, with_type};
 use super::filter::Filter;
+use super::handler::{Handler, Result, json, unknown_parameter, whole, with_type};
 use super::version::Version;
 use super::waiting::{self, Freshness};
 use crate::access::Class;
 use crate::agent::events::Types;
 use crate::agent::{Command, Paths};
-use crate::api::member_list::MemberList;
+use crate::api::body::member_list::MemberList;
+use crate::api::body::{Chunked, EventStream, ResponseBody};
 use crate::api::problem::{Kind, Problem};
-use crate::api::stream::{Chunked, EventStream, ResponseBody};
 use crate::clock::Clock;
 use crate::settings;
 use crate::shapes::{self, Cursor, STATES};
@@ -27,7 +27,7 @@ const VOTERS: Duration = Duration::from_millis(300);
 /// How long an event stream waits for the coordinator's list of locks or shards.
 const WATCH_START: std::time::Duration = std::time::Duration::from_millis(800);
 
-impl Context {
+impl Handler {
     /// Returns the status, including the voters' protocol versions. Each instance of a voter is
     /// queried only once.
     pub(super) async fn status_with_protocols(

@@ -2,13 +2,13 @@
 
 use hyper::Method;
 
-use super::context::Result;
+use super::handler::Result;
 use crate::access::Class::{self, Admin, App, Read};
 use crate::api::problem::{Kind, Problem};
-use crate::api::query::decode;
+use crate::api::request::query::decode;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::api) enum Endpoint {
+pub(crate) enum Endpoint {
     Status,
     Members,
     Member,
@@ -66,7 +66,7 @@ type Methods = &'static [(&'static str, Class)];
 /// A route of the class `App` that names an app, a lock or a ledger also checks who holds it; see
 /// [`super::ownership`].
 #[rustfmt::skip]
-pub(in crate::api) const ROUTES: [(&str, Endpoint, Methods); 47] = [
+pub(crate) const ROUTES: [(&str, Endpoint, Methods); 47] = [
     ("/v1/status", Endpoint::Status, &[("GET", Read)]),
     ("/v1/members", Endpoint::Members, &[("GET", Read)]),
     ("/v1/members/{name}", Endpoint::Member, &[("GET", Read), ("DELETE", Admin)]),

@@ -6,9 +6,9 @@ use hyper::header::HeaderValue;
 use hyper::{Response, StatusCode};
 use muster_swim::{Incarnation, Instance, MemberInfo};
 
-use super::context::{Context, Result, empty};
+use super::handler::{Handler, Result, empty};
+use crate::api::body::ResponseBody;
 use crate::api::problem::Problem;
-use crate::api::stream::ResponseBody;
 use crate::shapes::Cursor;
 
 /// The response header with the version that includes a change.
@@ -46,7 +46,7 @@ impl fmt::Display for Version {
     }
 }
 
-impl Context {
+impl Handler {
     /// The response to a change of this member's record, with the new version.
     pub(super) fn published(&self) -> Response<ResponseBody> {
         let version = self.handle.read(|node| Version::of(&node.me()));

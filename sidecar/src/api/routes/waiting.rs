@@ -8,7 +8,7 @@ use muster_swim::Node;
 use smol::Timer;
 use smol::future::or;
 
-use super::context::{Context, Result};
+use super::handler::{Handler, Result};
 use super::version::Version;
 use crate::agent::{Command, Outcome};
 use crate::api::problem::{Kind, Problem};
@@ -65,7 +65,7 @@ impl Drop for WaitGuard {
     }
 }
 
-impl Context {
+impl Handler {
     /// Waits until this member's view satisfies `freshness`.
     pub(super) async fn wait_until_fresh(&self, freshness: &Freshness) -> Result<()> {
         let Freshness {

@@ -10,10 +10,10 @@ use smol::future::or;
 
 use crate::access::{Access, Peer, Rules};
 use crate::agent::{Command, CommandError, LedgerCommand, Outcome};
+use crate::api::body::ResponseBody;
 use crate::api::listener::{Caller, ListenerName};
-use crate::api::routes::{Context, ROUTES};
-use crate::api::shared::Shared;
-use crate::api::stream::ResponseBody;
+use crate::api::routes::{Handler, ROUTES};
+use crate::api::state::Shared;
 use crate::api::testing::World;
 use crate::api::testing::client::within;
 
@@ -43,7 +43,7 @@ const ADMINISTRATION: [&str; 16] = [
     "PUT /v1/keys/{id}/primary",
 ];
 
-fn context(world: &World) -> Context {
+fn handler(world: &World) -> Handler {
     let rules = Rules {
         access: Access {
             read_users: vec![READER.to_string()],
@@ -53,7 +53,7 @@ fn context(world: &World) -> Context {
         app_users: vec![APP.to_string()],
         app_groups: vec![OTHER_APP.to_string()],
     };
-    Context {
+    Handler {
         shared: Shared::new(world.handle.clone(), rules).into(),
         listener: ListenerName::Socket,
         hosts: Vec::new(),
@@ -64,7 +64,7 @@ fn context(world: &World) -> Context {
     }
 }
 
-async fn send(context: &Context, user: u32, request: &str) -> Response<ResponseBody> {
+async fn send(handler: &Handler, user: u32, request: &str) -> Response<ResponseBody> {
     let (method, path) = request.split_once(' ').expect("a method and a path");
     let built = Request::builder().method(method).uri(path);
     let built = built.body(Full::<Bytes>::default()).expect("it is valid");
@@ -74,7 +74,7 @@ async fn send(context: &Context, user: u32, request: &str) -> Response<ResponseB
         gid: user,
         groups: Vec::new(),
     };
-    within(request, context.answer(&Caller::Local(peer), built)).await
+    within(request, handler.answer(&Caller::Local(peer), built)).await
 }
 
 async fn next_line(response: &mut Response<ResponseBody>) -> serde_json::Value {
@@ -84,8 +84,8 @@ async fn next_line(response: &mut Response<ResponseBody>) -> serde_json::Value {
 }
 
 /// The setting that a refusal names.
-async fn refusal(context: &Context, user: u32, request: &str) -> Option<&'static str> {
-    let mut response = send(context, user, request).await;
+async fn refusal(handler: &Handler, user: u32, request: &str) -> Option<&'static str> {
+    let mut response = send(handler, user, request).await;
     if response.status() != 403 {
         return None;
     }
@@ -101,9 +101,9 @@ async fn refusal(context: &Context, user: u32, request: &str) -> Option<&'static
 #[test]
 fn every_route_admits_exactly_its_classes() {
     let world = World::new(100);
-    let context = context(&world);
+    let handler = handler(&world);
     world.run(async |_| {
-        let unknown = refusal(&context, STRANGER, "GET /v1/nothing").await;
+        let unknown = refusal(&handler, STRANGER, "GET /v1/nothing").await;
         assert_eq!(unknown, Some("read_users"));
         for (path, _, methods) in ROUTES {
             for (method, _) in methods {
@@ -118,7 +118,7 @@ fn every_route_admits_exactly_its_classes() {
                 for user in [STRANGER, READER, APP, OTHER_APP, ADMIN] {
                     let expected = (user < lowest).then_some(setting);
                     assert_eq!(
-                        refusal(&context, user, &request).await,
+                        refusal(&handler, user, &request).await,
                         expected,
                         "{route} {user}"
                     );
@@ -131,7 +131,7 @@ fn every_route_admits_exactly_its_classes() {
 #[test]
 fn an_app_is_changed_only_by_its_own_user_or_an_administrator() {
     let world = World::new(100);
-    let context = context(&world);
+    let handler = handler(&world);
     // No ledger is orphaned, and every other ledger command is refused.
     let ledgers = async {
         loop {
@@ -143,8 +143,8 @@ fn an_app_is_changed_only_by_its_own_user_or_an_administrator() {
         }
     };
     let client = async {
-        let attached = send(&context, APP, "POST /v1/apps/web").await;
-        assert_eq!(context.sessions.count(), 1);
+        let attached = send(&handler, APP, "POST /v1/apps/web").await;
+        assert_eq!(handler.sessions.count(), 1);
         for request in [
             "PUT /v1/apps/web/health",
             "PUT /v1/apps/web/drain",
@@ -153,19 +153,19 @@ fn an_app_is_changed_only_by_its_own_user_or_an_administrator() {
             "DELETE /v1/members/n0/ledgers/web",
             "DELETE /v1/apps/web",
         ] {
-            let refused = refusal(&context, OTHER_APP, request).await;
+            let refused = refusal(&handler, OTHER_APP, request).await;
             assert_eq!(refused, Some("allow_users"), "{request}");
-            assert_eq!(refusal(&context, APP, request).await, None, "{request}");
+            assert_eq!(refusal(&handler, APP, request).await, None, "{request}");
         }
         drop(attached);
-        assert_eq!(context.sessions.count(), 0);
-        let _attached = send(&context, OTHER_APP, "POST /v1/apps/web").await;
+        assert_eq!(handler.sessions.count(), 0);
+        let _attached = send(&handler, OTHER_APP, "POST /v1/apps/web").await;
         assert_eq!(
-            send(&context, APP, "DELETE /v1/apps/web").await.status(),
+            send(&handler, APP, "DELETE /v1/apps/web").await.status(),
             403
         );
         assert_eq!(
-            send(&context, ADMIN, "DELETE /v1/apps/web").await.status(),
+            send(&handler, ADMIN, "DELETE /v1/apps/web").await.status(),
             204
         );
     };
@@ -177,15 +177,15 @@ fn the_token_of_a_lock_serves_only_the_user_that_holds_it() {
     let mut config = Config::local();
     config.lease = Duration::from_secs(20);
     let world = World::deciding_with(100, config);
-    let context = context(&world);
+    let handler = handler(&world);
     world.run(async |_| {
-        let mut held = send(&context, APP, "POST /v1/locks/db").await;
+        let mut held = send(&handler, APP, "POST /v1/locks/db").await;
         let token = loop {
             if let Some(token) = next_line(&mut held).await["token"].as_u64() {
                 break token;
             }
         };
-        let _waiting = send(&context, OTHER_APP, "POST /v1/locks/db").await;
+        let _waiting = send(&handler, OTHER_APP, "POST /v1/locks/db").await;
         for (user, route, token, status) in [
             (OTHER_APP, "value", token, 403),
             (OTHER_APP, "failure", token, 403),
@@ -195,7 +195,7 @@ fn the_token_of_a_lock_serves_only_the_user_that_holds_it() {
         ] {
             let request = format!("PUT /v1/locks/db/{route}?token={token}");
             assert_eq!(
-                send(&context, user, &request).await.status(),
+                send(&handler, user, &request).await.status(),
                 status,
                 "{request} {user}"
             );

@@ -6,8 +6,8 @@ use hyper::body::Bytes;
 
 use crate::access::Peer;
 use crate::api::listener::{Caller, ListenerName};
-use crate::api::routes::Context;
-use crate::api::shared::Shared;
+use crate::api::routes::Handler;
+use crate::api::state::Shared;
 use crate::api::testing::client::{Connection, Reply, Stream, ask, get, within};
 use crate::api::testing::openapi::check_response;
 use crate::api::testing::{World, addr};
@@ -170,7 +170,7 @@ fn a_change_is_seen_by_readers_and_streams_alike() {
 
 /// Handles a request from `peer`, without a socket.
 async fn ask_as(world: &World, peer: &Peer, method: &str, path: &str) -> Reply {
-    let context = Context {
+    let handler = Handler {
         shared: Shared::new(world.handle.clone(), world.access.clone()).into(),
         listener: ListenerName::Socket,
         hosts: Vec::new(),
@@ -185,7 +185,7 @@ async fn ask_as(world: &World, peer: &Peer, method: &str, path: &str) -> Reply {
         .expect("a valid request");
     let answer = within(
         "an answer",
-        context.answer(&Caller::Local(peer.clone()), request),
+        handler.answer(&Caller::Local(peer.clone()), request),
     )
     .await;
     let (head, body) = answer.into_parts();

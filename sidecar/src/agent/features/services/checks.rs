@@ -176,7 +176,7 @@ impl Checker {
 
     /// The result to report. A warning counts as a failure until the process has passed once.
     fn judge(&mut self, health: AppHealth, mut result: CheckResult) -> Option<CheckResult> {
-        self.handle.directory().counters.checks[health as usize].increment();
+        self.handle.catalog().counters.checks[health as usize].increment();
         if let CheckResult::Warned(note) = &result
             && !self.has_passed
             && !self.was_listed()?

@@ -1,4 +1,4 @@
-//! Keeps the members in the directory up to date, and confirms views for its readers.
+//! Keeps the members in the shared catalog up to date, and confirms views for its readers.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use smol::channel::{Sender, bounded};
 use super::Services;
 use crate::agent::command::Command;
 use crate::agent::handle::Handle;
-use crate::directory::{Directory, MemberEntry, Snapshot};
+use crate::catalog::{MemberEntry, SharedCatalog, Snapshot};
 use crate::settings::Settings;
 
 /// How often all members are compared. No event says that one was forgotten, removed after its
@@ -21,9 +21,9 @@ const CONFIRMATIONS: usize = 1024;
 
 #[derive(Default)]
 pub(super) struct Members {
-    /// Set if the directory must have the members: how long their names resolve after they end.
+    /// Set if the shared catalog must have the members: how long their names resolve after they end.
     grace: Option<Duration>,
-    /// Those that had an event since the directory was updated.
+    /// Those that had an event since the shared catalog was updated.
     noted: Vec<Name>,
     reviewed: Option<Instant>,
 }
@@ -80,12 +80,12 @@ impl Handle {
         self.feature::<Services>().members.noted.push(name.clone());
     }
 
-    /// Updates the members, their lost endpoints and the coordinator in the directory.
+    /// Updates the members, their lost endpoints and the coordinator in the shared catalog.
     pub(in crate::agent) fn publish_members(&self) {
         let (members, now) = (&mut self.feature::<Services>().members, Instant::now());
         let is_review = members.reviewed.is_none_or(|at| now >= at + REVIEW);
         self.read(|node| {
-            let (directory, snapshot) = (self.directory(), self.directory().snapshot());
+            let (catalog, snapshot) = (self.catalog(), self.catalog().snapshot());
             let changes = members.changes(&snapshot, node, is_review);
             let losers = snapshot
                 .losers()
@@ -103,10 +103,10 @@ impl Handle {
             // Otherwise the update would copy it.
             drop(snapshot);
             if is_review && members.grace.is_some() {
-                publish_round_trips(directory, node);
+                publish_round_trips(catalog, node);
             }
             if !is_current {
-                directory.update(|snapshot| {
+                catalog.update(|snapshot| {
                     snapshot.coordinator = coordinator;
                     found.iter().for_each(|name| snapshot.drop_lost(name));
                     for (name, entry) in changes {
@@ -144,10 +144,10 @@ impl Handle {
     }
 }
 
-fn publish_round_trips(directory: &Directory, node: &Node) {
+fn publish_round_trips(catalog: &SharedCatalog, node: &Node) {
     let measured = node
         .members()
         .filter_map(|member| Some((member.name, member.rtt?)));
     let measured = Arc::new(measured.collect());
-    *directory.round_trips() = measured;
+    *catalog.round_trips() = measured;
 }

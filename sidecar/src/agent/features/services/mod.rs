@@ -1,7 +1,7 @@
-//! This member's services, and the directory of all services.
+//! This member's services, and the shared catalog.
 //!
 //! `checks` runs the health checks, `configured` keeps the services of the settings registered,
-//! `drain` stores whether the member is drained, and `members` copies the members to the directory.
+//! `drain` stores whether the member is drained, and `members` copies the members to the catalog.
 
 mod checks;
 mod configured;
@@ -54,7 +54,7 @@ pub(crate) struct Serving {
 /// The state of this feature.
 #[derive(Default)]
 struct Services {
-    /// What the directory has.
+    /// What the shared catalog has.
     state: CatalogState,
     members: Members,
     /// Whether the endpoints end with the agent, as those of an embedding program do.
@@ -64,7 +64,7 @@ struct Services {
 }
 
 impl Feature for Services {
-    /// Copies the node's changes to the directory.
+    /// Copies the node's changes to the shared catalog.
     fn deliver(&mut self, handle: &Handle) {
         let changed = std::iter::from_fn(|| handle.change(Node::poll_service_change));
         let changed: Vec<_> = changed
@@ -76,7 +76,7 @@ impl Feature for Services {
             for listing in changed.iter().filter_map(|(listing, _)| listing.as_ref()) {
                 handle.recorder().note_service(listing);
             }
-            handle.directory().update(|snapshot| {
+            handle.catalog().update(|snapshot| {
                 snapshot.state = state;
                 for (listing, name) in changed {
                     handle.read(|node| snapshot.keep_lost(&name, listing.as_ref(), node));

@@ -1,0 +1,160 @@
+//! The streaming response that stays open while an app is attached.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use muster_client::shapes::ResumableAppLine;
+use muster_swim::Attachment;
+use smol::Timer;
+
+use crate::agent::events::ReaderId;
+use crate::agent::{AppSnapshot, Handle, ProcessWatch, Serving};
+use crate::api::request::app_resume;
+use crate::api::state::Stopping;
+use crate::api::state::sessions::{Holding, Session};
+use crate::service::ServiceSpec;
+use crate::shapes::{self, App, AttachedLine};
+
+/// Sends one line when the app is attached and one when it ends. A client that will resume the app
+/// also gets a line whenever its snapshot changes. The app is reported as lost if the monitored
+/// process exits, or if the client disconnects and this body is dropped.
+pub(crate) struct AttachedBody {
+    handle: Handle,
+    member: String,
+    name: String,
+    attachment: u64,
+    /// Dropped when the monitored process exits, which ends the app.
+    attached: Option<Serving>,
+    /// The name of its service, and any warning about that.
+    service: Option<(String, Option<String>)>,
+    process: Option<ProcessWatch>,
+    /// Wakes this body on each event, because any event may be the app's end.
+    reader: ReaderId,
+    will_resume: bool,
+    /// The last snapshot that was sent.
+    snapshot: Option<AppSnapshot>,
+    has_sent_first_line: bool,
+    is_finished: bool,
+    keep_alive: Timer,
+    keep_alive_interval: Duration,
+    stopping: Stopping,
+    _session: Option<Session>,
+}
+
+impl AttachedBody {
+    pub(crate) fn new(
+        handle: &Handle,
+        (serving, spec): (Serving, Option<ServiceSpec>),
+        process: Option<ProcessWatch>,
+        will_resume: bool,
+        keep_alive_interval: Duration,
+        stopping: Stopping,
+    ) -> AttachedBody {
+        AttachedBody {
+            handle: handle.clone(),
+            member: handle.read(|node| node.identity().name.to_string()),
+            name: serving.attached.app().to_owned(),
+            attachment: serving.attached.attachment().0,
+            attached: Some(serving),
+            service: spec.map(|spec| (spec.service.name.clone(), spec.dns_warning())),
+            process,
+            reader: handle.log().borrow_mut().add_reader(),
+            will_resume,
+            snapshot: None,
+            has_sent_first_line: false,
+            is_finished: false,
+            keep_alive: Timer::after(keep_alive_interval),
+            keep_alive_interval,
+            stopping,
+            _session: None,
+        }
+    }
+
+    pub(crate) fn set_session(&mut self, session: Session) {
+        session.hold(Holding::App(self.name.clone()));
+        self._session = Some(session);
+    }
+
+    pub(crate) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
+        if self.is_finished {
+            return Poll::Ready(None);
+        }
+        let app = self.current_state();
+        let snapshot = self.will_resume.then(|| {
+            let attachment = Attachment(self.attachment);
+            self.handle
+                .read(|node| AppSnapshot::of(node, &self.name, attachment))
+        });
+        let before = std::mem::replace(&mut self.snapshot, snapshot.flatten());
+        let has_changed = self.snapshot.is_some() && self.snapshot != before;
+        if !std::mem::replace(&mut self.has_sent_first_line, true) || has_changed {
+            return Poll::Ready(Some(self.line(app)));
+        }
+        if app.state == "down" {
+            self.is_finished = true;
+            return Poll::Ready(Some(self.line(app)));
+        }
+        if self.stopping.get() {
+            return Poll::Ready(None);
+        }
+        self.handle
+            .log()
+            .borrow_mut()
+            .wait(self.reader, context.waker());
+        if let Some(snapshot) = &self.snapshot {
+            self.handle.watch_app(&self.name, snapshot, context.waker());
+        }
+        let ended = |process: &mut ProcessWatch| process.poll_exit(context).is_ready();
+        if self.process.as_mut().is_some_and(ended) {
+            // The agent's loop ends the app, and that event wakes this body for the last line.
+            (self.process, self.attached) = (None, None);
+        }
+        ready!(Pin::new(&mut self.keep_alive).poll(context));
+        self.keep_alive.set_after(self.keep_alive_interval);
+        Poll::Ready(Some(b"\n".to_vec()))
+    }
+
+    /// The app's current state.
+    fn current_state(&self) -> App {
+        let held = self.handle.read(|node| {
+            let held = node.apps().get(&self.name);
+            let held = held.filter(|held| held.attachment.0 == self.attachment);
+            held.map(shapes::app)
+        });
+        held.unwrap_or_else(|| App {
+            state: "down".into(),
+            attachment: self.attachment,
+            ended: Some("unknown".into()),
+            ..App::default()
+        })
+    }
+
+    fn line(&self, app: App) -> Vec<u8> {
+        let line = AttachedLine {
+            member: self.member.clone(),
+            name: self.name.clone(),
+            app,
+        };
+        let snapshot = self.snapshot.as_ref();
+        let line = ResumableAppLine {
+            line,
+            resume: snapshot.map(app_resume::encode),
+            ledger_closed: snapshot.is_some_and(|snapshot| snapshot.ledger.is_closed),
+            service: self.service.as_ref().map(|(name, _)| name.clone()),
+            warning: self
+                .service
+                .as_ref()
+                .and_then(|(_, warning)| warning.clone()),
+        };
+        let mut text = serde_json::to_vec(&line).expect("all map keys are strings");
+        text.push(b'\n');
+        text
+    }
+}
+
+impl Drop for AttachedBody {
+    fn drop(&mut self) {
+        self.handle.log().borrow_mut().remove_reader(self.reader);
+    }
+}

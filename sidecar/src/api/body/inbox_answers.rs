@@ -1,0 +1,132 @@
+//! Reads a consumer's answers from the body of its inbox request, one JSON line each.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use base64ct::{Base64, Encoding};
+use hyper::body::{Body, Incoming};
+use muster_client::shapes::{AnswerLine, AnswerReceipt};
+use muster_swim::OfferId;
+
+use crate::agent::{CallCommand, Command, Handle};
+use crate::api::problem::{Kind, Problem};
+
+/// The maximum length of a line. An answer is up to 64 KiB, and each byte may be escaped.
+const LINE_BYTES: usize = 512 * 1024;
+
+/// The answers on one connection. They are applied one at a time, in order.
+pub(crate) struct InboxAnswers {
+    handle: Handle,
+    /// `None` before the server has passed it on, and after its end.
+    body: Option<Incoming>,
+    received: Vec<u8>,
+    /// The length of the part of `received` that has no line break.
+    searched: usize,
+    applying: Option<Pin<Box<dyn Future<Output = AnswerReceipt>>>>,
+}
+
+/// The result of reading a line.
+pub(crate) enum Answered {
+    /// The answer was accepted or rejected.
+    Receipt(AnswerReceipt),
+    /// The line is not an answer. The inbox ends with this receipt.
+    Invalid(AnswerReceipt),
+    /// The connection closed within the body, which hyper reports only there.
+    Disconnected,
+}
+
+impl InboxAnswers {
+    pub(crate) fn new(handle: Handle) -> InboxAnswers {
+        InboxAnswers {
+            handle,
+            body: None,
+            received: Vec::new(),
+            searched: 0,
+            applying: None,
+        }
+    }
+
+    pub(crate) fn read_from(&mut self, body: Incoming) {
+        self.body = Some(body);
+    }
+
+    /// Stays pending after a complete body, because the consumer may still use the `answer` route.
+    pub(crate) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Answered> {
+        loop {
+            if let Some(applying) = &mut self.applying {
+                let receipt = ready!(applying.as_mut().poll(context));
+                self.applying = None;
+                return Poll::Ready(Answered::Receipt(receipt));
+            }
+            match self.take_line() {
+                Ok(Some((id, command))) => {
+                    self.applying = Some(Box::pin(apply(self.handle.clone(), id, command)));
+                    continue;
+                }
+                Ok(None) => {}
+                Err(problem) => {
+                    return Poll::Ready(Answered::Invalid(receipt(None, Some(problem))));
+                }
+            }
+            let Some(body) = &mut self.body else {
+                return Poll::Pending;
+            };
+            match ready!(Pin::new(body).poll_frame(context)) {
+                Some(Ok(frame)) => {
+                    let data = frame.into_data().unwrap_or_default();
+                    self.received.extend_from_slice(&data);
+                }
+                Some(Err(_)) => return Poll::Ready(Answered::Disconnected),
+                None => self.body = None,
+            }
+        }
+    }
+
+    fn take_line(&mut self) -> Result<Option<(u64, CallCommand)>, Problem> {
+        let rest = &self.received[self.searched..];
+        let end = rest.iter().position(|byte| *byte == b'\n');
+        self.searched += end.unwrap_or(rest.len());
+        if self.searched > LINE_BYTES {
+            let detail = format!("the line of an answer exceeds {LINE_BYTES} bytes");
+            return Err(Problem::new(Kind::BodyTooLarge, detail));
+        }
+        if end.is_none() {
+            return Ok(None);
+        }
+        let end = std::mem::take(&mut self.searched);
+        let parsed = parse(&self.received[..end]);
+        self.received.drain(..=end);
+        parsed.map(Some)
+    }
+}
+
+fn parse(line: &[u8]) -> Result<(u64, CallCommand), Problem> {
+    let line: AnswerLine = serde_json::from_slice(line)
+        .map_err(|error| Problem::invalid(format!("invalid answer: {error}")))?;
+    let body = match (line.body, line.body_base64) {
+        (text, None) => text.unwrap_or_default().into_bytes(),
+        (None, Some(encoded)) => Base64::decode_vec(&encoded)
+            .map_err(|_| Problem::invalid("`body_base64` is not valid base64"))?,
+        (Some(_), Some(_)) => {
+            return Err(Problem::invalid(
+                "an answer has `body` or `body_base64`, but not both",
+            ));
+        }
+    };
+    let command = CallCommand::Answer {
+        offer: OfferId(line.id),
+        status: line.status,
+        body,
+    };
+    Ok((line.id, command))
+}
+
+async fn apply(handle: Handle, id: u64, command: CallCommand) -> AnswerReceipt {
+    let applied = handle.command(Command::Calls(command)).await;
+    receipt(Some(id), applied.err().map(Problem::from))
+}
+
+fn receipt(answered: Option<u64>, problem: Option<Problem>) -> AnswerReceipt {
+    let problem = problem.map(|problem| problem.document(None));
+    AnswerReceipt { answered, problem }
+}

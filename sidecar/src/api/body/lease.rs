@@ -1,0 +1,141 @@
+//! What the streaming responses of locks and shard workers share: keep-alives, the check that the
+//! client reads, and the wait for a lost lease to expire.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use muster_swim::Time;
+use smol::Timer;
+use smol::channel::Receiver;
+use smol::stream::Stream;
+
+use crate::api::listener::ReadCheck;
+use crate::api::request::client_clock::ClientClock;
+use crate::api::state::Stopping;
+use crate::clock::Clock;
+
+/// The first and the longest delay between checks whether the client has read the last line.
+const FIRST_READ_CHECK: Duration = Duration::from_millis(1);
+const MAX_READ_CHECK_DELAY: Duration = Duration::from_millis(50);
+
+/// The connection of a client that holds a lease, or waits for one.
+pub(crate) struct LeaseClient {
+    pub(crate) read_check: Option<ReadCheck>,
+    pub(crate) clock: ClientClock,
+    pub(crate) keep_alive_interval: Duration,
+    pub(crate) stopping: Stopping,
+}
+
+/// What a response must do next.
+pub(crate) enum Step<U> {
+    /// Send a line for this update.
+    Update(U),
+    /// Report to the node that the client has read all lines.
+    Read,
+    /// Send an empty line.
+    KeepAlive,
+    /// End the response.
+    End,
+}
+
+/// The updates of one lease, merged with the timers of its response.
+pub(crate) struct LeaseStream<U> {
+    client: LeaseClient,
+    first: Option<U>,
+    updates: Pin<Box<Receiver<U>>>,
+    /// The timer for the next check whether the last line was read, and the delay after that.
+    next_check: Option<(Timer, Duration)>,
+    /// When the lease expires unless it is renewed.
+    until: Time,
+    /// Set once the lease is lost. It ends the response when the lease expires.
+    expiry: Option<Timer>,
+    keep_alive: Timer,
+    is_finished: bool,
+}
+
+impl<U> LeaseStream<U> {
+    /// `first` is the update that the route has already received.
+    pub(crate) fn new(client: LeaseClient, first: U, updates: Receiver<U>) -> LeaseStream<U> {
+        LeaseStream {
+            keep_alive: Timer::after(client.keep_alive_interval),
+            client,
+            first: Some(first),
+            updates: Box::pin(updates),
+            next_check: None,
+            until: Time::ZERO,
+            expiry: None,
+            is_finished: false,
+        }
+    }
+
+    pub(crate) fn client_clock(&self) -> ClientClock {
+        self.client.clock
+    }
+
+    /// Records when the lease expires.
+    pub(crate) fn set_until(&mut self, until: Time) {
+        self.until = until;
+    }
+
+    /// Yields [`Step::Read`] once the client has read the line for the last update, unless another
+    /// update comes first.
+    pub(crate) fn await_read(&mut self) {
+        self.next_check = Some((Timer::after(FIRST_READ_CHECK), FIRST_READ_CHECK * 2));
+    }
+
+    /// Ends the response when the lease expires. Ending it earlier would let the next holder start
+    /// while this client may still be working.
+    pub(crate) fn end_at_expiry(&mut self, clock: &Clock) {
+        self.expiry = clock.instant(self.until).map(Timer::at);
+    }
+
+    /// Ends the response after the line for the last update.
+    pub(crate) fn end(&mut self) {
+        self.is_finished = true;
+    }
+
+    pub(crate) fn poll_step(&mut self, context: &mut Context<'_>) -> Poll<Step<U>> {
+        if self.is_finished {
+            return Poll::Ready(Step::End);
+        }
+        let next = match self.first.take() {
+            Some(first) => Poll::Ready(Some(first)),
+            None => self.updates.as_mut().poll_next(context),
+        };
+        self.is_finished = match next {
+            Poll::Ready(Some(update)) => {
+                self.next_check = None;
+                return Poll::Ready(Step::Update(update));
+            }
+            Poll::Ready(None) => true,
+            Poll::Pending => {
+                let is_due = |timer: &mut Timer| Pin::new(timer).poll(context).is_ready();
+                self.client.stopping.get() || self.expiry.as_mut().is_some_and(is_due)
+            }
+        };
+        if self.is_finished {
+            return Poll::Ready(Step::End);
+        }
+        if self.poll_read(context).is_ready() {
+            return Poll::Ready(Step::Read);
+        }
+        ready!(Pin::new(&mut self.keep_alive).poll(context));
+        self.keep_alive.set_after(self.client.keep_alive_interval);
+        Poll::Ready(Step::KeepAlive)
+    }
+
+    fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        while let Some((timer, pause)) = &mut self.next_check {
+            ready!(Pin::new(&mut *timer).poll(context));
+            let read_check = self.client.read_check.as_ref();
+            if read_check.is_none_or(ReadCheck::is_read) {
+                self.next_check = None;
+                return Poll::Ready(());
+            }
+            timer.set_after(*pause);
+            *pause = (*pause * 2).min(MAX_READ_CHECK_DELAY);
+        }
+        Poll::Pending
+    }
+}

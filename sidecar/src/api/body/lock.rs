@@ -1,0 +1,84 @@
+//! The streaming response that stays open while a client holds a lock or waits for it.
+
+use std::task::{Context, Poll, ready};
+
+use muster_client::shapes::ResumableLockLine;
+use muster_swim::{LockNews, LockSecret};
+
+use super::call::line;
+use super::lease::{LeaseClient, LeaseStream, Step};
+use crate::agent::{Handle, Locking};
+use crate::api::state::sessions::{Holding, Session};
+use crate::shapes;
+
+/// Sends one line for each change of state and each renewal. The lock is renewed only after the
+/// client has read the last line, so a suspended client loses it.
+pub(crate) struct LockBody {
+    handle: Handle,
+    locking: Locking,
+    stream: LeaseStream<LockNews>,
+    /// The last secret that was sent to the client.
+    secret: Option<LockSecret>,
+    pub(crate) session: Option<Session>,
+}
+
+impl LockBody {
+    /// `first` is the update that the route has already received.
+    pub(crate) fn new(
+        handle: &Handle,
+        (locking, first): (Locking, LockNews),
+        client: LeaseClient,
+    ) -> LockBody {
+        LockBody {
+            handle: handle.clone(),
+            stream: LeaseStream::new(client, first, locking.news()),
+            locking,
+            secret: None,
+            session: None,
+        }
+    }
+
+    pub(crate) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
+        loop {
+            match ready!(self.stream.poll_step(context)) {
+                Step::Update(news) => return Poll::Ready(self.handle_update(&news)),
+                Step::Read => {
+                    let id = self.locking.id();
+                    self.handle.change(|node| node.note_lock_read(id));
+                }
+                Step::KeepAlive => return Poll::Ready(Some(b"\n".to_vec())),
+                Step::End => return Poll::Ready(None),
+            }
+        }
+    }
+
+    fn handle_update(&mut self, news: &LockNews) -> Option<Vec<u8>> {
+        match news {
+            LockNews::Held { until, token, .. } => {
+                if let Some(session) = &self.session {
+                    session.hold(Holding::Lock(*token));
+                }
+                self.stream.set_until(*until);
+                self.stream.await_read();
+            }
+            LockNews::Lost { .. } => self.stream.end_at_expiry(self.handle.clock()),
+            LockNews::Waits { .. } | LockNews::Changed(_) => {}
+            LockNews::Refused { .. } => self.stream.end(),
+        }
+        let mut update = shapes::lock_line(news, self.handle.clock())?;
+        self.handle
+            .read(|node| shapes::annotate_lock_line(&mut update, news, node));
+        let client_clock = self.stream.client_clock();
+        update.until = update.until.map(|until| client_clock.convert(until));
+        let secret = self.handle.read(|node| node.lock_secret(self.locking.id()));
+        let secret =
+            secret.filter(|secret| update.until.is_some() && self.secret.as_ref() != Some(secret));
+        let update = ResumableLockLine {
+            grace_ms: self.handle.grace_ms(update.lease_ms),
+            line: update,
+            secret: secret.as_ref().map(ToString::to_string),
+        };
+        self.secret = secret.or(self.secret.take());
+        Some(line(&update))
+    }
+}

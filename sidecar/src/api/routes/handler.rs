@@ -1,0 +1,98 @@
+//! What all request handlers use: their state, and the builders of responses.
+
+use std::cell::Cell;
+use std::error::Error;
+use std::ops::Deref;
+use std::rc::Rc;
+use std::time::Duration;
+
+use http_body_util::Full;
+use hyper::body::{Body, Bytes};
+use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
+use hyper::{Response, StatusCode};
+use serde::Serialize;
+
+use crate::api::body::ResponseBody;
+use crate::api::listener::ListenerName;
+use crate::api::problem::Problem;
+use crate::api::state::Shared;
+
+/// The media type of JSON lines.
+const LINES: &str = "application/x-ndjson";
+
+/// The state of one listener's request handlers.
+pub(crate) struct Handler {
+    pub(crate) shared: Rc<Shared>,
+    pub(crate) listener: ListenerName,
+    /// The host names that are allowed in the `Host` header.
+    pub(crate) hosts: Vec<String>,
+    pub(crate) keep_alive: Duration,
+    pub(crate) body_timeout: Duration,
+    /// The number of requests that are currently waiting.
+    pub(crate) waiting: Rc<Cell<usize>>,
+    /// The limit on `waiting`.
+    pub(crate) max_waiting: usize,
+}
+
+pub(super) type Result<T> = std::result::Result<T, Problem>;
+
+/// The body of a request, from hyper or from a test.
+pub(crate) trait RequestBody:
+    Body<Data = Bytes, Error: Error + Send + Sync + 'static>
+{
+}
+
+impl<B: Body<Data = Bytes, Error: Error + Send + Sync + 'static>> RequestBody for B {}
+
+impl Deref for Handler {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.shared
+    }
+}
+
+pub(super) fn unknown_parameter(key: &str, known: &str) -> Problem {
+    Problem::invalid(format!(
+        "unknown parameter {key:?}; this route accepts {known}"
+    ))
+}
+
+pub(super) fn json(code: StatusCode, document: &impl Serialize) -> Result<Response<ResponseBody>> {
+    let text = serde_json::to_vec(document).expect("all map keys are strings");
+    Ok(whole(code, "application/json", text.into()))
+}
+
+pub(super) fn whole(
+    code: StatusCode,
+    media_type: &'static str,
+    text: Bytes,
+) -> Response<ResponseBody> {
+    with_type(code, media_type, ResponseBody::Whole(Full::new(text)))
+}
+
+pub(super) fn with_type(
+    code: StatusCode,
+    media_type: &'static str,
+    body: ResponseBody,
+) -> Response<ResponseBody> {
+    let mut response = Response::new(body);
+    *response.status_mut() = code;
+    response
+        .headers_mut()
+        .insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
+    response
+}
+
+pub(super) fn empty(code: StatusCode) -> Response<ResponseBody> {
+    let mut response = Response::new(ResponseBody::Whole(Full::default()));
+    *response.status_mut() = code;
+    response
+}
+
+pub(super) fn lines(body: ResponseBody) -> Response<ResponseBody> {
+    let mut response = with_type(StatusCode::OK, LINES, body);
+    let headers = response.headers_mut();
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
+}

@@ -1,0 +1,344 @@
+//! The dispatch of requests to their handlers.
+
+mod agreed;
+mod apps;
+mod calls;
+mod filter;
+mod handler;
+mod history;
+mod keys;
+mod leases;
+mod ledgers;
+mod locks;
+mod monitoring;
+mod ownership;
+mod request_body;
+mod rtt;
+mod services;
+mod shards;
+mod state;
+mod table;
+mod version;
+mod waiting;
+
+use hyper::body::Bytes;
+use hyper::header::{HeaderMap, HeaderValue, X_CONTENT_TYPE_OPTIONS};
+use hyper::{Method, Request, Response, StatusCode};
+use muster_client::shapes::Reloaded;
+use muster_swim::AskError;
+
+use self::handler::{RequestBody, Result, json, whole};
+use self::services::Form;
+use self::table::{Endpoint, Route, find};
+use super::body::ResponseBody;
+use super::listener::slots::Usage;
+use super::listener::{Caller, ListenerName, Traffic};
+use super::problem::Problem;
+use super::request::client_clock::ClientClock;
+use super::request::query::parameters;
+use crate::access::Class;
+use crate::agent::{Command, CommandError, Outcome};
+
+pub(super) use self::handler::Handler;
+#[cfg(test)]
+pub(super) use self::table::ROUTES;
+
+/// The OpenAPI description, served at `/v1/openapi.json`.
+const DESCRIPTION: &str = include_str!("../openapi.json");
+
+impl Handler {
+    pub(super) fn traffic(&self) -> &Traffic {
+        self.listeners.traffic(self.listener)
+    }
+
+    /// The limit that a request counts against.
+    pub(super) fn usage<B>(&self, caller: &Caller, request: &Request<B>) -> Usage {
+        let lasting = [
+            Endpoint::Lock,
+            Endpoint::ShardGroup,
+            Endpoint::App,
+            Endpoint::Inbox,
+            Endpoint::Call,
+        ];
+        let method = request.method();
+        match find(request.uri().path(), method) {
+            Ok(route) if route.endpoint == Endpoint::Events => Usage::Events,
+            Ok(route)
+                if lasting.contains(&route.endpoint)
+                    && method == Method::POST
+                    && caller.require(route.class, &self.rules, method).is_ok() =>
+            {
+                Usage::Session
+            }
+            Ok(_) | Err(_) => Usage::Short,
+        }
+    }
+
+    /// Handles one request. An error becomes a problem document.
+    pub(super) async fn answer<B: RequestBody>(
+        &self,
+        caller: &Caller,
+        request: Request<B>,
+    ) -> Response<ResponseBody> {
+        let path = request.uri().path().to_owned();
+        let method = request.method().clone();
+        let path = keys::printable_path(&path);
+        // The call itself is logged on the caller's member.
+        let serves_call = path.is_some_and(is_begin_or_answer);
+        let changes = is_change(&method) && !serves_call;
+        let mut response = match self.dispatch(caller, request).await {
+            Ok(mut response) => {
+                if let Some(peer) = caller.peer() {
+                    response
+                        .body_mut()
+                        .open_session(|| self.sessions.open(peer.uid));
+                }
+                response
+            }
+            Err(problem) => problem.respond(path).map(ResponseBody::Whole),
+        };
+        self.traffic().count(response.status());
+        if self.listener == ListenerName::Http {
+            add_browser_protections(response.headers_mut());
+        }
+        let status = response.status().as_u16();
+        let (uid, pid) = (caller.peer().map(|p| p.uid), caller.peer().map(|p| p.pid));
+        let from = caller.from().map(tracing::field::display);
+        if changes {
+            tracing::info!(%method, path, status, uid, pid, from, "api-change");
+        } else if serves_call {
+            tracing::debug!(%method, path, status, uid, pid, from, "api-change");
+        } else {
+            tracing::debug!(%method, path, status, uid, pid, from, "api-read");
+        }
+        response
+    }
+
+    async fn dispatch<B: RequestBody>(
+        &self,
+        caller: &Caller,
+        request: Request<B>,
+    ) -> Result<Response<ResponseBody>> {
+        let (head, body) = request.into_parts();
+        let route = find(head.uri.path(), &head.method);
+        // Only a client with read access learns which paths exist.
+        let needed = route.as_ref().map_or(Class::Read, |route| route.class);
+        caller.admit(&head, needed, &self.rules, &self.hosts)?;
+        if self.listener == ListenerName::Http
+            && let Some(page) = super::ui::serve(&head.method, head.uri.path())
+        {
+            return Ok(page?.map(ResponseBody::Whole));
+        }
+        let Route {
+            endpoint,
+            class,
+            arguments,
+        } = route?;
+        let mut arguments = arguments.into_iter();
+        let argument = arguments.next().unwrap_or_default();
+        let second = arguments.next().unwrap_or_default();
+        let query = parameters(head.uri.query().unwrap_or_default())
+            .map_err(|error| Problem::invalid(format!("invalid query: {error}")))?;
+        caller.require(class, &self.rules, &head.method)?;
+        if class == Class::App {
+            self.require_owner(
+                caller,
+                (endpoint, &head.method),
+                (&argument, &second),
+                &query,
+            )
+            .await?;
+        }
+        let deletes = head.method == Method::DELETE;
+        let posts = head.method == Method::POST;
+        let takes_no_parameters = match endpoint {
+            Endpoint::Members
+            | Endpoint::Member
+            | Endpoint::Events
+            | Endpoint::Ring
+            | Endpoint::Rtt
+            | Endpoint::History
+            | Endpoint::Coordinator
+            | Endpoint::Call
+            | Endpoint::Inbox
+            | Endpoint::Answered
+            | Endpoint::Ledgers
+            | Endpoint::WriteLedger
+            | Endpoint::Ledger
+            | Endpoint::LockValue
+            | Endpoint::LockFailure
+            | Endpoint::MoveLock
+            | Endpoint::FailShards
+            | Endpoint::ShardGroup
+            | Endpoint::ReleaseShards
+            | Endpoint::LeaveGroup
+            | Endpoint::Services
+            | Endpoint::Service
+            | Endpoint::PrometheusTargets
+            | Endpoint::Apps => false,
+            Endpoint::Drain => deletes,
+            Endpoint::Key => !deletes,
+            Endpoint::Lock => !deletes && !posts,
+            Endpoint::Status
+            | Endpoint::Evidence
+            | Endpoint::Locks
+            | Endpoint::LockWaiters
+            | Endpoint::ShardGroups
+            | Endpoint::Tag
+            | Endpoint::App
+            | Endpoint::AppHealth
+            | Endpoint::DrainApp
+            | Endpoint::Begin
+            | Endpoint::Join
+            | Endpoint::Leave
+            | Endpoint::Recover
+            | Endpoint::Reload
+            | Endpoint::Keys
+            | Endpoint::PrimaryKey
+            | Endpoint::Description
+            | Endpoint::Metrics
+            | Endpoint::Healthz
+            | Endpoint::Readyz => true,
+        };
+        if takes_no_parameters {
+            no_parameters(&query)?;
+        }
+        match endpoint {
+            Endpoint::Status => self.status_with_protocols(caller.class(&self.rules)).await,
+            Endpoint::Members => self.members(&query).await,
+            Endpoint::Member if deletes => self.remove(argument, &query).await,
+            Endpoint::Member => self.member(&argument, &query).await,
+            Endpoint::Evidence => self.evidence(&argument),
+            Endpoint::Ring => self.ring(&query),
+            Endpoint::History => self.history(&query).await,
+            Endpoint::Rtt => self.rtt(&query).await,
+            Endpoint::Coordinator => self.coordinator(&query).await,
+            Endpoint::Events => self.events(&query, &head.headers).await,
+            Endpoint::Tag if deletes => {
+                self.command(Command::RemoveTag { key: argument }).await?;
+                Ok(self.published())
+            }
+            Endpoint::Tag => {
+                let value = self.tag_value(&head.headers, body).await?;
+                self.command(Command::SetTag {
+                    key: argument,
+                    value,
+                })
+                .await?;
+                Ok(self.published())
+            }
+            Endpoint::Apps => self.apps(&query),
+            Endpoint::App if deletes => self.end_app(argument, &head.headers, body).await,
+            Endpoint::App => self.attach(argument, &head.headers, body).await,
+            Endpoint::AppHealth => self.report_app(argument, &head.headers, body).await,
+            Endpoint::DrainApp => self.drain_app(argument, !deletes).await,
+            Endpoint::Drain => self.drain_member(!deletes, &query).await,
+            Endpoint::Services => self.services(Form::All, &query).await,
+            Endpoint::Service => self.services(Form::One(argument), &query).await,
+            Endpoint::PrometheusTargets => self.services(Form::Prometheus, &query).await,
+            Endpoint::Call => {
+                let clock = ClientClock::of(&head.headers)?;
+                self.call((&argument, &second), &query, clock, body).await
+            }
+            Endpoint::Inbox => self.inbox(&argument, &query, &head).await,
+            Endpoint::Begin => self.begin_call(&argument).await,
+            Endpoint::Answered => self.answer_call(&argument, &query, body).await,
+            Endpoint::Ledgers => self.left_ledgers(&query).await,
+            Endpoint::WriteLedger => {
+                self.write_ledger(caller, &argument, &query, &head.headers, body)
+                    .await
+            }
+            Endpoint::Ledger if deletes => self.drop_ledger(&argument, &second, &query).await,
+            Endpoint::Ledger => self.ledger(&argument, &second, &query).await,
+            Endpoint::Locks => self.locks().await,
+            Endpoint::Lock if posts => self.acquire_lock(&argument, &query, &head).await,
+            Endpoint::Lock if deletes => self.revoke_lock(&argument, &query).await,
+            Endpoint::Lock => self.show_lock(&argument).await,
+            Endpoint::LockWaiters => self.lock_waiters(&argument).await,
+            Endpoint::LockValue => self.publish_lock(&argument, &query, body).await,
+            Endpoint::LockFailure => self.fail_lock(&argument, &query, &head.headers, body).await,
+            Endpoint::MoveLock => self.move_lock(&argument, &query).await,
+            Endpoint::FailShards => {
+                self.fail_shards(&argument, &query, &head.headers, body)
+                    .await
+            }
+            Endpoint::ShardGroups => self.shard_groups().await,
+            Endpoint::ShardGroup if posts => self.join_group(&argument, &query, &head, body).await,
+            Endpoint::ShardGroup => self.shard_table(&argument, &query).await,
+            Endpoint::ReleaseShards => {
+                self.release_shards(&argument, &query, &head.headers, body)
+                    .await
+            }
+            Endpoint::LeaveGroup => self.leave_group(&argument, &query).await,
+            Endpoint::Join => {
+                let seeds = self.seeds(&head.headers, body).await?;
+                self.command(Command::Join { seeds }).await?;
+                self.status(StatusCode::ACCEPTED)
+            }
+            Endpoint::Leave => {
+                self.command(Command::Leave).await?;
+                self.status(StatusCode::OK)
+            }
+            Endpoint::Recover => {
+                let survivors = self.survivors(&head.headers, body).await?;
+                self.command(Command::Recover { survivors }).await?;
+                self.status(StatusCode::ACCEPTED)
+            }
+            Endpoint::Reload => {
+                let names = self.handle.reload().await?;
+                let restart_needed = names.into_iter().map(str::to_owned).collect();
+                json(StatusCode::OK, &Reloaded { restart_needed })
+            }
+            Endpoint::Keys if posts => self.add_key(&head.headers, body).await,
+            Endpoint::Keys => self.keys().await,
+            Endpoint::Key if deletes => self.remove_key(&argument, &query).await,
+            Endpoint::Key => self.spread_key(&argument).await,
+            Endpoint::PrimaryKey => self.use_key(&argument).await,
+            Endpoint::Description => Ok(whole(
+                StatusCode::OK,
+                "application/json",
+                Bytes::from_static(DESCRIPTION.as_bytes()),
+            )),
+            Endpoint::Metrics => Ok(self.metrics(&head.headers)),
+            Endpoint::Healthz => self.healthz(),
+            Endpoint::Readyz => self.readyz(),
+        }
+    }
+
+    async fn command(&self, command: Command) -> Result<Outcome> {
+        match self.handle.command(command).await {
+            // The core's error does not say why there is no coordinator, and the advice depends on
+            // that.
+            Err(CommandError::Ask(AskError::NoCoordinator)) => Err(self.no_coordinator(None)),
+            other => Ok(other?),
+        }
+    }
+}
+
+/// Tells browsers not to load the response into other sites, or to guess its content type.
+pub(super) fn add_browser_protections(headers: &mut HeaderMap) {
+    headers.insert(
+        "cross-origin-resource-policy",
+        HeaderValue::from_static("same-origin"),
+    );
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+}
+
+fn is_begin_or_answer(path: &str) -> bool {
+    let rest = path.strip_prefix("/v1/inbox/");
+    rest.is_some_and(|rest| rest.contains('/'))
+}
+
+fn is_change(method: &Method) -> bool {
+    *method != Method::GET && *method != Method::HEAD
+}
+
+fn no_parameters(query: &[(String, String)]) -> Result<()> {
+    match query.first() {
+        None => Ok(()),
+        Some((key, _)) => {
+            let detail = format!("this route takes no parameters; remove {key:?}");
+            Err(Problem::invalid(detail))
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! The state that all listeners and responses share.
+
+pub(super) mod ledger_owners;
+pub(super) mod readiness;
+pub(super) mod sessions;
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use self::ledger_owners::LedgerOwners;
+use self::sessions::Sessions;
+use super::listener::ListenerTraffic;
+use crate::access::Rules;
+use crate::agent::Handle;
+
+/// Set when the server stops. Streams then end once they have sent everything.
+pub(crate) type Stopping = Rc<Cell<bool>>;
+
+/// The state that both listeners share.
+pub(crate) struct Shared {
+    pub(crate) handle: Handle,
+    pub(crate) rules: Rules,
+    pub(crate) sessions: Rc<Sessions>,
+    pub(crate) ledger_owners: LedgerOwners,
+    pub(crate) started: muster_swim::Time,
+    pub(crate) stopping: Stopping,
+    pub(crate) listeners: ListenerTraffic,
+}
+
+impl Shared {
+    pub(crate) fn new(handle: Handle, rules: impl Into<Rules>) -> Shared {
+        Shared {
+            started: handle.clock().now(),
+            handle,
+            rules: rules.into(),
+            sessions: Rc::default(),
+            ledger_owners: LedgerOwners::default(),
+            stopping: Rc::default(),
+            listeners: ListenerTraffic::default(),
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! The app's attachment. The client library carries it over restarts of the agent. If it ends for
+//! any other reason while the command runs, the app is attached again.
+
+use std::time::Duration;
+
+use muster_client::shapes::Registration;
+use muster_client::{AsyncAttached, AsyncClient, AttachmentState, Error};
+use smol::Timer;
+use smol::future::{BoxedLocal, or};
+
+use super::REPORT_TIMEOUT;
+use crate::cli::output::messages;
+use crate::cli::output::notice;
+use crate::cli::support::retry::is_transient;
+
+/// The initial and maximum delay between attempts to reattach.
+const RETRY_FIRST: Duration = Duration::from_millis(50);
+const RETRY_LAST: Duration = Duration::from_secs(1);
+
+/// An app, and its attachment while the agent is running.
+pub(crate) struct Link {
+    client: AsyncClient,
+    app: String,
+    registration: Registration,
+    held: Option<AsyncAttached>,
+    /// The request that is under way. The agent would count the app as lost if it were dropped.
+    attempt: Option<BoxedLocal<Result<AsyncAttached, Error>>>,
+    /// The last state of `held` that was reported.
+    state: AttachmentState,
+    /// The delay before the next attempt. It doubles after each failure.
+    pause: Duration,
+    /// The last error from the agent, so that a repeated error is printed only once.
+    refused: Option<String>,
+}
+
+impl Link {
+    /// Without `held`, the first call of [`Link::keep`] attaches the app.
+    pub(crate) fn new(
+        client: AsyncClient,
+        app: String,
+        registration: Registration,
+        held: Option<AsyncAttached>,
+    ) -> Link {
+        Link {
+            client,
+            app,
+            registration,
+            held,
+            attempt: None,
+            state: AttachmentState::Attached,
+            pause: Duration::ZERO,
+            refused: None,
+        }
+    }
+
+    pub(crate) fn client(&self) -> &AsyncClient {
+        &self.client
+    }
+
+    pub(crate) fn app(&self) -> &str {
+        &self.app
+    }
+
+    /// The number of the current attachment, if there is one.
+    pub(crate) fn attachment(&self) -> Option<u64> {
+        let held = self.held.as_ref().filter(|held| is_attached(held.state()));
+        held.map(AsyncAttached::attachment)
+    }
+
+    /// Waits until the attachment changes, or makes one attempt to reattach. Call it in a loop. The
+    /// future is cancel-safe.
+    pub(crate) async fn keep(&mut self) {
+        match &mut self.held {
+            Some(held) => {
+                let state = held.changed(self.state).await;
+                self.enter(state.unwrap_or(AttachmentState::Detached));
+            }
+            None => {
+                if self.attempt.is_none() {
+                    Timer::after(self.pause).await;
+                    self.pause = (self.pause * 2).clamp(RETRY_FIRST, RETRY_LAST);
+                    self.start_attempt();
+                }
+                self.await_attempt().await;
+            }
+        }
+    }
+
+    /// Waits briefly for an attempt that is under way, so that the command's exit can be reported.
+    pub(crate) async fn finish_attempt(&mut self) {
+        let late = async { _ = Timer::after(REPORT_TIMEOUT).await };
+        or(self.await_attempt(), late).await;
+    }
+
+    fn enter(&mut self, state: AttachmentState) {
+        let (socket, app) = (self.client.socket().display(), &self.app);
+        match (is_attached(self.state), is_attached(state)) {
+            (true, false) => notice!(
+                "the agent at {socket} has dropped the attachment of {app:?}; the command keeps \
+                 running, and will be attached again as soon as possible"
+            ),
+            (false, true) => notice!("{app:?} is attached again"),
+            (true, true) | (false, false) => {}
+        }
+        if state == AttachmentState::LedgerClosed {
+            notice!(
+                "the ledger of {app:?} was offered for takeover while the agent restarted; the \
+                 command's writes fail with `closed`"
+            );
+        }
+        if state == AttachmentState::Detached {
+            (self.held, self.pause) = (None, RETRY_FIRST);
+        }
+        self.state = state;
+    }
+
+    fn start_attempt(&mut self) {
+        let (client, app) = (self.client.clone(), self.app.clone());
+        let registration = self.registration.clone();
+        let attempt = async move { client.attach_service(&app, &registration).await };
+        self.attempt = Some(Box::pin(attempt));
+    }
+
+    async fn await_attempt(&mut self) {
+        let Some(attempt) = &mut self.attempt else {
+            return;
+        };
+        let result = attempt.await;
+        self.attempt = None;
+        match result {
+            Ok(held) => {
+                self.held = Some(held);
+                self.refused = None;
+                self.enter(AttachmentState::Attached);
+            }
+            Err(error) if is_transient(&error) => {}
+            Err(error) => {
+                let text = messages::describe(&error);
+                if self.refused.as_ref() != Some(&text) {
+                    notice!("{text}; trying again");
+                    self.refused = Some(text);
+                }
+            }
+        }
+    }
+}
+
+fn is_attached(state: AttachmentState) -> bool {
+    matches!(
+        state,
+        AttachmentState::Attached | AttachmentState::LedgerClosed
+    )
+}

@@ -1,0 +1,296 @@
+//! `muster attach`: runs a command as an app of the local member.
+//!
+//! The app is attached before its command starts, so that a name that is taken or a missing agent
+//! is an error with nothing to undo. From then on the command keeps running whatever happens to the
+//! agent, and is attached again when the agent is back.
+
+mod link;
+mod service_args;
+
+use std::ffi::{OsStr, OsString};
+use std::path::Path;
+use std::time::{Duration, Instant};
+use std::{env, fs};
+
+use clap::Args;
+use humantime::parse_duration;
+use muster_client::shapes::Registration;
+use muster_client::{AsyncClient, Error};
+use muster_swim::{App, Service};
+use smol::Timer;
+use smol::future::{or, pending};
+
+pub(crate) use self::link::Link;
+pub(crate) use self::service_args::EndpointArgs;
+use self::service_args::ServiceArgs;
+use crate::access::Class;
+use crate::cli::Failure;
+use crate::cli::output::messages;
+use crate::cli::output::notice;
+use crate::cli::support::retry::wait_for_agent;
+use crate::cli::support::unit::{self, Enforcer, NotifySocket};
+use crate::cli::wrapper::supervisor::{End, Program, Role, Signals, Supervised};
+use crate::service::dns_warning;
+use crate::shapes;
+
+/// The variable with which `muster lock` makes the endpoints under it belong to its lock. A nested
+/// `muster shard` replaces `MUSTER_TOKEN`, but not this.
+pub(crate) const LOCK_TOKEN: &str = "MUSTER_LOCK_TOKEN";
+
+/// The exit status when `attach` itself failed, as with `timeout` and `env`.
+const OWN_FAILURE: u8 = 125;
+
+/// How long reporting the command's exit to the agent may take.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The pause between attempts to drain.
+const DRAIN_RETRY: Duration = Duration::from_millis(20);
+
+const EXAMPLES: &str = "\
+All members are notified when the app starts and when it exits, including how it exited. The signals
+INT, TERM, HUP, QUIT, ABRT, USR1, USR2, ALRM and WINCH are forwarded to the command, whose
+environment has MUSTER_SOCKET and MUSTER_APP. If the agent stops, the command keeps running. When
+the agent is back, the app is attached again, with its health and its ledger.
+
+Examples:
+  muster attach -- /usr/sbin/nginx -g 'daemon off;'
+  muster attach --name web --leave-on-exit --wait 30s -- ./server --port 80
+  muster attach --name web --port 8080 --check http:/healthz --drain 2s -- ./server
+  muster members --app web                 list where it runs
+  muster watch --types app-up,app-down     follow when and how it ends
+
+Exit status: that of the command, or 128 plus the number of the signal that killed it. Otherwise 125
+if the app could not be attached, 126 if the command cannot be run, 127 if it was not found. After
+Ctrl-C or a forwarded TERM, and as the main process of a systemd unit, `muster attach` instead dies
+by the signal that killed the command.";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct AttachArgs {
+    /// Name of the app [default: the file name of the command]
+    #[arg(long, value_name = "APP")]
+    name: Option<String>,
+
+    /// When the command exits, leave the cluster and stop the agent. Requires admin access
+    #[arg(long)]
+    leave_on_exit: bool,
+
+    /// How long to wait for the agent before starting the command
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
+    wait: Duration,
+
+    /// The command and its arguments
+    #[arg(last = true, required = true, value_name = "CMD")]
+    command: Vec<OsString>,
+
+    #[command(flatten)]
+    service: ServiceArgs,
+}
+
+impl AttachArgs {
+    fn app(&self) -> String {
+        let file = self.command.first().map(Path::new);
+        let file = file.and_then(Path::file_name).unwrap_or_default();
+        let name = self.name.clone();
+        name.unwrap_or_else(|| file.to_string_lossy().into_owned())
+    }
+}
+
+pub(crate) fn run(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure> {
+    match smol::block_on(attach(socket, args)) {
+        Err(failure @ (Failure::Client(_) | Failure::Message(_))) => {
+            notice!("the command was not started: {failure}");
+            Err(Failure::Ended(OWN_FAILURE))
+        }
+        other => other,
+    }
+}
+
+async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure> {
+    let app = args.app();
+    App::check_name(&app).map_err(|error| {
+        Failure::Message(format!(
+            "{app:?} is not a valid app name ({error}); choose one with --name"
+        ))
+    })?;
+    let signals = Signals::install_with_abort();
+    let mut signals =
+        signals.map_err(|error| Failure::Message(format!("cannot handle signals: {error}")))?;
+    if args.leave_on_exit {
+        let checked = signals.unless_terminated(require_admin(socket, args.wait));
+        let checked = or(checked, unit::feed_watchdog()).await;
+        checked.map_err(Failure::Signalled)??;
+    }
+    let (client, status) = match Program::find(&args.command) {
+        Ok(program) => {
+            let link = signals.unless_terminated(connect(
+                socket,
+                &app,
+                args.service.registration(),
+                args.wait,
+            ));
+            let link = or(link, unit::feed_watchdog()).await;
+            let mut link = link.map_err(Failure::Signalled)??;
+            let status = supervise(
+                &program,
+                &mut link,
+                &mut signals,
+                args.service.endpoint.drain,
+            )
+            .await;
+            (link.client().clone(), status)
+        }
+        // An app that never started is not announced.
+        Err(problem) => {
+            let client = wait_for_agent(args.wait, async || AsyncClient::find(socket));
+            let client = signals.unless_terminated(client).await;
+            (client.map_err(Failure::Signalled)??, Err(problem.into()))
+        }
+    };
+    if args.leave_on_exit
+        && let Ok(Err(error)) = signals.unless_terminated(client.leave()).await
+    {
+        let why = messages::describe(&error);
+        notice!("the member did not leave the cluster: {why}");
+    }
+    status
+}
+
+/// Fails now if the agent would refuse to leave when the command has ended.
+async fn require_admin(socket: Option<&Path>, wait: Duration) -> Result<(), Failure> {
+    let ask = async || AsyncClient::find(socket)?.status_report().await;
+    let is_admin = match wait_for_agent(wait, ask).await {
+        // Before release 0.4, a client that may attach may also leave.
+        Ok(report) => report.access.is_none_or(|it| it == Class::Admin.as_str()),
+        Err(Error::Refused(problem)) if problem.word() == "not-allowed" => false,
+        Err(error) => return Err(error.into()),
+    };
+    let refusal = "--leave-on-exit requires admin access: run this as root, as the agent's user, or \
+                   with an entry in the setting `allow_users` or `allow_groups`";
+    is_admin
+        .then_some(())
+        .ok_or_else(|| Failure::Message(refusal.to_owned()))
+}
+
+/// Attaches the app as soon as an agent answers.
+async fn connect(
+    socket: Option<&Path>,
+    app: &str,
+    registration: Registration,
+    wait: Duration,
+) -> Result<Link, Error> {
+    let service = registration.service.as_deref().unwrap_or(app);
+    if let Some(warning) = registration.port.and_then(|_| dns_warning(service)) {
+        notice!("{warning}; choose another with --service");
+    }
+    let attach = async || {
+        let client = AsyncClient::find(socket)?;
+        let mut registration = registration.clone();
+        if let Some((name, token)) = enclosing_lock(&client).filter(|_| registration.port.is_some())
+        {
+            bind_to_lock(&mut registration, (&name, token));
+        }
+        let held = client.attach_service(app, &registration).await?;
+        Ok(Link::new(client, app.to_owned(), registration, Some(held)))
+    };
+    wait_for_agent(wait, attach).await
+}
+
+/// The lock and token of the `muster lock` that this process runs under, if it uses this agent.
+fn enclosing_lock(client: &AsyncClient) -> Option<(String, u64)> {
+    let theirs = fs::canonicalize(env::var_os("MUSTER_SOCKET")?).ok()?;
+    let token = env::var(LOCK_TOKEN).ok()?.parse().ok()?;
+    let is_same_agent = fs::canonicalize(client.socket()).is_ok_and(|ours| ours == theirs);
+    is_same_agent.then_some((env::var("MUSTER_LOCK").ok()?, token))
+}
+
+pub(crate) fn bind_to_lock(registration: &mut Registration, (name, token): (&str, u64)) {
+    let meta = &mut registration.meta;
+    meta.insert(Service::LOCK_KEY.to_owned(), name.to_owned());
+    meta.insert(Service::TOKEN_KEY.to_owned(), token.to_string());
+}
+
+/// Runs the command to its end and keeps it attached meanwhile.
+async fn supervise(
+    program: &Program,
+    link: &mut Link,
+    signals: &mut Signals,
+    drain_time: Option<Duration>,
+) -> Result<(), Failure> {
+    let (client, app) = (link.client().clone(), link.app().to_owned());
+    let before_term = async {
+        if let Some(time) = drain_time {
+            drain(&client, &app, time).await;
+        }
+    };
+    let notifications = unit::is_notifying().then(NotifySocket::bind).transpose();
+    let notifications = notifications.map_err(|error| program.unsupervised(&error))?;
+    let mut variables = vec![
+        ("MUSTER_SOCKET", client.socket().as_os_str()),
+        ("MUSTER_APP", OsStr::new(&app)),
+    ];
+    variables.extend(notifications.iter().flat_map(NotifySocket::variables));
+    let command = match Supervised::start(program, &variables, Role::Attached).await {
+        Ok(command) => command.expect("only a lease can expire"),
+        Err(problem) => {
+            let end = problem.report();
+            report_end(link, end).await;
+            return Failure::unless_zero(end.code());
+        }
+    };
+    let keep_attached = async {
+        loop {
+            link.keep().await;
+        }
+    };
+    let relay = async {
+        while let Some(socket) = &notifications {
+            unit::relay(&socket.receive().await, Enforcer::ServiceManager);
+        }
+        pending().await
+    };
+    let ended = command.wait_with(Some(signals), before_term);
+    let outcome = or(ended, or(keep_attached, relay)).await;
+    for message in notifications.iter().flat_map(NotifySocket::remaining) {
+        unit::relay(&message, Enforcer::ServiceManager);
+    }
+    link.finish_attempt().await;
+    report_end(link, outcome.end).await;
+    outcome.exit()
+}
+
+/// Unlists the endpoint, and gives its clients time to notice. A restarting agent gets as long
+/// again to come back.
+pub(crate) async fn drain(client: &AsyncClient, app: &str, time: Duration) {
+    let (client, since) = (client.clone().with_patience(REPORT_TIMEOUT), Instant::now());
+    while let Err(error) = client.drain(Some(app), true).await {
+        if since.elapsed() >= time {
+            return notice!("cannot drain {app:?}: {}", messages::describe(&error));
+        }
+        Timer::after(DRAIN_RETRY).await;
+    }
+    Timer::after(time).await;
+}
+
+pub(crate) async fn report_end(link: &Link, end: End) {
+    let client = link.client();
+    let Some(attachment) = link.attachment() else {
+        let socket = client.socket().display();
+        notice!("cannot report how the command ended: the agent at {socket} is not running");
+        return;
+    };
+    let (status, signal) = match end {
+        End::Exited(status) => (Some(status), None),
+        End::Signalled(signal) => (None, Some(shapes::SignalWord::Number(signal))),
+    };
+    let ended = shapes::Ended {
+        status,
+        signal,
+        attachment: Some(attachment),
+    };
+    let patient = client.clone().with_patience(REPORT_TIMEOUT);
+    if let Err(error) = patient.end_app(link.app(), &ended).await {
+        let why = messages::describe(&error);
+        notice!("cannot report how the command ended: {why}");
+    }
+}

@@ -1,0 +1,99 @@
+//! The flags that make an attached app a service.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use clap::Args;
+use humantime::{format_duration, parse_duration};
+use muster_client::shapes::{Check, Registration};
+
+use crate::cli::wrapper::http_check::HttpCheckArgs;
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Service")]
+pub(crate) struct EndpointArgs {
+    /// Publish the command as an endpoint of a service, on this port
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) port: Option<u16>,
+
+    /// Name of the service [default: the name of the app or the lock]
+    #[arg(long, value_name = "NAME", requires = "port")]
+    service: Option<String>,
+
+    /// IP address that clients connect to [default: the member's]
+    #[arg(long, value_name = "IP", requires = "port")]
+    pub(crate) address: Option<IpAddr>,
+
+    /// A tag of the endpoint; can be repeated
+    #[arg(long, value_name = "TAG", requires = "port")]
+    tag: Vec<String>,
+
+    /// Metadata of the endpoint; can be repeated
+    #[arg(long, value_name = "KEY=VALUE", requires = "port", value_parser = pair)]
+    meta: Vec<(String, String)>,
+
+    /// On TERM, unlist the endpoint and wait this long before forwarding the signal
+    #[arg(long, value_name = "DURATION", requires = "port", value_parser = parse_duration)]
+    pub(crate) drain: Option<Duration>,
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Service")]
+pub(super) struct ServiceArgs {
+    #[command(flatten)]
+    pub(super) endpoint: EndpointArgs,
+
+    /// Health check: http:/PATH, https:/PATH, a URL, tcp, tcp:PORT or none [default: tcp]
+    #[arg(long, value_name = "CHECK", requires = "port")]
+    check: Option<Check>,
+
+    /// Time between checks [default: 1s]
+    #[arg(long, value_name = "DURATION", requires = "port", value_parser = parse_duration)]
+    check_interval: Option<Duration>,
+
+    /// How long one check may take [default: 2s]
+    #[arg(long, value_name = "DURATION", requires = "port", value_parser = parse_duration)]
+    check_timeout: Option<Duration>,
+
+    /// Failures in a row that unlist the endpoint [default: 1]
+    #[arg(long, value_name = "N", requires = "port")]
+    check_failures: Option<u16>,
+
+    /// Successes in a row that list it [default: 1]
+    #[arg(long, value_name = "N", requires = "port")]
+    check_successes: Option<u16>,
+
+    #[command(flatten)]
+    http: HttpCheckArgs,
+}
+
+impl EndpointArgs {
+    pub(crate) fn registration(&self) -> Registration {
+        let mut registration = self.port.map(Registration::new).unwrap_or_default();
+        (registration.service, registration.address) = (self.service.clone(), self.address);
+        (registration.tags, registration.meta) =
+            (self.tag.clone(), self.meta.iter().cloned().collect());
+        registration
+    }
+}
+
+impl ServiceArgs {
+    pub(super) fn registration(&self) -> Registration {
+        let mut registration = self.endpoint.registration();
+        let written = |duration: Option<Duration>| {
+            duration.map(|duration| format_duration(duration).to_string())
+        };
+        let mut check = self.check.clone().unwrap_or_default();
+        (check.interval, check.timeout) =
+            (written(self.check_interval), written(self.check_timeout));
+        (check.failures, check.successes) = (self.check_failures, self.check_successes);
+        self.http.apply(&mut check);
+        registration.check = registration.port.map(|_| check);
+        registration
+    }
+}
+
+fn pair(text: &str) -> Result<(String, String), &'static str> {
+    let (key, value) = text.split_once('=').ok_or("write it as KEY=VALUE")?;
+    Ok((key.to_owned(), value.to_owned()))
+}

@@ -1,0 +1,265 @@
+//! Checks based on the agent's status: membership, quorum, timers and dropped messages.
+
+use std::time::{Duration, SystemTime};
+
+use muster_client::Error;
+use muster_swim::{SeedError, limits};
+
+use super::finding::Finding;
+use crate::cli::commands::status::FaultTolerance;
+use crate::cli::output::ago;
+use crate::cli::output::messages;
+use crate::settings::human;
+use crate::shapes::{Dropped, Member, Status, StatusReport};
+
+/// The local health score from which the `timers` check fails.
+const STARVED: u8 = 4;
+
+/// The `state` filter for missing members. A member that left is not missing.
+pub(super) const GONE: &str = "unreachable,dead";
+
+/// The maximum number of missing members that are listed.
+const MAX_LISTED: usize = 4;
+
+/// Reports the agent that responded, and warns if its version differs from this program's.
+pub(super) fn answers(status: &Status, socket: &str) -> Finding {
+    let found = format!(
+        "{} at {} in cluster {} answers at {socket} (muster {}, pid {})",
+        status.name, status.addr, status.cluster, status.version, status.pid
+    );
+    if status.version == env!("CARGO_PKG_VERSION") {
+        return Finding::ok("agent", found);
+    }
+    Finding::warn(
+        "agent",
+        format!(
+            "{found}, but this command is muster {}",
+            env!("CARGO_PKG_VERSION")
+        ),
+        "use the same version of `muster` as the agent, or restart the agent with this version",
+    )
+}
+
+/// Reports that the agent does not let this user read its status.
+pub(super) fn refused(error: &Error) -> Finding {
+    Finding::fail(
+        "agent",
+        format!("an agent is running, but {}", messages::describe(error)),
+        "run this as root or as the agent's user; the other checks of the agent were skipped",
+    )
+}
+
+/// Reports that no agent responded.
+pub(super) fn silent(error: &Error) -> Finding {
+    let text = messages::describe(error);
+    // Keep the list of sockets, but drop the advice on the last line.
+    let lines: Vec<&str> = text.lines().collect();
+    let (Error::NoAgent(_), [what, places @ .., _]) = (error, &lines[..]) else {
+        let advice =
+            "check the agent's log; if it stays unresponsive, stop it with TERM and restart it";
+        return Finding::fail("agent", text.replace('\n', " "), advice);
+    };
+    let places: Vec<&str> = places.iter().map(|place| place.trim()).collect();
+    Finding::fail(
+        "agent",
+        format!("{what} {}", places.join("; ")),
+        "start an agent with `muster agent`, or specify its socket with --socket; the checks that \
+         need an agent were skipped",
+    )
+}
+
+/// Checks that the agent is a member of a cluster that has quorum.
+pub(super) fn cluster(status: &Status, unready: Option<&str>) -> Finding {
+    let known: u64 = status.members.values().sum();
+    let alive = status.members.get("alive").copied().unwrap_or_default();
+    let found = format!(
+        "{}, quorum {}, {alive} of {known} known members alive",
+        status.lifecycle, status.quorum
+    );
+    let found = match &status.awaits {
+        Some(awaited) => format!("{found}; waits {awaited}"),
+        None => found,
+    };
+    if let Some(conflict) = &status.conflict {
+        return Finding::fail(
+            "cluster",
+            format!("{found}; found a separate cluster with the same name (history {conflict})"),
+            "dissolve one of the two clusters: stop its members, move their data directories \
+             away, and restart them with seeds of the other",
+        );
+    }
+    if status.lifecycle == "removed" {
+        let advice =
+            "stop the other member with this name, or restart this agent with another --name";
+        return Finding::fail("cluster", found, advice);
+    }
+    match (&*status.quorum, unready) {
+        ("held", None) => Finding::ok("cluster", found),
+        ("held", Some(reason)) => Finding::fail(
+            "cluster",
+            format!("{found}; this member is not ready: {reason}"),
+            "to be admitted, it must be reachable for 5 s, or for up to 5 minutes after repeated \
+             removals; check its address and the buddies below, and run `muster doctor` on \
+             another host too",
+        ),
+        ("lost", _) => Finding::fail(
+            "cluster",
+            found,
+            "run `muster status` on another host. If that host has quorum, this one is cut off: \
+             repair its network. Otherwise restart the missing voters; if a majority is \
+             permanently lost, see `muster recover --help`",
+        ),
+        _ => Finding::warn(
+            "cluster",
+            found,
+            "the cluster has not formed yet: `muster status` shows what the agent is waiting for, \
+             and the seeds below show which hosts respond",
+        ),
+    }
+}
+
+/// How many more voters may fail.
+pub(super) fn voters(report: &StatusReport) -> Option<Finding> {
+    let tolerance = FaultTolerance::of(report)?;
+    let found = format!("{}; {tolerance}", report.status.voters.join(", "));
+    let advice = "restart the voters that are down, or add a member, which replaces one within \
+                  seconds; `muster members` shows their states";
+    Some(match (tolerance.is_reduced(), tolerance.full) {
+        (true, _) => Finding::warn("voters", found, advice),
+        (false, 0) => Finding::ok(
+            "voters",
+            found + "; tolerating a failure needs three voters",
+        ),
+        (false, _) => Finding::ok("voters", found),
+    })
+}
+
+/// The outage tolerance, and whatever undercuts it.
+pub(super) fn outages(report: &StatusReport) -> Vec<Finding> {
+    let advice =
+        "a shorter outage may cause a failover; `muster settings` shows each value's source";
+    let warn = |text: &String| Finding::warn("outages", text, advice);
+    if !report.tolerance_warnings.is_empty() {
+        return report.tolerance_warnings.iter().map(warn).collect();
+    }
+    let tolerance = report.outage_tolerance_ms.map(Duration::from_millis);
+    let found = tolerance.map(|of| format!("all members tolerate an outage of {}", human(of)));
+    found
+        .map(|found| Finding::ok("outages", found))
+        .into_iter()
+        .collect()
+}
+
+/// Lists the members that are unreachable or dead.
+pub(super) fn members(gone: &[Member], now: SystemTime) -> Finding {
+    let Some(first) = gone.first() else {
+        return Finding::ok("members", "no member is unreachable or dead");
+    };
+    let shown = gone.iter().take(MAX_LISTED).map(|member| {
+        let span = ago(&member.since, now);
+        format!(
+            "{} at {} has been {} for {span}",
+            member.name, member.addr, member.state
+        )
+    });
+    let more = match gone.len().saturating_sub(MAX_LISTED) {
+        0 => String::new(),
+        more => format!(", and {more} more"),
+    };
+    let found = shown.collect::<Vec<_>>().join(", ") + &more;
+    let advice = format!(
+        "`muster explain {}` shows why; check that its host and its agent are running, and run \
+         `muster doctor` there",
+        first.name
+    );
+    Finding::warn("members", found, advice)
+}
+
+/// Checks the local health score. `is_unheard` means that some buddies do not respond, which also
+/// worsens the score.
+pub(super) fn timers(status: &Status, is_unheard: bool) -> Finding {
+    let found = format!(
+        "health {} of {}, timers fired late {} times since startup",
+        status.health,
+        limits::HEALTH,
+        status.stats.late
+    );
+    let advice = if is_unheard || status.stats.late == 0 {
+        "other members respond late or suspect this one: check its network, and the buddies \
+         below. Until then, it detects failures more slowly"
+    } else {
+        "give the agent more CPU time (nice, cgroup limits, less load on the host), and check the \
+         network for packet loss. Until then, it detects failures more slowly"
+    };
+    match status.health {
+        0 => Finding::ok("timers", found),
+        1..STARVED => Finding::warn("timers", found, advice),
+        _ => Finding::fail("timers", found, advice),
+    }
+}
+
+/// Reports messages that were dropped because of their cluster name, version, format or key.
+pub(super) fn drops(status: &Status) -> Vec<Finding> {
+    let Dropped {
+        malformed,
+        version,
+        cluster,
+        unsealed,
+        key,
+        forged,
+        ..
+    } = status.stats.dropped;
+    let other = SeedError::OtherCluster.to_string();
+    let seeds = status.seeds.iter();
+    let foreign_seeds: Vec<&str> = seeds
+        .filter(|seed| !seed.joined && seed.last_error.as_ref() == Some(&other))
+        .map(|seed| seed.seed.as_str())
+        .collect();
+    let name = format!("cluster {:?}", status.cluster);
+    let names = "give all members the same --cluster, or move the other cluster to another port \
+        and out of the seed lists";
+    let names = match (&foreign_seeds[..], cluster) {
+        ([], 0) => Finding::ok("name", format!("{name}: no traffic from another cluster")),
+        ([], count) => {
+            let found = format!("{name}: rejected {count} messages from another cluster");
+            Finding::warn("name", found, names)
+        }
+        (seeds, _) => {
+            let found = format!("{name}: another cluster answers at {}", seeds.join(", "));
+            Finding::fail("name", found, names)
+        }
+    };
+    let counted = |check, count, what: &str, advice: &str| match count {
+        0 => Finding::ok(check, format!("no {what}")),
+        count => Finding::warn(check, format!("{count} {what} dropped"), advice),
+    };
+    let undecryptable = counted(
+        "key",
+        key + unsealed + forged,
+        "messages that could not be decrypted",
+        "check that all members have a --key-file, and compare their keys with `muster keys list \
+         FILE`; if the keys match, the messages were corrupted, forged, or meant for another \
+         member or cluster",
+    );
+    vec![
+        names,
+        counted(
+            "version",
+            version,
+            "messages with an unsupported protocol version",
+            "upgrade the members until they are at most one release apart; `muster status` shows \
+             each member's version",
+        ),
+        counted(
+            "strangers",
+            malformed,
+            "malformed or non-Muster messages",
+            "another program is sending to this port; move that program or the agent (--bind) to \
+             another port",
+        ),
+        undecryptable,
+    ]
+}
+
+#[cfg(test)]
+mod tests;

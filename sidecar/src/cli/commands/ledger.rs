@@ -1,0 +1,185 @@
+//! `muster ledger`: writes, reads, lists and deletes ledgers.
+
+use std::io::Read;
+
+use clap::builder::NonEmptyStringValueParser;
+use clap::{Args, Subcommand};
+use muster_client::{AsyncClient, LedgerOf};
+use muster_swim::limits::LEDGER_BYTES;
+
+use crate::cli::output::table::{Cell, Style, Table, Tone, printable};
+use crate::cli::output::{Format, notice, print_json, print_line, print_lines, write};
+use crate::cli::{Failure, OutputArgs};
+use crate::shapes::{LeftLedger, LeftLedgers};
+
+const EXAMPLES: &str = "\
+A ledger is a small record of a worker's work in progress, replicated to other members. If the
+worker dies, its successor reads the ledger, finishes the work, and deletes the ledger. A ledger
+holds at most 64 KiB, and is kept for one day after its writer is gone.
+
+Examples:
+  echo 'jobs 4711 4712' | muster ledger put web    returns once the ledger is replicated
+  muster ledger list                               list the ledgers whose writers are gone
+  muster ledger get m3 web                         print m3's work in progress
+  muster ledger done m3 web                        delete it after taking over the work";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct LedgerArgs {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Write a ledger of this member from standard input
+    Put(PutArgs),
+    /// Print the latest contents of a ledger. If its writer is gone, they can no longer change
+    Get(SelectArgs),
+    /// List the ledgers whose writers are gone and that have not been deleted
+    List(ListArgs),
+    /// Delete a ledger after taking over its work
+    Done(SelectArgs),
+}
+
+#[derive(Debug, Args)]
+struct PutArgs {
+    /// Name of the ledger. If a local app has the same name, the ledger belongs to that app
+    #[arg(value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    name: String,
+
+    /// Number of other members that store a copy; all of them if the cluster has fewer
+    #[arg(long, value_name = "N", default_value_t = 2)]
+    copies: usize,
+
+    /// Write only if the local member is still this instance
+    #[arg(long, value_name = "INSTANCE")]
+    instance: Option<u64>,
+
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+#[derive(Debug, Args)]
+struct ListArgs {
+    /// State of the writers; `dead` is the only value
+    #[arg(long, value_name = "STATE", default_value = "dead", value_parser = ["dead"])]
+    state: String,
+
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+#[derive(Debug, Args)]
+struct SelectArgs {
+    /// Member that wrote the ledger
+    #[arg(value_name = "MEMBER", value_parser = NonEmptyStringValueParser::new())]
+    member: String,
+
+    /// Name of the ledger
+    #[arg(value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    name: String,
+
+    /// Instance of the member [default: the one with the most recently orphaned ledger, or else the
+    /// running one]
+    #[arg(long, value_name = "INSTANCE")]
+    instance: Option<u64>,
+
+    /// Attachment number of the app with the same name; 0 for a ledger written without an app
+    #[arg(long, value_name = "NUMBER")]
+    attachment: Option<u64>,
+}
+
+impl SelectArgs {
+    fn of(&self) -> LedgerOf<'_> {
+        let mut of = LedgerOf::new(&self.member, &self.name);
+        if let Some(instance) = self.instance {
+            of = of.in_life(instance);
+        }
+        if let Some(attachment) = self.attachment {
+            of = of.of_attachment(attachment);
+        }
+        of
+    }
+}
+
+pub(crate) async fn run(client: &AsyncClient, args: &LedgerArgs) -> Result<(), Failure> {
+    match &args.action {
+        Action::Put(args) => put(client, args).await,
+        Action::Get(args) => {
+            let ledger = client.ledger(&args.of()).await?;
+            write(&ledger.body)
+        }
+        Action::List(args) => {
+            let left = client.left_ledgers().await?;
+            match args.output.output {
+                Format::Json => print_json(&left),
+                Format::Table => list(&left),
+            }
+        }
+        Action::Done(args) => Ok(client.drop_ledger(&args.of()).await?),
+    }
+}
+
+async fn put(client: &AsyncClient, args: &PutArgs) -> Result<(), Failure> {
+    let mut body = Vec::new();
+    // One byte over the limit is enough for the write to be rejected.
+    let limit = LEDGER_BYTES as u64 + 1;
+    let read = std::io::stdin().take(limit).read_to_end(&mut body);
+    read.map_err(|error| Failure::Message(format!("cannot read standard input: {error}")))?;
+    let written = client.write_ledger(&args.name, &body, args.copies, args.instance);
+    let written = written.await?;
+    if args.output.output == Format::Json {
+        return print_json(&written);
+    }
+    let others = match written.copies {
+        0 => "not replicated, because there is no other member".to_owned(),
+        1 => "1 other member holds it".to_owned(),
+        many => format!("{many} other members hold it"),
+    };
+    print_line(format!("{}: {others}", printable(&args.name)))
+}
+
+fn list(left: &LeftLedgers) -> Result<(), Failure> {
+    for silent in &left.silent {
+        notice!(
+            "{} is not responding, so the list may be incomplete",
+            printable(silent)
+        );
+    }
+    if left.ledgers.is_empty() {
+        return print_line("There are no orphaned ledgers.");
+    }
+    let headings = [
+        "MEMBER",
+        "LEDGER",
+        "INSTANCE",
+        "ATTACHMENT",
+        "BYTES",
+        "COPIES",
+    ];
+    let mut table = Table::new(&headings);
+    for ledger in &left.ledgers {
+        table.row(row(ledger));
+    }
+    print_lines(&table.lines(Style::of_stdout()))
+}
+
+fn row(ledger: &LeftLedger) -> Vec<Cell> {
+    let attachment = match ledger.attachment {
+        0 => "-".to_owned(),
+        attachment => attachment.to_string(),
+    };
+    let copies = match ledger.copies {
+        0 => Cell::new("lost", Tone::Bad),
+        copies => Cell::plain(copies.to_string()),
+    };
+    vec![
+        Cell::new(&ledger.member, Tone::Strong),
+        Cell::new(&ledger.name, Tone::Strong),
+        Cell::plain(ledger.instance.to_string()),
+        Cell::plain(attachment),
+        Cell::plain(ledger.bytes.to_string()),
+        copies,
+    ]
+}

@@ -1,0 +1,239 @@
+//! Runs the command of `muster lock`, from the acquisition of the lock until it can be released.
+
+use std::cell::Cell;
+use std::ffi::OsStr;
+use std::time::{Duration, Instant};
+
+use muster_client::{AsyncLockLines, shapes};
+use muster_swim::FailureKind;
+use rustix::process::Signal;
+use smol::Timer;
+use smol::channel::{Receiver, bounded};
+use smol::future::{or, pending};
+
+use super::Job;
+use super::acquire::Acquired;
+use crate::cli::Failure;
+use crate::cli::commands::attach::{LOCK_TOKEN, Link, drain, report_end};
+use crate::cli::output::messages;
+use crate::cli::output::notice;
+use crate::cli::output::table::printable;
+use crate::cli::support::unit;
+use crate::cli::wrapper::health::Subject;
+use crate::cli::wrapper::supervisor::{
+    Lease, Outcome, Process, Role, SharedLease, Signals, Supervised,
+};
+use crate::clock::since_boot;
+
+/// The exit status when the command was stopped early, and would otherwise report success.
+const LOST: u8 = 123;
+
+/// Longer than the timeout of any move, which ends with a revocation.
+const MOVE_LIMIT: Duration = Duration::from_secs(2 * 3600);
+
+/// How long reporting a failure may delay the release.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Why the wrapper has stopped its command.
+#[derive(Default)]
+struct Causes {
+    is_lost: Cell<bool>,
+    is_moving: Cell<bool>,
+    failure: Cell<Option<shapes::Failure>>,
+}
+
+/// How the command under a lock has ended.
+pub(super) struct Held {
+    /// How the wrapper exits.
+    pub(super) exit: Result<(), Failure>,
+    /// The watchdog has stopped it.
+    pub(super) has_stalled: bool,
+}
+
+/// Runs the command. Returns `None` if the lease ran out before it started.
+pub(super) async fn hold(
+    lock: &mut Acquired,
+    job: &Job<'_>,
+    signals: &mut Signals,
+) -> Result<Option<Held>, Failure> {
+    let (args, client) = (job.args, lock.client.clone());
+    let (name, token) = (printable(&args.name), lock.held.token.unwrap_or_default());
+    let unsupervised = |error| job.program.unsupervised(&error);
+    let monitor = job.health.monitor().map_err(unsupervised)?;
+    let (text, watchdog) = (token.to_string(), monitor.variables());
+    let own = [
+        ("MUSTER_SOCKET", client.socket().as_os_str()),
+        ("MUSTER_LOCK", OsStr::new(&args.name)),
+        ("MUSTER_TOKEN", OsStr::new(&text)),
+        // The endpoint of a daemon that outlives the lock does not belong to it.
+        (
+            LOCK_TOKEN,
+            OsStr::new(if args.keep_daemons { "" } else { &text }),
+        ),
+    ];
+    let watchdog = watchdog.iter().map(|(name, value)| (*name, &**value));
+    let variables: Vec<_> = own.into_iter().chain(watchdog).collect();
+    let lease = Lease::of_lock(&lock.held, lock.lines.get_mut());
+    let lease = SharedLease::new(lease, lock.lines.get_mut().connection()).map_err(unsupervised)?;
+    lock.lines.get_mut().on_reconnect(lease.connection_keeper());
+    let role = Role::Locked {
+        lease: &lease,
+        keep_daemons: args.keep_daemons,
+    };
+    unit::set_status(&format!("holding {name}"));
+    let Some(command) = Supervised::start(&job.program, &variables, role).await? else {
+        return Ok(None);
+    };
+    let (started, causes) = (Instant::now(), Causes::default());
+    let ((moves, move_asked), (passes, passed)) = (bounded(1), bounded(1));
+    let renewals = async {
+        let why = until_lost(&mut lock.lines, |renewed, is_moving| {
+            lease.renew(renewed);
+            if is_moving && !causes.is_moving.replace(true) {
+                let _ = moves.try_send(());
+            }
+        });
+        let why = why.await;
+        causes.is_lost.set(true);
+        command.abort();
+        notice!("the lock {name} is lost: {why}; stopping the command");
+        pending().await
+    };
+    let unlist = async || {
+        if let Some((endpoint, time)) = job.endpoint.as_ref().zip(args.endpoint.drain) {
+            drain(&client, &endpoint.app, time).await;
+        }
+    };
+    let moved = async {
+        let _ = move_asked.recv().await;
+        notice!("the lock {name} is being moved; stopping the command");
+        unlist().await;
+        command.stop_by(since_boot() + MOVE_LIMIT);
+        pending().await
+    };
+    let health = async {
+        let is_stopping = || causes.is_moving.get() || command.is_stopping();
+        let subject = Subject {
+            address: job.checked_address(&client).await,
+            variables: &own,
+            is_stopping: &is_stopping,
+            on_passing: &|| _ = passes.try_send(()),
+            speaks_for_unit: true,
+        };
+        let failure = monitor.until_failed(&subject).await;
+        command.terminate_as_failed();
+        notice!(
+            "giving up the lock {name}: {}; stopping the command",
+            printable(&failure.detail)
+        );
+        causes.failure.set(Some(failure));
+        pending().await
+    };
+    let mut link = job
+        .endpoint
+        .as_ref()
+        .map(|endpoint| endpoint.link(&client, (&args.name, token)));
+    let others = or(
+        or(renewals, moved),
+        or(health, publish(link.as_mut(), &passed)),
+    );
+    let outcome = or(command.wait_with(Some(signals), unlist()), others).await;
+    monitor.relay_remaining();
+    if let Some(link) = &mut link {
+        link.finish_attempt().await;
+    }
+    if let Some(link) = link.filter(|link| link.attachment().is_some()) {
+        report_end(&link, outcome.end).await;
+    }
+    let failure = causes.failure.take().filter(|_| outcome.was_aborted);
+    if let Some(failure) = &failure {
+        let client = client.clone().with_patience(REPORT_TIMEOUT);
+        if let Err(error) = client.fail_lock(&args.name, token, failure).await {
+            notice!(
+                "cannot record why {name} was given up: {}",
+                messages::describe(&error)
+            );
+        }
+    }
+    report(&outcome, &name, causes.is_lost.get() || failure.is_some());
+    if outcome.was_interrupted {
+        return Err(Failure::Signalled(Signal::INT));
+    }
+    let is_cut_short = outcome.was_aborted || causes.is_moving.get();
+    if !(is_cut_short || causes.is_lost.get() || outcome.was_asked_to_stop) {
+        let left = args
+            .min_hold
+            .unwrap_or_default()
+            .saturating_sub(started.elapsed());
+        hold_for(left, (&mut lock.lines, &name), signals).await?;
+    }
+    let is_own_doing = is_cut_short && !outcome.was_asked_to_stop;
+    let exit = match outcome.end.code() {
+        0 if is_cut_short => Err(Failure::Ended(LOST)),
+        // Death by TERM would count as a clean exit, which `Restart=on-failure` ignores.
+        status if is_own_doing => Err(Failure::Ended(status)),
+        _ => outcome.exit(),
+    };
+    let has_stalled =
+        failure.is_some_and(|failure| failure.reason == FailureKind::Stalled.as_str());
+    Ok(Some(Held { exit, has_stalled }))
+}
+
+/// Keeps the endpoint attached once the command has passed its check.
+async fn publish<T>(link: Option<&mut Link>, passed: &Receiver<()>) -> T {
+    let Some(link) = link else {
+        return pending().await;
+    };
+    let _ = passed.recv().await;
+    loop {
+        link.keep().await;
+    }
+}
+
+/// Holds the lock for the rest of `--min-hold`.
+async fn hold_for(
+    time: Duration,
+    (lines, name): (&mut AsyncLockLines, &str),
+    signals: &mut Signals,
+) -> Result<(), Failure> {
+    let lost = async {
+        let why = until_lost(lines, |_, _| ()).await;
+        notice!("the command finished, but the lock {name} was lost during --min-hold: {why}");
+    };
+    let held = or(lost, async { _ = Timer::after(time).await });
+    match !time.is_zero() && signals.unless_terminated(held).await == Err(Signal::INT) {
+        true => Err(Failure::Signalled(Signal::INT)),
+        false => Ok(()),
+    }
+}
+
+/// Reads the lock's lines, which is what keeps it renewed, and returns why it was lost. `renewed`
+/// also learns whether the lock is being moved.
+async fn until_lost(lines: &mut AsyncLockLines, mut renewed: impl FnMut(Lease, bool)) -> String {
+    loop {
+        match lines.next().await {
+            Ok(Some(line)) if line.state == "held" => {
+                let is_moving = line.reason.as_deref() == Some("moving");
+                renewed(Lease::of_lock(&line, lines.get_mut()), is_moving);
+            }
+            Ok(line) => return line.and_then(|line| line.detail).unwrap_or_default(),
+            Err(error) => return messages::describe(&error),
+        }
+    }
+}
+
+fn report(outcome: &Outcome, name: &str, is_explained: bool) {
+    if outcome.was_aborted && !is_explained {
+        notice!(
+            "the lock {name} is lost: it was not renewed in time, because the agent or this process \
+             was paused or a majority of the voters is unreachable; the command was stopped"
+        );
+    }
+    if !outcome.terminated.is_empty() {
+        notice!(
+            "terminated {}, which the command left running; use --keep-daemons if it is meant to \
+             start a daemon",
+            Process::listed(&outcome.terminated)
+        );
+    }
+}

@@ -1,0 +1,164 @@
+//! `muster lock`: runs a command while holding a lock.
+
+mod acquire;
+mod endpoint;
+mod hold;
+
+use std::ffi::OsString;
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use humantime::parse_duration;
+use muster_client::AsyncClient;
+use smol::Timer;
+use smol::future::or;
+
+use self::acquire::NotAcquired;
+use self::endpoint::Endpoint;
+use self::hold::Held;
+use super::attach::EndpointArgs;
+use crate::agent::local_or_loopback;
+use crate::cli::Failure;
+use crate::cli::output::notice;
+use crate::cli::support::retry::RETRY_INTERVAL;
+use crate::cli::support::unit;
+use crate::cli::wrapper::health::{Health, HealthArgs};
+use crate::cli::wrapper::supervisor::{Program, Signals};
+
+/// The exit status when the lock was not acquired in time.
+const TIMED_OUT: u8 = 124;
+
+/// The exit status when the command was not started for another reason.
+const NOT_STARTED: u8 = 125;
+
+const EXAMPLES: &str = "\
+Waits for the lock, runs the command while holding it, and stops the command if the lock is lost.
+The command's environment has MUSTER_LOCK, MUSTER_SOCKET and the fencing token MUSTER_TOKEN. Your
+storage should reject older tokens: that is the only protection against a host that was frozen.
+
+The lock survives an outage, or a restart of the agent, that is shorter than the agent's
+outage_tolerance. If it cannot be renewed, the command and all its descendants get TERM when the
+agent's termination_grace is left, and KILL before the lease expires, even if `muster lock` itself
+is killed or suspended. Processes that the command leaves running are terminated before the lock is
+released.
+
+With --check or --watchdog, a command that fails or hangs is stopped in the same way, and the lock
+goes to a healthy waiter. With --port, the holder is the only endpoint of a service.
+
+Examples:
+  muster lock db --port 5432 --check 'exec:pg_isready -q' -- ./db
+  muster lock scheduler --watchdog 10s -- ./scheduler
+  muster lock broker -- ./broker --port 5672
+  muster lock migration --timeout 0s -- ./migrate     fail if the lock is held
+  muster lock report --min-hold 30s -- ./report       in the crontab of every host
+  muster lock restart --keep-daemons -- ./restart.sh  one host at a time
+  muster lock broker --value 10.0.0.1:5672 -- ./broker
+  muster locks                                        list the holders
+  muster explain --lock broker                        show earlier holders
+
+Exit status: that of the command, or 128 plus the number of the signal that killed it. Otherwise 123
+if the lock was lost, moved or given up and the command exited with 0, 124 if the lock was not
+acquired in time, 125 if the request failed, 126 if the command cannot be run, 127 if it was not
+found. After Ctrl-C or a forwarded TERM, and as the main process of a systemd unit, `muster lock`
+instead dies by the signal that killed the command, unless it had stopped the command itself.";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct LockArgs {
+    /// Name of the lock
+    #[arg(value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    name: String,
+
+    /// How long to wait for the lock [default: no limit, or 0s with --min-hold]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    timeout: Option<Duration>,
+
+    /// Hold the lock until this long after the command started, even if it exits sooner. Hosts
+    /// that start the same job within that time skip it
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    min_hold: Option<Duration>,
+
+    /// Release the lock when the command exits, and let the processes that it started keep running
+    #[arg(long)]
+    keep_daemons: bool,
+
+    /// Text to publish while holding the lock, such as an address; at most 256 bytes
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    value: String,
+
+    /// The command and its arguments
+    #[arg(last = true, required = true, value_name = "CMD")]
+    command: Vec<OsString>,
+
+    #[command(flatten)]
+    health: HealthArgs,
+
+    #[command(flatten)]
+    endpoint: EndpointArgs,
+}
+
+/// What runs under the lock.
+struct Job<'a> {
+    args: &'a LockArgs,
+    program: Program,
+    health: Health,
+    endpoint: Option<Endpoint>,
+}
+
+impl Job<'_> {
+    /// Where clients would connect, as far as that is on this host.
+    async fn checked_address(&self, client: &AsyncClient) -> IpAddr {
+        if self.endpoint.is_none() || !self.args.health.has_check() {
+            return Ipv4Addr::LOCALHOST.into();
+        }
+        if let Some(address) = self.args.endpoint.address {
+            return address;
+        }
+        loop {
+            match client.status().await {
+                Ok(status) => return local_or_loopback(status.addr.ip()),
+                Err(_) => Timer::after(RETRY_INTERVAL).await,
+            };
+        }
+    }
+}
+
+pub(crate) fn run(socket: Option<&Path>, args: &LockArgs) -> Result<(), Failure> {
+    let job = Job {
+        args,
+        health: args.health.parse(args.endpoint.port)?,
+        endpoint: Endpoint::of(args).map_err(|why| not_started(NotAcquired::Refused(why)))?,
+        program: Program::find(&args.command)?,
+    };
+    let mut signals = Signals::install().map_err(|error| job.program.unsupervised(&error))?;
+    let work = async {
+        let since = Instant::now();
+        loop {
+            let acquired = acquire::wait_for(socket, args, since);
+            let acquired = signals.unless_terminated(acquired).await;
+            let mut lock = acquired.map_err(Failure::Signalled)?.map_err(not_started)?;
+            let status = hold::hold(&mut lock, &job, &mut signals).await;
+            // Closing would not do: a daemon may have inherited the descriptor.
+            lock.lines.get_mut().release();
+            if let Some(Held { exit, has_stalled }) = status? {
+                if has_stalled {
+                    unit::trigger_watchdog();
+                }
+                return exit;
+            }
+        }
+    };
+    smol::block_on(or(work, unit::feed_watchdog()))
+}
+
+fn not_started(failure: NotAcquired) -> Failure {
+    let (status, why) = match failure {
+        NotAcquired::TimedOut(why) => (TIMED_OUT, why),
+        NotAcquired::Refused(why) => (NOT_STARTED, why),
+    };
+    notice!("the command was not started: {why}");
+    Failure::Ended(status)
+}

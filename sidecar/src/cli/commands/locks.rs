@@ -1,0 +1,178 @@
+//! `muster locks` and `muster explain --lock`.
+
+use std::time::{Duration, SystemTime};
+
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use muster_client::AsyncClient;
+use muster_client::shapes::{Failure as WorkFailure, LockReport};
+
+use crate::cli::output::table::{Cell, Style, Table, Tone, printable};
+use crate::cli::output::{ago, between, print_json, print_line, print_lines};
+use crate::cli::support::switchover::{self, STOP_TIMEOUT, holder};
+use crate::cli::support::values::duration_within;
+use crate::cli::{Failure, Format, OutputArgs};
+use crate::shapes::{Lock, PastLock};
+
+const LONGEST_STOP: Duration = Duration::from_secs(3600);
+
+const EXAMPLES: &str = "\
+Examples:
+  muster locks                         list the holders and the number of waiters
+  muster locks --move db --to n2       stop its holder gracefully, and let the waiter on n2 go next
+  muster locks --take broker           revoke it; the next waiter gets it once the holder stops
+  muster explain --lock broker         show earlier holders, and why they lost it";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct LocksArgs {
+    /// Revoke a lock from its holder
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    take: Option<String>,
+
+    /// Revoke it only if the holder has this fencing token
+    #[arg(long, value_name = "TOKEN", requires = "take")]
+    token: Option<u64>,
+
+    /// Move a lock to one of its waiters, and wait until that holds it
+    #[arg(long = "move", value_name = "NAME", conflicts_with = "take")]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    moved: Option<String>,
+
+    /// The member of the next holder [default: that of the first waiter on another member]
+    #[arg(long, value_name = "MEMBER", requires = "moved")]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    to: Option<String>,
+
+    /// How long the holder may take to stop, before the lock is revoked [default: 30s]
+    #[arg(long, value_name = "DURATION", requires = "moved")]
+    #[arg(value_parser = |text: &str| duration_within(text, (Duration::ZERO, LONGEST_STOP)))]
+    timeout: Option<Duration>,
+
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+pub(crate) async fn run(client: &AsyncClient, args: &LocksArgs) -> Result<(), Failure> {
+    if let Some(name) = &args.moved {
+        let (to, timeout) = (args.to.as_deref(), args.timeout.unwrap_or(STOP_TIMEOUT));
+        let (before, after) = switchover::move_lock(client, name, to, timeout).await?;
+        if args.output.output == Format::Json {
+            return print_json(&after);
+        }
+        let next = holder(&after).or(after.past.first().map(|past| &*past.member));
+        let (from, to) = (
+            holder(&before).unwrap_or_default(),
+            next.unwrap_or_default(),
+        );
+        return print_line(printable(&format!("Moved {name} from {from} to {to}.")));
+    }
+    if let Some(name) = &args.take {
+        client.take_lock(name, args.token).await?;
+        if args.output.output == Format::Json {
+            return print_json(&client.held_lock(name).await?);
+        }
+        return print_line(format!(
+            "Revoked {}; its holder is notified within a second.",
+            printable(name)
+        ));
+    }
+    let locks = client.locks().await?;
+    if args.output.output == Format::Json {
+        return print_json(&locks);
+    }
+    if locks.locks.is_empty() {
+        return print_line("No locks are held or requested.");
+    }
+    let headings = ["LOCK", "HOLDER", "SINCE", "TOKEN", "WAITING", "VALUE"];
+    let mut table = Table::new(&headings);
+    for lock in &locks.locks {
+        table.row(row(lock));
+    }
+    print_lines(&table.lines(Style::of_stdout()))
+}
+
+fn row(lock: &Lock) -> Vec<Cell> {
+    let holder = lock.holder.as_ref();
+    let holder = holder.map(|holder| match &holder.app {
+        Some(app) => format!("{} ({app})", holder.member),
+        None => holder.member.clone(),
+    });
+    let since = lock.since.as_ref();
+    let since = since.map(|since| format!("{} ago", ago(since, SystemTime::now())));
+    let or_none = |text: Option<String>| Cell::plain(text.unwrap_or_else(|| "-".to_owned()));
+    vec![
+        Cell::new(&lock.name, Tone::Strong),
+        or_none(holder),
+        or_none(since),
+        or_none(lock.token.map(|token| token.to_string())),
+        Cell::plain(lock.waiting.to_string()),
+        or_none(Some(lock.value.clone()).filter(|value| !value.is_empty())),
+    ]
+}
+
+/// Prints the holder of a lock, its earlier holders, why they lost it, and the gaps between them.
+pub(crate) async fn explain(
+    client: &AsyncClient,
+    name: &str,
+    format: Format,
+) -> Result<(), Failure> {
+    let lock = client.lock_report(name).await?;
+    match format {
+        Format::Json => print_json(&lock),
+        Format::Table => {
+            let mut lines = history_lines(&lock, SystemTime::now());
+            let incidents = super::history::latest(client, ("lock", name)).await;
+            lines.extend(super::history::section(incidents.as_ref()));
+            print_lines(&lines)
+        }
+    }
+}
+
+fn history_lines(report: &LockReport, now: SystemTime) -> Vec<String> {
+    let lock = &report.lock;
+    let name = printable(&lock.name);
+    let mut lines = vec![match (&lock.holder, &lock.since) {
+        (Some(holder), Some(since)) => format!(
+            "{name} has been held on {} since {since}, {} ago, with token {}; {} waiting.",
+            printable(&holder.member),
+            ago(since, now),
+            lock.token.unwrap_or_default(),
+            lock.waiting
+        ),
+        _ => format!("{name} is free; {} waiting.", lock.waiting),
+    }];
+    let mut next = lock.since.as_deref();
+    for past in &lock.past {
+        let failure = report.failures.iter().find(|of| of.token == past.token);
+        lines.push(past_holder_line(past, failure.map(|of| &of.failure), next));
+        next = Some(&past.since);
+    }
+    lines.push(format!(
+        "The coordinator's record of holders begins at {}; earlier holders are unknown.",
+        lock.known_since
+    ));
+    lines
+}
+
+/// Formats an earlier holder. `next` is the time at which the next holder acquired the lock.
+fn past_holder_line(past: &PastLock, failure: Option<&WorkFailure>, next: Option<&str>) -> String {
+    let failed = failure.map(|failure| format!("it failed: {}", printable(&failure.detail)));
+    let why = match &*past.reason {
+        "moved" => "it was moved",
+        "freed" => "the holder exited or released it",
+        "taken-away" => "it was revoked",
+        "not-renewed" => {
+            "its lease expired: the agent or host was down or cut off, or the program stopped \
+             reading"
+        }
+        other => failed.as_deref().unwrap_or(other),
+    };
+    let free = next.and_then(|next| between(&past.until, next));
+    let free = free.map_or(String::new(), |free| {
+        format!(". The next holder acquired it {free} later")
+    });
+    let (since, until) = (&past.since, &past.until);
+    let member = printable(&past.member);
+    format!("  {since} to {until}: held on {member}, until {why}{free}.")
+}

@@ -1,0 +1,31 @@
+//! One module for each command.
+
+pub(super) mod answer;
+pub(super) mod attach;
+pub(super) mod call;
+pub(super) mod coordinator;
+pub(super) mod dev;
+pub(super) mod doctor;
+pub(super) mod drain;
+pub(super) mod explain;
+pub(super) mod history;
+pub(super) mod join;
+pub(super) mod keys;
+pub(super) mod ledger;
+pub(super) mod lock;
+pub(super) mod locks;
+pub(super) mod manual;
+pub(super) mod members;
+pub(super) mod recover;
+pub(super) mod reload;
+pub(super) mod remove;
+pub(super) mod ring;
+pub(super) mod rtt;
+pub(super) mod services;
+pub(super) mod shard;
+pub(super) mod shards;
+pub(super) mod show_settings;
+pub(super) mod simulate;
+pub(super) mod status;
+pub(super) mod tag;
+pub(super) mod watch;

@@ -1,0 +1,149 @@
+//! `muster recover`: restores quorum after most voters are permanently lost.
+
+use std::io::{self, IsTerminal, Write};
+use std::time::Duration;
+
+use clap::Args;
+use muster_client::{AsyncClient, Error, question};
+
+use crate::cli::Failure;
+use crate::cli::output::messages;
+use crate::cli::output::table::{Cell, Style, Table, Tone, printable};
+use crate::cli::output::{print_line, print_lines, tone_of};
+use crate::shapes::{Member, Status};
+
+const EXAMPLES: &str = "\
+Use this only if a majority of the voters is permanently lost, for example with their disks. The
+local member becomes the only voter at first, and the cluster continues from the last view that this
+member has. If the other voters are in fact alive behind a network partition, the result is two
+clusters with the same name, each with its own coordinator.
+
+The command fails if the cluster has quorum, if a listed survivor does not respond, if a member that
+responds is not listed, or if another member has a later view.
+
+Example:
+  muster recover --survivors n1,n2";
+
+/// How long to wait for the new coordinator.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct RecoverArgs {
+    /// All members that still respond, including this one, separated by commas
+    #[arg(long, required = true, value_delimiter = ',', value_name = "NAMES")]
+    survivors: Vec<String>,
+
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(crate) async fn run(client: &AsyncClient, args: &RecoverArgs) -> Result<(), Failure> {
+    let status: Status = client.ask(&question::status()).await?;
+    let members = client.members(&[]).await?.members;
+    print_lines(&plan(
+        &status,
+        &members,
+        &args.survivors,
+        Style::of_stdout(),
+    ))?;
+    if !args.yes {
+        confirm(&status.cluster)?;
+    }
+    client.recover(&args.survivors).await?;
+    match client.coordinator(Some(ELECTION_TIMEOUT)).await {
+        Ok(coordinator) => print_line(format!(
+            "Quorum is restored: {} is the coordinator, in epoch {}.",
+            printable(&coordinator.name),
+            coordinator.epoch
+        )),
+        Err(Error::Refused(problem)) => print_line(format!(
+            "Recovery has started, but there is no coordinator yet ({}); check `muster status`.",
+            printable(&messages::in_cli_terms(&problem.detail))
+        )),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Describes what recovery would do to each member, and what would make the agent reject it.
+fn plan(status: &Status, members: &[Member], survivors: &[String], style: Style) -> Vec<String> {
+    let (name, cluster) = (printable(&status.name), printable(&status.cluster));
+    let title = format!("RECOVER LOST QUORUM of cluster {cluster}, on {name}");
+    let voters = match status.voters.len() {
+        0 => "no voters are known".to_owned(),
+        _ => format!(
+            "the current voters are {}",
+            printable(&status.voters.join(", "))
+        ),
+    };
+    let mut lines = vec![
+        style.paint(&title, Tone::Bad),
+        format!(
+            "Quorum is {}, at view {} and epoch {}; {voters}.",
+            status.quorum, status.view, status.epoch
+        ),
+        format!("{name} would become the only voter at first, and remove the abandoned members."),
+        String::new(),
+    ];
+    let mut table = Table::new(&["NAME", "ADDR", "STATE", "VERDICT", "WOULD BE"]);
+    let is_removed = |member: &&Member| matches!(member.verdict.as_deref(), Some("dead" | "left"));
+    for member in members.iter().filter(|member| !is_removed(member)) {
+        let named = survivors.contains(&member.name);
+        let answers = matches!(&*member.state, "alive" | "suspect" | "degraded");
+        let (outcome, tone) = match (named, answers) {
+            (true, true) => ("a survivor", Tone::Good),
+            (true, false) => ("a survivor, but is not responding: rejected", Tone::Bad),
+            (false, true) => ("abandoned, but is responding: rejected", Tone::Bad),
+            (false, false) => ("abandoned", Tone::Warning),
+        };
+        table.row([
+            Cell::new(&member.name, Tone::Strong),
+            Cell::plain(member.addr.to_string()),
+            Cell::new(&member.state, tone_of(&member.state)),
+            Cell::plain(member.verdict.as_deref().unwrap_or("-")),
+            Cell::new(outcome, tone),
+        ]);
+    }
+    lines.extend(table.lines(style));
+    let is_known = |name: &&String| members.iter().any(|member| member.name == **name);
+    for name in survivors.iter().filter(|name| !is_known(name)) {
+        let text = format!(
+            "{} is not a known member, so recovery would be rejected.",
+            printable(name)
+        );
+        lines.push(style.paint(&text, Tone::Bad));
+    }
+    lines.push(String::new());
+    lines
+}
+
+/// Asks the operator to type the cluster's name, because `y` is too easy to type by mistake.
+fn confirm(cluster: &str) -> Result<(), Failure> {
+    if !io::stdin().is_terminal() {
+        return Err(Failure::Message(
+            "nothing was changed: there is no terminal to ask for confirmation; pass --yes to \
+             confirm that the other voters are permanently lost"
+                .to_owned(),
+        ));
+    }
+    let mut out = io::stdout().lock();
+    write!(
+        out,
+        "If the other voters are still alive, there will be two clusters. Type {} to continue: ",
+        printable(cluster)
+    )?;
+    out.flush()?;
+    let mut line = String::new();
+    let read = io::stdin().read_line(&mut line);
+    read.map_err(|error| Failure::Message(format!("cannot read the answer: {error}")))?;
+    if line.trim() == cluster {
+        return Ok(());
+    }
+    Err(Failure::Message(
+        "cancelled; nothing was changed".to_owned(),
+    ))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,89 @@
+//! `muster tag`: lists and changes the local member's tags.
+
+use clap::{Args, Subcommand};
+use muster_client::AsyncClient;
+
+use crate::cli::output::table::{Cell, Style, Table, Tone};
+use crate::cli::output::{Format, print_json, print_line, print_lines};
+use crate::cli::{Failure, OutputArgs};
+use crate::shapes::Member;
+
+const EXAMPLES: &str = "\
+Tags are key-value pairs that all members see in `muster members`. A member can have up to 64 tags,
+with a total size of 1 KiB.
+
+Examples:
+  muster tag set zone=a role=db
+  muster tag remove role
+  muster tag list";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct TagArgs {
+    #[command(subcommand)]
+    command: TagCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum TagCommand {
+    /// List the tags of this member
+    List(OutputArgs),
+    /// Set one or more tags
+    Set {
+        /// Tags to set; a value may be empty
+        #[arg(required = true, value_name = "K=V", value_parser = pair)]
+        tags: Vec<(String, String)>,
+    },
+    /// Remove one or more tags
+    Remove {
+        /// Keys of the tags to remove
+        #[arg(required = true, value_name = "K")]
+        keys: Vec<String>,
+    },
+}
+
+/// Parses `key=value`, split at the first `=`.
+pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
+        _ => Err("expected KEY=VALUE".to_owned()),
+    }
+}
+
+pub(crate) async fn run(client: &AsyncClient, args: &TagArgs) -> Result<(), Failure> {
+    match &args.command {
+        TagCommand::List(output) => {
+            let name = client.status().await?.name;
+            list(&client.member(&name).await?, output.output)
+        }
+        TagCommand::Set { tags } => {
+            for (key, value) in tags {
+                client.set_tag(key, value).await?;
+            }
+            Ok(())
+        }
+        TagCommand::Remove { keys } => {
+            for key in keys {
+                client.remove_tag(key).await?;
+            }
+            Ok(())
+        }
+    }
+}
+
+fn list(member: &Member, format: Format) -> Result<(), Failure> {
+    if format == Format::Json {
+        return print_json(&member.tags);
+    }
+    if member.tags.is_empty() {
+        return print_line(format!(
+            "{} has no tags; set one with `muster tag set K=V`.",
+            member.name
+        ));
+    }
+    let mut table = Table::new(&["KEY", "VALUE"]);
+    for (key, value) in &member.tags {
+        table.row([Cell::new(key, Tone::Strong), Cell::plain(value)]);
+    }
+    print_lines(&table.lines(Style::of_stdout()))
+}

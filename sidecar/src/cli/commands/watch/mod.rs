@@ -1,0 +1,326 @@
+//! `muster watch`: prints events, or runs a command for each.
+
+use std::io::{self, Write};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use clap::Args;
+use clap::builder::PossibleValuesParser;
+use muster_client::shapes::{SHARD_EVENT_TYPES, ShardEvent};
+use muster_client::{AsyncClient, AsyncEvents, Error, Message, News};
+
+use crate::cli::Failure;
+use crate::cli::output::messages;
+use crate::cli::output::table::{Style, Tone, printable};
+use crate::cli::output::{Format, notice, ranges, reader_gone, tone_of};
+use crate::cli::support::retry::{is_transient, wait_for_agent};
+use crate::shapes::{Details, EVENT_TYPES, Event, RESET, Reset, Word};
+
+const EXAMPLES: &str = "\
+The command reconnects if the agent restarts, and resumes after the last cursor. If events were
+missed, it prints a `reset` event with the current member list. The events shard-owned and
+shard-free are shown only if --types names them.
+
+--exec runs its command with `sh -c`, for one event at a time and in order. The event is passed as
+JSON on standard input. The environment has MUSTER_EVENT_TYPE, MUSTER_CURSOR and MUSTER_SOCKET and,
+except for `reset`, MUSTER_MEMBER_NAME, MUSTER_MEMBER_ADDR, MUSTER_VIEW and MUSTER_EPOCH. Events
+about an app also set MUSTER_APP.
+
+Examples:
+  muster watch
+  muster watch --types member-dead,member-left --output json
+  muster watch --types member-dead --count 1       wait until a member dies
+  muster watch --types shard-owned,shard-free      follow the moves of shards
+  muster watch --since 1767323045678901.42
+  muster watch --exec 'echo \"$MUSTER_MEMBER_NAME: $MUSTER_EVENT_TYPE\" >> /var/log/members'";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct WatchArgs {
+    /// Start after this cursor instead of now
+    #[arg(long, value_name = "CURSOR")]
+    since: Option<String>,
+
+    /// Show only these event types, separated by commas; `reset` is always shown
+    #[arg(long, value_delimiter = ',', value_parser = event_types())]
+    types: Vec<String>,
+
+    /// Exit after N events, not counting `reset`
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    count: Option<u64>,
+
+    /// Wait for the agent if it is not running yet
+    #[arg(long)]
+    wait: bool,
+
+    /// Run this shell command for each event instead of printing it
+    #[arg(long, value_name = "CMD", conflicts_with = "output")]
+    exec: Option<String>,
+
+    /// Output format; JSON is printed as one document per line
+    #[arg(long, value_enum, default_value_t, value_name = "FORMAT")]
+    output: Format,
+}
+
+fn event_types() -> PossibleValuesParser {
+    PossibleValuesParser::new(EVENT_TYPES.into_iter().chain(SHARD_EVENT_TYPES))
+}
+
+pub(crate) fn run(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> {
+    let unread = async {
+        match args.exec {
+            // With --exec, the commands matter even if nobody reads their output.
+            Some(_) => std::future::pending().await,
+            None => reader_gone().await,
+        }
+        Err(Failure::ReaderGone)
+    };
+    smol::block_on(smol::future::or(unread, follow(socket, args)))
+}
+
+async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> {
+    let (client, mut events) = match open(socket, args).await {
+        Err(error) if args.wait && is_transient(&error) => {
+            let why = messages::describe(&error);
+            notice!("{why}\nmuster: waiting for an agent");
+            wait_for_agent(Duration::MAX, async || open(socket, args).await).await?
+        }
+        opened => opened?,
+    };
+    let mut left = args.count;
+    loop {
+        match events.news().await {
+            Ok(News::Event(message)) => {
+                deliver(&message, client.socket(), args)?;
+                if was_last(&message, &mut left) {
+                    return Ok(());
+                }
+            }
+            Ok(News::Lost(None)) => {
+                let socket = client.socket().display();
+                report_disconnect(&format!("the agent at {socket} closed the stream"));
+            }
+            Ok(News::Lost(Some(error))) => report_disconnect(&messages::describe(&error)),
+            Err(error) if is_transient(&error) => report_disconnect(&messages::describe(&error)),
+            Ok(News::Back) => {
+                let cursor = events.cursor().unwrap_or_default();
+                notice!("reconnected, resuming after cursor {cursor}");
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+}
+
+fn report_disconnect(why: &str) {
+    notice!("{}; waiting to reconnect", why.trim_end_matches('.'));
+}
+
+/// Connects to the agent and opens its event stream.
+async fn open(
+    socket: Option<&Path>,
+    args: &WatchArgs,
+) -> Result<(AsyncClient, AsyncEvents), Error> {
+    let client = AsyncClient::find(socket)?;
+    // Always start from a cursor. Otherwise, if the connection broke before the first event, the
+    // events until the reconnect would be lost silently.
+    let cursor = match &args.since {
+        Some(since) => since.clone(),
+        None => cursor_of(&client).await?,
+    };
+    let types: Vec<&str> = args.types.iter().map(String::as_str).collect();
+    let events = client.watch(Some(&cursor), &types)?;
+    Ok((client, events))
+}
+
+/// Returns the cursor of the agent's latest event.
+pub(crate) async fn cursor_of(client: &AsyncClient) -> Result<String, Error> {
+    // Only the cursor is needed, so filter the list down to one member.
+    let name = client.status().await?.name;
+    Ok(client.members(&[("name", &name)]).await?.cursor)
+}
+
+/// Counts an event against `--count`, and returns whether it was the last. A `reset` can arrive at
+/// any time, so it is not counted.
+fn was_last(message: &Message, left: &mut Option<u64>) -> bool {
+    if message.event != RESET {
+        *left = left.map(|left| left - 1);
+    }
+    *left == Some(0)
+}
+
+fn deliver(message: &Message, socket: &Path, args: &WatchArgs) -> Result<(), Failure> {
+    match (&args.exec, args.output) {
+        (Some(command), _) => execute(command, message, socket),
+        (None, Format::Json) => print(&message.data),
+        (None, Format::Table) => print(&lines(message, Style::of_stdout()).join("\n")),
+    }
+}
+
+/// Fails when the reader is gone, because printing is all that this command does.
+fn print(text: &str) -> Result<(), Failure> {
+    Ok(writeln!(io::stdout(), "{text}")?)
+}
+
+/// Formats an event as one line. A `reset` has an additional line for each member.
+fn lines(message: &Message, style: Style) -> Vec<String> {
+    if message.event == RESET {
+        if let Ok(reset) = serde_json::from_str::<Reset>(&message.data) {
+            return reset_lines(&reset, style);
+        }
+    } else if let Ok(shards) = serde_json::from_str::<ShardEvent>(&message.data) {
+        return vec![event_line(&shards.event, &shard_details(&shards), style)];
+    } else if let Ok(event) = serde_json::from_str::<Event>(&message.data) {
+        return vec![event_line(&event, "", style)];
+    }
+    // An event from a later release may have no member. Print it raw instead of dropping it.
+    vec![format!(
+        "{} {}",
+        printable(&message.event),
+        printable(&message.data)
+    )]
+}
+
+fn shard_details(event: &ShardEvent) -> String {
+    let (group, worker) = (printable(&event.group), printable(&event.worker));
+    let shards = ranges(event.shards.iter().copied());
+    format!(" group={group} shards={shards} worker={worker}")
+}
+
+/// `subject` has the fields that come before those of `event.details`.
+fn event_line(event: &Event, subject: &str, style: Style) -> String {
+    let kind = format!("{:<19}", event.kind);
+    let agreed = match event.view {
+        0 => String::new(),
+        view => format!(" view={view} epoch={}", event.epoch),
+    };
+    format!(
+        "{} {} {} {}{agreed}{subject}{} {}",
+        style.paint(&event.time, Tone::Faint),
+        style.paint(&kind, tone_of(event.kind.trim_start_matches("member-"))),
+        style.paint(&printable(&event.member.name), Tone::Strong),
+        event.member.addr,
+        details(&event.details),
+        style.paint(&format!("cursor={}", event.cursor), Tone::Faint),
+    )
+}
+
+fn reset_lines(reset: &Reset, style: Style) -> Vec<String> {
+    let mut lines = vec![format!(
+        "{} {} events were lost ({}); {} members now: {}",
+        style.paint(&reset.time, Tone::Faint),
+        style.paint(&format!("{RESET:<19}"), Tone::Warning),
+        reset.reason,
+        reset.members.len(),
+        style.paint(&format!("cursor={}", reset.cursor), Tone::Faint),
+    )];
+    lines.extend(reset.members.iter().map(|member| {
+        let state = style.paint(&member.state, tone_of(&member.state));
+        format!("  {} {} {state}", printable(&member.name), member.addr)
+    }));
+    lines
+}
+
+/// Formats the type-specific fields of an event as ` key=value`, in the order of the API.
+pub(crate) fn details(details: &Details) -> String {
+    let grounds = details.grounds.as_ref();
+    let names = |list: Option<&Vec<String>>| {
+        let list = list.filter(|list| !list.is_empty());
+        list.map(|list| list.join(","))
+    };
+    let number = |number: Option<u64>| number.map(|number| number.to_string());
+    let word = |word: &Option<Word>| word.as_deref().map(str::to_owned);
+    let pairs = [
+        ("lock", details.lock.clone()),
+        ("token", number(details.token)),
+        ("app", details.app.clone()),
+        ("attachment", number(details.attachment)),
+        ("health", word(&details.health)),
+        ("note", details.note.clone()),
+        ("cause", details.cause.as_deref().map(str::to_owned)),
+        ("status", number(details.status.map(u64::from))),
+        ("signal", word(&details.signal)),
+        ("by", details.by.clone()),
+        ("silence", details.silence.as_deref().map(str::to_owned)),
+        ("accusers", names(details.accusers.as_ref())),
+        (
+            "instance",
+            details.instance.map(|instance| instance.to_string()),
+        ),
+        ("addr", details.addr.map(|addr| addr.to_string())),
+        (
+            "removed_in",
+            details.removed_in.map(|view| view.to_string()),
+        ),
+        ("recovered", details.recovered.map(|yes| yes.to_string())),
+        ("reason", grounds.map(|grounds| grounds.reason.to_string())),
+        (
+            "unreached",
+            names(grounds.map(|grounds| &grounds.unreached)),
+        ),
+        ("reached", names(grounds.map(|grounds| &grounds.reached))),
+    ];
+    let shown = pairs
+        .iter()
+        .filter_map(|(key, value)| Some((key, value.as_ref()?)));
+    shown
+        .map(|(key, value)| format!(" {key}={}", printable(value)))
+        .collect()
+}
+
+fn execute(command: &str, message: &Message, socket: &Path) -> Result<(), Failure> {
+    let cannot_run = |error: io::Error| Failure::Message(format!("cannot run `sh -c`: {error}"));
+    let mut shell = Command::new("sh");
+    shell.arg("-c").arg(command).stdin(Stdio::piped());
+    for (name, value) in variables(message) {
+        match value {
+            Some(value) => shell.env(name, value),
+            None => shell.env_remove(name),
+        };
+    }
+    let mut child = shell
+        .env("MUSTER_SOCKET", socket)
+        .spawn()
+        .map_err(cannot_run)?;
+    if let Some(mut input) = child.stdin.take() {
+        // The command need not read its input, so a closed pipe is not an error.
+        let _ = writeln!(input, "{}", message.data);
+    }
+    let status = child.wait().map_err(cannot_run)?;
+    if !status.success() {
+        let cursor = message.id.as_deref().unwrap_or("-");
+        notice!("the command failed ({status}) for the event at cursor {cursor}");
+    }
+    Ok(())
+}
+
+fn variables(message: &Message) -> [(&'static str, Option<String>); 7] {
+    let event: Option<Event> = serde_json::from_str(&message.data).ok();
+    [
+        ("MUSTER_EVENT_TYPE", Some(message.event.clone())),
+        ("MUSTER_CURSOR", message.id.clone()),
+        (
+            "MUSTER_VIEW",
+            event.as_ref().map(|event| event.view.to_string()),
+        ),
+        (
+            "MUSTER_EPOCH",
+            event.as_ref().map(|event| event.epoch.to_string()),
+        ),
+        (
+            "MUSTER_MEMBER_NAME",
+            event.as_ref().map(|event| event.member.name.clone()),
+        ),
+        (
+            "MUSTER_MEMBER_ADDR",
+            event.as_ref().map(|event| event.member.addr.to_string()),
+        ),
+        (
+            "MUSTER_APP",
+            event.as_ref().and_then(|event| event.details.app.clone()),
+        ),
+    ]
+}
+
+#[cfg(test)]
+mod tests;

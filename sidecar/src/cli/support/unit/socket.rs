@@ -1,0 +1,155 @@
+//! The socket that a command knows as `NOTIFY_SOCKET`.
+
+use std::env;
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, Permissions};
+use std::io::{self, IoSliceMut};
+use std::mem::MaybeUninit;
+use std::os::fd::OwnedFd;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::path::Path;
+
+use rustix::net::sockopt::set_socket_passcred;
+use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, UCred, recvmsg};
+use rustix::process::geteuid;
+use smol::Async;
+use smol::future::{pending, yield_now};
+use tempfile::TempDir;
+
+use crate::cli::support::descendants::is_descendant;
+use crate::service_manager::{DESCRIPTORS, NOTIFY_SOCKET};
+
+/// How the name of a socket's directory, or its abstract address, begins.
+const PREFIX: &str = "muster-notify-";
+
+/// The name of the socket in its directory.
+const FILE: &str = "socket";
+
+/// The longest message that systemd accepts.
+const MESSAGE_BYTES: usize = 4096;
+
+/// The usual limit on the messages that a socket queues (`max_dgram_qlen` under systemd).
+const QUEUED: usize = 512;
+
+pub(crate) struct NotifySocket {
+    socket: Async<UnixDatagram>,
+    address: OsString,
+    _directory: Option<TempDir>,
+}
+
+/// Dropping it closes its descriptors, which is what `sd_notify_barrier` waits for.
+pub(crate) struct Message {
+    pub(crate) text: String,
+    pub(super) descriptors: Vec<OwnedFd>,
+}
+
+impl NotifySocket {
+    /// Not every library supports an abstract address, so that is the last resort. A unit with
+    /// `ProtectSystem=strict` cannot write to the temporary directory.
+    pub(crate) fn bind() -> io::Result<NotifySocket> {
+        let socket = NotifySocket::in_directory(&env::temp_dir());
+        let socket = socket.or_else(|_| NotifySocket::in_directory(Path::new("/dev/shm")));
+        socket.or_else(|_| {
+            let name = format!("{PREFIX}{:016x}", fastrand::u64(..));
+            let socket = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name)?)?;
+            NotifySocket::new(socket, format!("@{name}").into(), None)
+        })
+    }
+
+    /// The command may switch to another user, so the senders are checked instead of the path.
+    fn in_directory(parent: &Path) -> io::Result<NotifySocket> {
+        remove_stale(parent);
+        let directory = TempDir::with_prefix_in(PREFIX, parent)?;
+        let path = std::path::absolute(directory.path().join(FILE))?;
+        let socket = UnixDatagram::bind(&path)?;
+        fs::set_permissions(&path, Permissions::from_mode(0o777))?;
+        fs::set_permissions(&directory, Permissions::from_mode(0o711))?;
+        NotifySocket::new(socket, path.into(), Some(directory))
+    }
+
+    fn new(
+        socket: UnixDatagram,
+        address: OsString,
+        directory: Option<TempDir>,
+    ) -> io::Result<NotifySocket> {
+        set_socket_passcred(&socket, true)?;
+        Ok(NotifySocket {
+            socket: Async::new(socket)?,
+            address,
+            _directory: directory,
+        })
+    }
+
+    /// What the command needs in its environment. An empty value removes the variable.
+    pub(crate) fn variables(&self) -> [(&'static str, &OsStr); 2] {
+        // The wrapper's id would disable the watchdog in the command.
+        [
+            (NOTIFY_SOCKET, &self.address),
+            ("WATCHDOG_PID", OsStr::new("")),
+        ]
+    }
+
+    /// The next message from the command. The future is cancel-safe.
+    pub(crate) async fn receive(&self) -> Message {
+        loop {
+            // A flood of messages must not keep the wrapper from renewing its lease.
+            yield_now().await;
+            match self.socket.read_with(receive).await {
+                Ok(Some(message)) => return message,
+                Ok(None) => {}
+                Err(_) => return pending().await,
+            }
+        }
+    }
+
+    /// The messages that are queued, such as the last ones of a command that has exited.
+    pub(crate) fn remaining(&self) -> impl Iterator<Item = Message> {
+        let next = |_| receive(self.socket.get_ref()).ok();
+        (0..QUEUED).map_while(next).flatten()
+    }
+}
+
+/// Removes the sockets that this user's wrappers have left behind because they were killed.
+fn remove_stale(parent: &Path) {
+    for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
+        // This does not follow a symbolic link.
+        let is_own = |found: fs::Metadata| found.is_dir() && found.uid() == geteuid().as_raw();
+        if !entry.file_name().to_string_lossy().starts_with(PREFIX)
+            || !entry.metadata().is_ok_and(is_own)
+        {
+            continue;
+        }
+        let path = entry.path().join(FILE);
+        let connected = UnixDatagram::unbound().and_then(|probe| probe.connect(&path));
+        if connected.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
+            let _ = fs::remove_file(&path).and_then(|()| fs::remove_dir(entry.path()));
+        }
+    }
+}
+
+/// Returns `None` for a message from another sender than the command.
+fn receive(socket: &UnixDatagram) -> io::Result<Option<Message>> {
+    let mut bytes = [0; MESSAGE_BYTES];
+    let mut space =
+        [MaybeUninit::uninit(); rustix::cmsg_space!(ScmCredentials(1), ScmRights(DESCRIPTORS))];
+    let mut ancillary = RecvAncillaryBuffer::new(&mut space);
+    let parts = &mut [IoSliceMut::new(&mut bytes)];
+    let read = recvmsg(socket, parts, &mut ancillary, RecvFlags::CMSG_CLOEXEC)?;
+    let (mut is_from_command, mut descriptors) = (false, Vec::new());
+    for part in ancillary.drain() {
+        if let RecvAncillaryMessage::ScmCredentials(sender) = part {
+            is_from_command = is_trusted(&sender);
+        } else if let RecvAncillaryMessage::ScmRights(rights) = part {
+            descriptors.extend(rights);
+        }
+    }
+    let text = String::from_utf8_lossy(&bytes[..read.bytes]).into_owned();
+    Ok(is_from_command.then_some(Message { text, descriptors }))
+}
+
+/// The wrapper's own user and root could signal the command anyway.
+fn is_trusted(sender: &UCred) -> bool {
+    sender.uid == geteuid() || sender.uid.is_root() || is_descendant(sender.pid)
+}

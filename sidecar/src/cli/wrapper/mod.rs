@@ -1,0 +1,6 @@
+//! What `lock`, `shard`, `attach` and `answer` use to run and monitor a child process.
+
+pub(super) mod health;
+pub(super) mod http_check;
+pub(super) mod shutdown;
+pub(super) mod supervisor;
