@@ -113,8 +113,10 @@ fn the_core_has_no_io_dependencies() {
     files::none("dependencies that the core must not have", &problems);
 }
 
-/// The sidecar's top-level modules, from the lowest layer up. None may import a higher layer.
-const LAYERS: [&[&str]; 8] = [
+/// The top-level modules of a crate, from the lowest layer up.
+type Layers = &'static [&'static [&'static str]];
+
+const SIDECAR: Layers = &[
     &["access", "clock", "connection", "service", "shapes"],
     &["catalog", "history", "listener_thread", "probe"],
     &["settings"],
@@ -125,21 +127,46 @@ const LAYERS: [&[&str]; 8] = [
     &["cli"],
 ];
 
+const CLIENT: Layers = &[
+    &["http", "shapes"],
+    &["error"],
+    &["transport"],
+    &["question"],
+    &["lines"],
+    &["client"],
+    &["calls", "events", "locks", "renewing"],
+    &["attached", "shards"],
+    &["asynchronous"],
+    &["methods"],
+];
+
 #[test]
 fn imports_go_one_way_in_the_sidecar() {
-    let height = |module: &str| LAYERS.iter().position(|row| row.contains(&module));
+    check_layers("sidecar/src/", SIDECAR);
+}
+
+#[test]
+fn imports_go_one_way_in_the_rust_client() {
+    check_layers("bindings/rust/src/", CLIENT);
+}
+
+/// Fails if a module in `folder` imports a higher layer. Comments and test files are exempt.
+fn check_layers(folder: &str, layers: Layers) {
+    let height = |module: &str| layers.iter().position(|row| row.contains(&module));
+    let is_in_name = |letter: &char| letter.is_ascii_lowercase() || *letter == '_';
     let mut problems = Vec::new();
     let mut seen = 0;
     for file in files::all().iter().filter(|file| file.is(".rs")) {
-        let Some(path) = file.path.strip_prefix("sidecar/src/") else {
+        let Some(path) = file.path.strip_prefix(folder) else {
             continue;
         };
         let module = path.split(['/', '.']).next().unwrap_or_default();
         let Some(own) = height(module).filter(|_| !path.contains("test")) else {
             continue;
         };
-        for used in file.text.split("crate::").skip(1) {
-            let name: String = used.chars().take_while(char::is_ascii_lowercase).collect();
+        let code = file.text.lines().filter_map(|line| line.split("//").next());
+        for used in code.flat_map(|line| line.split("crate::").skip(1)) {
+            let name: String = used.chars().take_while(is_in_name).collect();
             seen += 1;
             if height(&name).is_some_and(|other| other > own) {
                 problems.push(format!("{}: crate::{name}", file.path));

@@ -4,25 +4,25 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
+
 use crate::attached::{Attached, Attaching, AttachmentState, Changing};
-use crate::calls::{Call, CallRequest, Inbox, Outcomes, SingleCall};
+use crate::calls::consumer::{self, Beginning, Consumer, ConsumerRequest, Receipt};
+use crate::calls::{self, Call, CallRequest, Offers, Outcomes, SingleCall};
 use crate::client::{Client, VERSION_TIMEOUT};
-use crate::consumer::{self, Beginning, Consumer, ConsumerRequest, Receipt};
 use crate::error::Error;
-use crate::feed::News;
+use crate::events::feed::News;
+use crate::events::sse::StreamData;
+use crate::events::stream::Stream;
 use crate::http::Request;
-use crate::lines::LinesRequest;
-use crate::locks::{LockLines, LockRequest, WantedLock};
-use crate::pending::{Exchange, Response};
+use crate::lines::{Lines, LinesRequest};
+use crate::locks::{self, LockLines, WantedLock};
 use crate::question::{self, Question};
 use crate::shapes::Registration;
 use crate::shapes::{App, CallSummary, Called, LockLine, Offered, ShardLine};
-use crate::shards::{
-    self, JoinRequest, ShardCall, ShardHandle, ShardInbox, ShardLines, WantedShards,
-};
-use crate::sse::StreamData;
-use crate::stream::Stream;
-use crate::waiting::{Operation, Readiness, finish_async};
+use crate::shards::{self, ShardCall, ShardHandle, ShardLines, WantedShards};
+use crate::transport::pending::{Exchange, Response};
+use crate::transport::waiting::{Operation, Readiness, finish_async};
 
 /// Like [`Client`], with async methods. It works with tokio, smol or a plain `block_on`, and needs
 /// none of their features. Dropping a future cancels its wait.
@@ -116,77 +116,52 @@ impl AsyncClient {
     }
 
     async fn hold(&self, request: &Request<'_>) -> Result<AsyncAttached, Error> {
-        let mut attaching = Attaching::new(self.socket(), request);
-        match finish_async(&mut attaching, self.patience()).await {
-            Ok(opened) => Attached::start(self.socket(), request, opened).map(AsyncAttached),
-            Err(error) => Err(self.with_agent_version(error).await),
-        }
+        let attaching = Attaching::new(self.socket(), request);
+        let opened = self.run(attaching, self.patience()).await?;
+        Attached::start(self.socket(), request, opened).map(AsyncAttached)
     }
 
     /// Sends a call. The result has one outcome for each member that was called.
     pub async fn call(&self, call: &Call<'_>) -> Result<AsyncOutcomes, Error> {
-        let request = call.request();
-        let patience = call.patience();
-        let mut calling = CallRequest::new(&self.0, &request, patience);
-        match finish_async(&mut calling, patience).await {
-            Ok(outcomes) => Ok(AsyncOutcomes(outcomes)),
-            Err(error) => Err(self.with_agent_version(error).await),
-        }
+        let (request, patience) = (call.request(), call.patience());
+        let calling = CallRequest::new(&self.0, &request, patience);
+        self.run(calling, patience).await.map(AsyncOutcomes)
     }
 
     /// Calls one member, and waits for the outcome. See [`Client::call_one`].
     pub async fn call_one(&self, call: &Call<'_>) -> Result<Called, Error> {
         call.check_single()?;
         let (request, patience) = (call.request(), call.patience());
-        match finish_async(&mut SingleCall::new(&self.0, &request, patience), patience).await {
-            Ok(called) => Ok(called),
-            Err(error) => Err(self.with_agent_version(error).await),
-        }
+        let calling = SingleCall::new(&self.0, &request, patience);
+        self.run(calling, patience).await
     }
 
     /// Receives the calls of a topic until the returned inbox is dropped.
     pub async fn inbox(&self, topic: &str) -> Result<AsyncInbox, Error> {
         let question = question::inbox(topic);
-        let mut opening = LinesRequest::new(
-            self.socket(),
-            question.request(),
-            "it does not support calls",
-        );
-        match finish_async(&mut opening, self.patience()).await {
-            Ok(lines) => Ok(AsyncInbox(Inbox::new(lines))),
-            Err(error) => Err(self.with_agent_version(error).await),
-        }
+        let lines = self.open_lines(question.request(), calls::UNSUPPORTED);
+        Ok(AsyncInbox(Offers(lines.await?)))
     }
 
     /// Receives calls that have already begun. See [`Client::consume`].
     pub async fn consume(&self, topic: &str) -> Result<AsyncConsumer, Error> {
         let requests = consumer::requests(topic);
-        let mut opening = ConsumerRequest::new(&self.0, &requests);
-        match finish_async(&mut opening, self.patience()).await {
-            Ok(consumer) => Ok(AsyncConsumer(consumer)),
-            Err(error) => Err(self.with_agent_version(error).await),
-        }
+        let opening = ConsumerRequest::new(&self.0, &requests);
+        self.run(opening, self.patience()).await.map(AsyncConsumer)
     }
 
     /// Requests a cluster-wide lock. Keep reading the returned lines: they report the lock's state,
     /// and it is renewed only while they are read.
     pub async fn lock(&self, lock: &WantedLock<'_>) -> Result<AsyncLockLines, Error> {
-        let request = lock.request();
-        let mut locking = LockRequest::new(self.socket(), &request);
-        match finish_async(&mut locking, self.patience()).await {
-            Ok(lines) => Ok(AsyncLockLines(lines)),
-            Err(error) => Err(self.with_agent_version(error).await),
-        }
+        let lines = self.open_lines(&lock.request(), locks::UNSUPPORTED).await?;
+        Ok(AsyncLockLines(LockLines::new(lines)))
     }
 
     /// Joins a shard group as a worker. See [`Client::join_shards`].
     pub async fn join_shards(&self, shards: &WantedShards<'_>) -> Result<AsyncShardLines, Error> {
         let request = shards.request();
-        let mut joining = JoinRequest::new(self.socket(), &request);
-        match finish_async(&mut joining, self.patience()).await {
-            Ok(lines) => Ok(AsyncShardLines(lines)),
-            Err(error) => Err(self.with_agent_version(error).await),
-        }
+        let lines = self.open_lines(&request, shards::UNSUPPORTED).await?;
+        Ok(AsyncShardLines(ShardLines::new(lines)))
     }
 
     /// Receives the calls of a topic to a worker's shards. See [`Client::shard_inbox`].
@@ -197,11 +172,24 @@ impl AsyncClient {
         shard: Option<u32>,
     ) -> Result<AsyncShardInbox, Error> {
         let question = question::shard_inbox(topic, session, shard);
-        let mut opening = LinesRequest::new(self.socket(), question.request(), shards::UNSUPPORTED);
-        match finish_async(&mut opening, self.patience()).await {
-            Ok(lines) => Ok(AsyncShardInbox(ShardInbox(lines))),
+        let lines = self.open_lines(question.request(), shards::UNSUPPORTED);
+        Ok(AsyncShardInbox(Offers(lines.await?)))
+    }
+
+    async fn run<W: Operation>(&self, mut work: W, patience: Duration) -> Result<W::Output, Error> {
+        match finish_async(&mut work, patience).await {
+            Ok(output) => Ok(output),
             Err(error) => Err(self.with_agent_version(error).await),
         }
+    }
+
+    async fn open_lines<T: DeserializeOwned>(
+        &self,
+        request: &Request<'_>,
+        unsupported: &'static str,
+    ) -> Result<Lines<T>, Error> {
+        let opening = LinesRequest::new(self.socket(), request, unsupported);
+        self.run(opening, self.patience()).await
     }
 
     async fn send(&self, request: &Request<'_>, patience: Duration) -> Result<Response, Error> {
@@ -363,7 +351,7 @@ impl AsyncOutcomes {
 /// # }
 /// ```
 #[derive(Debug)]
-pub struct AsyncInbox(Inbox);
+pub struct AsyncInbox(Offers<Offered>);
 
 impl AsyncInbox {
     /// Waits for the next call. After an error, such as when the agent restarts, open a new inbox.
@@ -433,7 +421,7 @@ impl AsyncLockLines {
     /// Waits for the next line. Returns `None` after a `lost` or `refused` line. An error means
     /// that the lock is lost.
     pub async fn next(&mut self) -> Result<Option<LockLine>, Error> {
-        finish_async(&mut self.0, Duration::MAX).await
+        finish_async(&mut self.0.lines, Duration::MAX).await
     }
 
     /// The same request, for the methods of [`LockLines`] that do not block.
@@ -471,7 +459,7 @@ impl AsyncShardLines {
     /// Waits for the next line. Returns `None` after a `lost`, `refused` or `left` line. An error
     /// means that all shards are lost. Dropping the future loses no line.
     pub async fn next(&mut self) -> Result<Option<ShardLine>, Error> {
-        finish_async(&mut self.0, Duration::MAX).await
+        finish_async(&mut self.0.lines, Duration::MAX).await
     }
 
     /// See [`ShardLines::handle`].
@@ -493,7 +481,7 @@ impl AsFd for AsyncShardLines {
 
 /// The calls of a topic to a worker's shards. The async version of [`ShardInbox`].
 #[derive(Debug)]
-pub struct AsyncShardInbox(ShardInbox);
+pub struct AsyncShardInbox(Offers<ShardCall>);
 
 impl AsyncShardInbox {
     /// Waits for the next call. After an error, such as when the agent restarts, open a new inbox.

@@ -5,24 +5,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::attached::{Attached, Attaching};
-use crate::calls::{Call, CallRequest, Inbox, Outcomes, SingleCall};
-use crate::connection::Connection;
-use crate::consumer::{self, Consumer, ConsumerRequest};
+use serde::de::DeserializeOwned;
+
 use crate::error::{Attempt, Error};
-use crate::events::Events;
 use crate::http::Request;
-use crate::lines::{LinesRequest, PendingLines};
-use crate::locks::{LockLines, LockRequest, WantedLock};
-use crate::pending::{Exchange, Pending, Response};
-use crate::pool::Pool;
+use crate::lines::{Lines, LinesRequest, PendingLines};
 use crate::question::{self, Question};
-use crate::shapes::{Called, Registration};
-use crate::shards::{
-    self, JoinRequest, OwnedShard, ShardInbox, ShardLines, ShardRunner, WantedShards,
-};
-use crate::socket_paths::socket_candidates;
-use crate::waiting::{Operation, Readiness, finish};
+use crate::transport::connection::Connection;
+use crate::transport::pending::{Exchange, Pending, Response};
+use crate::transport::pool::Pool;
+use crate::transport::socket_paths::socket_candidates;
+use crate::transport::waiting::{Operation, Readiness, finish};
 
 /// The default timeout of a request.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -183,160 +176,25 @@ impl Client {
         PendingLines::begin(self.exposed_pool(), &self.socket, request, "")
     }
 
-    /// Opens an event stream without blocking. It starts after the cursor `since`. Without one, it
-    /// has begun when this method returns, which waits up to a second for the agent. Pass
-    /// the cursor of [a member list](Client::members) to get exactly the changes since that list.
-    /// If `types` is empty, the stream has all types except lock and shard events.
-    ///
-    /// ```no_run
-    /// # fn main() -> Result<(), muster_client::Error> {
-    /// let client = muster_client::Client::find(None)?;
-    /// let now = client.members(&[])?;
-    /// for data in client.watch(Some(&now.cursor), &["member-up", "member-dead"])? {
-    ///     println!("{:?}", data?);
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub fn watch(&self, since: Option<&str>, types: &[&str]) -> Result<Events, Error> {
-        Events::open(self.socket.clone(), since, types)
-    }
-
-    /// Attaches an app to the local member, so that all members are notified when it starts and
-    /// when it ends. The app is up until the returned handle is dropped or the process `pid` exits.
-    /// It is attached again if the agent restarts.
-    pub fn attach(&self, app: &str, pid: Option<i32>) -> Result<Attached, Error> {
-        self.hold(question::attach(app, pid).request())
-    }
-
-    /// Attaches an app as an endpoint of a service. It is listed while its check passes.
-    ///
-    /// ```no_run
-    /// use muster_client::{Client, shapes::Registration};
-    ///
-    /// let web = Client::find(None)?.attach_service("web", &Registration::new(8080))?;
-    /// # Ok::<(), muster_client::Error>(())
-    /// ```
-    pub fn attach_service(
+    /// Blocks until `work` is complete.
+    pub(crate) fn run<W: Operation>(
         &self,
-        app: &str,
-        registration: &Registration,
-    ) -> Result<Attached, Error> {
-        self.hold(question::attach_service(app, registration).request())
+        mut work: W,
+        patience: Duration,
+    ) -> Result<W::Output, Error> {
+        finish(&mut work, patience).map_err(|error| self.with_agent_version(error))
     }
 
-    /// Sends a call. [`Outcomes`] has one outcome for each member that was called.
-    pub fn call(&self, call: &Call<'_>) -> Result<Outcomes, Error> {
-        let (request, patience) = (call.request(), call.patience());
-        let calling = finish(&mut CallRequest::new(self, &request, patience), patience);
-        calling.map_err(|error| self.with_agent_version(error))
-    }
-
-    /// Calls one member, and waits for the outcome. This is faster than [`call`](Client::call). The
-    /// target must not be `@all`. After [`Error::Broken`] or [`Error::Silent`], the call may have
-    /// been executed.
-    ///
-    /// ```no_run
-    /// use muster_client::{Call, Client};
-    ///
-    /// let called = Client::find(None)?.call_one(&Call::new("m3", "kill").with_body(b"4711"))?;
-    /// println!("{}: {:?}", called.outcome, called.answer);
-    /// # Ok::<(), muster_client::Error>(())
-    /// ```
-    pub fn call_one(&self, call: &Call<'_>) -> Result<Called, Error> {
-        call.check_single()?;
-        let (request, patience) = (call.request(), call.patience());
-        let called = finish(&mut SingleCall::new(self, &request, patience), patience);
-        called.map_err(|error| self.with_agent_version(error))
-    }
-
-    /// Receives the calls of a topic until the returned inbox is dropped.
-    pub fn inbox(&self, topic: &str) -> Result<Inbox, Error> {
-        let question = question::inbox(topic);
-        let mut opening = LinesRequest::new(
-            &self.socket,
-            question.request(),
-            "it does not support calls",
-        );
-        let lines = finish(&mut opening, self.patience);
-        lines
-            .map(Inbox::new)
-            .map_err(|error| self.with_agent_version(error))
-    }
-
-    /// Like [`inbox`](Client::inbox), but each call has already begun: do the work, and answer it.
-    /// See the example of [`Consumer`].
-    pub fn consume(&self, topic: &str) -> Result<Consumer, Error> {
-        let requests = consumer::requests(topic);
-        let opened = finish(&mut ConsumerRequest::new(self, &requests), self.patience);
-        opened.map_err(|error| self.with_agent_version(error))
-    }
-
-    /// Requests a cluster-wide lock. Keep reading the returned lines: they report the lock's state,
-    /// and it is renewed only while they are read.
-    pub fn lock(&self, lock: &WantedLock<'_>) -> Result<LockLines, Error> {
-        let request = lock.request();
-        let lines = finish(&mut LockRequest::new(&self.socket, &request), self.patience);
-        lines.map_err(|error| self.with_agent_version(error))
-    }
-
-    /// Joins a shard group, and runs `work` in its own thread for each shard that this worker owns.
-    /// The calling thread renews the lease, so slow work does not lose it.
-    ///
-    /// `work` must return soon after [`OwnedShard::should_stop`] is true. The shard is released
-    /// when `work` returns or panics. If it does that without being asked to stop, its next start
-    /// for that shard is delayed, by 100 ms at first and up to 10 s. After the lease is lost, all
-    /// work is stopped, and the group is joined again.
-    ///
-    /// This returns only with a permanent error, such as `shard-count`, after all work has ended.
-    /// To leave the group gracefully, or to answer calls, use [`ShardRunner`].
-    ///
-    /// ```no_run
-    /// # fn process(shard: u32, token: u64) {}
-    /// use muster_client::{Client, WantedShards};
-    ///
-    /// Client::find(None)?.run_shards(&WantedShards::new("orders", 256), |shard| {
-    ///     while !shard.should_stop() {
-    ///         process(shard.number(), shard.token());
-    ///     }
-    /// })?;
-    /// # Ok::<(), muster_client::Error>(())
-    /// ```
-    pub fn run_shards(
+    /// See [`LinesRequest::new`].
+    pub(crate) fn open_lines<T: DeserializeOwned>(
         &self,
-        shards: &WantedShards<'_>,
-        work: impl Fn(&OwnedShard) + Sync,
-    ) -> Result<(), Error> {
-        ShardRunner::new(self, shards.clone())?.run(work)
-    }
-
-    /// Joins a shard group as a worker. Keep reading the returned lines: they report the worker's
-    /// shards, and its lease is renewed only while they are read.
-    pub fn join_shards(&self, shards: &WantedShards<'_>) -> Result<ShardLines, Error> {
-        let request = shards.request();
-        let lines = finish(&mut JoinRequest::new(&self.socket, &request), self.patience);
-        lines.map_err(|error| self.with_agent_version(error))
-    }
-
-    /// Receives the calls of a topic to the shards of the worker with this
-    /// [session](crate::ShardHandle::session), or to one of its shards.
-    pub fn shard_inbox(
-        &self,
-        topic: &str,
-        session: &str,
-        shard: Option<u32>,
-    ) -> Result<ShardInbox, Error> {
-        let question = question::shard_inbox(topic, session, shard);
-        let mut opening = LinesRequest::new(&self.socket, question.request(), shards::UNSUPPORTED);
-        let inbox = finish(&mut opening, self.patience).map(ShardInbox);
-        inbox.map_err(|error| self.with_agent_version(error))
-    }
-
-    /// Like [`attach`](Client::attach), with your own `POST /v1/apps/{app}` request.
-    pub fn hold(&self, request: &Request<'_>) -> Result<Attached, Error> {
-        let opened = finish(&mut Attaching::new(&self.socket, request), self.patience);
-        let opened = opened.map_err(|error| self.with_agent_version(error))?;
-        Attached::start(&self.socket, request, opened)
+        request: &Request<'_>,
+        unsupported: &'static str,
+    ) -> Result<Lines<T>, Error> {
+        self.run(
+            LinesRequest::new(&self.socket, request, unsupported),
+            self.patience,
+        )
     }
 
     pub(crate) fn pool(&self) -> &Arc<Pool> {

@@ -317,3 +317,18 @@ fn refused(problem: &Problem) -> String {
         (detail, _) => format!("the agent rejected the request: {detail}"),
     }
 }
+
+/// Whether an agent causes this error while it stops or starts.
+pub(crate) fn is_restart(error: &Error) -> bool {
+    let Error::Refused(problem) = error else {
+        return matches!(error, Error::Broken { .. });
+    };
+    let kind = problem.kind.trim_start_matches("urn:muster:problem:");
+    [
+        "stopping",
+        "not-ready",
+        "waits-for-app",
+        "too-many-connections",
+    ]
+    .contains(&kind)
+}

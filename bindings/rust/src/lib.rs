@@ -44,37 +44,22 @@
     doc = "| use tokio, smol or another runtime | `AsyncClient`, with the feature `async` |"
 )]
 
-mod answers;
 #[cfg(feature = "async")]
 mod asynchronous;
 mod attached;
 mod calls;
-mod cancel;
 mod client;
-mod clock;
-mod connection;
-mod consumer;
 mod error;
 mod events;
-mod feed;
 mod http;
-mod ledgers;
 mod lines;
 mod locks;
 mod methods;
-mod pending;
-mod pool;
-mod progress;
 pub mod question;
 mod renewing;
-mod resume;
 pub mod shapes;
 mod shards;
-mod socket_paths;
-mod sse;
-mod stream;
-mod uri;
-mod waiting;
+mod transport;
 
 #[cfg(feature = "async")]
 pub use asynchronous::{
@@ -82,30 +67,30 @@ pub use asynchronous::{
     AsyncOutcomes, AsyncShardInbox, AsyncShardLines,
 };
 pub use attached::{Attached, AttachmentState};
+pub use calls::consumer::Consumer;
 pub use calls::{Call, Inbox, Outcomes};
-pub use cancel::Canceller;
 pub use client::Client;
-pub use consumer::Consumer;
 pub use error::{Attempt, Error};
+pub use events::feed::News;
 pub use events::{Events, EventsWaker, Waited};
-pub use feed::News;
 pub use http::Request;
-pub use ledgers::LedgerOf;
 pub use lines::{Line, PendingLines};
 pub use locks::{LockLines, WantedLock};
-pub use pending::{Pending, Response};
 pub use question::Question;
+pub use question::ledgers::LedgerOf;
 pub use renewing::RenewingLines;
 pub use shards::{
     LeaveHandle, OwnedShard, ShardCall, ShardHandle, ShardInbox, ShardLines, ShardRunner,
     WantedShards, shard_of,
 };
-pub use socket_paths::socket_candidates;
+pub use transport::cancel::Canceller;
+pub use transport::pending::{Pending, Response};
+pub use transport::socket_paths::socket_candidates;
 // Public only for `muster_sidecar::cli::sse`.
 #[doc(hidden)]
-pub use sse::Parser;
-pub use sse::{Message, StreamData};
-pub use uri::percent_encoded;
+pub use events::sse::Parser;
+pub use events::sse::{Message, StreamData};
+pub use http::uri::percent_encoded;
 
 /// Runs the README's examples as doctests.
 #[cfg(all(doctest, feature = "async"))]

@@ -4,16 +4,28 @@ use std::borrow::Cow;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::path::Path;
 use std::time::Duration;
 
+use crate::client::Client;
 use crate::error::Error;
 use crate::http::Request;
-use crate::lines::{Line, Lines, LinesRequest};
+use crate::http::uri::{percent_encoded, query, target};
+use crate::lines::Lines;
+use crate::lines::lease::{LeaseLine, LeaseLines};
 use crate::question::written;
 use crate::shapes::LockLine;
-use crate::uri::{percent_encoded, query, target};
-use crate::waiting::{Operation, Readiness, finish};
+
+/// The reason to report if the response is not a stream of lines.
+pub(crate) const UNSUPPORTED: &str = "it does not support locks";
+
+impl Client {
+    /// Requests a cluster-wide lock. Keep reading the returned lines: they report the lock's state,
+    /// and it is renewed only while they are read.
+    pub fn lock(&self, lock: &WantedLock<'_>) -> Result<LockLines, Error> {
+        self.open_lines(&lock.request(), UNSUPPORTED)
+            .map(LockLines::new)
+    }
+}
 
 /// A request for a lock. Send it with [`Client::lock`](crate::Client::lock).
 ///
@@ -95,27 +107,31 @@ impl<'a> WantedLock<'a> {
 /// ```
 #[derive(Debug)]
 pub struct LockLines {
-    lines: Lines<LockLine>,
-    is_over: bool,
+    pub(crate) lines: LeaseLines<LockLine>,
 }
 
 impl LockLines {
+    pub(crate) fn new(lines: Lines<LockLine>) -> LockLines {
+        let lines = LeaseLines::new(lines);
+        LockLines { lines }
+    }
+
     /// When the holder must begin to stop unless another `held` line arrives, in seconds of
     /// `CLOCK_BOOTTIME`. That is the agent's `termination_grace` before the last line's `until`,
     /// and zero before the first such line.
     pub fn stop_at(&self) -> f64 {
-        self.lines.lines.stop_at()
+        self.lines.stream.lines.stop_at()
     }
 
     /// Releases the lock, even if other processes share its connection.
     pub fn release(&self) {
-        self.lines.lines.canceller().cancel();
+        self.lines.stream.lines.canceller().cancel();
     }
 
     /// The current connection to the agent. A process with a duplicate of it keeps the lock from
     /// being released early if this process dies.
     pub fn connection(&self) -> BorrowedFd<'_> {
-        self.lines.lines.connection()
+        self.lines.stream.lines.connection()
     }
 
     /// Passes each later [connection](LockLines::connection) to `observer` before the lock is
@@ -125,43 +141,21 @@ impl LockLines {
         F: FnMut(BorrowedFd<'_>) -> io::Result<()>,
         F: Send + Sync + UnwindSafe + RefUnwindSafe + 'static,
     {
-        self.lines.lines.on_reconnect(Box::new(observer));
+        self.lines.stream.lines.on_reconnect(Box::new(observer));
     }
 }
 
 impl AsFd for LockLines {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.lines.as_fd()
+        self.lines.stream.as_fd()
     }
 }
 
-impl Operation for LockLines {
-    type Output = Option<LockLine>;
+impl LeaseLine for LockLine {
+    const CLOSED: &str = "the lock request was closed";
 
-    fn advance(&mut self) -> Result<Option<Option<LockLine>>, Error> {
-        if self.is_over {
-            return Ok(Some(None));
-        }
-        match self.lines.try_next()? {
-            Some(Line::Is(line)) => {
-                self.is_over = ["lost", "refused"].contains(&&*line.state);
-                Ok(Some(Some(line)))
-            }
-            Some(Line::End) => {
-                self.is_over = true;
-                let socket = self.lines.socket();
-                Err(Error::disconnected(socket, "the lock request was closed"))
-            }
-            None => Ok(None),
-        }
-    }
-
-    fn awaits(&self) -> Readiness<'_> {
-        self.lines.awaits()
-    }
-
-    fn timeout_error(&mut self, waited: Duration) -> Error {
-        self.lines.timeout_error(waited)
+    fn accept(&mut self) -> bool {
+        ["lost", "refused"].contains(&&*self.state)
     }
 }
 
@@ -171,41 +165,6 @@ impl Iterator for LockLines {
     /// Waits for the next line. The iterator ends after a `lost` or `refused` line, or after an
     /// error. The lock is not held then.
     fn next(&mut self) -> Option<Result<LockLine, Error>> {
-        let next = finish(self, Duration::MAX);
-        self.is_over |= next.is_err();
-        next.transpose()
-    }
-}
-
-/// A lock request that the agent has not accepted yet.
-pub(crate) struct LockRequest<'a>(LinesRequest<'a, LockLine>);
-
-impl<'a> LockRequest<'a> {
-    pub(crate) fn new(socket: &'a Path, request: &'a Request<'a>) -> LockRequest<'a> {
-        LockRequest(LinesRequest::new(
-            socket,
-            request,
-            "it does not support locks",
-        ))
-    }
-}
-
-impl Operation for LockRequest<'_> {
-    type Output = LockLines;
-
-    fn advance(&mut self) -> Result<Option<LockLines>, Error> {
-        let lines = self.0.advance()?;
-        Ok(lines.map(|lines| LockLines {
-            lines,
-            is_over: false,
-        }))
-    }
-
-    fn awaits(&self) -> Readiness<'_> {
-        self.0.awaits()
-    }
-
-    fn timeout_error(&mut self, waited: Duration) -> Error {
-        self.0.timeout_error(waited)
+        self.lines.wait()
     }
 }

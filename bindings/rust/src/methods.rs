@@ -6,14 +6,14 @@ use std::time::Duration;
 use crate::asynchronous::AsyncClient;
 use crate::client::Client;
 use crate::error::Error;
-use crate::ledgers::LedgerOf;
+use crate::http::uri::query;
 use crate::question;
+use crate::question::ledgers::LedgerOf;
 use crate::shapes::{
     Apps, Coordinator, Ended, Evidence, Failure, History, Keys, Ledger, LeftLedgers, Lock,
     LockReport, LockWaiters, Locks, Member, Members, Reloaded, Removed, Rings, Rtt, Service,
     Services, ShardGroups, ShardTable, Status, StatusReport, WrittenLedger,
 };
-use crate::uri::query;
 
 /// Each row defines a method of [`Client`] and one of [`AsyncClient`]. It has the documentation, an
 /// example call with an optional next line, the signature, and the request. `as client` lets the

@@ -10,13 +10,14 @@ use muster_peer::fork::without_signals;
 use rustix::event::PollFlags;
 
 use crate::client::Client;
-use crate::clock;
 use crate::error::Error;
+use crate::lines::progress::Progress;
+use crate::lines::resume::Renewal;
 use crate::lines::{Line, PendingLines};
-use crate::progress::Progress;
 use crate::question::fail_lock_at;
-use crate::resume::{Renewal, system};
-use crate::waiting::{Wakeup, wait};
+use crate::transport::clock;
+use crate::transport::waiting::system;
+use crate::transport::waiting::{Wakeup, wait};
 
 /// How long reporting a stall to the agent may take.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);

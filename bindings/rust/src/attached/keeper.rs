@@ -9,15 +9,15 @@ use rustix::event::PollFlags;
 use super::{AppLine, Attaching, Phase, Shared, next_line};
 use crate::client::Client;
 use crate::error::Error;
+use crate::error::is_restart;
 use crate::events::Events;
 use crate::http::Request;
+use crate::http::uri::query;
 use crate::lines::Lines;
-use crate::pending::Exchange;
 use crate::question::{self, Question};
-use crate::resume::is_restart;
 use crate::shapes::App;
-use crate::uri::query;
-use crate::waiting::{finish_unless, wait};
+use crate::transport::pending::Exchange;
+use crate::transport::waiting::{finish_unless, wait};
 
 /// How long a restart may take before the program is told that its app is not attached.
 const TOLERATED: Duration = Duration::from_secs(3);

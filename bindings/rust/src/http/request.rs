@@ -1,8 +1,6 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use crate::answers::takes_answers;
-
 /// A raw HTTP request, for routes that have no method on the client.
 ///
 /// ```no_run
@@ -112,13 +110,21 @@ impl<'a> Request<'a> {
             }
             head.push_str(&format!("content-type: {media_type}\r\n"));
         }
-        if takes_answers(self) {
+        if self.takes_answers() {
             head.push_str("transfer-encoding: chunked\r\n");
         } else if self.body.is_some() || self.method != "GET" {
             head.push_str(&format!("content-length: {}\r\n", self.body().len()));
         }
         head.push_str("\r\n");
         Ok(head.into_bytes())
+    }
+
+    /// Whether this request opens an inbox that takes answers, so that its body stays open.
+    pub(crate) fn takes_answers(&self) -> bool {
+        let inbox = self.target().strip_prefix("/v1/inbox/");
+        let query = inbox.and_then(|inbox| Some(inbox.split_once('?')?.1));
+        self.body().is_empty()
+            && query.is_some_and(|query| query.split('&').any(|pair| pair == "answers=true"))
     }
 }
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::{CLUSTER_WAIT, Question, document, path, written};
+use crate::http::uri::{query, target};
 use crate::shapes::Keys;
-use crate::uri::{query, target};
 
 /// `GET /v1/keys`.
 ///

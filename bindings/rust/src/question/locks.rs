@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::{CLUSTER_WAIT, Question, document, ignore_body, path, written};
+use crate::http::uri::{query, target};
 use crate::shapes::{Failure, Lock, LockReport, LockWaiters};
-use crate::uri::{query, target};
 
 /// `GET /v1/locks/{name}`, including the fields that [`Lock`] lacks.
 pub fn lock_report(name: &str) -> Question<'static, LockReport> {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::{Question, document, ignore_body, path};
+use crate::http::uri::{query, target};
 use crate::shapes::{Registration, Service, Services};
-use crate::uri::{query, target};
 
 /// `POST /v1/apps/{app}` with a body. The response stays open while the app is attached.
 pub fn attach_service(app: &str, registration: &Registration) -> Question<'static, ()> {

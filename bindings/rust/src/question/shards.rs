@@ -1,8 +1,8 @@
 //! The requests about shards.
 
 use super::{CLUSTER_WAIT, Question, document, ignore_body, path};
+use crate::http::uri::{query, target};
 use crate::shapes::{ShardGroups, ShardTable};
-use crate::uri::{query, target};
 
 /// `GET /v1/shards`.
 pub fn shard_groups() -> Question<'static, ShardGroups> {

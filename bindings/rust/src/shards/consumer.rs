@@ -7,13 +7,14 @@ use std::time::{Duration, Instant};
 use rustix::event::PollFlags;
 
 use super::owned::{OwnedShard, WorkingShards};
-use super::{ShardCall, ShardInbox, UNSUPPORTED};
+use super::{ShardCall, UNSUPPORTED};
+use crate::calls::Offers;
 use crate::client::Client;
 use crate::error::Error;
 use crate::lines::LinesRequest;
 use crate::question;
 use crate::shapes::{Offered, Problem};
-use crate::waiting::{Operation, finish_unless, wait};
+use crate::transport::waiting::{Operation, finish_unless, wait};
 
 /// The delay before an inbox is opened again, or a call's shard is looked up again.
 const RETRY: Duration = Duration::from_millis(20);
@@ -48,16 +49,16 @@ impl Consumer<'_> {
         Ok(())
     }
 
-    fn open(&self) -> Result<ShardInbox, Error> {
+    fn open(&self) -> Result<Offers<ShardCall>, Error> {
         let question = question::shard_inbox(self.topic, &self.session, None);
         let mut opening = LinesRequest::new(self.client.socket(), question.request(), UNSUPPORTED);
         let closed = Some(self.shards.closed());
-        finish_unless(&mut opening, self.client.patience(), closed).map(ShardInbox)
+        finish_unless(&mut opening, self.client.patience(), closed).map(Offers)
     }
 
     /// A call can arrive before its shard's `acquired` line was read, or after the work has ended.
     /// It then waits for the shard until its deadline, or until the agent offers another call.
-    fn serve(&self, mut inbox: ShardInbox) -> Result<(), Error> {
+    fn serve(&self, mut inbox: Offers<ShardCall>) -> Result<(), Error> {
         let mut waiting: Option<(ShardCall, Instant)> = None;
         while !self.shards.is_closed() {
             if let Some(offered) = inbox.advance()? {
@@ -73,7 +74,7 @@ impl Consumer<'_> {
                 waiting = is_live.then_some((offered, since));
             }
             let timeout = waiting.as_ref().map_or(Duration::MAX, |_| RETRY);
-            let descriptors = [inbox.as_fd(), self.shards.closed()];
+            let descriptors = [inbox.0.as_fd(), self.shards.closed()];
             wait(&descriptors.map(|each| (each, PollFlags::IN)), timeout)?;
         }
         Ok(())

@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::calls::next_offer;
+use crate::calls::Offers;
 use crate::error::Error;
-use crate::lines::Lines;
 use crate::shapes::Offered;
-use crate::waiting::{Operation, Readiness, finish};
+use crate::transport::waiting::finish;
 
 /// A call to a shard, as its owner receives it. See [`ShardInbox`].
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -35,27 +34,11 @@ pub struct ShardCall {
 /// # }
 /// ```
 #[derive(Debug)]
-pub struct ShardInbox(pub(crate) Lines<ShardCall>);
+pub struct ShardInbox(pub(crate) Offers<ShardCall>);
 
 impl AsFd for ShardInbox {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.0.as_fd()
-    }
-}
-
-impl Operation for ShardInbox {
-    type Output = ShardCall;
-
-    fn advance(&mut self) -> Result<Option<ShardCall>, Error> {
-        next_offer(&mut self.0)
-    }
-
-    fn awaits(&self) -> Readiness<'_> {
-        self.0.awaits()
-    }
-
-    fn timeout_error(&mut self, waited: Duration) -> Error {
-        self.0.timeout_error(waited)
+        self.0.0.as_fd()
     }
 }
 
@@ -64,6 +47,6 @@ impl Iterator for ShardInbox {
 
     /// Waits for the next call. After an error, such as when the agent restarts, open a new inbox.
     fn next(&mut self) -> Option<Result<ShardCall, Error>> {
-        Some(finish(self, Duration::MAX))
+        Some(finish(&mut self.0, Duration::MAX))
     }
 }

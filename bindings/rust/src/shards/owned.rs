@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::ShardHandle;
 use crate::shapes::{Failure, ShardToken};
-use crate::waiting::Wakeup;
+use crate::transport::waiting::Wakeup;
 
 /// A shard that this worker owns. [`Client::run_shards`](crate::Client::run_shards) passes it to
 /// the work function, and releases it after that has returned.

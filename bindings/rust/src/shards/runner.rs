@@ -20,11 +20,11 @@ use super::consumer::{Consumer, Handler};
 use super::owned::{OwnedShard, WorkingShards};
 use super::{ShardLines, WantedShards};
 use crate::client::Client;
-use crate::clock;
 use crate::error::Error;
-use crate::resume::is_restart;
+use crate::error::is_restart;
 use crate::shapes::{Offered, Problem, ShardLine};
-use crate::waiting::{Operation, Wakeup, wait};
+use crate::transport::clock;
+use crate::transport::waiting::{Operation, Wakeup, wait};
 
 /// The first and the longest delay before work is restarted, or the group is joined again.
 const FIRST_BACKOFF: Duration = Duration::from_millis(100);
@@ -284,7 +284,7 @@ impl Membership<'_, '_> {
                 handle.leave();
                 self.shards.stop_all();
             }
-            while let Some(line) = lines.advance()? {
+            while let Some(line) = lines.lines.advance()? {
                 match line {
                     Some(line) => self.apply(&line, lines)?,
                     None => return Ok(()),

@@ -2,8 +2,6 @@
 
 use base64ct::{Base64, Encoding};
 
-use crate::http::Request;
-
 /// The maximum size of an answer.
 pub(crate) const ANSWER_BYTES: usize = 64 * 1024;
 
@@ -13,14 +11,6 @@ const RECEIPT: &[u8] = b"{\"answered\":";
 /// The size of a read that may contain a receipt. It is less than any line with `begin_by`, so the
 /// agent does not take the next call as read before the program has asked for it.
 const RECEIPT_READ_BYTES: usize = 48;
-
-/// Whether this request opens an inbox that takes answers, so that its body stays open.
-pub(crate) fn takes_answers(request: &Request<'_>) -> bool {
-    let inbox = request.target().strip_prefix("/v1/inbox/");
-    let query = inbox.and_then(|inbox| Some(inbox.split_once('?')?.1));
-    request.body().is_empty()
-        && query.is_some_and(|query| query.split('&').any(|pair| pair == "answers=true"))
-}
 
 /// The chunk with an answer.
 pub(crate) fn chunk(id: u64, status: u8, body: &[u8]) -> String {

@@ -10,9 +10,9 @@ use std::{io, mem};
 
 use rustix::process::{Gid, Uid, getegid, geteuid};
 
-use crate::clock::now;
-use crate::connection::Connection;
 use crate::http::Head;
+use crate::transport::clock::now;
+use crate::transport::connection::Connection;
 
 /// The header line that asks the agent whether the connection may be kept.
 pub(crate) const HEADER: &str = "muster-reuse: true\r\n";

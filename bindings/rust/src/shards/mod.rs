@@ -4,30 +4,83 @@ mod consumer;
 mod inbox;
 mod owned;
 mod runner;
-pub(crate) mod session;
 
 use std::borrow::Cow;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::path::Path;
 use std::time::Duration;
 
 pub use inbox::{ShardCall, ShardInbox};
 pub use owned::OwnedShard;
 pub use runner::{LeaveHandle, ShardRunner};
-pub use session::ShardHandle;
 
+use crate::calls::Offers;
+use crate::client::Client;
 use crate::error::Error;
 use crate::http::Request;
-use crate::lines::{Line, Lines, LinesRequest};
-use crate::question::written;
+use crate::http::uri::{percent_encoded, query, target};
+use crate::lines::Lines;
+use crate::lines::lease::{LeaseLine, LeaseLines};
+use crate::lines::session;
+pub use crate::lines::session::ShardHandle;
+use crate::question::{self, written};
 use crate::shapes::ShardLine;
-use crate::uri::{percent_encoded, query, target};
-use crate::waiting::{Operation, Readiness, finish};
 
 /// The reason to report if the response is not a stream of lines.
 pub(crate) const UNSUPPORTED: &str = "it does not support shards";
+
+impl Client {
+    /// Joins a shard group, and runs `work` in its own thread for each shard that this worker owns.
+    /// The calling thread renews the lease, so slow work does not lose it.
+    ///
+    /// `work` must return soon after [`OwnedShard::should_stop`] is true. The shard is released
+    /// when `work` returns or panics. If it does that without being asked to stop, its next start
+    /// for that shard is delayed, by 100 ms at first and up to 10 s. After the lease is lost, all
+    /// work is stopped, and the group is joined again.
+    ///
+    /// This returns only with a permanent error, such as `shard-count`, after all work has ended.
+    /// To leave the group gracefully, or to answer calls, use [`ShardRunner`].
+    ///
+    /// ```no_run
+    /// # fn process(shard: u32, token: u64) {}
+    /// use muster_client::{Client, WantedShards};
+    ///
+    /// Client::find(None)?.run_shards(&WantedShards::new("orders", 256), |shard| {
+    ///     while !shard.should_stop() {
+    ///         process(shard.number(), shard.token());
+    ///     }
+    /// })?;
+    /// # Ok::<(), muster_client::Error>(())
+    /// ```
+    pub fn run_shards(
+        &self,
+        shards: &WantedShards<'_>,
+        work: impl Fn(&OwnedShard) + Sync,
+    ) -> Result<(), Error> {
+        ShardRunner::new(self, shards.clone())?.run(work)
+    }
+
+    /// Joins a shard group as a worker. Keep reading the returned lines: they report the worker's
+    /// shards, and its lease is renewed only while they are read.
+    pub fn join_shards(&self, shards: &WantedShards<'_>) -> Result<ShardLines, Error> {
+        self.open_lines(&shards.request(), UNSUPPORTED)
+            .map(ShardLines::new)
+    }
+
+    /// Receives the calls of a topic to the shards of the worker with this
+    /// [session](crate::ShardHandle::session), or to one of its shards.
+    pub fn shard_inbox(
+        &self,
+        topic: &str,
+        session: &str,
+        shard: Option<u32>,
+    ) -> Result<ShardInbox, Error> {
+        let question = question::shard_inbox(topic, session, shard);
+        let lines = self.open_lines(question.request(), UNSUPPORTED)?;
+        Ok(ShardInbox(Offers(lines)))
+    }
+}
 
 /// Returns the shard of a key: `crc32(key) % count`, with zlib's CRC-32.
 ///
@@ -138,12 +191,19 @@ impl<'a> WantedShards<'a> {
 /// ```
 #[derive(Debug)]
 pub struct ShardLines {
-    lines: Lines<ShardLine>,
+    pub(crate) lines: LeaseLines<ShardLine>,
     handle: ShardHandle,
-    is_over: bool,
 }
 
 impl ShardLines {
+    pub(crate) fn new(lines: Lines<ShardLine>) -> ShardLines {
+        let handle = lines.lines.shard_handle();
+        ShardLines {
+            handle: handle.expect("every request of `WantedShards` is resumable"),
+            lines: LeaseLines::new(lines),
+        }
+    }
+
     /// Returns a handle with which any thread or task can release shards or leave the group.
     pub fn handle(&self) -> ShardHandle {
         self.handle.clone()
@@ -151,13 +211,13 @@ impl ShardLines {
 
     /// Releases all shards immediately, even if other processes share the connection.
     pub fn close(&self) {
-        self.lines.lines.canceller().cancel();
+        self.lines.stream.lines.canceller().cancel();
     }
 
     /// The current connection to the agent. A process with a duplicate of it keeps the shards from
     /// being released early if this process dies.
     pub fn connection(&self) -> BorrowedFd<'_> {
-        self.lines.lines.connection()
+        self.lines.stream.lines.connection()
     }
 
     /// Passes each later [connection](ShardLines::connection) to `observer` before the worker is
@@ -167,45 +227,23 @@ impl ShardLines {
         F: FnMut(BorrowedFd<'_>) -> io::Result<()>,
         F: Send + Sync + UnwindSafe + RefUnwindSafe + 'static,
     {
-        self.lines.lines.on_reconnect(Box::new(observer));
+        self.lines.stream.lines.on_reconnect(Box::new(observer));
     }
 }
 
 impl AsFd for ShardLines {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.lines.as_fd()
+        self.lines.stream.as_fd()
     }
 }
 
-impl Operation for ShardLines {
-    type Output = Option<ShardLine>;
+impl LeaseLine for ShardLine {
+    const CLOSED: &str = "the shard request was closed";
 
-    fn advance(&mut self) -> Result<Option<Option<ShardLine>>, Error> {
-        if self.is_over {
-            return Ok(Some(None));
-        }
-        match self.lines.try_next().inspect_err(|_| self.is_over = true)? {
-            Some(Line::Is(mut line)) => {
-                self.is_over = session::is_final(&line);
-                // Only this library needs it, and programs log their lines.
-                line.secret = None;
-                Ok(Some(Some(line)))
-            }
-            Some(Line::End) => {
-                self.is_over = true;
-                let socket = self.lines.socket();
-                Err(Error::disconnected(socket, "the shard request was closed"))
-            }
-            None => Ok(None),
-        }
-    }
-
-    fn awaits(&self) -> Readiness<'_> {
-        self.lines.awaits()
-    }
-
-    fn timeout_error(&mut self, waited: Duration) -> Error {
-        self.lines.timeout_error(waited)
+    fn accept(&mut self) -> bool {
+        // Only this library needs it, and programs log their lines.
+        self.secret = None;
+        session::is_final(self)
     }
 }
 
@@ -215,39 +253,6 @@ impl Iterator for ShardLines {
     /// Waits for the next line. The iterator ends after a `lost`, `refused` or `left` line, or
     /// after an error. The work on all shards must stop then.
     fn next(&mut self) -> Option<Result<ShardLine, Error>> {
-        finish(self, Duration::MAX).transpose()
-    }
-}
-
-/// A request to join a group that the agent has not accepted yet.
-pub(crate) struct JoinRequest<'a>(LinesRequest<'a, ShardLine>);
-
-impl<'a> JoinRequest<'a> {
-    pub(crate) fn new(socket: &'a Path, request: &'a Request<'a>) -> JoinRequest<'a> {
-        JoinRequest(LinesRequest::new(socket, request, UNSUPPORTED))
-    }
-}
-
-impl Operation for JoinRequest<'_> {
-    type Output = ShardLines;
-
-    fn advance(&mut self) -> Result<Option<ShardLines>, Error> {
-        let Some(lines) = self.0.advance()? else {
-            return Ok(None);
-        };
-        let handle = lines.lines.shard_handle();
-        Ok(Some(ShardLines {
-            handle: handle.expect("every request of `WantedShards` is resumable"),
-            lines,
-            is_over: false,
-        }))
-    }
-
-    fn awaits(&self) -> Readiness<'_> {
-        self.0.awaits()
-    }
-
-    fn timeout_error(&mut self, waited: Duration) -> Error {
-        self.0.timeout_error(waited)
+        self.lines.wait()
     }
 }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::clock;
 use crate::question::written;
 use crate::shapes::Failure;
+use crate::transport::clock;
 
 /// The deadline is checked at each renewal. A longer gap than this, in seconds, means that the
 /// process or its host was paused, which must not count against the work.

@@ -1,6 +1,14 @@
 //! Streaming responses that consist of JSON lines.
 
-use std::io;
+pub(crate) mod answers;
+pub(crate) mod lease;
+pub(crate) mod progress;
+mod reader;
+pub(crate) mod resume;
+pub(crate) mod session;
+
+pub use reader::Line;
+
 use std::marker::PhantomData;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::Path;
@@ -9,23 +17,18 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
-use crate::answers::{self, ANSWER_BYTES};
-use crate::cancel::Canceller;
-use crate::clock::{ClockCheck, offset_header};
-use crate::connection::Connection;
+use self::answers::ANSWER_BYTES;
+use self::resume::{Observer, Resumer};
+use self::session::ShardHandle;
 use crate::error::Error;
 use crate::http::Request;
-use crate::pending::{Pending, Progress};
-use crate::pool::Pool;
-use crate::resume::{self, Observer, Resumer};
-use crate::shards::ShardHandle;
-use crate::waiting::{Operation, Readiness};
-
-/// The media type of these responses.
-const LINES: &str = "application/x-ndjson";
-
-/// The maximum length of a line. A call's body is up to 64 KiB, and each byte may be escaped.
-const LINE_BYTES: usize = 512 * 1024;
+use crate::lines::reader::LineReader;
+use crate::transport::cancel::Canceller;
+use crate::transport::clock::{ClockCheck, offset_header};
+use crate::transport::connection::Connection;
+use crate::transport::pending::{Pending, Progress};
+use crate::transport::pool::Pool;
+use crate::transport::waiting::{Operation, Readiness};
 
 /// A streamed response in progress, for your own event loop; see
 /// [`Client::begin_lines`](crate::Client::begin_lines). Its descriptor is readable when
@@ -50,15 +53,6 @@ impl Drop for Unfollow {
     fn drop(&mut self) {
         self.0.unfollow();
     }
-}
-
-/// The next item of a streamed response.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Line<T> {
-    /// A line.
-    Is(T),
-    /// The response has ended.
-    End,
 }
 
 impl PendingLines {
@@ -218,116 +212,6 @@ impl AsFd for PendingLines {
     }
 }
 
-/// Reads the lines of one response.
-#[derive(Debug)]
-pub(crate) struct LineReader {
-    pending: Pending,
-    /// The reason to report if the response is not a stream of lines.
-    unsupported: &'static str,
-    clock: ClockCheck,
-    due_receipts: Option<usize>,
-}
-
-impl LineReader {
-    /// See [`Pending::begin_with`].
-    pub(crate) fn begin(
-        socket: &Path,
-        request: &Request<'_>,
-        headers: &str,
-        connected: impl FnOnce(&Connection) -> io::Result<()>,
-    ) -> Result<Option<LineReader>, Error> {
-        let clock = ClockCheck::start();
-        let headers = offset_header() + headers;
-        let pending = Pending::begin_with(socket, request, &headers, connected)?;
-        Ok(pending.map(|pending| LineReader {
-            due_receipts: answers::takes_answers(request).then_some(0),
-            ..LineReader::new(pending, clock)
-        }))
-    }
-
-    fn new(pending: Pending, clock: ClockCheck) -> LineReader {
-        LineReader {
-            pending,
-            unsupported: "its response is not a stream of JSON lines",
-            clock,
-            due_receipts: None,
-        }
-    }
-
-    pub(crate) fn socket(&self) -> &Path {
-        self.pending.socket()
-    }
-
-    pub(crate) fn is_sending(&self) -> bool {
-        self.pending.is_sending()
-    }
-
-    fn is_accepted(&self) -> bool {
-        let head = self.pending.head();
-        let is_refused = matches!(self.clock, ClockCheck::Differs(_));
-        head.is_some_and(|head| head.status == 200 && head.media_type == LINES) && !is_refused
-    }
-
-    pub(crate) fn try_next(&mut self) -> Result<Option<Line<Vec<u8>>>, Error> {
-        loop {
-            let limit = match self.due_receipts {
-                Some(1..) => answers::read_limit(&self.pending.body),
-                Some(0) | None => usize::MAX,
-            };
-            let progress = self.pending.receive_up_to(limit)?;
-            if !self.check(progress)? {
-                match progress {
-                    Progress::Idle => return Ok(None),
-                    Progress::More | Progress::Done => continue,
-                }
-            }
-            while let Some(end) = self.pending.body.iter().position(|byte| *byte == b'\n') {
-                let mut line: Vec<u8> = self.pending.body.drain(..=end).collect();
-                line.truncate(line.trim_ascii_end().len());
-                if let Some(due) = &mut self.due_receipts {
-                    *due = due.saturating_sub(answers::is_receipt(&line).into());
-                }
-                // Empty lines are keepalives.
-                if !line.is_empty() {
-                    return Ok(Some(Line::Is(line)));
-                }
-            }
-            match progress {
-                Progress::Idle => return Ok(None),
-                Progress::More if self.pending.body.len() > LINE_BYTES => {
-                    return Err(Error::not_muster(
-                        self.socket(),
-                        "a line of its response is too long",
-                    ));
-                }
-                Progress::More => {}
-                Progress::Done => return Ok(Some(Line::End)),
-            }
-        }
-    }
-
-    /// Whether the stream of lines has begun. Fails if the response is anything else.
-    fn check(&mut self, progress: Progress) -> Result<bool, Error> {
-        let Some(head) = self.pending.head() else {
-            return Ok(false);
-        };
-        match head.status {
-            200 if head.media_type == LINES => self.clock.verify(head).map(|()| true),
-            200 => Err(Error::not_muster(self.socket(), self.unsupported)),
-            _ if progress == Progress::Done => {
-                Err(Error::refusal(self.socket(), head, &self.pending.body))
-            }
-            _ => Ok(false),
-        }
-    }
-}
-
-impl AsFd for LineReader {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.pending.as_fd()
-    }
-}
-
 /// A streaming response whose lines are parsed as `T`.
 #[derive(Debug)]
 pub(crate) struct Lines<T> {
@@ -348,6 +232,15 @@ impl<T: DeserializeOwned> Lines<T> {
             None => return Ok(None),
         };
         self.parse(&line).map(|line| Some(Line::Is(line)))
+    }
+
+    /// Like [`Lines::try_next`], but fails with the reason `closed` if the response has ended.
+    pub(crate) fn expect_next(&mut self, closed: &'static str) -> Result<Option<T>, Error> {
+        match self.try_next()? {
+            Some(Line::Is(line)) => Ok(Some(line)),
+            Some(Line::End) => Err(Error::disconnected(self.socket(), closed)),
+            None => Ok(None),
+        }
     }
 
     pub(crate) fn parse<L: DeserializeOwned>(&self, line: &[u8]) -> Result<L, Error> {

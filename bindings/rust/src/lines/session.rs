@@ -20,16 +20,16 @@ use rustix::time::{
     timerfd_settime,
 };
 
-use crate::clock;
 use crate::error::Error;
 use crate::http::Request;
-use crate::pending::Pending;
-use crate::progress::Progress;
+use crate::http::uri::query;
+use crate::lines::progress::Progress;
 use crate::question::JSON;
-use crate::resume::system;
 use crate::shapes::{FailedShard, FailedShards, Failure, ShardLine, ShardToken, ShardTokens};
-use crate::uri::query;
-use crate::waiting::Wakeup;
+use crate::transport::clock;
+use crate::transport::pending::Pending;
+use crate::transport::waiting::Wakeup;
+use crate::transport::waiting::system;
 
 /// The delay before a failed release or leave request is repeated, in seconds.
 const RETRY_SECONDS: f64 = 0.05;
@@ -124,7 +124,7 @@ impl ShardHandle {
         self.read(|state| Some(state.owned.get(&shard)?.token))?
     }
 
-    pub(super) fn has_lease(&self) -> bool {
+    pub(crate) fn has_lease(&self) -> bool {
         let stop_at = f64::from_bits(self.stop_at.load(Ordering::Acquire));
         !self.wakeup.is_inherited() && clock::now() < stop_at
     }

@@ -10,7 +10,6 @@ use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use rustix::io::Errno;
 
 use crate::error::Error;
-use crate::pending::Pending;
 
 /// The delay before a retry if no agent is listening yet, or its listen queue is full.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
@@ -59,17 +58,14 @@ impl<'a> Readiness<'a> {
         }
     }
 
+    /// Also waits for the descriptor to be writable, if `sends`.
+    pub(crate) fn or_writable(self, sends: bool) -> Readiness<'a> {
+        Readiness { sends, ..self }
+    }
+
     /// Waits briefly, for a condition that can only be polled.
     pub(crate) fn moment() -> Readiness<'a> {
         Readiness::until(Instant::now() + RETRY_DELAY, None)
-    }
-
-    /// Waits for the response, or briefly if the request could not be sent yet.
-    pub(crate) fn response_to(call: Option<&'a Pending>) -> Readiness<'a> {
-        call.map_or_else(Readiness::moment, |call| Readiness {
-            sends: call.is_sending(),
-            ..Readiness::from(call.as_fd())
-        })
     }
 }
 
@@ -231,5 +227,12 @@ mod task {
             Pin::new(&mut timer).poll(context).map(|_| Ok(()))
         })
         .await
+    }
+}
+
+pub(crate) fn system(error: impl Into<io::Error>) -> Error {
+    Error::System {
+        what: "watch the connection of a lock or shard request",
+        error: error.into(),
     }
 }

@@ -27,18 +27,19 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use self::ledgers::LedgerOf;
 use crate::error::Error;
 use crate::http::Request;
-use crate::ledgers::LedgerOf;
-use crate::pending::Response;
+use crate::http::uri::{percent_encoded, query, target};
 use crate::shapes::{
     Apps, Attach, Coordinator, Ended, Evidence, Health, History, Join, Ledger, LeftLedgers, Lock,
     Locks, Member, Members, Recover, Reloaded, Removed, Rings, Rtt, Status, StatusReport,
     WrittenLedger,
 };
-use crate::uri::{percent_encoded, query, target};
+use crate::transport::pending::Response;
 
 mod keys;
+pub(crate) mod ledgers;
 mod locks;
 mod services;
 mod shards;

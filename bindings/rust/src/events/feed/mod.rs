@@ -8,11 +8,11 @@ use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use crate::connection::RESPONSE_BYTES;
 use crate::error::Error;
+use crate::events::sse::{Message, Parser};
+use crate::http::uri::{query, target};
 use crate::http::{Decoder, Request};
-use crate::sse::{Message, Parser};
-use crate::uri::{query, target};
+use crate::transport::connection::RESPONSE_BYTES;
 
 /// The first and the longest delay between attempts to connect.
 const FIRST_BACKOFF: Duration = Duration::from_millis(50);

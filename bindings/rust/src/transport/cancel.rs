@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use muster_peer::fork::{Generation, ProcessLocal};
 use rustix::net::{Shutdown, shutdown};
 
-use crate::connection::Connection;
+use crate::transport::connection::Connection;
 
 /// Cancels the request of a [`PendingLines`](crate::PendingLines), from any thread.
 ///

@@ -8,12 +8,12 @@ use std::{fmt, io};
 
 use serde::de::DeserializeOwned;
 
-use crate::attached::mark_write;
-use crate::connection::{Connection, READ_BYTES, RESPONSE_BYTES, Read};
 use crate::error::Error;
 use crate::http::{Decoder, Head, Request};
-use crate::pool::{self, Loan, Pool};
-use crate::waiting::{Operation, Readiness};
+use crate::transport::apps::mark_write;
+use crate::transport::connection::{Connection, READ_BYTES, RESPONSE_BYTES, Read};
+use crate::transport::pool::{self, Loan, Pool};
+use crate::transport::waiting::{Operation, Readiness};
 
 /// The initial read buffer of a request on a pooled connection. Most responses fit into it.
 const FIRST_READ_BYTES: usize = 1024;
@@ -336,5 +336,14 @@ impl Operation for Exchange<'_> {
 
     fn timeout_error(&mut self, waited: Duration) -> Error {
         Error::silent(self.socket, waited)
+    }
+}
+
+impl<'a> Readiness<'a> {
+    /// Waits for the response, or briefly if the request could not be sent yet.
+    pub(crate) fn response_to(call: Option<&'a Pending>) -> Readiness<'a> {
+        call.map_or_else(Readiness::moment, |call| {
+            Readiness::from(call.as_fd()).or_writable(call.is_sending())
+        })
     }
 }

@@ -1,5 +1,7 @@
 //! Calls between members: the request, its outcomes, and the consumer's inbox.
 
+pub(crate) mod consumer;
+
 use std::borrow::Cow;
 use std::time::Duration;
 
@@ -10,11 +12,11 @@ use serde::de::DeserializeOwned;
 use crate::client::Client;
 use crate::error::Error;
 use crate::http::Request;
+use crate::http::uri::{percent_encoded, query, target};
 use crate::lines::{Line, Lines, LinesRequest};
-use crate::question::{BYTES, written};
+use crate::question::{self, BYTES, written};
 use crate::shapes::{CallSummary, Called, Offered};
-use crate::uri::{percent_encoded, query, target};
-use crate::waiting::{Operation, Readiness, finish};
+use crate::transport::waiting::{Operation, Readiness, finish};
 
 /// The reason to report if the agent has no routes for calls.
 pub(crate) const UNSUPPORTED: &str = "it does not support calls";
@@ -27,6 +29,37 @@ const GRACE: Duration = Duration::from_secs(1);
 
 /// The header line that asks the agent to send the response headers with the first outcome.
 const BUFFER: &str = "muster-buffer: true\r\n";
+
+impl Client {
+    /// Sends a call. [`Outcomes`] has one outcome for each member that was called.
+    pub fn call(&self, call: &Call<'_>) -> Result<Outcomes, Error> {
+        let (request, patience) = (call.request(), call.patience());
+        self.run(CallRequest::new(self, &request, patience), patience)
+    }
+
+    /// Calls one member, and waits for the outcome. This is faster than [`call`](Client::call). The
+    /// target must not be `@all`. After [`Error::Broken`] or [`Error::Silent`], the call may have
+    /// been executed.
+    ///
+    /// ```no_run
+    /// use muster_client::{Call, Client};
+    ///
+    /// let called = Client::find(None)?.call_one(&Call::new("m3", "kill").with_body(b"4711"))?;
+    /// println!("{}: {:?}", called.outcome, called.answer);
+    /// # Ok::<(), muster_client::Error>(())
+    /// ```
+    pub fn call_one(&self, call: &Call<'_>) -> Result<Called, Error> {
+        call.check_single()?;
+        let (request, patience) = (call.request(), call.patience());
+        self.run(SingleCall::new(self, &request, patience), patience)
+    }
+
+    /// Receives the calls of a topic until the returned inbox is dropped.
+    pub fn inbox(&self, topic: &str) -> Result<Inbox, Error> {
+        let lines = self.open_lines(question::inbox(topic).request(), UNSUPPORTED)?;
+        Ok(Inbox(Offers(lines)))
+    }
+}
 
 /// A request to programs on other members. Send it with [`Client::call`](crate::Client::call).
 ///
@@ -347,28 +380,17 @@ impl Operation for CallRequest<'_> {
 /// # }
 /// ```
 #[derive(Debug)]
-pub struct Inbox(Lines<Offered>);
+pub struct Inbox(Offers<Offered>);
 
-impl Inbox {
-    pub(crate) fn new(lines: Lines<Offered>) -> Inbox {
-        Inbox(lines)
-    }
-}
+/// The calls that an inbox receives.
+#[derive(Debug)]
+pub(crate) struct Offers<T>(pub(crate) Lines<T>);
 
-/// Returns the next call of an inbox if one is ready. Never blocks.
-pub(crate) fn next_offer<T: DeserializeOwned>(inbox: &mut Lines<T>) -> Result<Option<T>, Error> {
-    match inbox.try_next()? {
-        Some(Line::Is(offered)) => Ok(Some(offered)),
-        Some(Line::End) => Err(Error::disconnected(inbox.socket(), "the inbox was closed")),
-        None => Ok(None),
-    }
-}
+impl<T: DeserializeOwned> Operation for Offers<T> {
+    type Output = T;
 
-impl Operation for Inbox {
-    type Output = Offered;
-
-    fn advance(&mut self) -> Result<Option<Offered>, Error> {
-        next_offer(&mut self.0)
+    fn advance(&mut self) -> Result<Option<T>, Error> {
+        self.0.expect_next("the inbox was closed")
     }
 
     fn awaits(&self) -> Readiness<'_> {
@@ -385,6 +407,6 @@ impl Iterator for Inbox {
 
     /// Waits for the next call. After an error, such as when the agent restarts, open a new inbox.
     fn next(&mut self) -> Option<Result<Offered, Error>> {
-        Some(finish(self, Duration::MAX))
+        Some(finish(&mut self.0, Duration::MAX))
     }
 }

@@ -3,6 +3,7 @@
 mod request;
 #[cfg(test)]
 mod tests;
+pub(crate) mod uri;
 
 pub use request::Request;
 

@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
+use crate::http::uri::{percent_encoded, query, target};
 use crate::shapes::LeftLedger;
-use crate::uri::{percent_encoded, query, target};
 
 /// Identifies a ledger by its member and name, and optionally by its instance and attachment.
 ///

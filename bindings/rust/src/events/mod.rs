@@ -5,6 +5,10 @@
 //! silence timeout, and an eventfd that is readable while items are buffered. The waker's eventfd
 //! is polled only by `wait`, because a program's own event loop has its own way to wake up.
 
+pub(crate) mod feed;
+pub(crate) mod sse;
+pub(crate) mod stream;
+
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::PathBuf;
@@ -18,11 +22,33 @@ use rustix::time::{
     timerfd_settime,
 };
 
+use self::feed::News;
+use self::sse::StreamData;
+use self::stream::Stream;
+use crate::client::Client;
 use crate::error::Error;
-use crate::feed::News;
-use crate::sse::StreamData;
-use crate::stream::Stream;
-use crate::waiting::{Wakeup, Woken, wait};
+use crate::transport::waiting::{Wakeup, Woken, wait};
+
+impl Client {
+    /// Opens an event stream without blocking. It starts after the cursor `since`. Without one, it
+    /// has begun when this method returns, which waits up to a second for the agent. Pass
+    /// the cursor of [a member list](Client::members) to get exactly the changes since that list.
+    /// If `types` is empty, the stream has all types except lock and shard events.
+    ///
+    /// ```no_run
+    /// # fn main() -> Result<(), muster_client::Error> {
+    /// let client = muster_client::Client::find(None)?;
+    /// let now = client.members(&[])?;
+    /// for data in client.watch(Some(&now.cursor), &["member-up", "member-dead"])? {
+    ///     println!("{:?}", data?);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn watch(&self, since: Option<&str>, types: &[&str]) -> Result<Events, Error> {
+        Events::open(self.socket().to_owned(), since, types)
+    }
+}
 
 /// The agent's event stream. Open it with [`Client::watch`](crate::Client::watch).
 ///

@@ -1,7 +1,6 @@
 //! An app that stays attached as long as its handle exists, also across restarts of the agent.
 
 mod keeper;
-mod registry;
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -14,18 +13,50 @@ use std::time::{Duration, Instant};
 use muster_peer::fork::{ProcessLocal, without_signals};
 use rustix::event::{EventfdFlags, eventfd};
 
-use crate::cancel::Canceller;
 use crate::client::Client;
 use crate::error::Error;
 use crate::http::Request;
-use crate::lines::{Line, Lines, LinesRequest};
-use crate::shapes::{App, ResumableAppLine as AppLine};
-use crate::waiting::{Operation, Readiness, finish};
+use crate::lines::{Lines, LinesRequest};
+use crate::question;
+use crate::shapes::{App, Registration, ResumableAppLine as AppLine};
+use crate::transport::apps::{self, AttachedApp};
+use crate::transport::cancel::Canceller;
+use crate::transport::waiting::{Operation, Readiness, finish};
 use keeper::Keeper;
-pub(crate) use registry::mark_write;
 
 /// How long the agent may take to notice that a superseded handle has closed its request.
 const SUPERSEDING: Duration = Duration::from_secs(1);
+
+impl Client {
+    /// Attaches an app to the local member, so that all members are notified when it starts and
+    /// when it ends. The app is up until the returned handle is dropped or the process `pid` exits.
+    /// It is attached again if the agent restarts.
+    pub fn attach(&self, app: &str, pid: Option<i32>) -> Result<Attached, Error> {
+        self.hold(question::attach(app, pid).request())
+    }
+
+    /// Attaches an app as an endpoint of a service. It is listed while its check passes.
+    ///
+    /// ```no_run
+    /// use muster_client::{Client, shapes::Registration};
+    ///
+    /// let web = Client::find(None)?.attach_service("web", &Registration::new(8080))?;
+    /// # Ok::<(), muster_client::Error>(())
+    /// ```
+    pub fn attach_service(
+        &self,
+        app: &str,
+        registration: &Registration,
+    ) -> Result<Attached, Error> {
+        self.hold(question::attach_service(app, registration).request())
+    }
+
+    /// Like [`attach`](Client::attach), with your own `POST /v1/apps/{app}` request.
+    pub fn hold(&self, request: &Request<'_>) -> Result<Attached, Error> {
+        let opened = self.run(Attaching::new(self.socket(), request), self.patience())?;
+        Attached::start(self.socket(), request, opened)
+    }
+}
 
 /// An app on the local member, which is up until this handle is dropped. Create it with
 /// [`Client::attach`](crate::Client::attach).
@@ -156,6 +187,20 @@ impl Shared {
     }
 }
 
+impl AttachedApp for Shared {
+    fn close_if_interrupted(&self) -> bool {
+        let was_interrupted = self.read(|status| status.was_interrupted) == Some(true);
+        if was_interrupted {
+            self.close();
+        }
+        was_interrupted
+    }
+
+    fn legacy_attachment(&self) -> Option<u64> {
+        self.read(|status| status.is_legacy.then_some(status.attachment))?
+    }
+}
+
 fn ring(bell: &ProcessLocal<OwnedFd>) {
     // It fails only if the counter is full, and then the descriptor is readable.
     let _ = rustix::io::write(bell, &1_u64.to_ne_bytes());
@@ -193,7 +238,7 @@ impl Attached {
         let builder = thread::Builder::new().name("muster-attach".to_owned());
         let thread = without_signals(|| builder.spawn(move || keeper.run(lines, first)));
         let keeper = AssertUnwindSafe(Some(thread.map_err(system)?));
-        registry::add(socket, &name, &shared);
+        apps::add(socket, &name, &shared);
         Ok(Attached {
             socket: socket.to_owned(),
             shared,
@@ -245,7 +290,7 @@ impl Attached {
 
 impl Drop for Attached {
     fn drop(&mut self) {
-        registry::remove(&self.shared);
+        apps::remove(&self.shared);
         let keeper = self.keeper.take();
         if self.shared.stop.is_inherited() {
             // The thread exists only in the parent.
@@ -314,7 +359,7 @@ pub(crate) struct Attaching<'a> {
 
 impl<'a> Attaching<'a> {
     pub(crate) fn new(socket: &'a Path, request: &'a Request<'a>) -> Attaching<'a> {
-        let supersedes = registry::supersede(socket, request);
+        let supersedes = apps::supersede(socket, request);
         let body = serde_json::from_slice::<serde_json::Value>(request.body());
         Attaching {
             retries_until: supersedes.then(|| Instant::now() + SUPERSEDING),
@@ -382,12 +427,5 @@ impl Operation for Attaching<'_> {
 
 /// Returns the next line if one is ready. Fails if the response has ended.
 fn next_line(lines: &mut Lines<AppLine>) -> Result<Option<AppLine>, Error> {
-    match lines.try_next()? {
-        Some(Line::Is(line)) => Ok(Some(line)),
-        Some(Line::End) => Err(Error::disconnected(
-            lines.socket(),
-            "the app's request was closed",
-        )),
-        None => Ok(None),
-    }
+    lines.expect_next("the app's request was closed")
 }

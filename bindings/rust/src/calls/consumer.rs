@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::answers::{ANSWER_BYTES, is_receipt};
 use crate::calls::UNSUPPORTED;
 use crate::client::Client;
-use crate::clock::now;
 use crate::error::Error;
 use crate::http::Request;
+use crate::lines::answers::{ANSWER_BYTES, is_receipt};
 use crate::lines::{Line, Lines, LinesRequest};
-use crate::pending::Pending;
 use crate::question;
 use crate::shapes::{AnswerReceipt, Offered};
-use crate::waiting::{Operation, Readiness, finish};
+use crate::transport::clock::now;
+use crate::transport::pending::Pending;
+use crate::transport::waiting::{Operation, Readiness, finish};
 
 /// A line of the inbox.
 #[derive(Debug, Deserialize)]
@@ -24,6 +24,17 @@ struct Delivered {
     call: Offered,
     /// Until this time, the call may be started without a `begin` request.
     begin_by: Option<f64>,
+}
+
+impl Client {
+    /// Like [`inbox`](Client::inbox), but each call has already begun: do the work, and answer it.
+    /// See the example of [`Consumer`].
+    pub fn consume(&self, topic: &str) -> Result<Consumer, Error> {
+        self.run(
+            ConsumerRequest::new(self, &requests(topic)),
+            self.patience(),
+        )
+    }
 }
 
 /// Like [`Inbox`](crate::Inbox), but each call has already begun, which usually saves a request.

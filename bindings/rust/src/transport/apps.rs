@@ -7,41 +7,49 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use muster_peer::fork::without_fork;
 
-use super::Shared;
 use crate::http::Request;
-use crate::uri::percent_encoded;
+use crate::http::uri::percent_encoded;
 
 /// Makes the agent refuse a write instead of assigning the ledger to the member.
 const OWNED_BY_APP: &str = "muster-owner: app\r\n";
 
 static APPS: Mutex<Vec<Entry>> = Mutex::new(Vec::new());
 
+/// The state of an app's handle.
+pub(crate) trait AttachedApp: Send + Sync + 'static {
+    /// Closes the handle if its agent has restarted, and returns whether it did.
+    fn close_if_interrupted(&self) -> bool;
+
+    /// The number of the attachment, if the agent is of release 0.2.
+    fn legacy_attachment(&self) -> Option<u64>;
+}
+
 struct Entry {
     socket: PathBuf,
     name: String,
-    shared: Weak<Shared>,
+    shared: Weak<dyn AttachedApp>,
 }
 
 fn with_apps<T>(act: impl FnOnce(&mut Vec<Entry>) -> T) -> T {
     without_fork(|| act(&mut APPS.lock().unwrap_or_else(PoisonError::into_inner)))
 }
 
-pub(super) fn add(socket: &Path, name: &str, shared: &Arc<Shared>) {
+pub(crate) fn add(socket: &Path, name: &str, shared: &Arc<impl AttachedApp>) {
     let entry = Entry {
         socket: socket.to_owned(),
         name: name.to_owned(),
-        shared: Arc::downgrade(shared),
+        shared: Arc::downgrade(shared) as Weak<dyn AttachedApp>,
     };
     with_apps(|apps| apps.push(entry));
 }
 
-pub(super) fn remove(shared: &Arc<Shared>) {
-    let shared = Arc::downgrade(shared);
+pub(crate) fn remove(shared: &Arc<impl AttachedApp>) {
+    let shared = Arc::downgrade(shared) as Weak<dyn AttachedApp>;
     with_apps(|apps| apps.retain(|entry| !entry.shared.ptr_eq(&shared)));
 }
 
 /// The most recent handle of the app that a path segment names.
-fn find(socket: &Path, segment: &str) -> Option<Arc<Shared>> {
+fn find(socket: &Path, segment: &str) -> Option<Arc<dyn AttachedApp>> {
     let found = with_apps(|apps| {
         let is_it = |entry: &&Entry| entry.socket == socket && names(segment, &entry.name);
         apps.iter().rfind(is_it).map(|entry| entry.shared.clone())
@@ -63,11 +71,9 @@ fn parts<'a>(request: &'a Request<'_>, method: &str, prefix: &str) -> Option<(&'
 /// Closes this process's earlier handle of the app that `request` attaches, if its agent has
 /// restarted since. Returns whether it did. A program may attach again by itself after a restart,
 /// and its old handle must not take the name from it.
-pub(super) fn supersede(socket: &Path, request: &Request<'_>) -> bool {
+pub(crate) fn supersede(socket: &Path, request: &Request<'_>) -> bool {
     let earlier = parts(request, "POST", "/v1/apps/").and_then(|(name, _)| find(socket, name));
-    let earlier =
-        earlier.filter(|shared| shared.read(|status| status.was_interrupted) == Some(true));
-    earlier.inspect(|shared| shared.close()).is_some()
+    earlier.is_some_and(|shared| shared.close_if_interrupted())
 }
 
 /// The request and the extra header that keep an app's write from changing its ledger's owner.
@@ -86,9 +92,8 @@ pub(crate) fn mark_write<'a>(
         return (unchanged, if is_wrapped { OWNED_BY_APP } else { "" });
     };
     // An agent of release 0.2 ignores the header, but it checks the attachment.
-    let legacy = shared.read(|status| status.is_legacy.then_some(status.attachment));
     let is_pinned = query.split('&').any(|pair| pair.starts_with("attachment="));
-    let Some(attachment) = legacy.flatten().filter(|_| !is_pinned) else {
+    let Some(attachment) = shared.legacy_attachment().filter(|_| !is_pinned) else {
         return (unchanged, OWNED_BY_APP);
     };
     let separator = if query.is_empty() { "" } else { "&" };

@@ -17,14 +17,15 @@ use rustix::time::{
 };
 use serde::Deserialize;
 
-use crate::cancel::Canceller;
-use crate::clock;
-use crate::connection::Connection;
-use crate::error::Error;
+use crate::error::{Error, is_restart};
 use crate::http::Request;
-use crate::lines::{Line, LineReader};
-use crate::shards::session::{Session, ShardHandle};
-use crate::uri::query;
+use crate::http::uri::query;
+use crate::lines::reader::{Line, LineReader};
+use crate::lines::session::{Session, ShardHandle};
+use crate::transport::cancel::Canceller;
+use crate::transport::clock;
+use crate::transport::connection::Connection;
+use crate::transport::waiting::system;
 
 /// Announces that a request will be resumed.
 pub(crate) const HEADER: &str = "muster-resume: new\r\n";
@@ -334,26 +335,4 @@ impl fmt::Debug for Resumer {
 
 fn has_ticked(timer: &ProcessLocal<OwnedFd>) -> bool {
     rustix::io::read(timer, &mut [0; 8]).is_ok()
-}
-
-/// Whether an agent causes this error while it stops or starts.
-pub(crate) fn is_restart(error: &Error) -> bool {
-    let Error::Refused(problem) = error else {
-        return matches!(error, Error::Broken { .. });
-    };
-    let kind = problem.kind.trim_start_matches("urn:muster:problem:");
-    [
-        "stopping",
-        "not-ready",
-        "waits-for-app",
-        "too-many-connections",
-    ]
-    .contains(&kind)
-}
-
-pub(crate) fn system(error: impl Into<io::Error>) -> Error {
-    Error::System {
-        what: "watch the connection of a lock or shard request",
-        error: error.into(),
-    }
 }

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use muster_peer::fork::Generation;
 use rustix::event::PollFlags;
 
-use crate::connection::{Connection, READ_BYTES, Read};
 use crate::error::Error;
-use crate::feed::{Feed, News};
-use crate::sse::{Message, StreamData};
-use crate::waiting::{Woken, wait};
+use crate::events::feed::{Feed, News};
+use crate::events::sse::{Message, StreamData};
+use crate::transport::connection::{Connection, READ_BYTES, Read};
+use crate::transport::waiting::{Woken, wait};
 
 /// How long opening a stream waits for the agent. Event loops open streams too, so this is short.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(1);
