@@ -3,7 +3,7 @@
 use std::os::fd::{AsFd, AsRawFd, RawFd};
 use std::sync::{Mutex, PoisonError};
 
-use muster_client::{AttachmentState, question};
+use muster_client::{AttachmentState, operations};
 
 use crate::client::Client;
 use crate::deadline::timeout;
@@ -26,8 +26,8 @@ impl Attached {
         body: Option<&str>,
         timeout_ms: i64,
     ) -> Result<Attached, Failure> {
-        let question = question::attach(app, None);
-        let mut request = question.request().clone();
+        let operation = operations::attach(app, None);
+        let mut request = operation.request().clone();
         if let Some(body) = body {
             request = request.with_body("application/json", body.as_bytes());
         }

@@ -70,7 +70,7 @@ impl Client {
 
     /// A client of the same agent with a different timeout.
     pub(crate) fn within(&self, timeout: Duration) -> muster_client::Client {
-        self.agent.clone().with_patience(timeout)
+        self.agent.clone().with_timeout(timeout)
     }
 
     /// Sends a request and waits for the response. Signals do not interrupt the wait.

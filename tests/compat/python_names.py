@@ -43,10 +43,15 @@ def constants(module: griffe.Module) -> collections.abc.Iterator[tuple[str, str]
 def broken(name: str, before: pathlib.Path, now: pathlib.Path) -> collections.abc.Iterator[str]:
     """Yields the breaking changes between two versions of a package."""
     old, new = (griffe.load(name, search_paths=[folder]) for folder in (before, now))
+    earlier, today = dict(constants(old)), dict(constants(new))
     for breakage in griffe.find_breaking_changes(old, new):
+        if breakage.kind is griffe.BreakageKind.PARAMETER_CHANGED_DEFAULT:
+            # A default may name another constant that has the same value.
+            was = earlier.get(getattr(breakage.old_value.default, "canonical_path", ""))
+            if was and was == today.get(getattr(breakage.new_value.default, "canonical_path", "")):
+                continue
         message = re.sub("\x1b\\[\\d*m", "", breakage.explain(griffe.ExplanationStyle.ONE_LINE))
         yield f"{breakage.obj.module.path}: {message.split(': ', 1)[-1]}"
-    today = dict(constants(new))
-    for path, value in constants(old):
+    for path, value in earlier.items():
         if today.get(path, value) != value:
             yield f"{path}: was {value}, is {today[path]}"

@@ -131,7 +131,7 @@ const CLIENT: Layers = &[
     &["http", "shapes"],
     &["error"],
     &["transport"],
-    &["question"],
+    &["operations"],
     &["lines"],
     &["client"],
     &["calls", "events", "locks", "renewing"],

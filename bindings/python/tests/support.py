@@ -155,9 +155,9 @@ class Output:
     def has(self, words: str) -> Optional[str]:
         return next((line for line in list(self.lines) if words in line), None)
 
-    def wait_for(self, words: str, patience: float = 30.0) -> str:
+    def wait_for(self, words: str, timeout: float = 30.0) -> str:
         try:
-            return str(eventually(lambda: self.has(words), patience))
+            return str(eventually(lambda: self.has(words), timeout))
         except AssertionError:
             raise AssertionError(f"{words!r} is not in the output: {self.lines}") from None
 
@@ -252,14 +252,14 @@ def names_of_doctests(request: pytest.FixtureRequest, doctest_namespace: Dict[st
         doctest_namespace["OTHER_SOCKET"] = str(folder / "other.sock")
 
 
-def eventually(check: Callable[[], Any], patience: float = 20.0) -> Any:
+def eventually(check: Callable[[], Any], timeout: float = 20.0) -> Any:
     """Polls `check` until it returns a true value, and returns that value."""
-    end = time.monotonic() + patience
+    end = time.monotonic() + timeout
     while True:
         found = check()
         if found:
             return found
-        assert time.monotonic() < end, f"waited {patience} s, and the result is still {found!r}:\n{source_of(check)}"
+        assert time.monotonic() < end, f"waited {timeout} s, and the result is still {found!r}:\n{source_of(check)}"
         time.sleep(0.02)
 
 

@@ -190,9 +190,9 @@ def test_a_request_to_a_suspended_agent_can_be_cancelled(tmp_path: Path) -> None
 
     async def main() -> None:
         client = aio.Client(path)
-        for question in [client.attach("web", timeout=30), client.members(timeout=30)]:
+        for operation in [client.attach("web", timeout=30), client.members(timeout=30)]:
             with pytest.raises(asyncio.TimeoutError):
-                await asyncio.wait_for(question, 0.1)
+                await asyncio.wait_for(operation, 0.1)
         with pytest.raises(muster.Silent):
             await client.members(timeout=0.1)
 

@@ -23,7 +23,7 @@ import pytest
 import muster
 import muster.aio
 from interrupts import LONG, ctrl_c, is_interrupted
-from muster import EventType, State, _questions
+from muster import EventType, State, _operations
 from support import eventually, watch_from_now
 
 
@@ -122,15 +122,15 @@ def test_the_agent_waits_for_the_callers_timeout(sidecar: Any, monkeypatch: Any,
     client = sidecar.client()
     view = client.members().view
     timeouts: List[int] = []
-    parameter = _questions.Waiting.parameter
+    parameter = _operations.Waiting.parameter
 
-    def recorded(waiting: _questions.Waiting) -> str:
+    def recorded(waiting: _operations.Waiting) -> str:
         text: str = parameter.__get__(waiting)
         timeouts.append(int(text.removeprefix("timeout=").removesuffix("ms")))
         return text
 
-    monkeypatch.setattr(_questions.Waiting, "parameter", property(recorded))
-    monkeypatch.setattr(_questions, "AGENT_WAITS", longest)
+    monkeypatch.setattr(_operations.Waiting, "parameter", property(recorded))
+    monkeypatch.setattr(_operations, "AGENT_WAITS", longest)
     # The client's own deadline never passes, so only the agent can end the wait.
     monkeypatch.setattr("muster._waiting.time", SimpleNamespace(monotonic=lambda: 0.0, sleep=time.sleep))
     start = time.monotonic()

@@ -13,7 +13,7 @@ from typing import List, Set
 import pytest
 
 import muster
-from muster import _questions, aio
+from muster import _operations, aio
 from support import Programs, Sidecar, eventually
 
 CONSUMER = """
@@ -132,8 +132,8 @@ def test_a_call_begins_without_a_request_if_it_is_read_in_time(
         outcomes = client.call_all("n1", "echo", deadline=30)
         assert next(inbox).answer("done") and next(outcomes).answer == b"done"
         begun: List[int] = []
-        begin = _questions.begin
-        monkeypatch.setattr(_questions, "begin", lambda number: begun.append(number) or begin(number))
+        begin = _operations.begin
+        monkeypatch.setattr(_operations, "begin", lambda number: begun.append(number) or begin(number))
         monkeypatch.setattr("muster._calls._boot_time", lambda: 0.0 if is_in_time else math.inf)
         with client.call_all("n1", "echo", deadline=30):
             call = next(inbox)
@@ -154,9 +154,9 @@ def test_a_call_that_may_begin_on_delivery_is_unknown_without_an_answer(sidecar:
 def test_an_answer_uses_the_inbox_connection_and_takes_no_further_call(
     sidecar: Sidecar, monkeypatch: pytest.MonkeyPatch, in_task: bool
 ) -> None:
-    answer = _questions.answer
+    answer = _operations.answer
     # A request to this path would raise.
-    monkeypatch.setattr(_questions, "answer", lambda _, body, status: answer(-1, body, status))
+    monkeypatch.setattr(_operations, "answer", lambda _, body, status: answer(-1, body, status))
     client = sidecar.client()
     bodies = [b"", b"\xff" * 65536, b"done"]
 

@@ -17,12 +17,12 @@ use crate::events::stream::Stream;
 use crate::http::Request;
 use crate::lines::{Lines, LinesRequest};
 use crate::locks::{self, LockLines, WantedLock};
-use crate::question::{self, Question};
+use crate::operations::{self, Operation};
 use crate::shapes::Registration;
 use crate::shapes::{App, CallSummary, Called, LockLine, Offered, ShardLine};
 use crate::shards::{self, ShardCall, ShardHandle, ShardLines, WantedShards};
 use crate::transport::pending::{Exchange, Response};
-use crate::transport::waiting::{Operation, Readiness, finish_async};
+use crate::transport::waiting::{Pollable, Readiness, finish_async};
 
 /// Like [`Client`], with async methods. It works with tokio, smol or a plain `block_on`, and needs
 /// none of their features. Dropping a future cancels its wait.
@@ -53,10 +53,10 @@ impl AsyncClient {
         AsyncClient(Client::at(socket))
     }
 
-    /// Sets the timeout of each request. See [`Client::with_patience`].
+    /// Sets the timeout of each request. See [`Client::with_timeout`].
     #[must_use]
-    pub fn with_patience(self, patience: Duration) -> AsyncClient {
-        AsyncClient(self.0.with_patience(patience))
+    pub fn with_timeout(self, timeout: Duration) -> AsyncClient {
+        AsyncClient(self.0.with_timeout(timeout))
     }
 
     /// The path of the agent's socket.
@@ -65,20 +65,31 @@ impl AsyncClient {
     }
 
     /// The timeout of each request.
+    pub fn timeout(&self) -> Duration {
+        self.0.timeout()
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_patience(self, timeout: Duration) -> AsyncClient {
+        self.with_timeout(timeout)
+    }
+
+    #[doc(hidden)]
     pub fn patience(&self) -> Duration {
-        self.0.patience()
+        self.timeout()
     }
 
     /// Sends any request of the HTTP API, which `GET /v1/openapi.json` describes.
     pub async fn request(&self, request: &Request<'_>) -> Result<Response, Error> {
-        self.send(request, self.patience()).await
+        self.send(request, self.timeout()).await
     }
 
-    /// Sends a request from the [`question`] module, and parses its response.
-    pub async fn ask<T>(&self, question: &Question<'_, T>) -> Result<T, Error> {
-        let patience = self.patience().saturating_add(question.takes());
-        let answer = self.send(question.request(), patience).await;
-        match answer.and_then(|answer| question.read(&answer, self.socket())) {
+    /// Sends a request from the [`operations`] module, and parses its response.
+    pub async fn ask<T>(&self, operation: &Operation<'_, T>) -> Result<T, Error> {
+        let timeout = self.timeout().saturating_add(operation.takes());
+        let answer = self.send(operation.request(), timeout).await;
+        match answer.and_then(|answer| operation.read(&answer, self.socket())) {
             Ok(answer) => Ok(answer),
             Err(error) => Err(self.with_agent_version(error).await),
         }
@@ -102,7 +113,7 @@ impl AsyncClient {
 
     /// Attaches an app to the local member. See [`Client::attach`].
     pub async fn attach(&self, app: &str, pid: Option<i32>) -> Result<AsyncAttached, Error> {
-        self.hold(question::attach(app, pid).request()).await
+        self.hold(operations::attach(app, pid).request()).await
     }
 
     /// Attaches an app as an endpoint of a service. See [`Client::attach_service`].
@@ -111,35 +122,35 @@ impl AsyncClient {
         app: &str,
         registration: &Registration,
     ) -> Result<AsyncAttached, Error> {
-        self.hold(question::attach_service(app, registration).request())
+        self.hold(operations::attach_service(app, registration).request())
             .await
     }
 
     async fn hold(&self, request: &Request<'_>) -> Result<AsyncAttached, Error> {
         let attaching = Attaching::new(self.socket(), request);
-        let opened = self.run(attaching, self.patience()).await?;
+        let opened = self.run(attaching, self.timeout()).await?;
         Attached::start(self.socket(), request, opened).map(AsyncAttached)
     }
 
     /// Sends a call. The result has one outcome for each member that was called.
     pub async fn call(&self, call: &Call<'_>) -> Result<AsyncOutcomes, Error> {
-        let (request, patience) = (call.request(), call.patience());
-        let calling = CallRequest::new(&self.0, &request, patience);
-        self.run(calling, patience).await.map(AsyncOutcomes)
+        let (request, timeout) = (call.request(), call.timeout());
+        let calling = CallRequest::new(&self.0, &request, timeout);
+        self.run(calling, timeout).await.map(AsyncOutcomes)
     }
 
     /// Calls one member, and waits for the outcome. See [`Client::call_one`].
     pub async fn call_one(&self, call: &Call<'_>) -> Result<Called, Error> {
         call.check_single()?;
-        let (request, patience) = (call.request(), call.patience());
-        let calling = SingleCall::new(&self.0, &request, patience);
-        self.run(calling, patience).await
+        let (request, timeout) = (call.request(), call.timeout());
+        let calling = SingleCall::new(&self.0, &request, timeout);
+        self.run(calling, timeout).await
     }
 
     /// Receives the calls of a topic until the returned inbox is dropped.
     pub async fn inbox(&self, topic: &str) -> Result<AsyncInbox, Error> {
-        let question = question::inbox(topic);
-        let lines = self.open_lines(question.request(), calls::UNSUPPORTED);
+        let operation = operations::inbox(topic);
+        let lines = self.open_lines(operation.request(), calls::UNSUPPORTED);
         Ok(AsyncInbox(Offers(lines.await?)))
     }
 
@@ -147,7 +158,7 @@ impl AsyncClient {
     pub async fn consume(&self, topic: &str) -> Result<AsyncConsumer, Error> {
         let requests = consumer::requests(topic);
         let opening = ConsumerRequest::new(&self.0, &requests);
-        self.run(opening, self.patience()).await.map(AsyncConsumer)
+        self.run(opening, self.timeout()).await.map(AsyncConsumer)
     }
 
     /// Requests a cluster-wide lock. Keep reading the returned lines: they report the lock's state,
@@ -171,13 +182,13 @@ impl AsyncClient {
         session: &str,
         shard: Option<u32>,
     ) -> Result<AsyncShardInbox, Error> {
-        let question = question::shard_inbox(topic, session, shard);
-        let lines = self.open_lines(question.request(), shards::UNSUPPORTED);
+        let operation = operations::shard_inbox(topic, session, shard);
+        let lines = self.open_lines(operation.request(), shards::UNSUPPORTED);
         Ok(AsyncShardInbox(Offers(lines.await?)))
     }
 
-    async fn run<W: Operation>(&self, mut work: W, patience: Duration) -> Result<W::Output, Error> {
-        match finish_async(&mut work, patience).await {
+    async fn run<W: Pollable>(&self, mut work: W, timeout: Duration) -> Result<W::Output, Error> {
+        match finish_async(&mut work, timeout).await {
             Ok(output) => Ok(output),
             Err(error) => Err(self.with_agent_version(error).await),
         }
@@ -189,12 +200,12 @@ impl AsyncClient {
         unsupported: &'static str,
     ) -> Result<Lines<T>, Error> {
         let opening = LinesRequest::new(self.socket(), request, unsupported);
-        self.run(opening, self.patience()).await
+        self.run(opening, self.timeout()).await
     }
 
-    async fn send(&self, request: &Request<'_>, patience: Duration) -> Result<Response, Error> {
+    async fn send(&self, request: &Request<'_>, timeout: Duration) -> Result<Response, Error> {
         let mut exchange = Exchange::new(self.socket(), request).in_pool(self.0.pool());
-        finish_async(&mut exchange, patience).await
+        finish_async(&mut exchange, timeout).await
     }
 
     /// Adds the agent's version to an error that indicates a version mismatch.
@@ -203,9 +214,9 @@ impl AsyncClient {
         if !matches!(error, Error::OtherVersion { .. }) {
             return error;
         }
-        let question = question::version();
-        let answer = self.send(question.request(), VERSION_TIMEOUT).await;
-        let version = answer.and_then(|answer| question.read(&answer, self.socket()));
+        let operation = operations::version();
+        let answer = self.send(operation.request(), VERSION_TIMEOUT).await;
+        let version = answer.and_then(|answer| operation.read(&answer, self.socket()));
         error.with_agent(version.ok())
     }
 }
@@ -254,7 +265,7 @@ impl AsyncEvents {
     }
 }
 
-impl Operation for Stream {
+impl Pollable for Stream {
     type Output = News;
 
     fn advance(&mut self) -> Result<Option<News>, Error> {
@@ -327,8 +338,8 @@ pub struct AsyncOutcomes(Outcomes);
 impl AsyncOutcomes {
     /// Waits for the next outcome. Returns `None` after the last one.
     pub async fn next(&mut self) -> Result<Option<Called>, Error> {
-        let patience = self.0.patience();
-        finish_async(&mut self.0, patience).await
+        let timeout = self.0.timeout();
+        finish_async(&mut self.0, timeout).await
     }
 
     /// The number of members called, and of each outcome. Available after the last outcome.
@@ -386,7 +397,7 @@ impl AsyncConsumer {
     pub async fn answer(&mut self, id: u64, status: u8, body: &[u8]) -> Result<(), Error> {
         let client = AsyncClient(self.0.client().clone());
         match self.0.send_answer(id, status, body)? {
-            true => finish_async(&mut Receipt(&mut self.0), client.patience()).await,
+            true => finish_async(&mut Receipt(&mut self.0), client.timeout()).await,
             false => client.answer_call(id, status, body).await,
         }
     }
@@ -395,8 +406,8 @@ impl AsyncConsumer {
     /// is one. To stop gracefully, serve it before you drop the consumer. Otherwise its outcome is
     /// `unknown`. See the example of [`AsyncConsumer`] for how to answer it.
     pub async fn finish_begin(&mut self) -> Result<Option<Offered>, Error> {
-        let patience = self.0.client().patience();
-        finish_async(&mut Beginning(&mut self.0), patience).await
+        let timeout = self.0.client().timeout();
+        finish_async(&mut Beginning(&mut self.0), timeout).await
     }
 }
 

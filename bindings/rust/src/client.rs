@@ -10,12 +10,12 @@ use serde::de::DeserializeOwned;
 use crate::error::{Attempt, Error};
 use crate::http::Request;
 use crate::lines::{Lines, LinesRequest, PendingLines};
-use crate::question::{self, Question};
+use crate::operations::{self, Operation};
 use crate::transport::connection::Connection;
 use crate::transport::pending::{Exchange, Pending, Response};
 use crate::transport::pool::Pool;
 use crate::transport::socket_paths::socket_candidates;
-use crate::transport::waiting::{Operation, Readiness, finish};
+use crate::transport::waiting::{Pollable, Readiness, finish};
 
 /// The default timeout of a request.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -42,7 +42,7 @@ pub(crate) const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug)]
 pub struct Client {
     socket: PathBuf,
-    patience: Duration,
+    timeout: Duration,
     pool: Arc<Pool>,
     /// Whether the requests that expose their descriptor use the pool too.
     always_reuses: bool,
@@ -50,8 +50,8 @@ pub struct Client {
 
 impl PartialEq for Client {
     fn eq(&self, other: &Client) -> bool {
-        (&self.socket, self.patience, self.always_reuses)
-            == (&other.socket, other.patience, other.always_reuses)
+        (&self.socket, self.timeout, self.always_reuses)
+            == (&other.socket, other.timeout, other.always_reuses)
     }
 }
 
@@ -78,7 +78,7 @@ impl Client {
         Err(Error::NoAgent(attempts))
     }
 
-    /// Like [`find`](Client::find), but waits up to `patience` for an agent to start.
+    /// Like [`find`](Client::find), but waits up to `timeout` for an agent to start.
     ///
     /// ```
     /// use std::time::Duration;
@@ -87,15 +87,15 @@ impl Client {
     /// let result = Client::find_within(Some("/nowhere".as_ref()), Duration::from_millis(50));
     /// assert!(result.is_err());
     /// ```
-    pub fn find_within(socket: Option<&Path>, patience: Duration) -> Result<Client, Error> {
-        finish(&mut AgentSearch { socket, last: None }, patience)
+    pub fn find_within(socket: Option<&Path>, timeout: Duration) -> Result<Client, Error> {
+        finish(&mut AgentSearch { socket, last: None }, timeout)
     }
 
     /// Creates a client for this socket, without checking that an agent is listening.
     pub fn at(socket: impl Into<PathBuf>) -> Client {
         Client {
             socket: socket.into(),
-            patience: DEFAULT_TIMEOUT,
+            timeout: DEFAULT_TIMEOUT,
             pool: Arc::default(),
             always_reuses: false,
         }
@@ -104,8 +104,8 @@ impl Client {
     /// Sets the timeout of each request, which is ten seconds by default. If a request makes the
     /// agent itself wait, as for other members, that time is added.
     #[must_use]
-    pub fn with_patience(self, patience: Duration) -> Client {
-        Client { patience, ..self }
+    pub fn with_timeout(self, timeout: Duration) -> Client {
+        Client { timeout, ..self }
     }
 
     /// Makes [`begin`](Client::begin), and [`begin_lines`](Client::begin_lines) for a call, reuse
@@ -132,20 +132,31 @@ impl Client {
     }
 
     /// The timeout of each request.
+    pub fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_patience(self, timeout: Duration) -> Client {
+        self.with_timeout(timeout)
+    }
+
+    #[doc(hidden)]
     pub fn patience(&self) -> Duration {
-        self.patience
+        self.timeout()
     }
 
     /// Sends any request of the HTTP API, which `GET /v1/openapi.json` describes.
     pub fn request(&self, request: &Request<'_>) -> Result<Response, Error> {
-        self.send(request, self.patience)
+        self.send(request, self.timeout)
     }
 
-    /// Sends a request from the [`question`] module, and parses its response.
-    pub fn ask<T>(&self, question: &Question<'_, T>) -> Result<T, Error> {
-        let patience = self.patience.saturating_add(question.takes());
-        let answer = self.send(question.request(), patience);
-        let read = answer.and_then(|answer| question.read(&answer, &self.socket));
+    /// Sends a request from the [`operations`] module, and parses its response.
+    pub fn ask<T>(&self, operation: &Operation<'_, T>) -> Result<T, Error> {
+        let timeout = self.timeout.saturating_add(operation.takes());
+        let answer = self.send(operation.request(), timeout);
+        let read = answer.and_then(|answer| operation.read(&answer, &self.socket));
         read.map_err(|error| self.with_agent_version(error))
     }
 
@@ -177,12 +188,12 @@ impl Client {
     }
 
     /// Blocks until `work` is complete.
-    pub(crate) fn run<W: Operation>(
+    pub(crate) fn run<W: Pollable>(
         &self,
         mut work: W,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<W::Output, Error> {
-        finish(&mut work, patience).map_err(|error| self.with_agent_version(error))
+        finish(&mut work, timeout).map_err(|error| self.with_agent_version(error))
     }
 
     /// See [`LinesRequest::new`].
@@ -193,7 +204,7 @@ impl Client {
     ) -> Result<Lines<T>, Error> {
         self.run(
             LinesRequest::new(&self.socket, request, unsupported),
-            self.patience,
+            self.timeout,
         )
     }
 
@@ -205,9 +216,9 @@ impl Client {
         self.always_reuses.then_some(&self.pool)
     }
 
-    fn send(&self, request: &Request<'_>, patience: Duration) -> Result<Response, Error> {
+    fn send(&self, request: &Request<'_>, timeout: Duration) -> Result<Response, Error> {
         let mut exchange = Exchange::new(&self.socket, request).in_pool(&self.pool);
-        finish(&mut exchange, patience)
+        finish(&mut exchange, timeout)
     }
 
     /// Adds the agent's version to an error that indicates a version mismatch.
@@ -216,9 +227,9 @@ impl Client {
         if !matches!(error, Error::OtherVersion { .. }) {
             return error;
         }
-        let question = question::version();
-        let answer = self.send(question.request(), VERSION_TIMEOUT);
-        let version = answer.and_then(|answer| question.read(&answer, &self.socket));
+        let operation = operations::version();
+        let answer = self.send(operation.request(), VERSION_TIMEOUT);
+        let version = answer.and_then(|answer| operation.read(&answer, &self.socket));
         error.with_agent(version.ok())
     }
 }
@@ -229,7 +240,7 @@ struct AgentSearch<'a> {
     last: Option<Error>,
 }
 
-impl Operation for AgentSearch<'_> {
+impl Pollable for AgentSearch<'_> {
     type Output = Client;
 
     fn advance(&mut self) -> Result<Option<Client>, Error> {

@@ -22,7 +22,7 @@
 //!
 //! | To | Use |
 //! |---|---|
-//! | query or control the agent | [`Client`], which has a method for each [`question`] |
+//! | query or control the agent | [`Client`], which has a method for each of the [`operations`] |
 //! | watch events | [`Client::watch`], whose [`Events`] yield [`StreamData`] |
 //! | report this process's start and exit | [`Client::attach`], which returns [`Attached`] |
 //! | publish and find services | [`Client::attach_service`], [`Client::service`] |
@@ -55,7 +55,7 @@ mod http;
 mod lines;
 mod locks;
 mod methods;
-pub mod question;
+pub mod operations;
 mod renewing;
 pub mod shapes;
 mod shards;
@@ -76,8 +76,8 @@ pub use events::{Events, EventsWaker, Waited};
 pub use http::Request;
 pub use lines::{Line, PendingLines};
 pub use locks::{LockLines, WantedLock};
-pub use question::Question;
-pub use question::ledgers::LedgerOf;
+pub use operations::Operation;
+pub use operations::ledgers::LedgerOf;
 pub use renewing::RenewingLines;
 pub use shards::{
     LeaveHandle, OwnedShard, ShardCall, ShardHandle, ShardInbox, ShardLines, ShardRunner,
@@ -91,6 +91,10 @@ pub use transport::socket_paths::socket_candidates;
 pub use events::sse::Parser;
 pub use events::sse::{Message, StreamData};
 pub use http::uri::percent_encoded;
+
+// Earlier names.
+#[doc(hidden)]
+pub use {operations as question, operations::Operation as Question};
 
 /// Runs the README's examples as doctests.
 #[cfg(all(doctest, feature = "async"))]

@@ -12,7 +12,7 @@ use crate::http::Request;
 use crate::http::uri::{percent_encoded, query, target};
 use crate::lines::Lines;
 use crate::lines::lease::{LeaseLine, LeaseLines};
-use crate::question::written;
+use crate::operations::written;
 use crate::shapes::LockLine;
 
 /// The reason to report if the response is not a stream of lines.

@@ -7,8 +7,8 @@ use crate::asynchronous::AsyncClient;
 use crate::client::Client;
 use crate::error::Error;
 use crate::http::uri::query;
-use crate::question;
-use crate::question::ledgers::LedgerOf;
+use crate::operations;
+use crate::operations::ledgers::LedgerOf;
 use crate::shapes::{
     Apps, Coordinator, Ended, Evidence, Failure, History, Keys, Ledger, LeftLedgers, Lock,
     LockReport, LockWaiters, Locks, Member, Members, Reloaded, Removed, Rings, Rtt, Service,
@@ -23,7 +23,7 @@ macro_rules! methods {
         $(#[doc = $about:literal])+
         [$call:literal $(, $then:literal)?]
         fn $name:ident($($argument:ident: $kind:ty),*) -> $answer:ty
-        $(as $client:ident)? { $question:expr }
+        $(as $client:ident)? { $operation:expr }
     )+) => {
         impl Client {
             $(
@@ -39,7 +39,7 @@ macro_rules! methods {
                 /// ```
                 pub fn $name(&self, $($argument: $kind),*) -> Result<$answer, Error> {
                     $(let $client = self;)?
-                    self.ask(&$question)
+                    self.ask(&$operation)
                 }
             )+
         }
@@ -59,7 +59,7 @@ macro_rules! methods {
                 /// ```
                 pub async fn $name(&self, $($argument: $kind),*) -> Result<$answer, Error> {
                     $(let $client = self;)?
-                    self.ask(&$question).await
+                    self.ask(&$operation).await
                 }
             )+
         }
@@ -69,15 +69,15 @@ macro_rules! methods {
 methods! {
     /// Returns the local agent's identity, a summary of the cluster, and its health.
     [r#"let status = client.status()"#, r#"println!("{} in {}", status.name, status.cluster);"#]
-    fn status() -> Status { question::status() }
+    fn status() -> Status { operations::status() }
 
     /// Returns the agent's status, including the cluster's fault tolerance.
     [r#"let report = client.status_report()"#, r#"println!("{:?}", report.fault_tolerance);"#]
-    fn status_report() -> StatusReport { question::status_report() }
+    fn status_report() -> StatusReport { operations::status_report() }
 
     /// Returns the agent's version, even if this crate cannot parse the rest of its status.
     [r#"let version = client.version()"#]
-    fn version() -> String { question::version() }
+    fn version() -> String { operations::version() }
 
     /// Lists the members, sorted by name. `filter` has the parameters of `GET /v1/members`:
     /// `state`, `name`, `tag.KEY` and `app`. With `at_least` (a view number) or `consistent`
@@ -88,23 +88,23 @@ methods! {
         r#"println!("{} workers", workers.members.len());"#
     ]
     fn members(filter: &[(&str, &str)]) -> Members as client {
-        question::members(&query(filter), client.patience())
+        operations::members(&query(filter), client.timeout())
     }
 
     /// Looks up a member by name.
     [r#"let member = client.member("n3")"#, r#"println!("n3 is {}", member.state);"#]
-    fn member(name: &str) -> Member { question::member(name) }
+    fn member(name: &str) -> Member { operations::member(name) }
 
     /// Looks up a member, waiting until the agent knows this incarnation of it or a later one. Pass
     /// the result of `set_tag` or `remove_tag` to read that change on any agent.
     [r#"let member = client.member_since("n3", "1767322645123456.2")"#]
     fn member_since(name: &str, incarnation: &str) -> Member as client {
-        question::member_since(name, incarnation, client.patience())
+        operations::member_since(name, incarnation, client.timeout())
     }
 
     /// Returns the evidence against a member: who suspected it, who probed it, and the verdict.
     [r#"let evidence = client.evidence("n3")"#, r#"println!("{:?}", evidence.cases.first());"#]
-    fn evidence(name: &str) -> Evidence { question::evidence(name) }
+    fn evidence(name: &str) -> Evidence { operations::evidence(name) }
 
     /// Returns the current coordinator, whose epoch is a fencing token. If there is none, the agent
     /// waits for up to `wait` (at most five minutes), and then fails with `no-coordinator`.
@@ -112,66 +112,66 @@ methods! {
         r#"let coordinator = client.coordinator(Some(std::time::Duration::from_secs(30)))"#,
         r#"println!("{} in epoch {}", coordinator.name, coordinator.epoch);"#
     ]
-    fn coordinator(wait: Option<Duration>) -> Coordinator { question::coordinator(wait) }
+    fn coordinator(wait: Option<Duration>) -> Coordinator { operations::coordinator(wait) }
 
     /// Returns the members that monitor the local member, and that it monitors.
     [r#"let ring = client.ring()"#, r#"println!("{}", ring.buddies.join(", "));"#]
-    fn ring() -> Rings { question::ring() }
+    fn ring() -> Rings { operations::ring() }
 
     /// Sets a tag on the local member. Returns the incarnation with that change, for `member_since`
     /// on any agent, or `None` if the agent runs release 0.1.
     [r#"let incarnation = client.set_tag("role", "worker")"#]
-    fn set_tag(key: &str, value: &str) -> Option<String> { question::set_tag(key, value) }
+    fn set_tag(key: &str, value: &str) -> Option<String> { operations::set_tag(key, value) }
 
     /// Removes a tag from the local member. Returns the incarnation with that change.
     [r#"let incarnation = client.remove_tag("role")"#]
-    fn remove_tag(key: &str) -> Option<String> { question::remove_tag(key) }
+    fn remove_tag(key: &str) -> Option<String> { operations::remove_tag(key) }
 
     /// Joins a cluster through these seeds (`host:port`). Returns immediately: check the member
     /// list to see when the join has completed.
     [r#"client.join(&["10.0.0.1:7946"])"#]
-    fn join(seeds: &[impl AsRef<str>]) -> () { question::join(seeds) }
+    fn join(seeds: &[impl AsRef<str>]) -> () { operations::join(seeds) }
 
     /// Makes the agent leave the cluster gracefully and stop. Returns when the other members have
     /// been notified.
     [r#"client.leave()"#]
-    fn leave() -> () { question::leave() }
+    fn leave() -> () { operations::leave() }
 
     /// Makes the agent reload its settings file and key file. If either has an error, the request
     /// fails with `settings-refused` and nothing changes.
     [r#"let reloaded = client.reload()"#, r#"println!("{:?}", reloaded.restart_needed);"#]
-    fn reload() -> Reloaded { question::reload() }
+    fn reload() -> Reloaded { operations::reload() }
 
     /// Asks the coordinator to remove a member that is no longer running, or with `force` one that
     /// still responds. Returns when the removal is committed.
     [r#"let removed = client.remove("n3", false)"#, r#"println!("in view {}", removed.view);"#]
-    fn remove(name: &str, force: bool) -> Removed { question::remove(name, force) }
+    fn remove(name: &str, force: bool) -> Removed { operations::remove(name, force) }
 
     /// Rebuilds a permanently lost quorum. This is a last resort. `survivors` must name all members
     /// that are still running.
     [r#"client.recover(&["n1", "n2"])"#]
-    fn recover(survivors: &[impl AsRef<str>]) -> () { question::recover(survivors) }
+    fn recover(survivors: &[impl AsRef<str>]) -> () { operations::recover(survivors) }
 
     /// Lists the local member's apps.
     [r#"let apps = client.apps()"#, r#"println!("{:?}", apps.apps.get("web"));"#]
-    fn apps() -> Apps { question::apps() }
+    fn apps() -> Apps { operations::apps() }
 
     /// Ends an app and reports how it exited. Call this before the agent detects the exit itself.
     [
         r#"client.end_app("web", &muster_client::shapes::Ended { status: Some(3), ..Default::default() })"#
     ]
-    fn end_app(app: &str, ended: &Ended) -> () { question::end_app(app, ended) }
+    fn end_app(app: &str, ended: &Ended) -> () { operations::end_app(app, ended) }
 
     /// Reports an app's health, which is one of [`HEALTHS`](crate::shapes::HEALTHS), with a short
     /// note.
     [r#"client.report_app("web", "warning", "queue long")"#]
     fn report_app(app: &str, health: &str, note: &str) -> () {
-        question::report_app(app, health, note)
+        operations::report_app(app, health, note)
     }
 
     /// Lists all services with their endpoints. `parameters` are those of `service`.
     [r#"let all = client.services(&[])"#, r#"println!("{} services", all.services.len());"#]
-    fn services(parameters: &[(&str, &str)]) -> Services { question::services(parameters) }
+    fn services(parameters: &[(&str, &str)]) -> Services { operations::services(parameters) }
 
     /// Returns the listed endpoints of a service, from the agent's local copy. `parameters` are
     /// those of `GET /v1/services/{name}`: `tag`, `all`, `key` and `near`. Fails with
@@ -181,7 +181,7 @@ methods! {
         r#"println!("{:?}", cache.endpoints.first().map(|endpoint| endpoint.addr()));"#
     ]
     fn service(name: &str, parameters: &[(&str, &str)]) -> Service {
-        question::service(name, parameters)
+        operations::service(name, parameters)
     }
 
     /// Like `service`, but first waits up to `wait` (at most five minutes) for a change after the
@@ -190,28 +190,28 @@ methods! {
     fn service_since(
         name: &str, parameters: &[(&str, &str)], since: &str, wait: Duration
     ) -> Service {
-        question::service_since(name, parameters, since, wait)
+        operations::service_since(name, parameters, since, wait)
     }
 
     /// Unlists the endpoint of a local app, or with `None` all endpoints of the local member. With
     /// `is_draining` false, lists them again.
     [r#"client.drain(Some("web"), true)"#]
-    fn drain(app: Option<&str>, is_draining: bool) -> () { question::drain(app, is_draining) }
+    fn drain(app: Option<&str>, is_draining: bool) -> () { operations::drain(app, is_draining) }
 
     /// Drains the local member. Also moves its locks to other members' waiters, and passes over its
     /// own. `drain(None, false)` undoes it.
     [r#"client.drain_locks()"#]
-    fn drain_locks() -> () { question::drain_locks() }
+    fn drain_locks() -> () { operations::drain_locks() }
 
     /// Marks a call from an inbox as started. Do no work for the call until this has succeeded. It
     /// fails with `no-such-call` if the caller is no longer waiting.
     [r#"client.begin_call(17)"#]
-    fn begin_call(id: u64) -> () { question::begin_call(id) }
+    fn begin_call(id: u64) -> () { operations::begin_call(id) }
 
     /// Answers a started call. `status` is 0 for success, and `body` can be up to 64 KiB.
     [r#"client.answer_call(17, 0, b"done")"#]
     fn answer_call(id: u64, status: u8, body: &[u8]) -> () {
-        question::answer_call(id, status, body)
+        operations::answer_call(id, status, body)
     }
 
     /// Writes a ledger of up to 64 KiB, which records the local member's work in progress. Returns
@@ -224,7 +224,7 @@ methods! {
     fn write_ledger(
         name: &str, body: &[u8], copies: usize, instance: Option<u64>
     ) -> WrittenLedger {
-        question::write_ledger(name, body, copies, instance)
+        operations::write_ledger(name, body, copies, instance)
     }
 
     /// Lists the orphaned ledgers: those whose writers are gone, and that are not yet deleted.
@@ -232,7 +232,7 @@ methods! {
         r#"let left = client.left_ledgers()"#,
         r#"for ledger in left.ledgers { println!("{} of {}", ledger.name, ledger.member); }"#
     ]
-    fn left_ledgers() -> LeftLedgers { question::left_ledgers() }
+    fn left_ledgers() -> LeftLedgers { operations::left_ledgers() }
 
     /// Reads the latest version of a ledger. Reading an orphaned ledger closes it to further
     /// writes.
@@ -240,116 +240,116 @@ methods! {
         r#"let ledger = client.ledger(&muster_client::LedgerOf::new("m3", "web"))"#,
         r#"println!("{}", String::from_utf8_lossy(&ledger.body));"#
     ]
-    fn ledger(of: &LedgerOf<'_>) -> Ledger { question::ledger(of) }
+    fn ledger(of: &LedgerOf<'_>) -> Ledger { operations::ledger(of) }
 
     /// Deletes a ledger after its work has been taken over. Fails if `of` is ambiguous.
     [r#"client.drop_ledger(&muster_client::LedgerOf::new("m3", "web"))"#]
-    fn drop_ledger(of: &LedgerOf<'_>) -> () { question::drop_ledger(of) }
+    fn drop_ledger(of: &LedgerOf<'_>) -> () { operations::drop_ledger(of) }
 
     /// Lists the locks, with their holders and the number of waiters.
     [
         r#"let locks = client.locks()"#,
         r#"for lock in locks.locks { println!("{} {:?}", lock.name, lock.holder); }"#
     ]
-    fn locks() -> Locks { question::locks() }
+    fn locks() -> Locks { operations::locks() }
 
     /// Returns a lock's current and earlier holders.
     [r#"let lock = client.held_lock("broker")"#, r#"println!("{} {}", lock.state, lock.value);"#]
-    fn held_lock(name: &str) -> Lock { question::held_lock(name) }
+    fn held_lock(name: &str) -> Lock { operations::held_lock(name) }
 
     /// Like `held_lock`, with the failures that the earlier holders have reported.
     [r#"let report = client.lock_report("broker")"#, r#"println!("{:?}", report.failures);"#]
-    fn lock_report(name: &str) -> LockReport { question::lock_report(name) }
+    fn lock_report(name: &str) -> LockReport { operations::lock_report(name) }
 
     /// Lists the first 64 waiters of a lock.
     [r#"let list = client.lock_waiters("broker")"#, r#"println!("{:?}", list.waiters);"#]
-    fn lock_waiters(name: &str) -> LockWaiters { question::lock_waiters(name) }
+    fn lock_waiters(name: &str) -> LockWaiters { operations::lock_waiters(name) }
 
     /// Records why the holder with this token is about to release its lock. For ten minutes, the
     /// waiters on its member then yield to all others.
     [r#"client.fail_lock("broker", 17, &muster_client::shapes::Failure::error("no disk"))"#]
     fn fail_lock(name: &str, token: u64, failure: &Failure) -> () {
-        question::fail_lock(name, token, failure)
+        operations::fail_lock(name, token, failure)
     }
 
     /// Asks a lock's holder to release it for a waiter on `to`, or preferably on another member.
     /// The lock is revoked after `timeout`. Returns it as it was, without waiting for the move.
     [r#"client.move_lock("broker", Some("n2"), std::time::Duration::from_secs(30))"#]
     fn move_lock(name: &str, to: Option<&str>, timeout: Duration) -> Lock {
-        question::move_lock(name, to, timeout)
+        operations::move_lock(name, to, timeout)
     }
 
     /// Changes the value that a lock's holder publishes. Fails with `stale-token` unless `token` is
     /// the current holder's.
     [r#"client.publish_lock("broker", 17, "10.0.0.1:5672")"#]
     fn publish_lock(name: &str, token: u64, value: &str) -> () {
-        question::publish_lock(name, token, value)
+        operations::publish_lock(name, token, value)
     }
 
     /// Revokes a lock. With `token`, it is revoked only from the holder with that token. The next
     /// waiter acquires it when the holder releases it or the lease expires.
     [r#"client.revoke_lock("broker", None)"#]
-    fn revoke_lock(name: &str, token: Option<u64>) -> () { question::revoke_lock(name, token) }
+    fn revoke_lock(name: &str, token: Option<u64>) -> () { operations::revoke_lock(name, token) }
 
     /// An alias of `revoke_lock`. It does not acquire the lock: `lock` does that.
     [r#"client.take_lock("broker", None)"#]
-    fn take_lock(name: &str, token: Option<u64>) -> () { question::revoke_lock(name, token) }
+    fn take_lock(name: &str, token: Option<u64>) -> () { operations::revoke_lock(name, token) }
 
     /// Lists the incidents in the stored history. The parameters are those of `GET /v1/history`.
     [r#"let all = client.history(&[("member", "db1")])"#, r#"println!("{:?}", all.incidents);"#]
-    fn history(parameters: &[(&str, &str)]) -> History { question::history(parameters) }
+    fn history(parameters: &[(&str, &str)]) -> History { operations::history(parameters) }
 
     /// Measures the round-trip times between members of these zones, or between these members.
     /// Empty lists select a sample of the whole cluster.
     [r#"let rtt = client.rtt(&["a", "b"], &[])"#, r#"println!("{:?}", rtt.zones);"#]
-    fn rtt(zones: &[&str], members: &[&str]) -> Rtt { question::rtt(zones, members) }
+    fn rtt(zones: &[&str], members: &[&str]) -> Rtt { operations::rtt(zones, members) }
 
     /// Lists the shard groups, with their totals.
     [r#"let all = client.shard_groups()"#, r#"println!("{} groups", all.groups.len());"#]
-    fn shard_groups() -> ShardGroups { question::shard_groups() }
+    fn shard_groups() -> ShardGroups { operations::shard_groups() }
 
     /// Returns a group's workers, and the owner of each shard.
     [r#"let table = client.shard_table("orders")"#, r#"println!("{:?}", table.shards[3].worker);"#]
-    fn shard_table(group: &str) -> ShardTable { question::shard_table(group) }
+    fn shard_table(group: &str) -> ShardTable { operations::shard_table(group) }
 
     /// Returns a table with only this shard, including its earlier owners.
     [r#"let table = client.shard("orders", 3)"#, r#"println!("{:?}", table.shards[0].past);"#]
-    fn shard(group: &str, shard: u32) -> ShardTable { question::shard(group, shard) }
+    fn shard(group: &str, shard: u32) -> ShardTable { operations::shard(group, shard) }
 
     /// Returns a table with only the shard of this key, including its earlier owners.
     [r#"let table = client.shard_for_key("orders", "customer-7")"#]
-    fn shard_for_key(group: &str, key: &str) -> ShardTable { question::shard_for_key(group, key) }
+    fn shard_for_key(group: &str, key: &str) -> ShardTable { operations::shard_for_key(group, key) }
 
     /// Lists the IDs of the cluster's keys, and which members have each key.
     [r#"let keys = client.keys()"#, r#"println!("{:?}", keys.keys.first());"#]
-    fn keys() -> Keys { question::keys() }
+    fn keys() -> Keys { operations::keys() }
 
     /// Installs a key on all members, for decryption only. With `None`, the agent generates it.
     [r#"let keys = client.add_key(None)"#]
-    fn add_key(key: Option<&str>) -> Keys { question::add_key(key) }
+    fn add_key(key: Option<&str>) -> Keys { operations::add_key(key) }
 
     /// Installs a key that the local agent already has on all members.
     [r#"let keys = client.spread_key("1f0c2a9b5d7e3846")"#]
-    fn spread_key(id: &str) -> Keys { question::spread_key(id) }
+    fn spread_key(id: &str) -> Keys { operations::spread_key(id) }
 
     /// Makes all members encrypt with this key.
     [r#"let keys = client.use_key("1f0c2a9b5d7e3846")"#]
-    fn use_key(id: &str) -> Keys { question::use_key(id) }
+    fn use_key(id: &str) -> Keys { operations::use_key(id) }
 
     /// Removes a key from all members. It still decrypts during `grace` (by default the agent's
     /// `key_grace`), so that absent members can return. `force` removes it even if a member
     /// encrypts with it or does not respond.
     [r#"let keys = client.remove_key("1f0c2a9b5d7e3846", None, false)"#]
     fn remove_key(id: &str, grace: Option<Duration>, force: bool) -> Keys {
-        question::remove_key(id, grace, force)
+        operations::remove_key(id, grace, force)
     }
 
     /// Readiness check. Fails with the reason unless the local member is in the agreed view and has
     /// a quorum.
     [r#"client.ready()"#]
-    fn ready() -> () { question::ready() }
+    fn ready() -> () { operations::ready() }
 
     /// Liveness check. If it fails, the error gives the reason, and the agent should be restarted.
     [r#"client.healthy()"#]
-    fn healthy() -> () { question::healthy() }
+    fn healthy() -> () { operations::healthy() }
 }

@@ -14,7 +14,7 @@ use crate::error::Error;
 use crate::lines::progress::Progress;
 use crate::lines::resume::Renewal;
 use crate::lines::{Line, PendingLines};
-use crate::question::fail_lock_at;
+use crate::operations::fail_lock_at;
 use crate::transport::clock;
 use crate::transport::waiting::system;
 use crate::transport::waiting::{Wakeup, wait};
@@ -186,7 +186,7 @@ impl Shared {
             return false;
         };
         // This only explains the loss, and must precede the release. An earlier agent refuses it.
-        let client = Client::at(socket).with_patience(REPORT_TIMEOUT);
+        let client = Client::at(socket).with_timeout(REPORT_TIMEOUT);
         let _ = client.ask(&fail_lock_at(path, token, &failure));
         let lost = serde_json::json!({"state": "lost", "reason": failure.reason, "detail": failure.detail});
         self.record(Some(Ok(Line::Is(lost.to_string().into_bytes()))), lines);

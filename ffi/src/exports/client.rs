@@ -1,7 +1,7 @@
 use std::ffi::{c_char, c_void};
 use std::time::Duration;
 
-use muster_client::{Request, percent_encoded, question};
+use muster_client::{Request, operations, percent_encoded};
 
 use crate::client::{Call, Client, Response};
 use crate::deadline::timeout;
@@ -182,8 +182,8 @@ export! {
         members: Out<'_, Members>,
     ) -> Status {
         let timeout = timeout(timeout_ms);
-        let question = question::members(query.optional()?.unwrap_or_default(), timeout);
-        let response = client.ask(question.request(), timeout)?;
+        let operation = operations::members(query.optional()?.unwrap_or_default(), timeout);
+        let response = client.ask(operation.request(), timeout)?;
         let document = client.read(&response)?;
         let parsed = Members::parse(&document, response.body.into());
         members.put(parsed.map_err(|reason| client.unreadable(reason))?);
@@ -197,8 +197,8 @@ export! {
         timeout_ms: i64,
         member: Out<'_, Member>,
     ) -> Status {
-        let question = question::member(name.non_empty()?);
-        let document = client.read(&client.ask(question.request(), timeout(timeout_ms))?)?;
+        let operation = operations::member(name.non_empty()?);
+        let document = client.read(&client.ask(operation.request(), timeout(timeout_ms))?)?;
         member.put(Member::parse(&document).map_err(|reason| client.unreadable(reason))?);
         Ok(())
     }
@@ -212,10 +212,10 @@ export! {
         coordinator: Out<'_, Coordinator>,
     ) -> Status {
         let timeout = timeout(timeout_ms);
-        let question = question::coordinator(Some(timeout.min(question::LONGEST_WAIT)));
+        let operation = operations::coordinator(Some(timeout.min(operations::LONGEST_WAIT)));
         // The agent responds when the timeout expires, so allow time for that response.
         let moment = Duration::from_secs(u64::from(timeout_ms > 0));
-        let response = client.ask(question.request(), timeout.saturating_add(moment))?;
+        let response = client.ask(operation.request(), timeout.saturating_add(moment))?;
         let document = client.read(&response)?;
         coordinator.put(Coordinator::parse(&document).map_err(|why| client.unreadable(why))?);
         Ok(())
@@ -228,8 +228,8 @@ export! {
         value: *const c_char,
         timeout_ms: i64,
     ) -> Status {
-        let question = question::set_tag(key.non_empty()?, value.required()?);
-        send_and_discard(client, question.request(), timeout_ms)
+        let operation = operations::set_tag(key.non_empty()?, value.required()?);
+        send_and_discard(client, operation.request(), timeout_ms)
     }
 
     /// Removes a tag from the local member.
@@ -238,19 +238,19 @@ export! {
         key: *const c_char,
         timeout_ms: i64,
     ) -> Status {
-        send_and_discard(client, question::remove_tag(key.non_empty()?).request(), timeout_ms)
+        send_and_discard(client, operations::remove_tag(key.non_empty()?).request(), timeout_ms)
     }
 
     /// Joins a cluster through the member at `seed` (`host:port`). Returns immediately: check the
     /// member list to see when the join has completed.
     fn muster_client_join(client: Option<&Client>, seed: *const c_char, timeout_ms: i64) -> Status {
-        send_and_discard(client, question::join(&[seed.required()?]).request(), timeout_ms)
+        send_and_discard(client, operations::join(&[seed.required()?]).request(), timeout_ms)
     }
 
     /// Makes the agent leave the cluster gracefully and stop. Returns when the other members have
     /// been notified.
     fn muster_client_leave(client: Option<&Client>, timeout_ms: i64) -> Status {
-        send_and_discard(client, question::leave().request(), timeout_ms)
+        send_and_discard(client, operations::leave().request(), timeout_ms)
     }
 
     /// Returns the coordinator's name, borrowed from the handle.

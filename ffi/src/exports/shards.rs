@@ -2,7 +2,7 @@ use std::ffi::{c_char, c_void};
 use std::time::Duration;
 
 use muster_client::shapes::{self, ShardToken};
-use muster_client::{question, shard_of};
+use muster_client::{operations, shard_of};
 
 use crate::client::{Client, Response};
 use crate::deadline::timeout;
@@ -94,11 +94,11 @@ export! {
         table: Out<'_, Response>,
     ) -> Status {
         let request = match (group.optional()?, key.optional()?) {
-            (None, None) => question::shard_groups().request().clone(),
+            (None, None) => operations::shard_groups().request().clone(),
             (None, Some(_)) => return Err(Failure::null("group")),
             (Some(""), _) => return Err(Failure::empty("group")),
-            (Some(group), None) => question::shard_table(group).request().clone(),
-            (Some(group), Some(key)) => question::shard_for_key(group, key).request().clone(),
+            (Some(group), None) => operations::shard_table(group).request().clone(),
+            (Some(group), Some(key)) => operations::shard_for_key(group, key).request().clone(),
         };
         table.put(client.ask(&request, timeout(timeout_ms))?);
         Ok(())

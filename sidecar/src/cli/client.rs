@@ -5,7 +5,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use muster_client::{AsyncAttached, AsyncClient, AttachmentState, Error, Events, News, question};
+use muster_client::{AsyncAttached, AsyncClient, AttachmentState, Error, Events, News, operations};
 pub use muster_client::{Attempt, percent_encoded};
 use muster_swim::Key;
 use smol::Async;
@@ -108,8 +108,8 @@ impl Client {
 
     /// Sets the timeout of each request.
     #[must_use]
-    pub fn with_patience(self, patience: Duration) -> Client {
-        Client(self.0.with_patience(patience))
+    pub fn with_patience(self, timeout: Duration) -> Client {
+        Client(self.0.with_timeout(timeout))
     }
 
     /// The path of the agent's socket.
@@ -150,7 +150,7 @@ impl Client {
 
     /// `GET /v1/status`.
     pub async fn status(&self) -> Result<shapes::Status, ClientError> {
-        self.convert(self.0.ask(&question::status()).await)
+        self.convert(self.0.ask(&operations::status()).await)
     }
 
     /// `GET /v1/members`, with these query parameters.
@@ -201,7 +201,7 @@ impl Client {
         since: Option<&str>,
         types: &[String],
     ) -> Result<EventStream, ClientError> {
-        let (socket, waited) = (self.socket().to_owned(), self.0.patience());
+        let (socket, waited) = (self.socket().to_owned(), self.0.timeout());
         let types: Vec<&str> = types.iter().map(String::as_str).collect();
         let subscribe = async {
             let events = muster_client::Client::at(&socket).watch(since, &types)?;

@@ -13,7 +13,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn client(agent: &Agent) -> Client {
     let client = Client::find(Some(&agent.socket)).expect("it runs");
-    client.with_patience(TIMEOUT)
+    client.with_timeout(TIMEOUT)
 }
 
 /// The problem type of a rejected request.
@@ -132,7 +132,7 @@ fn async_event_stream_survives_a_restart_of_the_agent() {
     let agent = Agent::start(&dir, "n1");
     let socket = agent.socket.clone();
     let task = AsyncClient::find(Some(&socket)).expect("it runs");
-    let task = task.with_patience(TIMEOUT);
+    let task = task.with_timeout(TIMEOUT);
     let set = async |value: &str| task.set_tag("n", value).await.expect("the tag fits");
     smol::block_on(async {
         let now = task.members(&[]).await.expect("it answers").cursor;

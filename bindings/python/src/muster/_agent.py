@@ -9,7 +9,7 @@ from typing import Mapping, Optional, Type, Union, cast
 
 from . import _lib
 from ._client import Client
-from ._waiting import LONG_PATIENCE, Deadline
+from ._waiting import LONG_TIMEOUT, Deadline
 from .errors import SettingsError, Silent
 
 Setting = Union[str, int, bool, "os.PathLike[str]", "list[str]", Mapping[str, str]]
@@ -32,9 +32,9 @@ class Agent:
 
     def __init__(self, *, start_timeout: Optional[float] = 30.0, **settings: Setting) -> None:
         lines = (f"{name} = {toml(name, value)}\n" for name, value in settings.items())
-        text, patience = _lib.c_string("".join(lines)), _lib.milliseconds(start_timeout)
+        text, millis = _lib.c_string("".join(lines)), _lib.milliseconds(start_timeout)
         start = _lib.lib.muster_agent_start
-        handle = _lib.interruptibly(lambda: _lib.call_for_handle("muster_agent", start, text, patience))
+        handle = _lib.interruptibly(lambda: _lib.call_for_handle("muster_agent", start, text, millis))
         self._socket = _lib.text(_lib.lib.muster_agent_socket(handle))
         self._owned = _lib.Owned("agent", handle)
         self._process = os.getpid()
@@ -52,7 +52,7 @@ class Agent:
         """Raises ``AgentEnded``, ``NameTaken`` or ``AgentFailed`` if the agent has stopped."""
         _lib.call_for_status(_lib.lib.muster_agent_check, self._owned.use())
 
-    def stop(self, timeout: Optional[float] = LONG_PATIENCE) -> None:
+    def stop(self, timeout: Optional[float] = LONG_TIMEOUT) -> None:
         """Leaves the cluster gracefully, and waits for the agent to stop."""
         deadline = Deadline(timeout)
         # Use short waits, so that signal handlers can run and `kill` takes effect promptly.

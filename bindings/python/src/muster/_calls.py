@@ -11,8 +11,8 @@ import time
 import weakref
 from typing import Any, Callable, Generator, Generic, Iterator, List, Optional, Set, Type, TypeVar
 
-from . import _lib, _questions, model
-from ._waiting import GRACE, PATIENCE, RETRY_DELAY, Bell, Closing, Deadline, Waits, ask
+from . import _lib, _operations, model
+from ._waiting import GRACE, TIMEOUT, RETRY_DELAY, Bell, Closing, Deadline, Waits, ask
 from .errors import Broken, Closed, MusterError, NoAgent, Refused, Silent, UsageError, WrongUse
 
 OfferT = TypeVar("OfferT", bound="Offer")
@@ -67,7 +67,7 @@ class Lines:
             status, line = _lib.try_for_handle("muster_response", _lib.lib.muster_lines_next, self._handle)
         except Refused as refused:
             if refused.problem == "no-such-route":
-                raise _questions.unsupported(self.socket, self._path) from None
+                raise _operations.unsupported(self.socket, self._path) from None
             if refused.problem != "too-many-connections":
                 raise
             self._handle = None
@@ -76,7 +76,7 @@ class Lines:
             return None
         if line == _lib.ffi.NULL:
             raise Broken(f"the agent at {self.socket} ended the response early: check that it is running")
-        document: model.Json = _questions.read(self.socket, _parse, line)
+        document: model.Json = _operations.read(self.socket, _parse, line)
         return document
 
     def send_answer(self, number: int, status: int, body: bytes) -> None:
@@ -166,7 +166,7 @@ def wait(lines: Lines, deadline: Deadline, *others: int) -> None:
 class Calling:
     """An outgoing call in progress. No method blocks."""
 
-    def __init__(self, client: Any, call: _questions.Call) -> None:
+    def __init__(self, client: Any, call: _operations.Call) -> None:
         self.lines = Lines(client, call.path, call.body)
         self.lines.send()
         self.deadline = Deadline(call.deadline + GRACE)
@@ -182,7 +182,7 @@ class Calling:
         self.is_accepted = True
         # The last line is a summary.
         self.is_over = "asked" in line
-        return None if self.is_over else _questions.read(self.lines.socket, model.called_of, line)
+        return None if self.is_over else _operations.read(self.lines.socket, model.called_of, line)
 
     def cancel(self) -> None:
         """Cancels the call where it has not started, even if a traceback keeps this object alive."""
@@ -207,13 +207,13 @@ class Connections:
         self.reusing = _lib.with_reuse(client)
         self._unawaited: "Set[weakref.ref[Calling]]" = set()
 
-    def start(self, call: _questions.Call) -> Calling:
+    def start(self, call: _operations.Call) -> Calling:
         """Sends a call for which the caller does not wait yet."""
         calling = Calling(self._fresh, call)
         self._unawaited.add(weakref.ref(calling, self._unawaited.discard))
         return calling
 
-    def start_awaited(self, call: _questions.Call) -> Calling:
+    def start_awaited(self, call: _operations.Call) -> Calling:
         """Sends a call whose caller does nothing else until it has the outcome."""
         for ref in self._unawaited.copy():
             if (earlier := ref()) is not None and not earlier.is_accepted:
@@ -222,22 +222,22 @@ class Connections:
         return Calling(self.reusing, call)
 
 
-def answer_of(call: _questions.Call, called: Optional[model.Called]) -> model.Called:
+def answer_of(call: _operations.Call, called: Optional[model.Called]) -> model.Called:
     """Returns the outcome of a call to one member, or raises if it has no answer."""
     if called is None:
         raise Broken(f"the agent did not report the outcome of the call to {call.target}")
     if called.outcome in (model.Outcome.ANSWERED, model.Outcome.TOLD):
         return called
-    raise _questions.unanswered(call.topic, called)
+    raise _operations.unanswered(call.topic, called)
 
 
-def unreported(call: _questions.Call, error: MusterError) -> MusterError:
+def unreported(call: _operations.Call, error: MusterError) -> MusterError:
     """The exception for a call that was sent, and whose outcome the local agent did not report."""
     reason = "agent-silent" if isinstance(error, Silent) else "agent-gone"
     if isinstance(error, Closed):
         reason = "client-closed"
     called = model.Called(call.target, None, model.Outcome.UNKNOWN, reason, None, b"")
-    return _questions.unanswered(call.topic, called)
+    return _operations.unanswered(call.topic, called)
 
 
 class Claim:
@@ -275,7 +275,7 @@ class Offer:
 
     def __init__(self, client: Any, socket: str, line: model.Json) -> None:
         self.client = client
-        self.number, self.sender, self.topic, self.body = _questions.read(socket, offer_of, line)
+        self.number, self.sender, self.topic, self.body = _operations.read(socket, offer_of, line)
         #: The number of the shard that was called, if the target was a shard.
         self.shard: Optional[int] = line.get("shard")
         self.claim = Claim()
@@ -308,13 +308,13 @@ class Offer:
         self.is_over = True
         self.claim.release()
 
-    def _send_answer(self, body: _questions.Bytes, status: int) -> Optional[Lines]:
+    def _send_answer(self, body: _operations.Bytes, status: int) -> Optional[Lines]:
         """Answers on the connection on which the call arrived, and returns that connection. Returns
         None if the answer needs a request: the inbox has moved on or belongs to another process, or
         the answer is invalid."""
         source, self.source = self.source, None
         inbox = None if source is None or self.claim.is_held else source()
-        data = _questions.bytes_of(body)
+        data = _operations.bytes_of(body)
         if inbox is None or len(data) > _ANSWER_BYTES or type(status) is not int or not 0 <= status <= 255:
             return None
         # The inbox gives up its own reference if another thread makes it move on.
@@ -380,7 +380,7 @@ class Offers(Generic[OfferT]):
             raise UsageError(f"max_concurrent is {max_concurrent}: it must be at least 1")
         self._max_concurrent = max_concurrent
         self._claims: "Set[weakref.ref[Claim]]" = set()
-        self._client, self._path, self._kind = client, _questions.inbox(topic, session), kind
+        self._client, self._path, self._kind = client, _operations.inbox(topic, session), kind
         # A worker may decline a call to a shard, so such a call must not begin on delivery.
         self._begins_on_delivery = session is None
         self.lines = self._request()
@@ -494,7 +494,7 @@ class Outcomes(Waking):
     Closing it or dropping the last reference cancels the call wherever it has not started.
     """
 
-    def __init__(self, client: Any, call: _questions.Call, waits: Optional[Waits] = None) -> None:
+    def __init__(self, client: Any, call: _operations.Call, waits: Optional[Waits] = None) -> None:
         calling = client.start(call) if isinstance(client, Connections) else Calling(client, call)
         super().__init__("call", calling)
         self._waits = waits or Waits()
@@ -530,7 +530,7 @@ class Outcomes(Waking):
         raise StopIteration
 
 
-def call_one(connections: Connections, asked: _questions.Call, waits: Waits) -> model.Called:
+def call_one(connections: Connections, asked: _operations.Call, waits: Waits) -> model.Called:
     """Calls one member, and waits for its answer."""
     check = waits.checker()
     calling = connections.start_awaited(asked)
@@ -570,30 +570,30 @@ class Call(Offer):
         """
         if not self.has_begun and not self.is_over:
             with self.told():
-                ask(self.client, _questions.begin(self.number), PATIENCE)
+                ask(self.client, _operations.begin(self.number), TIMEOUT)
                 self.has_begun = True
         return not self.is_over
 
-    def answer(self, body: _questions.Bytes = b"", status: int = 0) -> bool:
+    def answer(self, body: _operations.Bytes = b"", status: int = 0) -> bool:
         """Sends the answer, of up to 64 KiB. ``status`` is 0 for success, or 1 to 255 for a
         failure.
 
         Returns False if the agent rejects the answer because the call is over. True does not prove
         that the caller received it: its deadline may have passed.
         """
-        answering = _questions.answer(self.number, body, status)
+        answering = _operations.answer(self.number, body, status)
         if not self.begin():
             return False
         with self.told():
             # After a rejection, the request reports the reason.
             if not self._answer_on_inbox(body, status):
-                ask(self.client, answering, PATIENCE)
+                ask(self.client, answering, TIMEOUT)
             self.is_answered = True
             self._finish()
         return self.is_answered
 
-    def _answer_on_inbox(self, body: _questions.Bytes, status: int) -> bool:
-        lines, deadline = self._send_answer(body, status), Deadline(PATIENCE)
+    def _answer_on_inbox(self, body: _operations.Bytes, status: int) -> bool:
+        lines, deadline = self._send_answer(body, status), Deadline(TIMEOUT)
         if lines is None:
             return False
         try:

@@ -8,12 +8,12 @@ import os
 from types import TracebackType
 from typing import Any, Dict, Iterable, Iterator, List, Mapping, Optional, Type, TypeVar, Union
 
-from . import _lib, _questions, _services, model
+from . import _lib, _operations, _services, model
 from ._calls import MAX_CONCURRENT, Connections, Inbox, Outcomes, call_one
 from ._locks import Lease, Lock
-from ._questions import Question
+from ._operations import Operation
 from ._shard_threads import Handler, Work, Worker
-from ._waiting import LEDGER_PATIENCE, LONG_PATIENCE, PATIENCE, Bell, Closing, Deadline, Waits, ask
+from ._waiting import LEDGER_TIMEOUT, LONG_TIMEOUT, TIMEOUT, Bell, Closing, Deadline, Waits, ask
 from .errors import Broken, Closed, MusterError, VersionMismatch, WrongUse
 
 T = TypeVar("T")
@@ -71,60 +71,60 @@ class Client(Closing):
         app: Optional[str] = None,
         at_least: Optional[int] = None,
         consistent: bool = False,
-        timeout: Optional[float] = PATIENCE,
+        timeout: Optional[float] = TIMEOUT,
     ) -> model.Members:
         """Lists the members that match the filters.
 
         ``consistent`` checks with the coordinator first, so that the list includes every committed
         verdict. ``at_least`` waits until the agent has the view with that number.
         """
-        question = _questions.members(state, tags, app, at_least, consistent, timeout)
-        return self._ask(question, timeout)
+        operation = _operations.members(state, tags, app, at_least, consistent, timeout)
+        return self._ask(operation, timeout)
 
-    def member(self, name: str, *, timeout: Optional[float] = PATIENCE) -> model.Member:
+    def member(self, name: str, *, timeout: Optional[float] = TIMEOUT) -> model.Member:
         """Looks up a member by name."""
-        return self._ask(_questions.member(name), timeout)
+        return self._ask(_operations.member(name), timeout)
 
     def coordinator(
-        self, *, wait: Optional[float] = None, timeout: Optional[float] = PATIENCE
+        self, *, wait: Optional[float] = None, timeout: Optional[float] = TIMEOUT
     ) -> model.Coordinator:
         """Returns the current coordinator. If there is none, waits up to ``wait`` seconds."""
-        patience = None if timeout is None else timeout + (wait or 0.0)
-        return self._ask(_questions.coordinator(wait), patience)
+        limit = None if timeout is None else timeout + (wait or 0.0)
+        return self._ask(_operations.coordinator(wait), limit)
 
-    def status(self, *, timeout: Optional[float] = PATIENCE) -> Dict[str, Any]:
+    def status(self, *, timeout: Optional[float] = TIMEOUT) -> Dict[str, Any]:
         """Returns the local agent's status, as the JSON document of ``GET /v1/status``."""
-        return self._ask(_questions.status(), timeout)
+        return self._ask(_operations.status(), timeout)
 
-    def ring(self, *, timeout: Optional[float] = PATIENCE) -> Dict[str, Any]:
+    def ring(self, *, timeout: Optional[float] = TIMEOUT) -> Dict[str, Any]:
         """Returns which members monitor each other, as the JSON document of ``GET /v1/ring``."""
-        return self._ask(_questions.ring(), timeout)
+        return self._ask(_operations.ring(), timeout)
 
-    def evidence(self, name: str, *, timeout: Optional[float] = PATIENCE) -> Dict[str, Any]:
+    def evidence(self, name: str, *, timeout: Optional[float] = TIMEOUT) -> Dict[str, Any]:
         """Returns the evidence for why a member was suspected or removed, as a JSON document."""
-        return self._ask(_questions.evidence(name), timeout)
+        return self._ask(_operations.evidence(name), timeout)
 
-    def set_tag(self, key: str, value: str, *, timeout: Optional[float] = PATIENCE) -> None:
+    def set_tag(self, key: str, value: str, *, timeout: Optional[float] = TIMEOUT) -> None:
         """Sets a tag on the local member."""
-        self._ask(_questions.set_tag(key, value), timeout)
+        self._ask(_operations.set_tag(key, value), timeout)
 
-    def remove_tag(self, key: str, *, timeout: Optional[float] = PATIENCE) -> None:
+    def remove_tag(self, key: str, *, timeout: Optional[float] = TIMEOUT) -> None:
         """Removes a tag from the local member."""
-        self._ask(_questions.remove_tag(key), timeout)
+        self._ask(_operations.remove_tag(key), timeout)
 
-    def join(self, *seeds: str, timeout: Optional[float] = PATIENCE) -> None:
+    def join(self, *seeds: str, timeout: Optional[float] = TIMEOUT) -> None:
         """Joins a cluster through these seeds (``host:port``). Does not wait for the join to
         complete."""
-        self._ask(_questions.join(seeds), timeout)
+        self._ask(_operations.join(seeds), timeout)
 
-    def leave(self, *, timeout: Optional[float] = LONG_PATIENCE) -> None:
+    def leave(self, *, timeout: Optional[float] = LONG_TIMEOUT) -> None:
         """Makes the agent leave the cluster and stop. Returns when the other members are
         notified."""
-        self._ask(_questions.leave(), timeout)
+        self._ask(_operations.leave(), timeout)
 
-    def remove(self, name: str, *, timeout: Optional[float] = LONG_PATIENCE) -> None:
+    def remove(self, name: str, *, timeout: Optional[float] = LONG_TIMEOUT) -> None:
         """Asks the coordinator to remove a member that is no longer running."""
-        self._ask(_questions.remove(name), timeout)
+        self._ask(_operations.remove(name), timeout)
 
     def request(
         self,
@@ -133,14 +133,14 @@ class Client(Closing):
         body: Any = None,
         *,
         content_type: Optional[str] = None,
-        timeout: Optional[float] = PATIENCE,
+        timeout: Optional[float] = TIMEOUT,
     ) -> Any:
         """Sends any request of the HTTP API. Returns the parsed JSON, or else the body as a string.
 
         >>> Client(SOCKET).request("GET", "/v1/coordinator?wait=true")["name"]
         'n1'
         """
-        return self._ask(_questions.anything(method, path, body, content_type), timeout)
+        return self._ask(_operations.anything(method, path, body, content_type), timeout)
 
     def watch(
         self, *, since: Optional[str] = None, types: "Optional[str | Iterable[str]]" = None
@@ -154,9 +154,9 @@ class Client(Closing):
         self,
         target: str,
         topic: str,
-        body: _questions.Bytes = b"",
+        body: _operations.Bytes = b"",
         *,
-        deadline: float = PATIENCE,
+        deadline: float = TIMEOUT,
         instance: Optional[int] = None,
         key: Optional[str] = None,
         redeliver: bool = False,
@@ -179,16 +179,16 @@ class Client(Closing):
         ...     print(error)
         n1 did not execute 'kill': it has no consumer for this topic; start one, then retry
         """
-        call = _questions.one(target, topic, body, deadline, instance, key, redeliver, shard_key)
+        call = _operations.one(target, topic, body, deadline, instance, key, redeliver, shard_key)
         return call_one(self._connections, call, self._waits)
 
     def call_all(
         self,
         target: str,
         topic: str,
-        body: _questions.Bytes = b"",
+        body: _operations.Bytes = b"",
         *,
-        deadline: float = PATIENCE,
+        deadline: float = TIMEOUT,
         instance: Optional[int] = None,
         key: Optional[str] = None,
         redeliver: bool = False,
@@ -201,14 +201,14 @@ class Client(Closing):
         ...     print(called.member, called.outcome, called.reason)
         n1 not-done no-consumer
         """
-        call = _questions.call(target, topic, body, deadline, instance, key, redeliver, shard_key)
+        call = _operations.call(target, topic, body, deadline, instance, key, redeliver, shard_key)
         return Outcomes(self._connections, call, self._waits)
 
     def inbox(
         self,
         topic: str,
         *,
-        timeout: Optional[float] = PATIENCE,
+        timeout: Optional[float] = TIMEOUT,
         max_concurrent: int = MAX_CONCURRENT,
     ) -> Inbox:
         """Opens an inbox for the calls of a topic. It receives calls as soon as this returns.
@@ -227,12 +227,12 @@ class Client(Closing):
     def write_ledger(
         self,
         name: str,
-        body: _questions.Bytes,
+        body: _operations.Bytes,
         *,
         copies: int = 2,
         instance: Optional[int] = None,
         attachment: Optional[int] = None,
-        timeout: Optional[float] = LEDGER_PATIENCE,
+        timeout: Optional[float] = LEDGER_TIMEOUT,
     ) -> model.WrittenLedger:
         """Writes a ledger, which records this process's work in progress for a successor.
 
@@ -243,15 +243,15 @@ class Client(Closing):
         >>> Client(SOCKET).write_ledger("web", "jobs 4711 4712").copies
         0
         """
-        question = _questions.write_ledger(name, body, copies, instance, attachment)
-        return self._ask(question, timeout)
+        operation = _operations.write_ledger(name, body, copies, instance, attachment)
+        return self._ask(operation, timeout)
 
     def left_ledgers(
-        self, *, timeout: Optional[float] = LEDGER_PATIENCE
+        self, *, timeout: Optional[float] = LEDGER_TIMEOUT
     ) -> List[model.LeftLedger]:
         """Lists the orphaned ledgers: those whose writers are gone, and that are not yet
         deleted."""
-        return self._ask(_questions.left_ledgers(), timeout)
+        return self._ask(_operations.left_ledgers(), timeout)
 
     def ledger(
         self,
@@ -260,7 +260,7 @@ class Client(Closing):
         *,
         instance: Optional[int] = None,
         attachment: Optional[int] = None,
-        timeout: Optional[float] = LEDGER_PATIENCE,
+        timeout: Optional[float] = LEDGER_TIMEOUT,
     ) -> model.Ledger:
         """Reads a member's most recently orphaned ledger, or else the one that it is writing.
 
@@ -273,7 +273,7 @@ class Client(Closing):
         >>> client.ledger("n1", "mail").body
         b'jobs 4713'
         """
-        return self._ask(_questions.ledger(member, name, instance, attachment), timeout)
+        return self._ask(_operations.ledger(member, name, instance, attachment), timeout)
 
     def drop_ledger(
         self,
@@ -282,11 +282,11 @@ class Client(Closing):
         *,
         instance: Optional[int] = None,
         attachment: Optional[int] = None,
-        timeout: Optional[float] = LEDGER_PATIENCE,
+        timeout: Optional[float] = LEDGER_TIMEOUT,
     ) -> None:
         """Deletes a ledger after its work has been taken over. Pass the ``instance`` and
         ``attachment`` of the ledger that you read: an ambiguous request is rejected."""
-        self._ask(_questions.drop_ledger(member, name, instance, attachment), timeout)
+        self._ask(_operations.drop_ledger(member, name, instance, attachment), timeout)
 
     def lock(
         self,
@@ -312,35 +312,35 @@ class Client(Closing):
         """
         return Lock(name, Lease(self._handle, name, timeout, value, app, self._waits, progress_timeout))
 
-    def locks(self, *, timeout: Optional[float] = LONG_PATIENCE) -> List[model.LockInfo]:
+    def locks(self, *, timeout: Optional[float] = LONG_TIMEOUT) -> List[model.LockInfo]:
         """Lists the locks that have a holder or waiters."""
-        return self._ask(_questions.locks(), timeout)
+        return self._ask(_operations.locks(), timeout)
 
     def held_lock(
-        self, name: str, *, timeout: Optional[float] = LONG_PATIENCE
+        self, name: str, *, timeout: Optional[float] = LONG_TIMEOUT
     ) -> model.LockInfo:
         """Returns a lock's current and earlier holders."""
-        return self._ask(_questions.held_lock(name), timeout)
+        return self._ask(_operations.held_lock(name), timeout)
 
     def publish_lock(
-        self, name: str, token: int, value: str, *, timeout: Optional[float] = LONG_PATIENCE
+        self, name: str, token: int, value: str, *, timeout: Optional[float] = LONG_TIMEOUT
     ) -> None:
         """Changes the value (up to 256 bytes) that the holder with this token publishes."""
-        self._ask(_questions.publish_lock(name, token, value), timeout)
+        self._ask(_operations.publish_lock(name, token, value), timeout)
 
     def revoke_lock(
         self,
         name: str,
         token: Optional[int] = None,
         *,
-        timeout: Optional[float] = LONG_PATIENCE,
+        timeout: Optional[float] = LONG_TIMEOUT,
     ) -> None:
         """Revokes a lock. With ``token``, it is revoked only from the holder with that token. The
         next waiter acquires it when the holder releases it or the lease expires."""
-        self._ask(_questions.revoke_lock(name, token), timeout)
+        self._ask(_operations.revoke_lock(name, token), timeout)
 
     def take_lock(
-        self, name: str, token: Optional[int] = None, *, timeout: Optional[float] = LONG_PATIENCE
+        self, name: str, token: Optional[int] = None, *, timeout: Optional[float] = LONG_TIMEOUT
     ) -> None:
         """An alias of ``revoke_lock``. It does not acquire the lock: ``lock`` does that."""
         self.revoke_lock(name, token, timeout=timeout)
@@ -376,7 +376,7 @@ class Client(Closing):
         ``handler(shard, call)`` in a thread, and the result is the answer. If the handler raises,
         the answer has status 1. A shard is not released while one of its handlers is running.
         """
-        path = _questions.join_shards(group, count, worker, grace, release_timeout)
+        path = _operations.join_shards(group, count, worker, grace, release_timeout)
         check = self._waits.checker(indefinite=True)
         timeouts = release_timeout, progress_timeout
         with contextlib.suppress(Closed):
@@ -409,17 +409,17 @@ class Client(Closing):
         ...     sorted([started.get(), started.get()])
         [0, 1]
         """
-        path = _questions.join_shards(group, count, worker, grace, release_timeout)
+        path = _operations.join_shards(group, count, worker, grace, release_timeout)
         check = self._waits.checker(indefinite=True)
         return Worker(self._handle, group, path, work, answers or {}, check, release_timeout, progress_timeout)
 
-    def shard_groups(self, *, timeout: Optional[float] = LONG_PATIENCE) -> List[model.ShardGroup]:
+    def shard_groups(self, *, timeout: Optional[float] = LONG_TIMEOUT) -> List[model.ShardGroup]:
         """Lists the shard groups, with their totals."""
-        return self._ask(_questions.shard_groups(), timeout)
+        return self._ask(_operations.shard_groups(), timeout)
 
-    def shards(self, group: str, *, timeout: Optional[float] = LONG_PATIENCE) -> model.ShardTable:
+    def shards(self, group: str, *, timeout: Optional[float] = LONG_TIMEOUT) -> model.ShardTable:
         """Returns a group's workers, and the owner of each shard."""
-        return self._ask(_questions.shards(group), timeout)
+        return self._ask(_operations.shards(group), timeout)
 
     def shard(
         self,
@@ -427,11 +427,11 @@ class Client(Closing):
         number: Optional[int] = None,
         *,
         key: Optional[str] = None,
-        timeout: Optional[float] = LONG_PATIENCE,
+        timeout: Optional[float] = LONG_TIMEOUT,
     ) -> model.ShardInfo:
         """Returns the current and earlier owners of the shard with this ``number``, or of the shard
         that ``key`` belongs to."""
-        return self._ask(_questions.shard(group, number, key), timeout)
+        return self._ask(_operations.shard(group, number, key), timeout)
 
     def attach(
         self,
@@ -443,7 +443,7 @@ class Client(Closing):
         tags: Optional[Iterable[str]] = None,
         meta: Optional[Mapping[str, str]] = None,
         check: "Optional[str | model.Check]" = None,
-        timeout: Optional[float] = PATIENCE,
+        timeout: Optional[float] = TIMEOUT,
     ) -> "App":
         """Attaches this process as an app, so that all members are notified when it starts and when
         it ends. Keep a reference to the result: the app ends without one.
@@ -467,7 +467,7 @@ class Client(Closing):
         near: bool = False,
         since: Optional[str] = None,
         wait: Optional[float] = None,
-        timeout: Optional[float] = PATIENCE,
+        timeout: Optional[float] = TIMEOUT,
     ) -> model.Service:
         """Returns the listed endpoints of a service, from the agent's local copy.
 
@@ -487,7 +487,7 @@ class Client(Closing):
         ['127.0.0.1:8080']
         """
         query = _services.Query(tag, tags, all, key, near, since, wait)
-        return self._ask(query.service(name), query.patience(timeout))
+        return self._ask(query.service(name), query.total_timeout(timeout))
 
     def services(
         self,
@@ -499,21 +499,21 @@ class Client(Closing):
         near: bool = False,
         since: Optional[str] = None,
         wait: Optional[float] = None,
-        timeout: Optional[float] = PATIENCE,
+        timeout: Optional[float] = TIMEOUT,
     ) -> model.Services:
         """Lists all services with their endpoints. The arguments are those of ``service``."""
         query = _services.Query(tag, tags, all, key, near, since, wait)
-        return self._ask(query.services(), query.patience(timeout))
+        return self._ask(query.services(), query.total_timeout(timeout))
 
     def drain(
-        self, app: Optional[str] = None, *, off: bool = False, timeout: Optional[float] = PATIENCE
+        self, app: Optional[str] = None, *, off: bool = False, timeout: Optional[float] = TIMEOUT
     ) -> None:
         """Unlists all endpoints of the local member, or only that of ``app``. With ``off``, lists
         them again."""
-        self._ask(_questions.drain(app, off), timeout)
+        self._ask(_operations.drain(app, off), timeout)
 
-    def _ask(self, question: Question[T], timeout: Optional[float]) -> T:
-        return ask(self._handle, question, timeout, self._waits.checker())
+    def _ask(self, operation: Operation[T], timeout: Optional[float]) -> T:
+        return ask(self._handle, operation, timeout, self._waits.checker())
 
 
 class Events(Closing):
@@ -671,10 +671,10 @@ class App(Closing):
     ) -> None:
         self._waits = waits or Waits()
         check = self._waits.checker()
-        name, patience = _lib.c_string(app), _lib.milliseconds(timeout)
+        name, millis = _lib.c_string(app), _lib.milliseconds(timeout)
         attach, sent = _lib.lib.muster_client_attach, _lib.c_string(body)
         handle = _lib.interruptibly(
-            lambda: _lib.call_for_handle("muster_attached", attach, client, name, sent, patience), check
+            lambda: _lib.call_for_handle("muster_attached", attach, client, name, sent, millis), check
         )
         self._owned = _lib.Owned("app", handle)
         self._client, self._name = client, app
@@ -690,19 +690,19 @@ class App(Closing):
         seconds, and while the app's ledger is closed because of a takeover."""
         _lib.call_for_status(_lib.lib.muster_attached_check, self._owned.use())
 
-    def drain(self, *, off: bool = False, timeout: Optional[float] = PATIENCE) -> None:
+    def drain(self, *, off: bool = False, timeout: Optional[float] = TIMEOUT) -> None:
         """Unlists the app's endpoint, while the app stays attached. With ``off``, lists it again.
         Raises ``Broken`` while the app is not attached."""
         ask(self._client, self._drain(off), timeout, self._waits.checker())
 
-    def _drain(self, off: bool) -> Question[None]:
+    def _drain(self, off: bool) -> Operation[None]:
         # After this app has ended, its name may belong to another process.
         if self.attachment is None:
             raise Broken(
                 f"the app {self._name!r} is not attached by this process: retry if the agent is "
                 "restarting, or else attach it again"
             )
-        return _questions.drain(self._name, off)
+        return _operations.drain(self._name, off)
 
     def close(self) -> None:
         """Detaches the app, which is then reported as ``detached``."""
@@ -712,7 +712,7 @@ class App(Closing):
                 # Read the number now: a restarted agent may have given the old one to another app.
                 number = self.attachment
                 if number is not None:
-                    ask(self._client, _questions.detach(self._name, number), DETACH_TIMEOUT)
+                    ask(self._client, _operations.detach(self._name, number), DETACH_TIMEOUT)
         finally:
             self._owned.close()
 

@@ -57,8 +57,8 @@ def seconds(timeout: Optional[float]) -> Optional[float]:
 
 def milliseconds(timeout: Optional[float]) -> int:
     """Converts a timeout to the C library's ``timeout_ms``."""
-    patience = seconds(timeout)
-    return -1 if patience is None else int(min(patience, 1e9) * 1000)
+    limit = seconds(timeout)
+    return -1 if limit is None else int(min(limit, 1e9) * 1000)
 
 
 def exception_for(status: int, error: Any) -> errors.MusterError:
@@ -169,8 +169,8 @@ def interruptibly(call: Callable[[], T], check: Optional[Callable[[], None]] = N
 
 def open_client(socket: Optional[str], timeout: Optional[float]) -> Any:
     """Finds the agent and returns a client handle."""
-    path, patience = c_string(socket), milliseconds(timeout)
-    return interruptibly(lambda: call_for_handle("muster_client", lib.muster_client_open, path, patience))
+    path, millis = c_string(socket), milliseconds(timeout)
+    return interruptibly(lambda: call_for_handle("muster_client", lib.muster_client_open, path, millis))
 
 
 def with_reuse(client: Any) -> Any:

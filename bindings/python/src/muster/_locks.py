@@ -10,9 +10,9 @@ import time
 import weakref
 from typing import Any, Callable, Generator, Mapping, Optional, Protocol, Tuple
 
-from . import _lib, _questions, model
+from . import _lib, _operations, model
 from ._calls import LeaseLines, wait
-from ._waiting import PATIENCE, Closing, Deadline, Waits
+from ._waiting import TIMEOUT, Closing, Deadline, Waits
 from .errors import Broken, MusterError, NoAgent, Refused, UsageError, WrongUse
 
 #: The fraction of a lease in which the holder stops, if an agent before release 0.4 names no grace.
@@ -133,16 +133,16 @@ class Lease(Expiry):
         self._progress_ms = progress_milliseconds(progress_timeout)
         self._waits = waits
         self._client, self._wanted = client, (name, value, app)
-        #: `_patience` limits the wait for the lock. `deadline` is later, and limits the wait for
+        #: `_wait_limit` limits the wait for the lock. `deadline` is later, and limits the wait for
         #: the agent to report that timeout.
-        self._patience = Deadline(timeout)
-        patience = _lib.seconds(timeout)
-        self.deadline = Deadline(None if patience is None else patience + PATIENCE)
+        self._wait_limit = Deadline(timeout)
+        seconds = _lib.seconds(timeout)
+        self.deadline = Deadline(None if seconds is None else seconds + TIMEOUT)
         self._send_request()
 
     def _send_request(self) -> None:
         name, value, app = self._wanted
-        path = _questions.wanted_lock(name, self._patience.remaining, value, app)
+        path = _operations.wanted_lock(name, self._wait_limit.remaining, value, app)
         self.lines = LeaseLines(self._client, path)
         self.token = 0
         self._reset()
@@ -191,13 +191,13 @@ class Lease(Expiry):
         agent was running when the client was created, so a missing one is assumed to be
         restarting."""
         problem = error.problem if isinstance(error, Refused) else None
-        return problem in RESTART_PROBLEMS and not self._patience.is_over
+        return problem in RESTART_PROBLEMS and not self._wait_limit.is_over
 
     def read(self) -> bool:
         """Processes the next line. Returns False if none is ready."""
         line = self.lines.next_now()
         if line is not None:
-            _questions.read(self.lines.socket, self._on_line, line)
+            _operations.read(self.lines.socket, self._on_line, line)
         return line is not None
 
     def _on_line(self, line: model.Json) -> None:

@@ -9,7 +9,7 @@ from typing import Any, Dict, Iterable, List, Mapping, Optional, cast
 from urllib.parse import quote, urlencode
 
 from . import model
-from ._questions import Question, part
+from ._operations import Operation, part
 from .errors import UsageError
 
 #: How long the agent waits for a change if a request has ``since`` but no ``wait``, in seconds.
@@ -52,15 +52,15 @@ class Query:
     since: Optional[str]
     wait: Optional[float]
 
-    def service(self, name: str) -> Question[model.Service]:
+    def service(self, name: str) -> Operation[model.Service]:
         if name == "":
             raise UsageError("the service name is empty: pass a name, or use services() to list all")
-        return Question("GET", "/v1/services/" + part(name) + self._string(), model.service_of)
+        return Operation("GET", "/v1/services/" + part(name) + self._string(), model.service_of)
 
-    def services(self) -> Question[model.Services]:
-        return Question("GET", "/v1/services" + self._string(), model.services_of)
+    def services(self) -> Operation[model.Services]:
+        return Operation("GET", "/v1/services" + self._string(), model.services_of)
 
-    def patience(self, timeout: Optional[float]) -> Optional[float]:
+    def total_timeout(self, timeout: Optional[float]) -> Optional[float]:
         """Extends the timeout of the request by the time that the agent may wait."""
         default = 0.0 if self.since is None else DEFAULT_WAIT
         return None if timeout is None else timeout + (default if self.wait is None else max(0.0, self.wait))

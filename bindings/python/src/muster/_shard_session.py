@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from typing import Any, Dict, Optional
 
-from . import _questions, model
+from . import _operations, model
 from ._calls import LeaseLines
 from ._locks import REFUSED, Expiry, refusal
 from ._waiting import RETRY_DELAY
@@ -46,7 +46,7 @@ class Session(Expiry):
         """Processes and returns the next line, if one is ready."""
         line = self.lines.next_now()
         if line is not None:
-            _questions.read(self.lines.socket, self._on_line, line)
+            _operations.read(self.lines.socket, self._on_line, line)
         return line
 
     def _on_line(self, line: model.Json) -> None:

@@ -7,7 +7,7 @@ import contextlib
 from types import TracebackType
 from typing import Any, Awaitable, Callable, Coroutine, Mapping, Optional, Set, Type
 
-from . import _lib, _questions
+from . import _lib, _operations
 from ._shard_session import Ownership
 from ._shards import BaseWorker, OwnedShard, Slot, failure_answer
 from ._tasks import Call, Lost, any_readable
@@ -21,7 +21,7 @@ class Shard(OwnedShard):
 
 
 Work = Callable[[Shard], Awaitable[object]]
-Handler = Callable[[Shard, Call], Awaitable[Optional[_questions.Bytes]]]
+Handler = Callable[[Shard, Call], Awaitable[Optional[_operations.Bytes]]]
 
 
 class Worker(BaseWorker[Shard, Call]):

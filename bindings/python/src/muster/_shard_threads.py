@@ -7,7 +7,7 @@ import inspect
 import threading
 from typing import Any, Callable, Mapping, Optional
 
-from . import _lib, _questions
+from . import _lib, _operations
 from ._calls import Call
 from ._locks import Lost
 from ._shard_session import Ownership
@@ -28,7 +28,7 @@ class Shard(OwnedShard):
 
 
 Work = Callable[[Shard], object]
-Handler = Callable[[Shard, Call], Optional[_questions.Bytes]]
+Handler = Callable[[Shard, Call], Optional[_operations.Bytes]]
 
 
 class Worker(BaseWorker[Shard, Call], Closing):

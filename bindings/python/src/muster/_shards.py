@@ -9,7 +9,7 @@ import zlib
 from collections import deque
 from typing import Any, Callable, Dict, Generic, List, Mapping, Optional, Tuple, Type, TypeVar
 
-from . import _questions, model
+from . import _operations, model
 from ._calls import MAX_CONCURRENT, Offer, Offers
 from ._locks import RESTART_PROBLEMS, progress_milliseconds
 from ._shard_session import Ownership, Session, log, tokens_of
@@ -50,7 +50,7 @@ TRANSIENT_PROBLEMS = (
 )
 
 
-def shard_of(key: _questions.Bytes, count: int) -> int:
+def shard_of(key: _operations.Bytes, count: int) -> int:
     """The number of the shard that a key belongs to: ``crc32(key) % count``, as in the agent.
 
     >>> shard_of("123456789", 1000)

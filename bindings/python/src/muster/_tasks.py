@@ -7,11 +7,11 @@ import contextlib
 import threading
 from typing import Any, Callable, Literal, Optional, Sequence, TypeVar
 
-from . import _lib, _questions
+from . import _lib, _operations
 from ._calls import Lines, Offer
 from ._locks import Losable
-from ._questions import Question
-from ._waiting import PATIENCE, RETRY_DELAY, Deadline, uninterrupted
+from ._operations import Operation
+from ._waiting import TIMEOUT, RETRY_DELAY, Deadline, uninterrupted
 from .errors import Refused
 
 T = TypeVar("T")
@@ -19,7 +19,7 @@ T = TypeVar("T")
 
 async def ask(
     client: Any,
-    question: Question[T],
+    operation: Operation[T],
     timeout: Optional[float],
     check: Callable[[], None] = uninterrupted,
 ) -> T:
@@ -30,13 +30,13 @@ async def ask(
     deadline, socket = Deadline(timeout), _lib.text(_lib.lib.muster_client_socket(client))
     last: Optional[Refused] = None
     while True:
-        call = question.begin(client)
+        call = operation.begin(client)
         if call is not None:
             try:
-                return question.answer(socket, await _await(socket, call, deadline, last, check))
+                return operation.answer(socket, await _await(socket, call, deadline, last, check))
             except Refused as refused:
                 last = refused
-                error = question.refused(socket, refused)
+                error = operation.refused(socket, refused)
                 if error is not None:
                     raise error from None
         deadline.check(socket, last)
@@ -159,30 +159,30 @@ class Call(Offer):
         """
         if not self.has_begun and not self.is_over:
             with self.told():
-                await ask(self.client, _questions.begin(self.number), PATIENCE)
+                await ask(self.client, _operations.begin(self.number), TIMEOUT)
                 self.has_begun = True
         return not self.is_over
 
-    async def answer(self, body: _questions.Bytes = b"", status: int = 0) -> bool:
+    async def answer(self, body: _operations.Bytes = b"", status: int = 0) -> bool:
         """Sends the answer, of up to 64 KiB. ``status`` is 0 for success, or 1 to 255 for a
         failure.
 
         Returns False if the agent rejects the answer because the call is over. True does not prove
         that the caller received it: its deadline may have passed.
         """
-        answering = _questions.answer(self.number, body, status)
+        answering = _operations.answer(self.number, body, status)
         if not await self.begin():
             return False
         with self.told():
             # After a rejection, the request reports the reason.
             if not await self._answer_on_inbox(body, status):
-                await ask(self.client, answering, PATIENCE)
+                await ask(self.client, answering, TIMEOUT)
             self.is_answered = True
             self._finish()
         return self.is_answered
 
-    async def _answer_on_inbox(self, body: _questions.Bytes, status: int) -> bool:
-        lines, deadline = self._send_answer(body, status), Deadline(PATIENCE)
+    async def _answer_on_inbox(self, body: _operations.Bytes, status: int) -> bool:
+        lines, deadline = self._send_answer(body, status), Deadline(TIMEOUT)
         if lines is None:
             return False
         try:

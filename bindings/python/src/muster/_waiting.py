@@ -10,22 +10,22 @@ import time
 from types import TracebackType
 from typing import Any, Callable, Dict, Generator, Optional, Type, TypeVar
 
-from . import _lib, _questions
-from ._questions import Question
+from . import _lib, _operations
+from ._operations import Operation
 from .errors import Closed, Refused
 
 T = TypeVar("T")
 C = TypeVar("C", bound="Closing")
 
 #: The default timeout of a request, in seconds.
-PATIENCE = 10.0
+TIMEOUT = 10.0
 
 #: The default timeout for leaving, and for requests that need the coordinator, in seconds.
-LONG_PATIENCE = 65.0
+LONG_TIMEOUT = 65.0
 
 #: The default timeout of ledger requests, in seconds. The agent waits half as long for other
 #: members.
-LEDGER_PATIENCE = 20.0
+LEDGER_TIMEOUT = 20.0
 
 #: How long after a call's deadline the agent may still report the outcome, in seconds.
 GRACE = 2.0
@@ -118,7 +118,7 @@ def uninterrupted() -> None:
 
 def ask(
     client: Any,
-    question: Question[T],
+    operation: Operation[T],
     timeout: Optional[float],
     check: Callable[[], None] = uninterrupted,
 ) -> T:
@@ -127,13 +127,13 @@ def ask(
     deadline, socket = Deadline(timeout), _lib.text(_lib.lib.muster_client_socket(client))
     last: Optional[Refused] = None
     while True:
-        call = question.begin(client)
+        call = operation.begin(client)
         if call is not None:
             try:
-                return question.answer(socket, _await(socket, call, deadline, last, check))
+                return operation.answer(socket, _await(socket, call, deadline, last, check))
             except Refused as refused:
                 last = refused
-                error = question.refused(socket, refused)
+                error = operation.refused(socket, refused)
                 if error is not None:
                     raise error from None
         deadline.check(socket, last)
@@ -180,7 +180,7 @@ class Deadline:
     def check(self, socket: str, last: Optional[Refused] = None) -> None:
         """If the deadline has passed, raises the agent's ``last`` rejection, or else ``Silent``."""
         if self.is_over:
-            raise last or _questions.silent(socket, self._timeout)
+            raise last or _operations.silent(socket, self._timeout)
 
     @property
     def step(self) -> float:

@@ -21,21 +21,21 @@ from typing import (
     TypeVar,
 )
 
-from . import _lib, _questions, _services, model
+from . import _lib, _operations, _services, model
 from ._calls import MAX_CONCURRENT, Calling, Connections, Lines, Offers, answer_of, unreported
 from ._client import App as BlockingApp
 from ._client import Events as BlockingEvents
 from ._client import Path
 from ._handlers import Handlers
 from ._locks import Held, Lease
-from ._questions import Question
+from ._operations import Operation
 from ._shard_tasks import Handler, Work
 from ._shard_tasks import Shard as Shard
 from ._shard_tasks import Worker as Worker
 from ._tasks import Call as Call
 from ._tasks import Lost as Lost
 from ._tasks import ask, in_thread, more, readable, wake
-from ._waiting import LEDGER_PATIENCE, LONG_PATIENCE, PATIENCE, Deadline, Waits
+from ._waiting import LEDGER_TIMEOUT, LONG_TIMEOUT, TIMEOUT, Deadline, Waits
 from .errors import Broken, Closed, MusterError, Silent, WrongUse
 
 T = TypeVar("T")
@@ -78,79 +78,79 @@ class Client:
         app: Optional[str] = None,
         at_least: Optional[int] = None,
         consistent: bool = False,
-        timeout: Optional[float] = PATIENCE,
+        timeout: Optional[float] = TIMEOUT,
     ) -> model.Members:
         """Lists the members that match the filters. See ``muster.Client.members``."""
-        question = _questions.members(state, tags, app, at_least, consistent, timeout)
-        return await self._ask(question, timeout)
+        operation = _operations.members(state, tags, app, at_least, consistent, timeout)
+        return await self._ask(operation, timeout)
 
-    async def member(self, name: str, *, timeout: Optional[float] = PATIENCE) -> model.Member:
+    async def member(self, name: str, *, timeout: Optional[float] = TIMEOUT) -> model.Member:
         """Looks up a member by name."""
-        return await self._ask(_questions.member(name), timeout)
+        return await self._ask(_operations.member(name), timeout)
 
     async def coordinator(
-        self, *, wait: Optional[float] = None, timeout: Optional[float] = PATIENCE
+        self, *, wait: Optional[float] = None, timeout: Optional[float] = TIMEOUT
     ) -> model.Coordinator:
         """Returns the current coordinator. If there is none, waits up to ``wait`` seconds for
         one."""
-        patience = None if timeout is None else timeout + (wait or 0.0)
-        return await self._ask(_questions.coordinator(wait), patience)
+        limit = None if timeout is None else timeout + (wait or 0.0)
+        return await self._ask(_operations.coordinator(wait), limit)
 
-    async def status(self, *, timeout: Optional[float] = PATIENCE) -> Dict[str, Any]:
+    async def status(self, *, timeout: Optional[float] = TIMEOUT) -> Dict[str, Any]:
         """Returns the local agent's status, as the JSON document of ``GET /v1/status``."""
-        return await self._ask(_questions.status(), timeout)
+        return await self._ask(_operations.status(), timeout)
 
-    async def ring(self, *, timeout: Optional[float] = PATIENCE) -> Dict[str, Any]:
+    async def ring(self, *, timeout: Optional[float] = TIMEOUT) -> Dict[str, Any]:
         """Returns which members monitor each other, as the JSON document of ``GET /v1/ring``."""
-        return await self._ask(_questions.ring(), timeout)
+        return await self._ask(_operations.ring(), timeout)
 
-    async def evidence(self, name: str, *, timeout: Optional[float] = PATIENCE) -> Dict[str, Any]:
+    async def evidence(self, name: str, *, timeout: Optional[float] = TIMEOUT) -> Dict[str, Any]:
         """Returns the evidence for why a member was suspected or removed, as a JSON document."""
-        return await self._ask(_questions.evidence(name), timeout)
+        return await self._ask(_operations.evidence(name), timeout)
 
-    async def set_tag(self, key: str, value: str, *, timeout: Optional[float] = PATIENCE) -> None:
+    async def set_tag(self, key: str, value: str, *, timeout: Optional[float] = TIMEOUT) -> None:
         """Sets a tag on the local member."""
-        await self._ask(_questions.set_tag(key, value), timeout)
+        await self._ask(_operations.set_tag(key, value), timeout)
 
-    async def remove_tag(self, key: str, *, timeout: Optional[float] = PATIENCE) -> None:
+    async def remove_tag(self, key: str, *, timeout: Optional[float] = TIMEOUT) -> None:
         """Removes a tag from the local member."""
-        await self._ask(_questions.remove_tag(key), timeout)
+        await self._ask(_operations.remove_tag(key), timeout)
 
-    async def join(self, *seeds: str, timeout: Optional[float] = PATIENCE) -> None:
+    async def join(self, *seeds: str, timeout: Optional[float] = TIMEOUT) -> None:
         """Joins a cluster through these seeds (``host:port``). Does not wait for the join to
         complete."""
-        await self._ask(_questions.join(seeds), timeout)
+        await self._ask(_operations.join(seeds), timeout)
 
-    async def leave(self, *, timeout: Optional[float] = LONG_PATIENCE) -> None:
+    async def leave(self, *, timeout: Optional[float] = LONG_TIMEOUT) -> None:
         """Makes the agent leave the cluster and stop. Returns when the other members are
         notified."""
-        await self._ask(_questions.leave(), timeout)
+        await self._ask(_operations.leave(), timeout)
 
-    async def remove(self, name: str, *, timeout: Optional[float] = LONG_PATIENCE) -> None:
+    async def remove(self, name: str, *, timeout: Optional[float] = LONG_TIMEOUT) -> None:
         """Asks the coordinator to remove a member that is no longer running."""
-        await self._ask(_questions.remove(name), timeout)
+        await self._ask(_operations.remove(name), timeout)
 
     async def write_ledger(
         self,
         name: str,
-        body: _questions.Bytes,
+        body: _operations.Bytes,
         *,
         copies: int = 2,
         instance: Optional[int] = None,
         attachment: Optional[int] = None,
-        timeout: Optional[float] = LEDGER_PATIENCE,
+        timeout: Optional[float] = LEDGER_TIMEOUT,
     ) -> model.WrittenLedger:
         """Writes a ledger, and returns when ``copies`` other members have stored it. See
         ``muster.Client.write_ledger``."""
-        question = _questions.write_ledger(name, body, copies, instance, attachment)
-        return await self._ask(question, timeout)
+        operation = _operations.write_ledger(name, body, copies, instance, attachment)
+        return await self._ask(operation, timeout)
 
     async def left_ledgers(
-        self, *, timeout: Optional[float] = LEDGER_PATIENCE
+        self, *, timeout: Optional[float] = LEDGER_TIMEOUT
     ) -> List[model.LeftLedger]:
         """Lists the orphaned ledgers: those whose writers are gone, and that are not yet
         deleted."""
-        return await self._ask(_questions.left_ledgers(), timeout)
+        return await self._ask(_operations.left_ledgers(), timeout)
 
     async def ledger(
         self,
@@ -159,11 +159,11 @@ class Client:
         *,
         instance: Optional[int] = None,
         attachment: Optional[int] = None,
-        timeout: Optional[float] = LEDGER_PATIENCE,
+        timeout: Optional[float] = LEDGER_TIMEOUT,
     ) -> model.Ledger:
         """Reads a member's most recently orphaned ledger, or else its current one. See
         ``muster.Client.ledger``."""
-        return await self._ask(_questions.ledger(member, name, instance, attachment), timeout)
+        return await self._ask(_operations.ledger(member, name, instance, attachment), timeout)
 
     async def drop_ledger(
         self,
@@ -172,11 +172,11 @@ class Client:
         *,
         instance: Optional[int] = None,
         attachment: Optional[int] = None,
-        timeout: Optional[float] = LEDGER_PATIENCE,
+        timeout: Optional[float] = LEDGER_TIMEOUT,
     ) -> None:
         """Deletes a ledger after its work has been taken over. Pass the ``instance`` and
         ``attachment`` of the ledger that you read: an ambiguous request is rejected."""
-        await self._ask(_questions.drop_ledger(member, name, instance, attachment), timeout)
+        await self._ask(_operations.drop_ledger(member, name, instance, attachment), timeout)
 
     @contextlib.asynccontextmanager
     async def lock(
@@ -213,35 +213,35 @@ class Client:
             finally:
                 renewing.cancel()
 
-    async def locks(self, *, timeout: Optional[float] = LONG_PATIENCE) -> List[model.LockInfo]:
+    async def locks(self, *, timeout: Optional[float] = LONG_TIMEOUT) -> List[model.LockInfo]:
         """Lists the locks that have a holder or waiters."""
-        return await self._ask(_questions.locks(), timeout)
+        return await self._ask(_operations.locks(), timeout)
 
     async def held_lock(
-        self, name: str, *, timeout: Optional[float] = LONG_PATIENCE
+        self, name: str, *, timeout: Optional[float] = LONG_TIMEOUT
     ) -> model.LockInfo:
         """Returns a lock's current and earlier holders."""
-        return await self._ask(_questions.held_lock(name), timeout)
+        return await self._ask(_operations.held_lock(name), timeout)
 
     async def publish_lock(
-        self, name: str, token: int, value: str, *, timeout: Optional[float] = LONG_PATIENCE
+        self, name: str, token: int, value: str, *, timeout: Optional[float] = LONG_TIMEOUT
     ) -> None:
         """Changes the value (up to 256 bytes) that the holder with this token publishes."""
-        await self._ask(_questions.publish_lock(name, token, value), timeout)
+        await self._ask(_operations.publish_lock(name, token, value), timeout)
 
     async def revoke_lock(
         self,
         name: str,
         token: Optional[int] = None,
         *,
-        timeout: Optional[float] = LONG_PATIENCE,
+        timeout: Optional[float] = LONG_TIMEOUT,
     ) -> None:
         """Revokes a lock. With ``token``, it is revoked only from the holder with that token. The
         next waiter acquires it when the holder releases it or the lease expires."""
-        await self._ask(_questions.revoke_lock(name, token), timeout)
+        await self._ask(_operations.revoke_lock(name, token), timeout)
 
     async def take_lock(
-        self, name: str, token: Optional[int] = None, *, timeout: Optional[float] = LONG_PATIENCE
+        self, name: str, token: Optional[int] = None, *, timeout: Optional[float] = LONG_TIMEOUT
     ) -> None:
         """An alias of ``revoke_lock``. It does not acquire the lock: ``lock`` does that."""
         await self.revoke_lock(name, token, timeout=timeout)
@@ -265,7 +265,7 @@ class Client:
         Cancelling it again cancels the work. A native thread renews the lease, so a busy or
         blocked loop does not lose the shards.
         """
-        path = _questions.join_shards(group, count, worker, grace, release_timeout)
+        path = _operations.join_shards(group, count, worker, grace, release_timeout)
         check = self._waits.checker(indefinite=True)
         timeouts = release_timeout, progress_timeout
         with contextlib.suppress(Closed):
@@ -299,21 +299,21 @@ class Client:
         >>> asyncio.run(main())
         [0, 1]
         """
-        path = _questions.join_shards(group, count, worker, grace, release_timeout)
+        path = _operations.join_shards(group, count, worker, grace, release_timeout)
         check = self._waits.checker(indefinite=True)
         return Worker(self._handle, group, path, work, answers or {}, check, release_timeout, progress_timeout)
 
     async def shard_groups(
-        self, *, timeout: Optional[float] = LONG_PATIENCE
+        self, *, timeout: Optional[float] = LONG_TIMEOUT
     ) -> List[model.ShardGroup]:
         """Lists the shard groups, with their totals."""
-        return await self._ask(_questions.shard_groups(), timeout)
+        return await self._ask(_operations.shard_groups(), timeout)
 
     async def shards(
-        self, group: str, *, timeout: Optional[float] = LONG_PATIENCE
+        self, group: str, *, timeout: Optional[float] = LONG_TIMEOUT
     ) -> model.ShardTable:
         """Returns a group's workers, and the owner of each shard."""
-        return await self._ask(_questions.shards(group), timeout)
+        return await self._ask(_operations.shards(group), timeout)
 
     async def shard(
         self,
@@ -321,11 +321,11 @@ class Client:
         number: Optional[int] = None,
         *,
         key: Optional[str] = None,
-        timeout: Optional[float] = LONG_PATIENCE,
+        timeout: Optional[float] = LONG_TIMEOUT,
     ) -> model.ShardInfo:
         """Returns the current and earlier owners of the shard with this ``number``, or of the shard
         that ``key`` belongs to."""
-        return await self._ask(_questions.shard(group, number, key), timeout)
+        return await self._ask(_operations.shard(group, number, key), timeout)
 
     async def attach(
         self,
@@ -337,7 +337,7 @@ class Client:
         tags: Optional[Iterable[str]] = None,
         meta: Optional[Mapping[str, str]] = None,
         check: "Optional[str | model.Check]" = None,
-        timeout: Optional[float] = PATIENCE,
+        timeout: Optional[float] = TIMEOUT,
     ) -> App:
         """Attaches an app. See ``muster.Client.attach``. Uses a thread until the agent has
         responded.
@@ -364,11 +364,11 @@ class Client:
         near: bool = False,
         since: Optional[str] = None,
         wait: Optional[float] = None,
-        timeout: Optional[float] = PATIENCE,
+        timeout: Optional[float] = TIMEOUT,
     ) -> model.Service:
         """Returns the listed endpoints of a service. See ``muster.Client.service``."""
         query = _services.Query(tag, tags, all, key, near, since, wait)
-        return await self._ask(query.service(name), query.patience(timeout))
+        return await self._ask(query.service(name), query.total_timeout(timeout))
 
     async def services(
         self,
@@ -380,18 +380,18 @@ class Client:
         near: bool = False,
         since: Optional[str] = None,
         wait: Optional[float] = None,
-        timeout: Optional[float] = PATIENCE,
+        timeout: Optional[float] = TIMEOUT,
     ) -> model.Services:
         """Lists all services with their endpoints. The arguments are those of ``service``."""
         query = _services.Query(tag, tags, all, key, near, since, wait)
-        return await self._ask(query.services(), query.patience(timeout))
+        return await self._ask(query.services(), query.total_timeout(timeout))
 
     async def drain(
-        self, app: Optional[str] = None, *, off: bool = False, timeout: Optional[float] = PATIENCE
+        self, app: Optional[str] = None, *, off: bool = False, timeout: Optional[float] = TIMEOUT
     ) -> None:
         """Unlists all endpoints of the local member, or only that of ``app``. With ``off``, lists
         them again."""
-        await self._ask(_questions.drain(app, off), timeout)
+        await self._ask(_operations.drain(app, off), timeout)
 
     async def request(
         self,
@@ -400,19 +400,19 @@ class Client:
         body: Any = None,
         *,
         content_type: Optional[str] = None,
-        timeout: Optional[float] = PATIENCE,
+        timeout: Optional[float] = TIMEOUT,
     ) -> Any:
         """Sends any request of the HTTP API. Returns the parsed JSON, or else the body as a
         string."""
-        return await self._ask(_questions.anything(method, path, body, content_type), timeout)
+        return await self._ask(_operations.anything(method, path, body, content_type), timeout)
 
     async def call(
         self,
         target: str,
         topic: str,
-        body: _questions.Bytes = b"",
+        body: _operations.Bytes = b"",
         *,
-        deadline: float = PATIENCE,
+        deadline: float = TIMEOUT,
         instance: Optional[int] = None,
         key: Optional[str] = None,
         redeliver: bool = False,
@@ -422,7 +422,7 @@ class Client:
 
         Cancelling the task cancels the call, unless it has already started.
         """
-        call = _questions.one(target, topic, body, deadline, instance, key, redeliver, shard_key)
+        call = _operations.one(target, topic, body, deadline, instance, key, redeliver, shard_key)
         calling = self._connections.start_awaited(call)
         try:
             called = await Outcomes(calling, self._waits).next()
@@ -436,16 +436,16 @@ class Client:
         self,
         target: str,
         topic: str,
-        body: _questions.Bytes = b"",
+        body: _operations.Bytes = b"",
         *,
-        deadline: float = PATIENCE,
+        deadline: float = TIMEOUT,
         instance: Optional[int] = None,
         key: Optional[str] = None,
         redeliver: bool = False,
         shard_key: Optional[str] = None,
     ) -> "Outcomes":
         """Like ``call``, for any number of members. Yields each outcome as soon as it is known."""
-        call = _questions.call(target, topic, body, deadline, instance, key, redeliver, shard_key)
+        call = _operations.call(target, topic, body, deadline, instance, key, redeliver, shard_key)
         return Outcomes(self._connections.start(call), self._waits)
 
     def inbox(self, topic: str, *, max_concurrent: int = MAX_CONCURRENT) -> "Inbox":
@@ -485,8 +485,8 @@ class Client:
         """Ends only the waits in progress: the client and its streams may outlive the block."""
         self._waits.interrupt()
 
-    async def _ask(self, question: Question[T], timeout: Optional[float]) -> T:
-        return await ask(self._handle, question, timeout, self._waits.checker())
+    async def _ask(self, operation: Operation[T], timeout: Optional[float]) -> T:
+        return await ask(self._handle, operation, timeout, self._waits.checker())
 
 
 class App(BlockingApp):
@@ -494,7 +494,7 @@ class App(BlockingApp):
     loop, and ``drain`` is a coroutine."""
 
     async def drain(  # type: ignore[override]
-        self, *, off: bool = False, timeout: Optional[float] = PATIENCE
+        self, *, off: bool = False, timeout: Optional[float] = TIMEOUT
     ) -> None:
         """Unlists the app's endpoint. See ``muster.App.drain``."""
         await ask(self._client, self._drain(off), timeout, self._waits.checker())
@@ -755,7 +755,7 @@ class Inbox(Waking):
 
     async def __aenter__(self) -> "Inbox":
         offers: Offers[Call] = self._owned.use()
-        deadline = Deadline(PATIENCE)
+        deadline = Deadline(TIMEOUT)
         with self._waits.reading(self.close, indefinite=True):
             while not offers.open_now():
                 deadline.check(offers.lines.socket)

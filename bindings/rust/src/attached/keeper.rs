@@ -14,7 +14,7 @@ use crate::events::Events;
 use crate::http::Request;
 use crate::http::uri::query;
 use crate::lines::Lines;
-use crate::question::{self, Question};
+use crate::operations::{self, Operation};
 use crate::shapes::App;
 use crate::transport::pending::Exchange;
 use crate::transport::waiting::{finish_unless, wait};
@@ -114,7 +114,7 @@ impl Keeper {
             return None;
         }
         let filter = query(&[("name", &legacy.member)]);
-        let mut list = self.ask(&question::members(&filter, TOLERATED)).ok()?;
+        let mut list = self.ask(&operations::members(&filter, TOLERATED)).ok()?;
         if legacy.health_events.is_none() {
             let events = self.client.watch(Some(&list.cursor), &["app-health"]);
             legacy.health_events = events.ok();
@@ -168,14 +168,14 @@ impl Keeper {
         if let (None, false, Some(health)) = (&first.resume, is_restored, &self.app.health) {
             let note = self.app.note.as_deref().unwrap_or_default();
             // If the agent is gone again, reading the lines shows that.
-            let _ = self.ask(&question::report_app(&first.line.name, health, note));
+            let _ = self.ask(&operations::report_app(&first.line.name, health, note));
         }
     }
 
-    fn ask<T>(&self, question: &Question<'_, T>) -> Result<T, Error> {
+    fn ask<T>(&self, operation: &Operation<'_, T>) -> Result<T, Error> {
         let (socket, stop) = (self.client.socket(), Some(self.shared.stop.as_fd()));
-        let mut asking = Exchange::new(socket, question.request());
-        question.read(&finish_unless(&mut asking, TOLERATED, stop)?, socket)
+        let mut asking = Exchange::new(socket, operation.request());
+        operation.read(&finish_unless(&mut asking, TOLERATED, stop)?, socket)
     }
 
     /// Waits until a descriptor is readable or the time is over. Fails if the handle is closed.

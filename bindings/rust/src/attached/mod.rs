@@ -17,11 +17,11 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::http::Request;
 use crate::lines::{Lines, LinesRequest};
-use crate::question;
+use crate::operations;
 use crate::shapes::{App, Registration, ResumableAppLine as AppLine};
 use crate::transport::apps::{self, AttachedApp};
 use crate::transport::cancel::Canceller;
-use crate::transport::waiting::{Operation, Readiness, finish};
+use crate::transport::waiting::{Pollable, Readiness, finish};
 use keeper::Keeper;
 
 /// How long the agent may take to notice that a superseded handle has closed its request.
@@ -32,7 +32,7 @@ impl Client {
     /// when it ends. The app is up until the returned handle is dropped or the process `pid` exits.
     /// It is attached again if the agent restarts.
     pub fn attach(&self, app: &str, pid: Option<i32>) -> Result<Attached, Error> {
-        self.hold(question::attach(app, pid).request())
+        self.hold(operations::attach(app, pid).request())
     }
 
     /// Attaches an app as an endpoint of a service. It is listed while its check passes.
@@ -48,12 +48,12 @@ impl Client {
         app: &str,
         registration: &Registration,
     ) -> Result<Attached, Error> {
-        self.hold(question::attach_service(app, registration).request())
+        self.hold(operations::attach_service(app, registration).request())
     }
 
     /// Like [`attach`](Client::attach), with your own `POST /v1/apps/{app}` request.
     pub fn hold(&self, request: &Request<'_>) -> Result<Attached, Error> {
-        let opened = self.run(Attaching::new(self.socket(), request), self.patience())?;
+        let opened = self.run(Attaching::new(self.socket(), request), self.timeout())?;
         Attached::start(self.socket(), request, opened)
     }
 }
@@ -309,7 +309,7 @@ impl AsFd for Attached {
     }
 }
 
-impl Operation for Attached {
+impl Pollable for Attached {
     type Output = App;
 
     fn advance(&mut self) -> Result<Option<App>, Error> {
@@ -330,7 +330,7 @@ impl Operation for Attached {
 pub(crate) struct Changing<'a>(pub(crate) &'a mut Attached, pub(crate) AttachmentState);
 
 #[cfg(feature = "async")]
-impl Operation for Changing<'_> {
+impl Pollable for Changing<'_> {
     type Output = AttachmentState;
 
     fn advance(&mut self) -> Result<Option<AttachmentState>, Error> {
@@ -390,7 +390,7 @@ impl<'a> Attaching<'a> {
     }
 }
 
-impl Operation for Attaching<'_> {
+impl Pollable for Attaching<'_> {
     type Output = (Lines<AppLine>, AppLine);
 
     fn advance(&mut self) -> Result<Option<Self::Output>, Error> {

@@ -11,11 +11,11 @@ use crate::error::Error;
 use crate::http::Request;
 use crate::lines::answers::{ANSWER_BYTES, is_receipt};
 use crate::lines::{Line, Lines, LinesRequest};
-use crate::question;
+use crate::operations;
 use crate::shapes::{AnswerReceipt, Offered};
 use crate::transport::clock::now;
 use crate::transport::pending::Pending;
-use crate::transport::waiting::{Operation, Readiness, finish};
+use crate::transport::waiting::{Pollable, Readiness, finish};
 
 /// A line of the inbox.
 #[derive(Debug, Deserialize)]
@@ -30,10 +30,7 @@ impl Client {
     /// Like [`inbox`](Client::inbox), but each call has already begun: do the work, and answer it.
     /// See the example of [`Consumer`].
     pub fn consume(&self, topic: &str) -> Result<Consumer, Error> {
-        self.run(
-            ConsumerRequest::new(self, &requests(topic)),
-            self.patience(),
-        )
+        self.run(ConsumerRequest::new(self, &requests(topic)), self.timeout())
     }
 }
 
@@ -64,9 +61,9 @@ impl Consumer {
     /// Like [`Client::answer_call`], but uses the connection on which the call arrived, which is
     /// faster. It does not take the next call. See the example of [`Consumer`].
     pub fn answer(&mut self, id: u64, status: u8, body: &[u8]) -> Result<(), Error> {
-        let patience = self.client.patience();
+        let timeout = self.client.timeout();
         match self.send_answer(id, status, body)? {
-            true => finish(&mut Receipt(self), patience),
+            true => finish(&mut Receipt(self), timeout),
             false => self.client.answer_call(id, status, body),
         }
     }
@@ -117,7 +114,7 @@ impl Consumer {
             return Ok(Some(false));
         };
         if request.is_none() {
-            let (pool, begin) = (self.client.pool(), question::begin_call(call.id));
+            let (pool, begin) = (self.client.pool(), operations::begin_call(call.id));
             *request = Pending::begin_in(Some(pool), self.client.socket(), begin.request())?;
         }
         match request.as_mut().map_or(Ok(None), Pending::take) {
@@ -127,7 +124,7 @@ impl Consumer {
     }
 }
 
-impl Operation for Consumer {
+impl Pollable for Consumer {
     type Output = Offered;
 
     fn advance(&mut self) -> Result<Option<Offered>, Error> {
@@ -174,7 +171,7 @@ impl Iterator for Consumer {
 /// Waits for the receipt for a consumer's last answer.
 pub(crate) struct Receipt<'a>(pub(crate) &'a mut Consumer);
 
-impl Operation for Receipt<'_> {
+impl Pollable for Receipt<'_> {
     type Output = ();
 
     fn advance(&mut self) -> Result<Option<()>, Error> {
@@ -203,7 +200,7 @@ impl Operation for Receipt<'_> {
 pub(crate) struct Beginning<'a>(pub(crate) &'a mut Consumer);
 
 #[cfg(feature = "async")]
-impl Operation for Beginning<'_> {
+impl Pollable for Beginning<'_> {
     type Output = Option<Offered>;
 
     fn advance(&mut self) -> Result<Option<Option<Offered>>, Error> {
@@ -221,7 +218,7 @@ impl Operation for Beginning<'_> {
 
 /// The requests that open a consumer: the preferred one, and that for agents before 0.3.
 pub(crate) fn requests(topic: &str) -> [Request<'static>; 2] {
-    let plain = question::inbox(topic).request().to_static();
+    let plain = operations::inbox(topic).request().to_static();
     let target = format!(
         "{}?begin_on_delivery={}&answers=true",
         plain.target(),
@@ -247,7 +244,7 @@ impl<'a> ConsumerRequest<'a> {
     }
 }
 
-impl Operation for ConsumerRequest<'_> {
+impl Pollable for ConsumerRequest<'_> {
     type Output = Consumer;
 
     fn advance(&mut self) -> Result<Option<Consumer>, Error> {

@@ -14,9 +14,9 @@ use crate::error::Error;
 use crate::http::Request;
 use crate::http::uri::{percent_encoded, query, target};
 use crate::lines::{Line, Lines, LinesRequest};
-use crate::question::{self, BYTES, written};
+use crate::operations::{self, BYTES, written};
 use crate::shapes::{CallSummary, Called, Offered};
-use crate::transport::waiting::{Operation, Readiness, finish};
+use crate::transport::waiting::{Pollable, Readiness, finish};
 
 /// The reason to report if the agent has no routes for calls.
 pub(crate) const UNSUPPORTED: &str = "it does not support calls";
@@ -33,8 +33,8 @@ const BUFFER: &str = "muster-buffer: true\r\n";
 impl Client {
     /// Sends a call. [`Outcomes`] has one outcome for each member that was called.
     pub fn call(&self, call: &Call<'_>) -> Result<Outcomes, Error> {
-        let (request, patience) = (call.request(), call.patience());
-        self.run(CallRequest::new(self, &request, patience), patience)
+        let (request, timeout) = (call.request(), call.timeout());
+        self.run(CallRequest::new(self, &request, timeout), timeout)
     }
 
     /// Calls one member, and waits for the outcome. This is faster than [`call`](Client::call). The
@@ -50,13 +50,13 @@ impl Client {
     /// ```
     pub fn call_one(&self, call: &Call<'_>) -> Result<Called, Error> {
         call.check_single()?;
-        let (request, patience) = (call.request(), call.patience());
-        self.run(SingleCall::new(self, &request, patience), patience)
+        let (request, timeout) = (call.request(), call.timeout());
+        self.run(SingleCall::new(self, &request, timeout), timeout)
     }
 
     /// Receives the calls of a topic until the returned inbox is dropped.
     pub fn inbox(&self, topic: &str) -> Result<Inbox, Error> {
-        let lines = self.open_lines(question::inbox(topic).request(), UNSUPPORTED)?;
+        let lines = self.open_lines(operations::inbox(topic).request(), UNSUPPORTED)?;
         Ok(Inbox(Offers(lines)))
     }
 }
@@ -158,7 +158,7 @@ impl<'a> Call<'a> {
     }
 
     /// How long to wait for the agent to report an outcome.
-    pub(crate) fn patience(&self) -> Duration {
+    pub(crate) fn timeout(&self) -> Duration {
         self.deadline.saturating_add(GRACE)
     }
 
@@ -217,7 +217,7 @@ enum CallLine {
 #[derive(Debug)]
 pub struct Outcomes {
     lines: Lines<CallLine>,
-    patience: Duration,
+    timeout: Duration,
     summary: Option<CallSummary>,
     is_over: bool,
 }
@@ -229,12 +229,12 @@ impl Outcomes {
     }
 
     #[cfg(feature = "async")]
-    pub(crate) fn patience(&self) -> Duration {
-        self.patience
+    pub(crate) fn timeout(&self) -> Duration {
+        self.timeout
     }
 }
 
-impl Operation for Outcomes {
+impl Pollable for Outcomes {
     type Output = Option<Called>;
 
     fn advance(&mut self) -> Result<Option<Option<Called>>, Error> {
@@ -273,8 +273,8 @@ impl Iterator for Outcomes {
 
     /// Waits for the next outcome. The iterator ends after the last one, or after an error.
     fn next(&mut self) -> Option<Result<Called, Error>> {
-        let patience = self.patience;
-        let next = finish(self, patience);
+        let timeout = self.timeout;
+        let next = finish(self, timeout);
         self.is_over |= next.is_err();
         next.transpose()
     }
@@ -283,19 +283,19 @@ impl Iterator for Outcomes {
 /// A call request that the agent has not accepted yet.
 pub(crate) struct CallRequest<'a> {
     opening: LinesRequest<'a, CallLine>,
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl<'a> CallRequest<'a> {
-    /// `patience` is the timeout for each outcome.
+    /// `timeout` applies to each outcome.
     pub(crate) fn new(
         client: &'a Client,
         request: &'a Request<'a>,
-        patience: Duration,
+        timeout: Duration,
     ) -> CallRequest<'a> {
         let opening = LinesRequest::new(client.socket(), request, UNSUPPORTED);
         let opening = opening.in_pool(client.pool());
-        CallRequest { opening, patience }
+        CallRequest { opening, timeout }
     }
 }
 
@@ -306,8 +306,8 @@ pub(crate) struct SingleCall<'a> {
 }
 
 impl<'a> SingleCall<'a> {
-    pub(crate) fn new(client: &'a Client, request: &'a Request<'a>, patience: Duration) -> Self {
-        let mut request = CallRequest::new(client, request, patience);
+    pub(crate) fn new(client: &'a Client, request: &'a Request<'a>, timeout: Duration) -> Self {
+        let mut request = CallRequest::new(client, request, timeout);
         request.opening = request.opening.with_headers(BUFFER);
         SingleCall {
             request,
@@ -316,7 +316,7 @@ impl<'a> SingleCall<'a> {
     }
 }
 
-impl Operation for SingleCall<'_> {
+impl Pollable for SingleCall<'_> {
     type Output = Called;
 
     fn advance(&mut self) -> Result<Option<Called>, Error> {
@@ -342,14 +342,14 @@ impl Operation for SingleCall<'_> {
     }
 }
 
-impl Operation for CallRequest<'_> {
+impl Pollable for CallRequest<'_> {
     type Output = Outcomes;
 
     fn advance(&mut self) -> Result<Option<Outcomes>, Error> {
         let lines = self.opening.advance()?;
         Ok(lines.map(|lines| Outcomes {
             lines,
-            patience: self.patience,
+            timeout: self.timeout,
             summary: None,
             is_over: false,
         }))
@@ -386,7 +386,7 @@ pub struct Inbox(Offers<Offered>);
 #[derive(Debug)]
 pub(crate) struct Offers<T>(pub(crate) Lines<T>);
 
-impl<T: DeserializeOwned> Operation for Offers<T> {
+impl<T: DeserializeOwned> Pollable for Offers<T> {
     type Output = T;
 
     fn advance(&mut self) -> Result<Option<T>, Error> {

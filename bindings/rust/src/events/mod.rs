@@ -167,8 +167,8 @@ impl Events {
         news
     }
 
-    /// Blocks until the next item is ready, for up to `patience`.
-    pub fn wait(&mut self, patience: Duration) -> Result<Waited, Error> {
+    /// Blocks until the next item is ready, for up to `timeout`.
+    pub fn wait(&mut self, timeout: Duration) -> Result<Waited, Error> {
         let begun = Instant::now();
         loop {
             // Check this first, so that a stream that always has events can be interrupted too.
@@ -178,7 +178,7 @@ impl Events {
             if let Some(news) = self.try_next()? {
                 return Ok(Waited::News(news));
             }
-            let left = patience.saturating_sub(begun.elapsed());
+            let left = timeout.saturating_sub(begun.elapsed());
             let descriptors = [self.epoll.as_fd(), self.waker.0.as_fd()];
             match wait(&descriptors.map(|each| (each, PollFlags::IN)), left)? {
                 Woken::Ready => {}

@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 
 use super::Lines;
 use crate::error::Error;
-use crate::transport::waiting::{Operation, Readiness, finish};
+use crate::transport::waiting::{Pollable, Readiness, finish};
 
 /// A line that reports the state of a lease.
 pub(crate) trait LeaseLine: DeserializeOwned {
@@ -38,7 +38,7 @@ impl<T: LeaseLine> LeaseLines<T> {
     }
 }
 
-impl<T: LeaseLine> Operation for LeaseLines<T> {
+impl<T: LeaseLine> Pollable for LeaseLines<T> {
     type Output = Option<T>;
 
     fn advance(&mut self) -> Result<Option<Option<T>>, Error> {

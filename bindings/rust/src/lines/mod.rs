@@ -28,7 +28,7 @@ use crate::transport::clock::{ClockCheck, offset_header};
 use crate::transport::connection::Connection;
 use crate::transport::pending::{Pending, Progress};
 use crate::transport::pool::Pool;
-use crate::transport::waiting::{Operation, Readiness};
+use crate::transport::waiting::{Pollable, Readiness};
 
 /// A streamed response in progress, for your own event loop; see
 /// [`Client::begin_lines`](crate::Client::begin_lines). Its descriptor is readable when
@@ -256,7 +256,7 @@ impl<T> AsFd for Lines<T> {
     }
 }
 
-impl<T: DeserializeOwned> Operation for Lines<T> {
+impl<T: DeserializeOwned> Pollable for Lines<T> {
     type Output = Line<T>;
 
     fn advance(&mut self) -> Result<Option<Line<T>>, Error> {
@@ -330,7 +330,7 @@ impl<'a, T> LinesRequest<'a, T> {
     }
 }
 
-impl<T: DeserializeOwned> Operation for LinesRequest<'_, T> {
+impl<T: DeserializeOwned> Pollable for LinesRequest<'_, T> {
     type Output = Lines<T>;
 
     fn advance(&mut self) -> Result<Option<Lines<T>>, Error> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::question::written;
+use crate::operations::written;
 use crate::shapes::Failure;
 use crate::transport::clock;
 

@@ -24,7 +24,7 @@ use crate::error::Error;
 use crate::http::Request;
 use crate::http::uri::query;
 use crate::lines::progress::Progress;
-use crate::question::JSON;
+use crate::operations::JSON;
 use crate::shapes::{FailedShard, FailedShards, Failure, ShardLine, ShardToken, ShardTokens};
 use crate::transport::clock;
 use crate::transport::pending::Pending;

@@ -12,9 +12,9 @@ use crate::calls::Offers;
 use crate::client::Client;
 use crate::error::Error;
 use crate::lines::LinesRequest;
-use crate::question;
+use crate::operations;
 use crate::shapes::{Offered, Problem};
-use crate::transport::waiting::{Operation, finish_unless, wait};
+use crate::transport::waiting::{Pollable, finish_unless, wait};
 
 /// The delay before an inbox is opened again, or a call's shard is looked up again.
 const RETRY: Duration = Duration::from_millis(20);
@@ -50,10 +50,10 @@ impl Consumer<'_> {
     }
 
     fn open(&self) -> Result<Offers<ShardCall>, Error> {
-        let question = question::shard_inbox(self.topic, &self.session, None);
-        let mut opening = LinesRequest::new(self.client.socket(), question.request(), UNSUPPORTED);
+        let operation = operations::shard_inbox(self.topic, &self.session, None);
+        let mut opening = LinesRequest::new(self.client.socket(), operation.request(), UNSUPPORTED);
         let closed = Some(self.shards.closed());
-        finish_unless(&mut opening, self.client.patience(), closed).map(Offers)
+        finish_unless(&mut opening, self.client.timeout(), closed).map(Offers)
     }
 
     /// A call can arrive before its shard's `acquired` line was read, or after the work has ended.

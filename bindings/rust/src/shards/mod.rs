@@ -24,7 +24,7 @@ use crate::lines::Lines;
 use crate::lines::lease::{LeaseLine, LeaseLines};
 use crate::lines::session;
 pub use crate::lines::session::ShardHandle;
-use crate::question::{self, written};
+use crate::operations::{self, written};
 use crate::shapes::ShardLine;
 
 /// The reason to report if the response is not a stream of lines.
@@ -76,8 +76,8 @@ impl Client {
         session: &str,
         shard: Option<u32>,
     ) -> Result<ShardInbox, Error> {
-        let question = question::shard_inbox(topic, session, shard);
-        let lines = self.open_lines(question.request(), UNSUPPORTED)?;
+        let operation = operations::shard_inbox(topic, session, shard);
+        let lines = self.open_lines(operation.request(), UNSUPPORTED)?;
         Ok(ShardInbox(Offers(lines)))
     }
 }

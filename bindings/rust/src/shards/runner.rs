@@ -24,7 +24,7 @@ use crate::error::Error;
 use crate::error::is_restart;
 use crate::shapes::{Offered, Problem, ShardLine};
 use crate::transport::clock;
-use crate::transport::waiting::{Operation, Wakeup, wait};
+use crate::transport::waiting::{Pollable, Wakeup, wait};
 
 /// The first and the longest delay before work is restarted, or the group is joined again.
 const FIRST_BACKOFF: Duration = Duration::from_millis(100);
@@ -298,7 +298,7 @@ impl Membership<'_, '_> {
             // Without shards there is no lease that would limit the wait for the `left` line.
             if self.is_leaving && handle.owned().is_empty() {
                 let waited = idle_since.get_or_insert_with(Instant::now).elapsed();
-                timeout = self.runner.client.patience().saturating_sub(waited);
+                timeout = self.runner.client.timeout().saturating_sub(waited);
                 if timeout.is_zero() {
                     return Ok(());
                 }

@@ -13,7 +13,7 @@ use crate::http::{Decoder, Head, Request};
 use crate::transport::apps::mark_write;
 use crate::transport::connection::{Connection, READ_BYTES, RESPONSE_BYTES, Read};
 use crate::transport::pool::{self, Loan, Pool};
-use crate::transport::waiting::{Operation, Readiness};
+use crate::transport::waiting::{Pollable, Readiness};
 
 /// The initial read buffer of a request on a pooled connection. Most responses fit into it.
 const FIRST_READ_BYTES: usize = 1024;
@@ -320,7 +320,7 @@ impl<'a> Exchange<'a> {
     }
 }
 
-impl Operation for Exchange<'_> {
+impl Pollable for Exchange<'_> {
     type Output = Response;
 
     fn advance(&mut self) -> Result<Option<Response>, Error> {

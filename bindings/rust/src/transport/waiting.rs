@@ -15,7 +15,7 @@ use crate::error::Error;
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// An operation that proceeds in non-blocking steps.
-pub(crate) trait Operation {
+pub(crate) trait Pollable {
     type Output;
 
     /// Makes as much progress as possible, and returns the result once there is one.
@@ -70,14 +70,14 @@ impl<'a> Readiness<'a> {
 }
 
 /// Runs an operation to completion on this thread. Signals do not interrupt it.
-pub(crate) fn finish<W: Operation>(work: &mut W, patience: Duration) -> Result<W::Output, Error> {
-    finish_unless(work, patience, None)
+pub(crate) fn finish<W: Pollable>(work: &mut W, timeout: Duration) -> Result<W::Output, Error> {
+    finish_unless(work, timeout, None)
 }
 
 /// Like [`finish`], but fails once `stop` is readable.
-pub(crate) fn finish_unless<W: Operation>(
+pub(crate) fn finish_unless<W: Pollable>(
     work: &mut W,
-    patience: Duration,
+    timeout: Duration,
     stop: Option<BorrowedFd<'_>>,
 ) -> Result<W::Output, Error> {
     let begun = Instant::now();
@@ -86,9 +86,9 @@ pub(crate) fn finish_unless<W: Operation>(
         if let Some(output) = work.advance()? {
             return Ok(output);
         }
-        let left = patience.saturating_sub(begun.elapsed());
+        let left = timeout.saturating_sub(begun.elapsed());
         if left.is_zero() {
-            return Err(work.timeout_error(patience));
+            return Err(work.timeout_error(timeout));
         }
         let awaited = work.awaits();
         let flags = match awaited.sends {
@@ -154,15 +154,15 @@ pub(crate) enum Woken {
 /// Waits until one of the descriptors is ready.
 pub(crate) fn wait(
     descriptors: &[(BorrowedFd<'_>, PollFlags)],
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Woken, Error> {
     let watched = descriptors.iter();
     let mut watched: Vec<PollFd<'_>> = watched
         .map(|(descriptor, flags)| PollFd::from_borrowed_fd(*descriptor, *flags))
         .collect();
     // A timeout that does not fit into a `timespec` counts as infinite.
-    let patience = Timespec::try_from(patience).ok();
-    match poll(&mut watched, patience.as_ref()) {
+    let timeout = Timespec::try_from(timeout).ok();
+    match poll(&mut watched, timeout.as_ref()) {
         Ok(0) => Ok(Woken::Late),
         Ok(_) => Ok(Woken::Ready),
         Err(Errno::INTR) => Ok(Woken::Signal),
@@ -186,21 +186,21 @@ mod task {
 
     use async_io::{Async, Timer};
 
-    use super::{Operation, Readiness};
+    use super::{Pollable, Readiness};
     use crate::error::Error;
 
     /// Runs an operation to completion on any async runtime.
-    pub(crate) async fn finish<W: Operation>(
+    pub(crate) async fn finish<W: Pollable>(
         work: &mut W,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<W::Output, Error> {
-        let deadline = Instant::now().checked_add(patience);
+        let deadline = Instant::now().checked_add(timeout);
         loop {
             if let Some(output) = work.advance()? {
                 return Ok(output);
             }
             if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-                return Err(work.timeout_error(patience));
+                return Err(work.timeout_error(timeout));
             }
             let ready = ready(work.awaits(), deadline).await;
             ready.map_err(|error| Error::System {

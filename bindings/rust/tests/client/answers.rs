@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use muster_client::shapes::Members;
-use muster_client::{AsyncClient, Client, Error, Request, question};
+use muster_client::{AsyncClient, Client, Error, Request, operations};
 use tempfile::TempDir;
 
 use crate::peer::{Peer, Step, block_on, json, problem};
@@ -25,8 +25,8 @@ fn members(answers: &[Step]) -> [Result<Members, Error>; 2] {
 fn members_within(timeout: Duration, answers: &[Step]) -> [Result<Members, Error>; 2] {
     let peer = || Peer::new(answers.iter().cloned());
     let (one, other) = (peer(), peer());
-    let blocking = Client::at(one.socket()).with_patience(timeout);
-    let task = AsyncClient::at(other.socket()).with_patience(timeout);
+    let blocking = Client::at(one.socket()).with_timeout(timeout);
+    let task = AsyncClient::at(other.socket()).with_timeout(timeout);
     let answers = [blocking.members(&[]), block_on(task.members(&[]))];
     for peer in [one, other] {
         let requests = peer.requests();
@@ -146,7 +146,7 @@ fn full_listener(folder: &Path) -> (UnixListener, UnixStream) {
 fn a_full_listen_queue_is_retried() {
     let ask = |client: &Client| client.status().map(drop);
     let ask_in_task = |client: &Client| {
-        let client = AsyncClient::at(client.socket()).with_patience(client.patience());
+        let client = AsyncClient::at(client.socket()).with_timeout(client.timeout());
         block_on(client.status()).map(drop)
     };
     for ask in [ask, ask_in_task] {
@@ -155,7 +155,7 @@ fn a_full_listen_queue_is_retried() {
         let client = Client::find(Some(&folder.path().join("a.sock"))).expect("find the agent");
         let nothing = client.begin(&Request::new("GET", "/"));
         assert!(nothing.expect("a full queue is not an error").is_none());
-        let late = ask(&client.clone().with_patience(SHORT));
+        let late = ask(&client.clone().with_timeout(SHORT));
         assert!(matches!(late, Err(Error::Silent { waited, .. }) if waited == SHORT));
         let serving = thread::spawn(move || {
             for _ in 0..2 {
@@ -256,9 +256,9 @@ fn the_agent_times_out_slightly_before_the_client() {
             "/v1/members?timeout=1s&at_least=7",
         ),
     ];
-    for (query, patience, target) in cases {
-        let question = question::members(query, Duration::from_millis(patience));
-        assert_eq!(question.request().target(), target);
+    for (query, millis, target) in cases {
+        let operation = operations::members(query, Duration::from_millis(millis));
+        assert_eq!(operation.request().target(), target);
     }
 }
 

@@ -94,10 +94,10 @@ fn news_reports_lost_and_restored_connections() {
     );
 }
 
-fn is_readable(events: &Events, patience: Duration) -> bool {
+fn is_readable(events: &Events, timeout: Duration) -> bool {
     let mut watched = [PollFd::new(events, PollFlags::IN)];
-    let patience = patience.try_into().expect("the timeout fits");
-    poll(&mut watched, Some(&patience)).expect("poll the descriptor") == 1
+    let timeout = timeout.try_into().expect("the timeout fits");
+    poll(&mut watched, Some(&timeout)).expect("poll the descriptor") == 1
 }
 
 /// An external event loop needs a descriptor that never changes and signals all pending work.

@@ -15,13 +15,13 @@ use smol::{Async, Timer};
 use super::openapi::check_response;
 
 /// Only a broken test takes this long.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Awaits `future`, and fails the test if it times out.
 pub(crate) async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
     let late = async {
-        Timer::after(PATIENCE).await;
-        panic!("{what} took more than {PATIENCE:?}")
+        Timer::after(TIMEOUT).await;
+        panic!("{what} took more than {TIMEOUT:?}")
     };
     or(future, late).await
 }

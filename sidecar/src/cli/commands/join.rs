@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueHint};
-use muster_client::{AsyncClient, Error, question};
+use muster_client::{AsyncClient, Error, operations};
 use smol::Timer;
 
 use crate::cli::Failure;
@@ -155,7 +155,7 @@ fn check_membership(status: &Status) -> Result<(), Failure> {
 }
 
 async fn status(client: &AsyncClient) -> Result<Status, Failure> {
-    client.ask(&question::status()).await.map_err(interrupted)
+    client.ask(&operations::status()).await.map_err(interrupted)
 }
 
 /// An error from an agent that has already accepted the seeds.

@@ -24,12 +24,12 @@ pub(crate) async fn move_lock(
     to: Option<&str>,
     timeout: Duration,
 ) -> Result<(Lock, Lock), Failure> {
-    let patience = patience(client, timeout).await?;
+    let limit = time_limit(client, timeout).await?;
     let (before, since) = (client.move_lock(name, to, timeout).await?, Instant::now());
     let shown = printable(name);
     loop {
         let lock = client.held_lock(name).await;
-        let is_late = since.elapsed() > patience;
+        let is_late = since.elapsed() > limit;
         match lock {
             Ok(lock) if lock.token > before.token => {
                 return match to.filter(|to| Some(*to) != holder(&lock)) {
@@ -55,7 +55,7 @@ pub(crate) async fn move_lock(
             Ok(_) if is_late => {
                 return Err(Failure::Message(format!(
                     "{shown} has no new holder after {}; see `muster explain --lock`",
-                    format_duration(patience)
+                    format_duration(limit)
                 )));
             }
             Err(error) if is_late => return Err(error.into()),
@@ -70,7 +70,7 @@ pub(crate) async fn until_drained(
     client: &AsyncClient,
     member: &str,
 ) -> Result<Vec<Lock>, Failure> {
-    let (patience, since) = (patience(client, STOP_TIMEOUT).await?, Instant::now());
+    let (limit, since) = (time_limit(client, STOP_TIMEOUT).await?, Instant::now());
     loop {
         let mut held = client.locks().await?.locks;
         held.retain(|lock| holder(lock) == Some(member));
@@ -84,11 +84,11 @@ pub(crate) async fn until_drained(
         }
         match awaited {
             None => return Ok(held),
-            Some(name) if since.elapsed() > patience => {
+            Some(name) if since.elapsed() > limit => {
                 return Err(Failure::Message(format!(
                     "this member is drained, but still holds {name} after {}; the members that \
                      wait for it may be drained too",
-                    format_duration(patience)
+                    format_duration(limit)
                 )));
             }
             Some(_) => Timer::after(RETRY_INTERVAL).await,
@@ -101,7 +101,7 @@ pub(crate) fn holder(lock: &Lock) -> Option<&str> {
 }
 
 /// A holder that does not stop in time loses the lock when its lease expires.
-async fn patience(client: &AsyncClient, timeout: Duration) -> Result<Duration, Failure> {
+async fn time_limit(client: &AsyncClient, timeout: Duration) -> Result<Duration, Failure> {
     let tolerance = client.status_report().await?.outage_tolerance_ms;
     Ok(timeout + Duration::from_millis(tolerance.unwrap_or_default()) + MARGIN)
 }

@@ -262,7 +262,7 @@ async fn supervise(
 /// Unlists the endpoint, and gives its clients time to notice. A restarting agent gets as long
 /// again to come back.
 pub(crate) async fn drain(client: &AsyncClient, app: &str, time: Duration) {
-    let (client, since) = (client.clone().with_patience(REPORT_TIMEOUT), Instant::now());
+    let (client, since) = (client.clone().with_timeout(REPORT_TIMEOUT), Instant::now());
     while let Err(error) = client.drain(Some(app), true).await {
         if since.elapsed() >= time {
             return notice!("cannot drain {app:?}: {}", messages::describe(&error));
@@ -288,7 +288,7 @@ pub(crate) async fn report_end(link: &Link, end: End) {
         signal,
         attachment: Some(attachment),
     };
-    let patient = client.clone().with_patience(REPORT_TIMEOUT);
+    let patient = client.clone().with_timeout(REPORT_TIMEOUT);
     if let Err(error) = patient.end_app(link.app(), &ended).await {
         let why = messages::describe(&error);
         notice!("cannot report how the command ended: {why}");

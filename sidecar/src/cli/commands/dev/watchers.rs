@@ -69,7 +69,7 @@ pub(super) fn watch(
     count: usize,
     inputs: &Sender<Input>,
 ) -> Vec<Task<()>> {
-    let client = |timeout| AsyncClient::at(child.socket.clone()).with_patience(timeout);
+    let client = |timeout| AsyncClient::at(child.socket.clone()).with_timeout(timeout);
     let every =
         POLL_INTERVAL.max(POLL_INTERVAL_PER_AGENT * u32::try_from(count).unwrap_or(u32::MAX));
     vec![

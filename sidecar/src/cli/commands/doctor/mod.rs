@@ -20,7 +20,7 @@ use std::thread;
 use std::time::SystemTime;
 
 use clap::{Args, ValueHint};
-use muster_client::{AsyncClient, Attempt, Error, question};
+use muster_client::{AsyncClient, Attempt, Error, operations};
 
 use self::files::Server;
 use self::finding::{Finding, Grade, Report};
@@ -124,7 +124,7 @@ fn server_after(error: &Error) -> Server {
 fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
     let client = AsyncClient::find(socket)?;
     smol::block_on(async {
-        let report: StatusReport = client.ask(&question::status_report()).await?;
+        let report: StatusReport = client.ask(&operations::status_report()).await?;
         let mut gone = client.members(&[("state", agent::GONE)]).await?.members;
         gone.retain(|member| !report.removed.contains(&member.name));
         Ok(Agent {

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use muster_client::{AsyncClient, Error, question};
+use muster_client::{AsyncClient, Error, operations};
 
 use super::shards::{self, ShardName};
 use super::{history, locks};
@@ -84,7 +84,7 @@ pub(crate) async fn run(client: &AsyncClient, args: &ExplainArgs) -> Result<(), 
                 lines.insert(1, UNSEEN.to_owned());
             }
             if open_case(&evidence).is_none() && evidence.cases.is_empty() {
-                let status = client.ask(&question::status()).await?;
+                let status = client.ask(&operations::status()).await?;
                 lines.push(why_no_case(member.as_ref(), &status));
             }
             lines.extend(history::section(incidents.as_ref()));

@@ -147,7 +147,7 @@ pub(super) async fn hold(
     }
     let failure = causes.failure.take().filter(|_| outcome.was_aborted);
     if let Some(failure) = &failure {
-        let client = client.clone().with_patience(REPORT_TIMEOUT);
+        let client = client.clone().with_timeout(REPORT_TIMEOUT);
         if let Err(error) = client.fail_lock(&args.name, token, failure).await {
             notice!(
                 "cannot record why {name} was given up: {}",

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use muster_client::{AsyncClient, question};
+use muster_client::{AsyncClient, operations};
 
 use crate::cli::output::table::{Cell, Style, Table, Tone};
 use crate::cli::output::{Format, ago, apps, notice, print_json, print_lines, rtt, tags, tone_of};
@@ -62,9 +62,7 @@ pub(crate) struct MembersArgs {
 
 pub(crate) async fn run(client: &AsyncClient, args: &MembersArgs) -> Result<(), Failure> {
     let waits = args.at_least.is_some() || args.consistent;
-    let patient = client
-        .clone()
-        .with_patience(RESPONSE_TIMEOUT + args.timeout);
+    let patient = client.clone().with_timeout(RESPONSE_TIMEOUT + args.timeout);
     let client = if waits { &patient } else { client };
     let filter = filter(args);
     let filter: Vec<(&str, &str)> = filter
@@ -77,7 +75,7 @@ pub(crate) async fn run(client: &AsyncClient, args: &MembersArgs) -> Result<(), 
         Format::Table => {
             let style = Style::of_stdout();
             print_lines(&table(&answer.members, SystemTime::now(), style).lines(style))?;
-            let status: Status = client.ask(&question::status()).await?;
+            let status: Status = client.ask(&operations::status()).await?;
             if status.quorum == "lost" {
                 notice!(
                     "quorum is lost, so the verdicts shown may be out of date; see `muster status`"

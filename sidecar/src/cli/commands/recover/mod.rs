@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
 use clap::Args;
-use muster_client::{AsyncClient, Error, question};
+use muster_client::{AsyncClient, Error, operations};
 
 use crate::cli::Failure;
 use crate::cli::output::messages;
@@ -40,7 +40,7 @@ pub(crate) struct RecoverArgs {
 }
 
 pub(crate) async fn run(client: &AsyncClient, args: &RecoverArgs) -> Result<(), Failure> {
-    let status: Status = client.ask(&question::status()).await?;
+    let status: Status = client.ask(&operations::status()).await?;
     let members = client.members(&[]).await?.members;
     print_lines(&plan(
         &status,

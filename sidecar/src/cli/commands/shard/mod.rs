@@ -161,11 +161,11 @@ impl Worker<'_> {
     /// Joins the group, and joins again whenever a session is lost.
     async fn run(&self) -> Result<(), Failure> {
         let mut backoff = Backoff::up_to(MAX_REJOIN_DELAY);
-        let (mut delay, mut patience) = (Duration::ZERO, AGENT_START);
+        let (mut delay, mut timeout) = (Duration::ZERO, AGENT_START);
         loop {
             let joining = async {
                 Timer::after(delay).await;
-                Some(self.join(patience).await)
+                Some(self.join(timeout).await)
             };
             let Some(joined) = or(self.until_asked_to_leave(), joining).await else {
                 return Ok(());
@@ -179,12 +179,12 @@ impl Worker<'_> {
                 Ending::Refused(why) => return Err(self.refused(&why)),
                 Ending::Lost => {}
             }
-            (delay, patience) = (backoff.after_run_of(since.elapsed()), Duration::MAX);
+            (delay, timeout) = (backoff.after_run_of(since.elapsed()), Duration::MAX);
         }
     }
 
-    /// Sends the request to join. Waits up to `patience` for an agent that is not running.
-    async fn join(&self, patience: Duration) -> Result<(AsyncClient, AsyncShardLines), Error> {
+    /// Sends the request to join. Waits up to `timeout` for an agent that is not running.
+    async fn join(&self, timeout: Duration) -> Result<(AsyncClient, AsyncShardLines), Error> {
         let args = self.args;
         let mut wanted = WantedShards::new(&args.group, args.count);
         wanted = wanted.with_release_timeout(args.release_timeout);
@@ -202,7 +202,7 @@ impl Worker<'_> {
         let (since, mut has_reported) = (Instant::now(), false);
         loop {
             match attempt().await {
-                Err(error) if is_restarting(&error) && since.elapsed() < patience => {}
+                Err(error) if is_restarting(&error) && since.elapsed() < timeout => {}
                 result => return result,
             }
             if !std::mem::replace(&mut has_reported, true) {

@@ -72,10 +72,10 @@ fn verdicts(column: &Column<'_>) -> String {
 
 /// A scenario has no locks, so this follows from the settings.
 fn leases(settings: &ProtocolSettings, lasts: Duration) -> String {
-    let patience = settings
+    let usable_lease = settings
         .lock_lease()
         .saturating_sub(settings.termination_grace);
-    let effect = match (lasts < settings.outage_tolerance, lasts < patience) {
+    let effect = match (lasts < settings.outage_tolerance, lasts < usable_lease) {
         (true, _) => "keeps",
         (false, true) => "may lose",
         (false, false) => "loses",

@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use clap::Args;
-use muster_client::{AsyncClient, question};
+use muster_client::{AsyncClient, operations};
 
 use crate::cli::output::table::{Style, Tone, printable};
 use crate::cli::output::{Format, print_json, print_lines, short_duration, tone_of};
@@ -41,7 +41,7 @@ pub(crate) async fn run(client: &AsyncClient, args: &StatusArgs) -> Result<(), F
     if args.alive {
         return Ok(client.healthy().await?);
     }
-    let report: StatusReport = client.ask(&question::status_report()).await?;
+    let report: StatusReport = client.ask(&operations::status_report()).await?;
     match args.output.output {
         Format::Json => print_json(&report),
         Format::Table => print_lines(&status_lines(&report, Style::of_stdout())),

@@ -51,7 +51,7 @@ class Waiting:
 
 
 @dataclass(frozen=True)
-class Question(Generic[T]):
+class Operation(Generic[T]):
     """A request and the parser for its response."""
 
     method: str
@@ -143,12 +143,12 @@ def _document(raw: Any) -> Dict[str, Any]:
     return dict(raw)
 
 
-def status() -> Question[Dict[str, Any]]:
-    return Question("GET", "/v1/status", _document)
+def status() -> Operation[Dict[str, Any]]:
+    return Operation("GET", "/v1/status", _document)
 
 
-def ring() -> Question[Dict[str, Any]]:
-    return Question("GET", "/v1/ring", _document)
+def ring() -> Operation[Dict[str, Any]]:
+    return Operation("GET", "/v1/ring", _document)
 
 
 def members(
@@ -158,7 +158,7 @@ def members(
     at_least: Optional[int],
     consistent: bool,
     timeout: Optional[float],
-) -> Question[model.Members]:
+) -> Operation[model.Members]:
     query = [] if state is None else [("state", str(state))]
     query += [("tag." + key, value) for key, value in (tags or {}).items()]
     query += [] if app is None else [("app", app)]
@@ -168,70 +168,70 @@ def members(
     waiting = None
     if at_least is not None or consistent:
         # Let the agent time out first, because its error says what was missing.
-        patience = _lib.seconds(timeout)
-        own = math.inf if patience is None else max(0.9 * patience, patience - 0.5)
+        limit = _lib.seconds(timeout)
+        own = math.inf if limit is None else max(0.9 * limit, limit - 0.5)
         waiting = Waiting(time.monotonic() + own, "view-not-reached")
-    return Question("GET", path, model.members_of, waiting=waiting)
+    return Operation("GET", path, model.members_of, waiting=waiting)
 
 
-def member(name: str) -> Question[model.Member]:
-    return Question("GET", "/v1/members/" + part(name), model.member_of)
+def member(name: str) -> Operation[model.Member]:
+    return Operation("GET", "/v1/members/" + part(name), model.member_of)
 
 
-def evidence(name: str) -> Question[Dict[str, Any]]:
-    return Question("GET", "/v1/members/" + part(name) + "/evidence", _document)
+def evidence(name: str) -> Operation[Dict[str, Any]]:
+    return Operation("GET", "/v1/members/" + part(name) + "/evidence", _document)
 
 
-def coordinator(wait: Optional[float]) -> Question[model.Coordinator]:
+def coordinator(wait: Optional[float]) -> Operation[model.Coordinator]:
     if wait is None:
-        return Question("GET", "/v1/coordinator", model.coordinator_of)
+        return Operation("GET", "/v1/coordinator", model.coordinator_of)
     waiting = Waiting(time.monotonic() + wait, "no-coordinator")
-    return Question("GET", "/v1/coordinator?wait=true", model.coordinator_of, waiting=waiting)
+    return Operation("GET", "/v1/coordinator?wait=true", model.coordinator_of, waiting=waiting)
 
 
-def set_tag(key: str, value: str) -> Question[None]:
-    return Question("PUT", "/v1/tags/" + part(key), _ignore_body, value, "text/plain")
+def set_tag(key: str, value: str) -> Operation[None]:
+    return Operation("PUT", "/v1/tags/" + part(key), _ignore_body, value, "text/plain")
 
 
-def remove_tag(key: str) -> Question[None]:
-    return Question("DELETE", "/v1/tags/" + part(key), _ignore_body)
+def remove_tag(key: str) -> Operation[None]:
+    return Operation("DELETE", "/v1/tags/" + part(key), _ignore_body)
 
 
-def detach(app: str, number: int) -> Question[None]:
+def detach(app: str, number: int) -> Operation[None]:
     path, body = "/v1/apps/" + part(app), json.dumps({"attachment": number})
-    return Question("DELETE", path, _ignore_body, body)
+    return Operation("DELETE", path, _ignore_body, body)
 
 
-def drain(app: Optional[str], off: bool) -> Question[None]:
+def drain(app: Optional[str], off: bool) -> Operation[None]:
     if app == "":
         raise errors.UsageError("the app name is empty: pass a name, or None for the whole member")
     path = "/v1/drain" if app is None else f"/v1/apps/{part(app)}/drain"
-    return Question("DELETE" if off else "PUT", path, _ignore_body)
+    return Operation("DELETE" if off else "PUT", path, _ignore_body)
 
 
 def write_ledger(
     name: str, body: Bytes, copies: int, instance: Optional[int], number: Optional[int]
-) -> Question[model.WrittenLedger]:
+) -> Operation[model.WrittenLedger]:
     query = [("copies", str(copies)), *_owner_query(instance, number)]
     path = "/v1/ledgers/" + part(name) + "?" + urlencode(query)
-    return Question("PUT", path, model.written_ledger_of, bytes_of(body))
+    return Operation("PUT", path, model.written_ledger_of, bytes_of(body))
 
 
-def left_ledgers() -> Question[List[model.LeftLedger]]:
-    return Question("GET", "/v1/ledgers?state=dead", model.left_ledgers_of)
+def left_ledgers() -> Operation[List[model.LeftLedger]]:
+    return Operation("GET", "/v1/ledgers?state=dead", model.left_ledgers_of)
 
 
 def ledger(
     member: str, name: str, instance: Optional[int], number: Optional[int]
-) -> Question[model.Ledger]:
+) -> Operation[model.Ledger]:
     path = _ledger(member, name, instance, number)
-    return Question("GET", path, lambda answer: _ledger_of(member, name, answer), is_raw=True)
+    return Operation("GET", path, lambda answer: _ledger_of(member, name, answer), is_raw=True)
 
 
 def drop_ledger(
     member: str, name: str, instance: Optional[int], number: Optional[int]
-) -> Question[None]:
-    return Question("DELETE", _ledger(member, name, instance, number), _ignore_body)
+) -> Operation[None]:
+    return Operation("DELETE", _ledger(member, name, instance, number), _ignore_body)
 
 
 def _ledger(member: str, name: str, instance: Optional[int], number: Optional[int]) -> str:
@@ -251,21 +251,21 @@ def _ledger_of(member: str, name: str, response: Any) -> model.Ledger:
     return model.Ledger(member, name, instance, number, version, _lib.bytes_of(response))
 
 
-def locks() -> Question[List[model.LockInfo]]:
-    return Question("GET", "/v1/locks", model.locks_of)
+def locks() -> Operation[List[model.LockInfo]]:
+    return Operation("GET", "/v1/locks", model.locks_of)
 
 
-def held_lock(name: str) -> Question[model.LockInfo]:
-    return Question("GET", _lock(name), model.lock_of)
+def held_lock(name: str) -> Operation[model.LockInfo]:
+    return Operation("GET", _lock(name), model.lock_of)
 
 
-def publish_lock(name: str, token: int, value: str) -> Question[None]:
-    return Question("PUT", f"{_lock(name)}/value?token={token}", _ignore_body, bytes_of(value))
+def publish_lock(name: str, token: int, value: str) -> Operation[None]:
+    return Operation("PUT", f"{_lock(name)}/value?token={token}", _ignore_body, bytes_of(value))
 
 
-def revoke_lock(name: str, token: Optional[int]) -> Question[None]:
+def revoke_lock(name: str, token: Optional[int]) -> Operation[None]:
     path = _lock(name) + ("" if token is None else f"?token={token}")
-    return Question("DELETE", path, _ignore_body)
+    return Operation("DELETE", path, _ignore_body)
 
 
 def wanted_lock(name: str, timeout: Optional[float], value: str, app: Optional[str]) -> str:
@@ -274,26 +274,26 @@ def wanted_lock(name: str, timeout: Optional[float], value: str, app: Optional[s
     >>> wanted_lock("a b", 0.5, "10.0.0.1:80", None), wanted_lock("a", None, "", "web")
     ('/v1/locks/a%20b?timeout=500ms&value=10.0.0.1%3A80', '/v1/locks/a?app=web')
     """
-    patience = _lib.milliseconds(timeout)
-    query = [] if patience < 0 else [("timeout", f"{patience}ms")]
+    limit = _lib.milliseconds(timeout)
+    query = [] if limit < 0 else [("timeout", f"{limit}ms")]
     query += [("value", value)] if value else []
     query += [] if app is None else [("app", app)]
     return _lock(name) + ("?" + urlencode(query, quote_via=quote) if query else "")
 
 
-def shard_groups() -> Question[List[model.ShardGroup]]:
-    return Question("GET", "/v1/shards", model.shard_groups_of)
+def shard_groups() -> Operation[List[model.ShardGroup]]:
+    return Operation("GET", "/v1/shards", model.shard_groups_of)
 
 
-def shards(group: str) -> Question[model.ShardTable]:
-    return Question("GET", _group(group), model.shard_table_of)
+def shards(group: str) -> Operation[model.ShardTable]:
+    return Operation("GET", _group(group), model.shard_table_of)
 
 
-def shard(group: str, number: Optional[int], key: Optional[str]) -> Question[model.ShardInfo]:
+def shard(group: str, number: Optional[int], key: Optional[str]) -> Operation[model.ShardInfo]:
     if (number is None) == (key is None):
         raise errors.UsageError("pass either the number of a shard or a key")
     query = urlencode({"shard": number} if key is None else {"key": key}, quote_via=quote)
-    return Question("GET", f"{_group(group)}?{query}", model.only_shard_of)
+    return Operation("GET", f"{_group(group)}?{query}", model.only_shard_of)
 
 
 def join_shards(
@@ -341,23 +341,23 @@ def _lock(name: str) -> str:
     return "/v1/locks/" + part(name)
 
 
-def join(seeds: Iterable[str]) -> Question[None]:
-    return Question("POST", "/v1/join", _ignore_body, json.dumps({"seeds": list(seeds)}))
+def join(seeds: Iterable[str]) -> Operation[None]:
+    return Operation("POST", "/v1/join", _ignore_body, json.dumps({"seeds": list(seeds)}))
 
 
-def leave() -> Question[None]:
-    return Question("POST", "/v1/leave", _ignore_body)
+def leave() -> Operation[None]:
+    return Operation("POST", "/v1/leave", _ignore_body)
 
 
-def remove(name: str) -> Question[None]:
-    return Question("DELETE", "/v1/members/" + part(name), _ignore_body)
+def remove(name: str) -> Operation[None]:
+    return Operation("DELETE", "/v1/members/" + part(name), _ignore_body)
 
 
 def anything(
     method: str, path: str, body: Any, content_type: Optional[str]
-) -> Question[Any]:
+) -> Operation[Any]:
     sent = body if body is None or isinstance(body, (str, bytes)) else json.dumps(body)
-    return Question(method, path, lambda answer: answer, sent, content_type, False)
+    return Operation(method, path, lambda answer: answer, sent, content_type, False)
 
 
 def bytes_of(body: Bytes) -> bytes:
@@ -409,10 +409,10 @@ def call(
     redeliver: bool,
     shard_key: Optional[str] = None,
 ) -> Call:
-    patience = _lib.seconds(deadline)
-    if patience is None:
+    limit = _lib.seconds(deadline)
+    if limit is None:
         raise errors.UsageError("a call needs a deadline: pass a number of seconds, up to 3600")
-    return Call(target, topic, bytes_of(body), patience, instance, key, redeliver, shard_key)
+    return Call(target, topic, bytes_of(body), limit, instance, key, redeliver, shard_key)
 
 
 def one(target: str, *rest: Any) -> Call:
@@ -429,13 +429,13 @@ def inbox(topic: str, session: Optional[str] = None) -> str:
     return "/v1/inbox/" + part(topic) + ("" if session is None else f"?session={part(session)}")
 
 
-def begin(number: int) -> Question[None]:
-    return Question("POST", f"/v1/inbox/{number}/begin", _ignore_body)
+def begin(number: int) -> Operation[None]:
+    return Operation("POST", f"/v1/inbox/{number}/begin", _ignore_body)
 
 
-def answer(number: int, body: Bytes, status: int) -> Question[None]:
+def answer(number: int, body: Bytes, status: int) -> Operation[None]:
     path = f"/v1/inbox/{number}/answer?status={status}"
-    return Question("POST", path, _ignore_body, bytes_of(body))
+    return Operation("POST", path, _ignore_body, bytes_of(body))
 
 
 #: The cause and the next step for each reason of the outcome `not-done`.
