@@ -1,13 +1,13 @@
 //! The Muster agent: the protocol of `muster_swim` on real sockets, with a local API and the
 //! `muster` command line.
 //!
-//! This crate provides the sockets, files and clock. All decisions about members are made in
-//! `muster_swim`.
+//! To run a member in your program, pass [`settings::Settings`] to [`daemon::run_embedded`], and
+//! stop it with [`daemon::Orders`]. The other modules are the parts of the `muster` binary.
 //!
 //! | task | where to look |
 //! |---|---|
 //! | query an agent, follow events, call members | the crate [`muster_client`] |
-//! | embed a member in your own program | [`daemon`]; `sidecar/examples/embedded.rs` |
+//! | embed a member in your own program | `sidecar/examples/embedded.rs` |
 //! | use the protocol without any I/O | the crate [`muster_swim`]; `swim/examples/two_nodes.rs` |
 
 // These macros panic when the reader of the stream is gone.

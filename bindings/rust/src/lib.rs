@@ -1,6 +1,8 @@
 //! The client for Muster, which provides cluster membership, failure detection and leader election.
 //! It connects to the local agent over a UNIX socket.
 //!
+//! Start with [`Client`]. Its methods return the types in [`shapes`], or an [`Error`].
+//!
 //! ```no_run
 //! # fn main() -> Result<(), muster_client::Error> {
 //! use muster_client::{Client, StreamData};
@@ -32,7 +34,6 @@
 //! | receive calls | [`Client::consume`], [`Client::inbox`] |
 //! | record work in progress | [`Client::write_ledger`] |
 //! | take over a dead member's work | [`Client::left_ledgers`], [`Client::ledger`] |
-//! | read responses and errors | [`shapes`], [`Error`] |
 //! | send any other request | [`Client::request`], with [`Request`] and [`Response`] |
 //! | use your own event loop | [`Client::begin`], [`Client::begin_lines`], [`Events::try_next`] |
 #![cfg_attr(

@@ -1,5 +1,6 @@
-//! Safe wrappers for Linux calls that no other crate offers: the groups and unread data of a UNIX
-//! socket's peer, inherited signal state, close-on-fork descriptors, and time namespaces.
+//! Safe wrappers for Linux calls that no other crate offers: [`groups`] and [`unread`] for a UNIX
+//! socket's peer, [`SignalState`] for inherited signals, [`fork::ProcessLocal`] for close-on-fork
+//! descriptors, and [`boot_clock_offset`] for time namespaces.
 
 mod clock;
 pub mod fork;
