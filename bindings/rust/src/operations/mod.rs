@@ -389,7 +389,8 @@ pub fn end_app(app: &str, ended: &Ended) -> Operation<'static, ()> {
 ///
 /// ```
 /// # use muster_client::operations;
-/// assert_eq!(operations::report_app("web", "passing", "").request().target(), "/v1/apps/web/health");
+/// let operation = operations::report_app("web", "passing", "");
+/// assert_eq!(operation.request().target(), "/v1/apps/web/health");
 /// ```
 pub fn report_app(app: &str, health: &str, note: &str) -> Operation<'static, ()> {
     let path = path("/v1/apps/", app) + "/health";

@@ -21,7 +21,7 @@ const CONFIRMATIONS: usize = 1024;
 
 #[derive(Default)]
 pub(super) struct Members {
-    /// Set if the shared catalog must have the members: how long their names resolve after they end.
+    /// Set if the catalog must have the members: how long their names resolve after they end.
     grace: Option<Duration>,
     /// Those that had an event since the shared catalog was updated.
     noted: Vec<Name>,
