@@ -4,25 +4,25 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
+
 use crate::attached::{Attached, Attaching, AttachmentState, Changing};
-use crate::calls::{Call, CallRequest, Inbox, Outcomes, SingleCall};
+use crate::calls::consumer::{self, Beginning, Consumer, ConsumerRequest, Receipt};
+use crate::calls::{self, Call, CallRequest, Offers, Outcomes, SingleCall};
 use crate::client::{Client, VERSION_TIMEOUT};
-use crate::consumer::{self, Beginning, Consumer, ConsumerRequest, Receipt};
 use crate::error::Error;
-use crate::feed::News;
+use crate::events::feed::News;
+use crate::events::sse::StreamData;
+use crate::events::stream::Stream;
 use crate::http::Request;
-use crate::lines::LinesRequest;
-use crate::locks::{LockLines, LockRequest, WantedLock};
-use crate::pending::{Exchange, Response};
-use crate::question::{self, Question};
+use crate::lines::{Lines, LinesRequest};
+use crate::locks::{self, LockLines, WantedLock};
+use crate::operations::{self, Operation};
 use crate::shapes::Registration;
 use crate::shapes::{App, CallSummary, Called, LockLine, Offered, ShardLine};
-use crate::shards::{
-    self, JoinRequest, ShardCall, ShardHandle, ShardInbox, ShardLines, WantedShards,
-};
-use crate::sse::StreamData;
-use crate::stream::Stream;
-use crate::waiting::{Operation, Readiness, finish_async};
+use crate::shards::{self, ShardCall, ShardHandle, ShardLines, WantedShards};
+use crate::transport::pending::{Exchange, Response};
+use crate::transport::waiting::{Pollable, Readiness, finish_async};
 
 /// Like [`Client`], with async methods. It works with tokio, smol or a plain `block_on`, and needs
 /// none of their features. Dropping a future cancels its wait.
@@ -53,10 +53,10 @@ impl AsyncClient {
         AsyncClient(Client::at(socket))
     }
 
-    /// Sets the timeout of each request. See [`Client::with_patience`].
+    /// Sets the timeout of each request. See [`Client::with_timeout`].
     #[must_use]
-    pub fn with_patience(self, patience: Duration) -> AsyncClient {
-        AsyncClient(self.0.with_patience(patience))
+    pub fn with_timeout(self, timeout: Duration) -> AsyncClient {
+        AsyncClient(self.0.with_timeout(timeout))
     }
 
     /// The path of the agent's socket.
@@ -65,20 +65,31 @@ impl AsyncClient {
     }
 
     /// The timeout of each request.
+    pub fn timeout(&self) -> Duration {
+        self.0.timeout()
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_patience(self, timeout: Duration) -> AsyncClient {
+        self.with_timeout(timeout)
+    }
+
+    #[doc(hidden)]
     pub fn patience(&self) -> Duration {
-        self.0.patience()
+        self.timeout()
     }
 
     /// Sends any request of the HTTP API, which `GET /v1/openapi.json` describes.
     pub async fn request(&self, request: &Request<'_>) -> Result<Response, Error> {
-        self.send(request, self.patience()).await
+        self.send(request, self.timeout()).await
     }
 
-    /// Sends a request from the [`question`] module, and parses its response.
-    pub async fn ask<T>(&self, question: &Question<'_, T>) -> Result<T, Error> {
-        let patience = self.patience().saturating_add(question.takes());
-        let answer = self.send(question.request(), patience).await;
-        match answer.and_then(|answer| question.read(&answer, self.socket())) {
+    /// Sends a request from the [`operations`] module, and parses its response.
+    pub async fn ask<T>(&self, operation: &Operation<'_, T>) -> Result<T, Error> {
+        let timeout = self.timeout().saturating_add(operation.takes());
+        let answer = self.send(operation.request(), timeout).await;
+        match answer.and_then(|answer| operation.read(&answer, self.socket())) {
             Ok(answer) => Ok(answer),
             Err(error) => Err(self.with_agent_version(error).await),
         }
@@ -102,7 +113,7 @@ impl AsyncClient {
 
     /// Attaches an app to the local member. See [`Client::attach`].
     pub async fn attach(&self, app: &str, pid: Option<i32>) -> Result<AsyncAttached, Error> {
-        self.hold(question::attach(app, pid).request()).await
+        self.hold(operations::attach(app, pid).request()).await
     }
 
     /// Attaches an app as an endpoint of a service. See [`Client::attach_service`].
@@ -111,82 +122,57 @@ impl AsyncClient {
         app: &str,
         registration: &Registration,
     ) -> Result<AsyncAttached, Error> {
-        self.hold(question::attach_service(app, registration).request())
+        self.hold(operations::attach_service(app, registration).request())
             .await
     }
 
     async fn hold(&self, request: &Request<'_>) -> Result<AsyncAttached, Error> {
-        let mut attaching = Attaching::new(self.socket(), request);
-        match finish_async(&mut attaching, self.patience()).await {
-            Ok(opened) => Attached::start(self.socket(), request, opened).map(AsyncAttached),
-            Err(error) => Err(self.with_agent_version(error).await),
-        }
+        let attaching = Attaching::new(self.socket(), request);
+        let opened = self.run(attaching, self.timeout()).await?;
+        Attached::start(self.socket(), request, opened).map(AsyncAttached)
     }
 
     /// Sends a call. The result has one outcome for each member that was called.
     pub async fn call(&self, call: &Call<'_>) -> Result<AsyncOutcomes, Error> {
-        let request = call.request();
-        let patience = call.patience();
-        let mut calling = CallRequest::new(&self.0, &request, patience);
-        match finish_async(&mut calling, patience).await {
-            Ok(outcomes) => Ok(AsyncOutcomes(outcomes)),
-            Err(error) => Err(self.with_agent_version(error).await),
-        }
+        let (request, timeout) = (call.request(), call.timeout());
+        let calling = CallRequest::new(&self.0, &request, timeout);
+        self.run(calling, timeout).await.map(AsyncOutcomes)
     }
 
     /// Calls one member, and waits for the outcome. See [`Client::call_one`].
     pub async fn call_one(&self, call: &Call<'_>) -> Result<Called, Error> {
         call.check_single()?;
-        let (request, patience) = (call.request(), call.patience());
-        match finish_async(&mut SingleCall::new(&self.0, &request, patience), patience).await {
-            Ok(called) => Ok(called),
-            Err(error) => Err(self.with_agent_version(error).await),
-        }
+        let (request, timeout) = (call.request(), call.timeout());
+        let calling = SingleCall::new(&self.0, &request, timeout);
+        self.run(calling, timeout).await
     }
 
     /// Receives the calls of a topic until the returned inbox is dropped.
     pub async fn inbox(&self, topic: &str) -> Result<AsyncInbox, Error> {
-        let question = question::inbox(topic);
-        let mut opening = LinesRequest::new(
-            self.socket(),
-            question.request(),
-            "it does not support calls",
-        );
-        match finish_async(&mut opening, self.patience()).await {
-            Ok(lines) => Ok(AsyncInbox(Inbox::new(lines))),
-            Err(error) => Err(self.with_agent_version(error).await),
-        }
+        let operation = operations::inbox(topic);
+        let lines = self.open_lines(operation.request(), calls::UNSUPPORTED);
+        Ok(AsyncInbox(Offers(lines.await?)))
     }
 
     /// Receives calls that have already begun. See [`Client::consume`].
     pub async fn consume(&self, topic: &str) -> Result<AsyncConsumer, Error> {
         let requests = consumer::requests(topic);
-        let mut opening = ConsumerRequest::new(&self.0, &requests);
-        match finish_async(&mut opening, self.patience()).await {
-            Ok(consumer) => Ok(AsyncConsumer(consumer)),
-            Err(error) => Err(self.with_agent_version(error).await),
-        }
+        let opening = ConsumerRequest::new(&self.0, &requests);
+        self.run(opening, self.timeout()).await.map(AsyncConsumer)
     }
 
     /// Requests a cluster-wide lock. Keep reading the returned lines: they report the lock's state,
     /// and it is renewed only while they are read.
     pub async fn lock(&self, lock: &WantedLock<'_>) -> Result<AsyncLockLines, Error> {
-        let request = lock.request();
-        let mut locking = LockRequest::new(self.socket(), &request);
-        match finish_async(&mut locking, self.patience()).await {
-            Ok(lines) => Ok(AsyncLockLines(lines)),
-            Err(error) => Err(self.with_agent_version(error).await),
-        }
+        let lines = self.open_lines(&lock.request(), locks::UNSUPPORTED).await?;
+        Ok(AsyncLockLines(LockLines::new(lines)))
     }
 
     /// Joins a shard group as a worker. See [`Client::join_shards`].
     pub async fn join_shards(&self, shards: &WantedShards<'_>) -> Result<AsyncShardLines, Error> {
         let request = shards.request();
-        let mut joining = JoinRequest::new(self.socket(), &request);
-        match finish_async(&mut joining, self.patience()).await {
-            Ok(lines) => Ok(AsyncShardLines(lines)),
-            Err(error) => Err(self.with_agent_version(error).await),
-        }
+        let lines = self.open_lines(&request, shards::UNSUPPORTED).await?;
+        Ok(AsyncShardLines(ShardLines::new(lines)))
     }
 
     /// Receives the calls of a topic to a worker's shards. See [`Client::shard_inbox`].
@@ -196,17 +182,30 @@ impl AsyncClient {
         session: &str,
         shard: Option<u32>,
     ) -> Result<AsyncShardInbox, Error> {
-        let question = question::shard_inbox(topic, session, shard);
-        let mut opening = LinesRequest::new(self.socket(), question.request(), shards::UNSUPPORTED);
-        match finish_async(&mut opening, self.patience()).await {
-            Ok(lines) => Ok(AsyncShardInbox(ShardInbox(lines))),
+        let operation = operations::shard_inbox(topic, session, shard);
+        let lines = self.open_lines(operation.request(), shards::UNSUPPORTED);
+        Ok(AsyncShardInbox(Offers(lines.await?)))
+    }
+
+    async fn run<W: Pollable>(&self, mut work: W, timeout: Duration) -> Result<W::Output, Error> {
+        match finish_async(&mut work, timeout).await {
+            Ok(output) => Ok(output),
             Err(error) => Err(self.with_agent_version(error).await),
         }
     }
 
-    async fn send(&self, request: &Request<'_>, patience: Duration) -> Result<Response, Error> {
+    async fn open_lines<T: DeserializeOwned>(
+        &self,
+        request: &Request<'_>,
+        unsupported: &'static str,
+    ) -> Result<Lines<T>, Error> {
+        let opening = LinesRequest::new(self.socket(), request, unsupported);
+        self.run(opening, self.timeout()).await
+    }
+
+    async fn send(&self, request: &Request<'_>, timeout: Duration) -> Result<Response, Error> {
         let mut exchange = Exchange::new(self.socket(), request).in_pool(self.0.pool());
-        finish_async(&mut exchange, patience).await
+        finish_async(&mut exchange, timeout).await
     }
 
     /// Adds the agent's version to an error that indicates a version mismatch.
@@ -215,9 +214,9 @@ impl AsyncClient {
         if !matches!(error, Error::OtherVersion { .. }) {
             return error;
         }
-        let question = question::version();
-        let answer = self.send(question.request(), VERSION_TIMEOUT).await;
-        let version = answer.and_then(|answer| question.read(&answer, self.socket()));
+        let operation = operations::version();
+        let answer = self.send(operation.request(), VERSION_TIMEOUT).await;
+        let version = answer.and_then(|answer| operation.read(&answer, self.socket()));
         error.with_agent(version.ok())
     }
 }
@@ -266,7 +265,7 @@ impl AsyncEvents {
     }
 }
 
-impl Operation for Stream {
+impl Pollable for Stream {
     type Output = News;
 
     fn advance(&mut self) -> Result<Option<News>, Error> {
@@ -339,8 +338,8 @@ pub struct AsyncOutcomes(Outcomes);
 impl AsyncOutcomes {
     /// Waits for the next outcome. Returns `None` after the last one.
     pub async fn next(&mut self) -> Result<Option<Called>, Error> {
-        let patience = self.0.patience();
-        finish_async(&mut self.0, patience).await
+        let timeout = self.0.timeout();
+        finish_async(&mut self.0, timeout).await
     }
 
     /// The number of members called, and of each outcome. Available after the last outcome.
@@ -363,7 +362,7 @@ impl AsyncOutcomes {
 /// # }
 /// ```
 #[derive(Debug)]
-pub struct AsyncInbox(Inbox);
+pub struct AsyncInbox(Offers<Offered>);
 
 impl AsyncInbox {
     /// Waits for the next call. After an error, such as when the agent restarts, open a new inbox.
@@ -398,7 +397,7 @@ impl AsyncConsumer {
     pub async fn answer(&mut self, id: u64, status: u8, body: &[u8]) -> Result<(), Error> {
         let client = AsyncClient(self.0.client().clone());
         match self.0.send_answer(id, status, body)? {
-            true => finish_async(&mut Receipt(&mut self.0), client.patience()).await,
+            true => finish_async(&mut Receipt(&mut self.0), client.timeout()).await,
             false => client.answer_call(id, status, body).await,
         }
     }
@@ -407,8 +406,8 @@ impl AsyncConsumer {
     /// is one. To stop gracefully, serve it before you drop the consumer. Otherwise its outcome is
     /// `unknown`. See the example of [`AsyncConsumer`] for how to answer it.
     pub async fn finish_begin(&mut self) -> Result<Option<Offered>, Error> {
-        let patience = self.0.client().patience();
-        finish_async(&mut Beginning(&mut self.0), patience).await
+        let timeout = self.0.client().timeout();
+        finish_async(&mut Beginning(&mut self.0), timeout).await
     }
 }
 
@@ -433,7 +432,7 @@ impl AsyncLockLines {
     /// Waits for the next line. Returns `None` after a `lost` or `refused` line. An error means
     /// that the lock is lost.
     pub async fn next(&mut self) -> Result<Option<LockLine>, Error> {
-        finish_async(&mut self.0, Duration::MAX).await
+        finish_async(&mut self.0.lines, Duration::MAX).await
     }
 
     /// The same request, for the methods of [`LockLines`] that do not block.
@@ -471,7 +470,7 @@ impl AsyncShardLines {
     /// Waits for the next line. Returns `None` after a `lost`, `refused` or `left` line. An error
     /// means that all shards are lost. Dropping the future loses no line.
     pub async fn next(&mut self) -> Result<Option<ShardLine>, Error> {
-        finish_async(&mut self.0, Duration::MAX).await
+        finish_async(&mut self.0.lines, Duration::MAX).await
     }
 
     /// See [`ShardLines::handle`].
@@ -493,7 +492,7 @@ impl AsFd for AsyncShardLines {
 
 /// The calls of a topic to a worker's shards. The async version of [`ShardInbox`].
 #[derive(Debug)]
-pub struct AsyncShardInbox(ShardInbox);
+pub struct AsyncShardInbox(Offers<ShardCall>);
 
 impl AsyncShardInbox {
     /// Waits for the next call. After an error, such as when the agent restarts, open a new inbox.

@@ -1,6 +1,8 @@
 //! The client for Muster, which provides cluster membership, failure detection and leader election.
 //! It connects to the local agent over a UNIX socket.
 //!
+//! Start with [`Client`]. Its methods return the types in [`shapes`], or an [`Error`].
+//!
 //! ```no_run
 //! # fn main() -> Result<(), muster_client::Error> {
 //! use muster_client::{Client, StreamData};
@@ -22,7 +24,7 @@
 //!
 //! | To | Use |
 //! |---|---|
-//! | query or control the agent | [`Client`], which has a method for each [`question`] |
+//! | query or control the agent | [`Client`], which has a method for each of the [`operations`] |
 //! | watch events | [`Client::watch`], whose [`Events`] yield [`StreamData`] |
 //! | report this process's start and exit | [`Client::attach`], which returns [`Attached`] |
 //! | publish and find services | [`Client::attach_service`], [`Client::service`] |
@@ -32,7 +34,6 @@
 //! | receive calls | [`Client::consume`], [`Client::inbox`] |
 //! | record work in progress | [`Client::write_ledger`] |
 //! | take over a dead member's work | [`Client::left_ledgers`], [`Client::ledger`] |
-//! | read responses and errors | [`shapes`], [`Error`] |
 //! | send any other request | [`Client::request`], with [`Request`] and [`Response`] |
 //! | use your own event loop | [`Client::begin`], [`Client::begin_lines`], [`Events::try_next`] |
 #![cfg_attr(
@@ -44,37 +45,22 @@
     doc = "| use tokio, smol or another runtime | `AsyncClient`, with the feature `async` |"
 )]
 
-mod answers;
 #[cfg(feature = "async")]
 mod asynchronous;
 mod attached;
 mod calls;
-mod cancel;
 mod client;
-mod clock;
-mod connection;
-mod consumer;
 mod error;
 mod events;
-mod feed;
 mod http;
-mod ledgers;
 mod lines;
 mod locks;
 mod methods;
-mod pending;
-mod pool;
-mod progress;
-pub mod question;
+pub mod operations;
 mod renewing;
-mod resume;
 pub mod shapes;
 mod shards;
-mod socket_paths;
-mod sse;
-mod stream;
-mod uri;
-mod waiting;
+mod transport;
 
 #[cfg(feature = "async")]
 pub use asynchronous::{
@@ -82,30 +68,34 @@ pub use asynchronous::{
     AsyncOutcomes, AsyncShardInbox, AsyncShardLines,
 };
 pub use attached::{Attached, AttachmentState};
+pub use calls::consumer::Consumer;
 pub use calls::{Call, Inbox, Outcomes};
-pub use cancel::Canceller;
 pub use client::Client;
-pub use consumer::Consumer;
 pub use error::{Attempt, Error};
+pub use events::feed::News;
 pub use events::{Events, EventsWaker, Waited};
-pub use feed::News;
 pub use http::Request;
-pub use ledgers::LedgerOf;
 pub use lines::{Line, PendingLines};
 pub use locks::{LockLines, WantedLock};
-pub use pending::{Pending, Response};
-pub use question::Question;
+pub use operations::Operation;
+pub use operations::ledgers::LedgerOf;
 pub use renewing::RenewingLines;
 pub use shards::{
     LeaveHandle, OwnedShard, ShardCall, ShardHandle, ShardInbox, ShardLines, ShardRunner,
     WantedShards, shard_of,
 };
-pub use socket_paths::socket_candidates;
+pub use transport::cancel::Canceller;
+pub use transport::pending::{Pending, Response};
+pub use transport::socket_paths::socket_candidates;
 // Public only for `muster_sidecar::cli::sse`.
 #[doc(hidden)]
-pub use sse::Parser;
-pub use sse::{Message, StreamData};
-pub use uri::percent_encoded;
+pub use events::sse::Parser;
+pub use events::sse::{Message, StreamData};
+pub use http::uri::percent_encoded;
+
+// Earlier names.
+#[doc(hidden)]
+pub use {operations as question, operations::Operation as Question};
 
 /// Runs the README's examples as doctests.
 #[cfg(all(doctest, feature = "async"))]

@@ -10,13 +10,14 @@ use muster_peer::fork::without_signals;
 use rustix::event::PollFlags;
 
 use crate::client::Client;
-use crate::clock;
 use crate::error::Error;
+use crate::lines::progress::Progress;
+use crate::lines::resume::Renewal;
 use crate::lines::{Line, PendingLines};
-use crate::progress::Progress;
-use crate::question::fail_lock_at;
-use crate::resume::{Renewal, system};
-use crate::waiting::{Wakeup, wait};
+use crate::operations::fail_lock_at;
+use crate::transport::clock;
+use crate::transport::waiting::system;
+use crate::transport::waiting::{Wakeup, wait};
 
 /// How long reporting a stall to the agent may take.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -185,7 +186,7 @@ impl Shared {
             return false;
         };
         // This only explains the loss, and must precede the release. An earlier agent refuses it.
-        let client = Client::at(socket).with_patience(REPORT_TIMEOUT);
+        let client = Client::at(socket).with_timeout(REPORT_TIMEOUT);
         let _ = client.ask(&fail_lock_at(path, token, &failure));
         let lost = serde_json::json!({"state": "lost", "reason": failure.reason, "detail": failure.detail});
         self.record(Some(Ok(Line::Is(lost.to_string().into_bytes()))), lines);
