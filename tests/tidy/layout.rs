@@ -116,6 +116,19 @@ fn the_core_has_no_io_dependencies() {
 /// The top-level modules of a crate, from the lowest layer up.
 type Layers = &'static [&'static [&'static str]];
 
+const CORE: Layers = &[
+    &["base"],
+    &["members"],
+    &["history"],
+    &["wire"],
+    &["agreement"],
+    &["runtime"],
+    &["protocol"],
+    &["features"],
+    &["node"],
+    &["sim", "fuzz"],
+];
+
 const SIDECAR: Layers = &[
     &["access", "clock", "connection", "service", "shapes"],
     &["catalog", "history", "listener_thread", "probe"],
@@ -139,6 +152,11 @@ const CLIENT: Layers = &[
     &["asynchronous"],
     &["methods"],
 ];
+
+#[test]
+fn imports_go_one_way_in_the_core() {
+    check_layers("swim/src/", CORE);
+}
 
 #[test]
 fn imports_go_one_way_in_the_sidecar() {

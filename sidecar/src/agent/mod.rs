@@ -34,7 +34,8 @@ use std::path::{self, Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use muster_swim::{
-    Identity, Instance, Keyring, Memory, NewError, Node, Seed, SeedError, Tags, Time, VoterKey,
+    Identity, Instance, Keyring, NewError, Node, PersistentState, Seed, SeedError, Tags, Time,
+    VoterKey,
 };
 use rustix::io::Errno;
 use smol::Timer;
@@ -273,9 +274,9 @@ fn fill_random(bytes: &mut [u8]) -> io::Result<()> {
 pub(crate) fn open_storage(
     settings: &Settings,
     default_dirs: Option<[PathBuf; 2]>,
-) -> Result<(Memory, Option<Store>), MemoryError> {
+) -> Result<(PersistentState, Option<Store>), MemoryError> {
     if settings.non_voting {
-        return Ok((Memory::never_votes(), None));
+        return Ok((PersistentState::never_votes(), None));
     }
     let (cluster, name) = (&settings.cluster, &settings.name);
     let opened = match (&settings.data_dir, default_dirs) {
@@ -285,7 +286,7 @@ pub(crate) fn open_storage(
     };
     let Some((store, memory)) = opened else {
         let key = generate_voter_key().map_err(MemoryError::Random)?;
-        return Ok((Memory::volatile(key), None));
+        return Ok((PersistentState::volatile(key), None));
     };
     let dir = store.dir().display();
     tracing::info!(%dir, voter = %format_args!("{:016x}", memory.id().0), "memory-opened");

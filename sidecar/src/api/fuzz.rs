@@ -10,7 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context as Poller, Poll, Wake, Waker};
 
 use muster_swim::{
-    AskError, Config, Identity, Instance, KeyRefusal, Memory, Name, Node, Tags, View, VoterKey,
+    AskError, Config, Identity, Instance, KeyRefusal, Name, Node, PersistentState, Tags, View,
+    VoterKey,
 };
 use smol::channel::{Receiver, bounded};
 use smol::io::{AsyncRead, AsyncWrite};
@@ -116,7 +117,7 @@ impl Member {
             tags: Tags::new([("zone", "west")]).expect("a valid tag"),
         };
         let log = Rc::new(RefCell::new(EventLog::new(identity.instance.0, EVENTS)));
-        let memory = Memory::volatile(VoterKey::from_seed(&[1; 32]));
+        let memory = PersistentState::volatile(VoterKey::from_seed(&[1; 32]));
         let node = Node::new(Config::local(), identity, memory, 1, clock.now());
         let node = node.expect("settings within their ranges");
         let (handle, requests) = Handle::new(node, log, clock);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use muster_swim::{
-    CatalogState, Config, EndpointState, Identity, Instance, Listing, Memory, Name, Node,
+    CatalogState, Config, EndpointState, Identity, Instance, Listing, Name, Node, PersistentState,
     Registration, Service, Tags, VoterKey,
 };
 
@@ -28,7 +28,7 @@ pub(crate) fn identity() -> Identity {
 /// Endpoint N has the address 10.0.0.N and port 80. The first has the tag `V1.2`.
 pub(crate) fn catalog(services: &[(&str, u32)]) -> Arc<SharedCatalog> {
     let now = Clock::start().now();
-    let memory = Memory::volatile(VoterKey::from_seed(&[1; 32]));
+    let memory = PersistentState::volatile(VoterKey::from_seed(&[1; 32]));
     let mut node = Node::new(Config::local(), identity(), memory, 1, now).expect("valid settings");
     let registration = Registration::new(Service::new("model", 80));
     node.attach_service("model", &registration, None, now)

@@ -2,7 +2,7 @@
 
 use muster_client::shapes::{Failure, LockFailure, LockReport};
 use muster_swim::{
-    LockChange, LockEnding, LockError, LockInfo, LockNews, LostCause, Node, PastHolder,
+    LockChange, LockEnding, LockError, LockInfo, LockUpdate, LostCause, Node, PastHolder,
 };
 
 use super::events::lease_event;
@@ -10,18 +10,18 @@ use super::{Details, Event, Lock, LockHolder, LockLine, PastLock, millis, time_a
 use crate::clock::Clock;
 
 /// Converts an update for a lock's holder or waiter. Returns `None` for an update to watchers.
-pub fn lock_line(news: &LockNews, clock: &Clock) -> Option<LockLine> {
+pub fn lock_line(news: &LockUpdate, clock: &Clock) -> Option<LockLine> {
     let line = |state: &'static str| LockLine {
         state: state.into(),
         ..LockLine::default()
     };
     let line = match news {
-        LockNews::Waits { ahead, holder, .. } => LockLine {
+        LockUpdate::Waits { ahead, holder, .. } => LockLine {
             ahead: ahead.map(|ahead| ahead as u64),
             holder: holder.as_ref().map(ToString::to_string),
             ..line("waiting")
         },
-        LockNews::Held {
+        LockUpdate::Held {
             token,
             until,
             lease,
@@ -32,12 +32,12 @@ pub fn lock_line(news: &LockNews, clock: &Clock) -> Option<LockLine> {
             lease_ms: u64::try_from(lease.as_millis()).ok(),
             ..line("held")
         },
-        LockNews::Lost { cause, .. } => LockLine {
+        LockUpdate::Lost { cause, .. } => LockLine {
             reason: Some(cause.as_str().into()),
             detail: Some(lost_detail(*cause).to_owned()),
             ..line("lost")
         },
-        LockNews::Refused { error, .. } => {
+        LockUpdate::Refused { error, .. } => {
             let mut line = LockLine {
                 reason: Some(reason(error).into()),
                 detail: Some(error.to_string()),
@@ -48,7 +48,7 @@ pub fn lock_line(news: &LockNews, clock: &Clock) -> Option<LockLine> {
             }
             line
         }
-        LockNews::Changed(_) => return None,
+        LockUpdate::Changed(_) => return None,
     };
     Some(line)
 }
@@ -137,22 +137,22 @@ pub(crate) const DRAINED: &str =
     "this member is drained, so its waiters are passed over; undo that with `muster drain --off`";
 
 /// Adds what only the node's present state says about a request.
-pub(crate) fn annotate_lock_line(line: &mut LockLine, news: &LockNews, node: &Node) {
+pub(crate) fn annotate_lock_line(line: &mut LockLine, news: &LockUpdate, node: &Node) {
     let (reason, detail) = match news {
-        LockNews::Held { lock, .. } if node.is_lock_moving(*lock) => (
+        LockUpdate::Held { lock, .. } if node.is_lock_moving(*lock) => (
             "moving",
             "the lock is being moved; stop the work and release it",
         ),
-        LockNews::Waits { ahead: Some(_), .. }
-        | LockNews::Refused {
+        LockUpdate::Waits { ahead: Some(_), .. }
+        | LockUpdate::Refused {
             error: LockError::Unsure(_),
             ..
         } if node.is_draining_locks() => ("drained", DRAINED),
-        LockNews::Waits { .. }
-        | LockNews::Held { .. }
-        | LockNews::Lost { .. }
-        | LockNews::Refused { .. }
-        | LockNews::Changed(_) => return,
+        LockUpdate::Waits { .. }
+        | LockUpdate::Held { .. }
+        | LockUpdate::Lost { .. }
+        | LockUpdate::Refused { .. }
+        | LockUpdate::Changed(_) => return,
     };
     (line.reason, line.detail) = (Some(reason.into()), Some(detail.to_owned()));
 }

@@ -3,8 +3,8 @@ use std::time::{Duration, SystemTime};
 
 use muster_swim::{
     Agreement, AppDownCause, Attachment, CaseFile, DeadCause, Ending, Epoch, EventKind,
-    Evidence as CaseEvidence, Finding, Lineage, LockInfo, Name, OpenCase, Quorum, Reason,
-    RemovedCause, Role, Silence, State, UnreachableCause, Verdict, View,
+    Evidence as CaseEvidence, Finding, Lineage, LockInfo, Name, OpenCase, ProbeFailure, Quorum,
+    Reason, RemovedCause, Role, State, UnreachableCause, Verdict, View,
 };
 use serde_json::{Value, json};
 
@@ -27,14 +27,14 @@ fn testimony(by: &str, asked: bool, finding: Finding, after_ms: u32) -> muster_s
 
 /// Evidence from two observers that failed, one that succeeded and one that did not report.
 fn evidence(reason: Reason) -> Arc<CaseEvidence> {
-    let unreached = Finding::Unreached(Silence::CutOff);
+    let unreached = Finding::Unreached(ProbeFailure::CutOff);
     Arc::new(CaseEvidence {
         reason,
         testimonies: vec![
             testimony("n2", false, unreached, 0),
             testimony("n4", true, Finding::Reached, 130),
             testimony("n5", true, Finding::NoTestimony, 500),
-            testimony("n1", true, Finding::Unreached(Silence::Refused), 500),
+            testimony("n1", true, Finding::Unreached(ProbeFailure::Refused), 500),
         ],
         took_ms: 512,
     })
@@ -204,7 +204,7 @@ fn details_are_flattened_into_the_event() {
         (
             EventKind::Suspect {
                 by: name("n2"),
-                silence: Some(Silence::CutOff),
+                silence: Some(ProbeFailure::CutOff),
             },
             "member-suspect",
             json!({"by": "n2", "silence": "cut-off"}),

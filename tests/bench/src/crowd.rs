@@ -5,7 +5,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use muster_swim::{
-    Action, Config, Identity, Instance, Memory, Name, Node, StreamEnd, StreamId, Tags, Time,
+    Action, Config, Identity, Instance, Name, Node, PersistentState, StreamEnd, StreamId, Tags,
+    Time,
 };
 
 /// The time of every operation. The clock does not advance.
@@ -81,8 +82,14 @@ impl Crowd {
     /// Pings a node until it has no gossip left to send.
     pub fn settle(&self, node: &mut Node) {
         let identity = node.identity();
-        let mut silent = Node::new(Config::lan(), identity, Memory::never_votes(), 1, NOW)
-            .expect("the preset is valid");
+        let mut silent = Node::new(
+            Config::lan(),
+            identity,
+            PersistentState::never_votes(),
+            1,
+            NOW,
+        )
+        .expect("the preset is valid");
         let bare = answer(&mut silent, &self.unknown_ping).len();
         while answer(node, &self.unknown_ping).len() > bare {}
     }
@@ -102,8 +109,14 @@ fn with_config(index: usize, generation: u64, config: Config) -> Node {
         instance: Instance(started),
         tags: Tags::default(),
     };
-    Node::new(config, identity, Memory::never_votes(), index as u64, NOW)
-        .expect("the configurations here are valid")
+    Node::new(
+        config,
+        identity,
+        PersistentState::never_votes(),
+        index as u64,
+        NOW,
+    )
+    .expect("the configurations here are valid")
 }
 
 /// The name of a member.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_swim::{CallNews, Name, NewCall, Offer, OfferId};
+use muster_swim::{CallUpdate, Name, NewCall, Offer, OfferId};
 use smol::channel::Receiver;
 
 use crate::agent::trigger::Trigger;
@@ -36,12 +36,12 @@ pub enum CallCommand {
 #[derive(Clone, Debug)]
 pub struct Calling {
     pub(in crate::agent) trigger: Arc<Trigger>,
-    pub(in crate::agent) news: Receiver<CallNews>,
+    pub(in crate::agent) news: Receiver<CallUpdate>,
 }
 
 impl Calling {
     /// The call's progress and outcomes.
-    pub(crate) fn news(&self) -> Receiver<CallNews> {
+    pub(crate) fn news(&self) -> Receiver<CallUpdate> {
         self.news.clone()
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_swim::{LockId, LockNews, Name, NewLock, Token};
+use muster_swim::{LockId, LockUpdate, Name, NewLock, Token};
 use smol::channel::Receiver;
 
 use crate::agent::trigger::Trigger;
@@ -39,12 +39,12 @@ pub enum LockCommand {
 pub struct Locking {
     pub(in crate::agent) trigger: Arc<Trigger>,
     pub(in crate::agent) id: LockId,
-    pub(in crate::agent) news: Receiver<LockNews>,
+    pub(in crate::agent) news: Receiver<LockUpdate>,
 }
 
 impl Locking {
     /// Updates on the state of the request.
-    pub(crate) fn news(&self) -> Receiver<LockNews> {
+    pub(crate) fn news(&self) -> Receiver<LockUpdate> {
         self.news.clone()
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use muster_swim::{
-    CallId, CallNews, ConsumerId, Name, NewCall, Node, Offer, OfferError, OfferId, Time, WorkerId,
+    CallId, CallUpdate, ConsumerId, Name, NewCall, Node, Offer, OfferError, OfferId, Time, WorkerId,
 };
 use smol::channel::{Sender, unbounded};
 
@@ -20,7 +20,7 @@ pub(crate) use delivery::Delivery;
 /// The clients that make or serve calls.
 #[derive(Default)]
 pub(super) struct Calls {
-    callers: BTreeMap<CallId, Sender<CallNews>>,
+    callers: BTreeMap<CallId, Sender<CallUpdate>>,
     consumers: BTreeMap<ConsumerId, Consumer>,
     begins: BTreeMap<OfferId, Answer>,
     /// The latest offer to each consumer that has a [`Delivery`].
@@ -186,18 +186,18 @@ impl Feature for Calls {
     fn deliver(&mut self, handle: &Handle) {
         while let Some(news) = handle.change(Node::poll_call) {
             match news {
-                CallNews::Told { call, .. } => {
+                CallUpdate::Told { call, .. } => {
                     if let Some(caller) = self.callers.get(&call) {
                         let _ = caller.try_send(news);
                     }
                 }
-                CallNews::Over { call } => {
+                CallUpdate::Over { call } => {
                     if let Some(caller) = self.callers.remove(&call) {
                         let _ = caller.try_send(news);
                     }
                 }
-                CallNews::Offered { consumer, offer } => self.on_offered(consumer, offer, handle),
-                CallNews::Begun { offer, may } => self.on_begun(offer, may),
+                CallUpdate::Offered { consumer, offer } => self.on_offered(consumer, offer, handle),
+                CallUpdate::Begun { offer, may } => self.on_begun(offer, may),
             }
         }
     }

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use muster_client::shapes::{History, HistoryGap};
-use muster_swim::{Mark, MemberInfo, Name, Node, OfferId, RecordsMessage, State, limits};
+use muster_swim::{MemberInfo, Name, Node, OfferId, RecordsMessage, State, ViewPosition, limits};
 use serde::{Deserialize, Serialize};
 use smol::channel::{Sender, bounded};
 
@@ -56,7 +56,7 @@ struct Fetcher {
     /// The queries that wait for responses. Dropping a sender wakes its query.
     waiting: Vec<Sender<()>>,
     /// The view in which `is_voter` was checked.
-    mark: Option<Mark>,
+    mark: Option<ViewPosition>,
     is_voter: bool,
 }
 

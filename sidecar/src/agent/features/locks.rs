@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use muster_swim::{
-    LockChange, LockError, LockId, LockNews, LockSecret, LockTicket, LockWaiter, Name, NewLock,
+    LockChange, LockError, LockId, LockSecret, LockTicket, LockUpdate, LockWaiter, Name, NewLock,
     Node, Time,
 };
 use smol::channel::{Sender, bounded, unbounded};
@@ -24,7 +24,7 @@ const WATCH: Watch = Watch {
 /// The clients that request, query or watch locks.
 #[derive(Default)]
 pub(super) struct Locks {
-    requests: BTreeMap<LockId, Sender<LockNews>>,
+    requests: BTreeMap<LockId, Sender<LockUpdate>>,
     operations: BTreeMap<LockTicket, Answer>,
     waiter_lists: BTreeMap<LockTicket, Sender<Result<Vec<LockWaiter>, LockError>>>,
     watchers: Watchers,
@@ -85,15 +85,15 @@ impl Feature for Locks {
     fn deliver(&mut self, handle: &Handle) {
         while let Some(news) = handle.change(Node::poll_lock) {
             match &news {
-                LockNews::Waits { lock, .. }
-                | LockNews::Held { lock, .. }
-                | LockNews::Lost { lock, .. }
-                | LockNews::Refused { lock, .. } => {
+                LockUpdate::Waits { lock, .. }
+                | LockUpdate::Held { lock, .. }
+                | LockUpdate::Lost { lock, .. }
+                | LockUpdate::Refused { lock, .. } => {
                     if let Some(client) = self.requests.get(lock) {
                         let _ = client.try_send(news);
                     }
                 }
-                LockNews::Changed(change) => publish(change, self.watchers, handle),
+                LockUpdate::Changed(change) => publish(change, self.watchers, handle),
             }
         }
         while let Some((ticket, result)) = handle.change(Node::poll_waiters) {

@@ -6,7 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use muster_peer::fork::ProcessLocal;
-use muster_swim::{Memory, Name, Write};
+use muster_swim::{Name, PersistentState, Write};
 use redb::Database;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
@@ -43,7 +43,7 @@ impl Store {
         dir: &Path,
         cluster: &Name,
         member: &Name,
-    ) -> Result<(Store, Memory), MemoryError> {
+    ) -> Result<(Store, PersistentState), MemoryError> {
         create_directory(dir)?;
         let lock = lock(dir)?;
         let path = dir.join(FILE);
@@ -87,7 +87,7 @@ impl Store {
             let what = "two reads returned different contents";
             return Err(unreadable(Unreadable::damaged(what)));
         }
-        let memory = Memory {
+        let memory = PersistentState {
             key: Some(contents.header.key),
             durable: true,
             stored: contents.rows,
@@ -102,7 +102,7 @@ impl Store {
         default_dirs: &[PathBuf; 2],
         cluster: &Name,
         member: &Name,
-    ) -> Result<Option<(Store, Memory)>, MemoryError> {
+    ) -> Result<Option<(Store, PersistentState)>, MemoryError> {
         let [first, second] = default_dirs;
         let belongs_to_another = |error: &MemoryError| {
             matches!(

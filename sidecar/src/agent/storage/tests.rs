@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use muster_swim::{
-    Config, Identity, Instance, Memory, Name, Node, SaveTicket, Tags, Time, VoterKey, Write,
+    Config, Identity, Instance, Name, Node, PersistentState, SaveTicket, Tags, Time, VoterKey,
+    Write,
 };
 use smol::channel::{Receiver, bounded};
 use tempfile::TempDir;
@@ -19,11 +20,11 @@ fn name(text: &str) -> Name {
     Name::new(text).expect("a valid name")
 }
 
-fn open(dir: &Path) -> Result<(Store, Memory), MemoryError> {
+fn open(dir: &Path) -> Result<(Store, PersistentState), MemoryError> {
     Store::open(dir, &name("prod"), &name("n1"))
 }
 
-fn opened(dir: &Path) -> (Store, Memory) {
+fn opened(dir: &Path) -> (Store, PersistentState) {
     open(dir).unwrap_or_else(|error| panic!("{error}"))
 }
 
@@ -34,7 +35,7 @@ fn write(key: &str, value: Option<&str>) -> Write {
     }
 }
 
-fn rows(memory: &Memory) -> Vec<(&str, &str)> {
+fn rows(memory: &PersistentState) -> Vec<(&str, &str)> {
     let text = |bytes| std::str::from_utf8(bytes).expect("text was saved");
     let rows = memory.stored.iter();
     rows.map(|(key, value)| (text(key), text(value))).collect()

@@ -8,7 +8,7 @@ use std::time::Duration;
 use base64ct::{Base64, Encoding};
 use hyper::body::Incoming;
 use muster_client::shapes::InboxLine;
-use muster_swim::{CallNews, CallOutcome, Instance, Name, Offer};
+use muster_swim::{CallOutcome, CallUpdate, Instance, Name, Offer};
 use serde::Serialize;
 use smol::Timer;
 use smol::channel::Receiver;
@@ -59,13 +59,13 @@ impl CallBody {
         CallBody::with(calling.news().map(move |news| {
             let _in_progress = &calling;
             match news {
-                CallNews::Told {
+                CallUpdate::Told {
                     member,
                     instance,
                     outcome,
                     ..
                 } => Progress::Outcome(called(&member, instance, outcome)),
-                CallNews::Over { .. } | CallNews::Offered { .. } | CallNews::Begun { .. } => {
+                CallUpdate::Over { .. } | CallUpdate::Offered { .. } | CallUpdate::Begun { .. } => {
                     Progress::Complete
                 }
             }

@@ -3,7 +3,7 @@
 use std::task::{Context, Poll, ready};
 
 use muster_client::shapes::ResumableLockLine;
-use muster_swim::{LockNews, LockSecret};
+use muster_swim::{LockSecret, LockUpdate};
 
 use super::call::line;
 use super::lease::{LeaseClient, LeaseStream, Step};
@@ -16,7 +16,7 @@ use crate::shapes;
 pub(crate) struct LockBody {
     handle: Handle,
     locking: Locking,
-    stream: LeaseStream<LockNews>,
+    stream: LeaseStream<LockUpdate>,
     /// The last secret that was sent to the client.
     secret: Option<LockSecret>,
     pub(crate) session: Option<Session>,
@@ -26,7 +26,7 @@ impl LockBody {
     /// `first` is the update that the route has already received.
     pub(crate) fn new(
         handle: &Handle,
-        (locking, first): (Locking, LockNews),
+        (locking, first): (Locking, LockUpdate),
         client: LeaseClient,
     ) -> LockBody {
         LockBody {
@@ -52,18 +52,18 @@ impl LockBody {
         }
     }
 
-    fn handle_update(&mut self, news: &LockNews) -> Option<Vec<u8>> {
+    fn handle_update(&mut self, news: &LockUpdate) -> Option<Vec<u8>> {
         match news {
-            LockNews::Held { until, token, .. } => {
+            LockUpdate::Held { until, token, .. } => {
                 if let Some(session) = &self.session {
                     session.hold(Holding::Lock(*token));
                 }
                 self.stream.set_until(*until);
                 self.stream.await_read();
             }
-            LockNews::Lost { .. } => self.stream.end_at_expiry(self.handle.clock()),
-            LockNews::Waits { .. } | LockNews::Changed(_) => {}
-            LockNews::Refused { .. } => self.stream.end(),
+            LockUpdate::Lost { .. } => self.stream.end_at_expiry(self.handle.clock()),
+            LockUpdate::Waits { .. } | LockUpdate::Changed(_) => {}
+            LockUpdate::Refused { .. } => self.stream.end(),
         }
         let mut update = shapes::lock_line(news, self.handle.clock())?;
         self.handle

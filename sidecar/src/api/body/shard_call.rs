@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use muster_swim::{
-    CallError, CallNews, CallOutcome, Name, NewCall, NotDone, ShardAnswer, ShardError, ShardQuery,
-    Target, Time,
+    CallError, CallOutcome, CallUpdate, Name, NewCall, NotDone, ShardAnswer, ShardError,
+    ShardQuery, Target, Time,
 };
 use smol::Timer;
 use smol::future::or;
@@ -131,10 +131,10 @@ impl ShardCall {
         let command = Command::Calls(CallCommand::Call(call));
         let (instance, outcome) = match self.handle.command(command).await {
             Ok(Outcome::Calling(calling)) => match calling.news().recv().await.ok()? {
-                CallNews::Told {
+                CallUpdate::Told {
                     instance, outcome, ..
                 } => (instance, outcome),
-                CallNews::Over { .. } | CallNews::Offered { .. } | CallNews::Begun { .. } => {
+                CallUpdate::Over { .. } | CallUpdate::Offered { .. } | CallUpdate::Begun { .. } => {
                     return None;
                 }
             },

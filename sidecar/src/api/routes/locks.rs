@@ -6,7 +6,7 @@ use hyper::http::request::Parts;
 use hyper::{HeaderMap, Response, StatusCode};
 use muster_client::shapes::{LockWaiter, LockWaiters};
 use muster_swim::{
-    LockAnswer, LockError, LockInfo, LockNews, NewLock, Node, Target, Token, limits,
+    LockAnswer, LockError, LockInfo, LockUpdate, NewLock, Node, Target, Token, limits,
 };
 
 use super::handler::{Handler, Result, empty, json, unknown_parameter};
@@ -63,13 +63,13 @@ impl Handler {
             }
         };
         let first = match locking.news().recv().await {
-            Ok(LockNews::Refused {
+            Ok(LockUpdate::Refused {
                 error: LockError::Unsure(_),
                 ..
             }) if self.handle.read(Node::is_draining_locks) => {
                 return Err(Problem::new(Kind::LockHeld, shapes::DRAINED));
             }
-            Ok(LockNews::Refused { error, .. }) => return Err(CommandError::Lock(error).into()),
+            Ok(LockUpdate::Refused { error, .. }) => return Err(CommandError::Lock(error).into()),
             Ok(first) => first,
             Err(_) => return Err(CommandError::Stopping.into()),
         };

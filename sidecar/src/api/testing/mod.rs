@@ -12,8 +12,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use muster_swim::{
-    Action, Config, Epoch, Identity, Instance, Key, Keyring, Memory, Name, Node, Plaintext, State,
-    Stop, StreamEnd, StreamId, Tags, Ticket, Time, View, VoterKey,
+    Action, Config, Epoch, Identity, Instance, Key, Keyring, Name, Node, PersistentState,
+    Plaintext, State, Stop, StreamEnd, StreamId, Tags, Ticket, Time, View, VoterKey,
 };
 use smol::LocalExecutor;
 use smol::channel::{Receiver, Sender, bounded};
@@ -83,7 +83,13 @@ pub(crate) fn addr(number: usize) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, port))
 }
 
-fn node(number: usize, tags: &[(&str, &str)], config: Config, memory: Memory, now: Time) -> Node {
+fn node(
+    number: usize,
+    tags: &[(&str, &str)],
+    config: Config,
+    memory: PersistentState,
+    now: Time,
+) -> Node {
     let identity = Identity {
         cluster: Name::new("test").expect("a valid name"),
         name: Name::new(&format!("n{number}")).expect("a valid name"),
@@ -97,7 +103,7 @@ fn node(number: usize, tags: &[(&str, &str)], config: Config, memory: Memory, no
 impl World {
     /// Creates a single member `n0`, whose log keeps `capacity` events.
     pub(crate) fn new(capacity: usize) -> World {
-        World::with(capacity, Config::local(), Memory::never_votes())
+        World::with(capacity, Config::local(), PersistentState::never_votes())
     }
 
     /// Like [`World::new`], but `n0` is a voter and has become the coordinator.
@@ -108,7 +114,7 @@ impl World {
     /// Like [`World::deciding`], with other settings.
     pub(crate) fn deciding_with(capacity: usize, config: Config) -> World {
         let key = VoterKey::from_seed(&[7; 32]);
-        let world = World::with(capacity, config, Memory::volatile(key));
+        let world = World::with(capacity, config, PersistentState::volatile(key));
         let decides = |node: &Node| {
             node.agreement(world.handle.clock().now())
                 .coordinator
@@ -121,7 +127,7 @@ impl World {
         world
     }
 
-    fn with(capacity: usize, config: Config, memory: Memory) -> World {
+    fn with(capacity: usize, config: Config, memory: PersistentState) -> World {
         let clock = Clock::start();
         let folder = TempDir::new().expect("a temporary folder");
         let log = Rc::new(RefCell::new(EventLog::new(ORIGIN, capacity)));
@@ -157,7 +163,13 @@ impl World {
     pub(crate) fn add_peer(&self, tags: &[(&str, &str)]) {
         let now = self.handle.clock().now();
         let number = self.net.borrow().peers.len() + 1;
-        let peer = node(number, tags, Config::local(), Memory::never_votes(), now);
+        let peer = node(
+            number,
+            tags,
+            Config::local(),
+            PersistentState::never_votes(),
+            now,
+        );
         self.net.borrow_mut().peers.push(peer);
         self.call(number, |node, now| {
             node.join(&[addr(0).to_string()], now)

@@ -1,4 +1,4 @@
-use muster_swim::{Config, Memory, Registration, Service, Time, VoterKey};
+use muster_swim::{Config, PersistentState, Registration, Service, Time, VoterKey};
 
 use super::*;
 use crate::catalog::{SharedCatalog, sample};
@@ -11,7 +11,7 @@ struct Host {
 
 impl Host {
     fn new() -> Host {
-        let memory = Memory::volatile(VoterKey::from_seed(&[1; 32]));
+        let memory = PersistentState::volatile(VoterKey::from_seed(&[1; 32]));
         let node = Node::new(Config::local(), sample::identity(), memory, 1, Time::ZERO).unwrap();
         let catalog = SharedCatalog::new(1);
         Host { node, catalog }
