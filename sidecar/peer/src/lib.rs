@@ -15,6 +15,16 @@ pub use signals::{SignalState, kill_with_parent, raise_with_default_action};
 /// The initial buffer size, which is enough for most processes' groups.
 const INITIAL_GROUPS: usize = 32;
 
+/// Returns freed heap memory to the kernel. glibc would keep most of it.
+pub fn release_free_memory() {
+    #[cfg(target_env = "gnu")]
+    #[allow(unsafe_code, reason = "no crate wraps malloc_trim")]
+    // SAFETY: it is thread-safe, and touches only memory that is free.
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}
+
 /// The supplementary groups that the peer had when it connected (`SO_PEERGROUPS`, Linux 4.13).
 /// Unlike `/proc`, this also works for a process in another container.
 pub fn groups(socket: &impl AsFd) -> io::Result<Vec<u32>> {

@@ -177,6 +177,13 @@ impl Recorder {
         self.write(None);
     }
 
+    /// Retries a failed write, even if there is nothing new to record.
+    pub(super) fn repair_file(&mut self) {
+        if let Some(file) = self.file.as_mut().filter(|file| !file.is_current()) {
+            file.maintain(&self.store, false);
+        }
+    }
+
     fn write(&mut self, lines: impl IntoIterator<Item = Line>) {
         let has_expired = self.store.expire(history::millis_of(SystemTime::now()));
         if let Some(file) = &mut self.file {

@@ -267,18 +267,21 @@ impl Store {
         all.iter().map(|entry| Arc::clone(&entry.line)).collect()
     }
 
-    /// The lines for an agent with this coverage that were added after number `after`, within
-    /// `room` bytes. Also returns the number to continue from, and whether there are more.
+    /// The lines for the agent `name` with this coverage that were added after number `after`,
+    /// within `room` bytes. Also returns the number to continue from, and whether there are more.
     pub(crate) fn export(
         &self,
-        coverage: &Coverage,
+        (name, coverage): (&str, &Coverage),
         after: u64,
         room: usize,
     ) -> (Vec<&str>, u64, bool) {
+        // A member does not see its own outages.
+        let own = format!("\"member\":{}", serde_json::Value::from(name));
+        let is_own = |line: &str| line.contains("\"type\":\"member-") && line.contains(&own);
         let is_wanted = |entry: &&Entry| match entry.audience {
             _ if entry.number <= after || entry.line.len() >= room => false,
             Audience::Nobody => false,
-            Audience::Absent => coverage.lacks(entry.time, SKEW),
+            Audience::Absent => coverage.lacks(entry.time, SKEW) || is_own(&entry.line),
             Audience::All => true,
         };
         let mut wanted: Vec<&Entry> = self.classes.iter().flatten().filter(is_wanted).collect();

@@ -237,7 +237,7 @@ fn an_agent_imports_what_it_missed_once_and_in_pages() {
         let (mut after, mut has_more, mut new, mut pages) = (0, true, 0, 0);
         while has_more {
             let lines;
-            (lines, after, has_more) = voter.export(&late.coverage(), after, 1000);
+            (lines, after, has_more) = voter.export(("n9", &late.coverage()), after, 1000);
             (new, pages) = (new + late.import(&lines).len(), pages + 1);
         }
         assert_eq!(new, expected);
@@ -246,6 +246,14 @@ fn an_agent_imports_what_it_missed_once_and_in_pages() {
     assert_eq!(late.time_of_death("m0", 1), Some(BASE + 1000));
     assert_eq!(late.coverage().since(), BASE + 100_000);
     assert_eq!(late.coverage().with(&voter.coverage()).since(), BASE);
+}
+
+#[test]
+fn a_member_is_given_the_records_of_its_own_outage() {
+    let voter = store_of(["n2", "n3"].map(|name| of_member(50_000, "member-suspect", name, 1)));
+    let running = store_of([record(0, "agent-started", "n2", json!({}))]).coverage();
+    let (lines, ..) = voter.export(("n2", &running), 0, 1000);
+    assert_eq!(lines, [&*voter.lines()[0]]);
 }
 
 #[test]

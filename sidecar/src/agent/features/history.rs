@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime};
 use muster_client::shapes::{History, HistoryGap};
 use muster_swim::{MemberInfo, Name, Node, OfferId, RecordsMessage, State, ViewPosition, limits};
 use serde::{Deserialize, Serialize};
+use smol::Task;
 use smol::channel::{Sender, bounded};
 
 use crate::agent::blocking;
@@ -25,6 +26,9 @@ const FETCH: Duration = Duration::from_secs(1);
 /// How long a stopping agent waits for the disk.
 const CLOSE: Duration = Duration::from_millis(500);
 
+/// How long after a query its response has usually been sent.
+const CLEANUP: Duration = Duration::from_secs(1);
+
 /// The room for records in a response. The rest is for its header.
 const ROOM: usize = limits::CALL_BYTES - 4096;
 
@@ -39,6 +43,7 @@ type Position = (u64, u64);
 
 #[derive(Serialize, Deserialize)]
 struct Request {
+    name: String,
     after: Position,
     coverage: Coverage,
 }
@@ -58,6 +63,8 @@ struct Fetcher {
     /// The view in which `is_voter` was checked.
     mark: Option<ViewPosition>,
     is_voter: bool,
+    /// Releases the memory of the last query.
+    cleanup: Option<Task<()>>,
 }
 
 #[derive(Default)]
@@ -76,6 +83,7 @@ impl Feature for Fetcher {
                 RecordsMessage::Response(from, body) => self.on_response(handle, from, body),
             }
         }
+        handle.recorder().repair_file();
         let mark = handle.read(Node::mark);
         if mark != self.mark {
             self.mark = mark;
@@ -147,22 +155,34 @@ fn to_json(message: &impl Serialize) -> String {
 
 fn request(handle: &Handle, to: Name, after: Position) {
     let coverage = handle.recorder().store.coverage();
-    let body = to_json(&Request { after, coverage }).into_bytes();
+    let name = handle.read(|node| node.identity().name.to_string());
+    let body = to_json(&Request {
+        name,
+        after,
+        coverage,
+    })
+    .into_bytes();
     handle.change_soon(move |node, now| node.request_records(&to, body, now));
 }
 
 fn respond(handle: &Handle, to: OfferId, request: &[u8]) {
     let (recorder, run) = (handle.recorder(), handle.log().borrow().cursor().origin);
-    let body = serde_json::from_slice(request).map(|Request { after, coverage }| {
-        let after = if after.0 == run { after.1 } else { 0 };
-        let (lines, until, has_more) = recorder.store.export(&coverage, after, ROOM);
-        let header = to_json(&Header {
-            until: (run, until),
-            has_more,
-            coverage: recorder.store.coverage(),
-        });
-        [vec![&*header], lines].concat().join("\n").into_bytes()
-    });
+    let body = serde_json::from_slice(request).map(
+        |Request {
+             name,
+             after,
+             coverage,
+         }| {
+            let after = if after.0 == run { after.1 } else { 0 };
+            let (lines, until, has_more) = recorder.store.export((&name, &coverage), after, ROOM);
+            let header = to_json(&Header {
+                until: (run, until),
+                has_more,
+                coverage: recorder.store.coverage(),
+            });
+            [vec![&*header], lines].concat().join("\n").into_bytes()
+        },
+    );
     let body = body.unwrap_or_default();
     handle.change_soon(move |node, now| node.send_records(to, body, now));
 }
@@ -218,6 +238,10 @@ impl Handle {
         let now = history::millis_of(SystemTime::now());
         let find = move || history::find_incidents(&lines, &down, &query, now);
         (history.incidents, history.truncated) = blocking::run(find).await;
+        self.feature::<Fetcher>().cleanup = self.spawn(async {
+            smol::Timer::after(CLEANUP).await;
+            blocking::run(muster_peer::release_free_memory).await;
+        });
         history
     }
 

@@ -66,7 +66,7 @@ pub(crate) struct HistoryArgs {
 
 fn time(text: &str) -> Result<String, &'static str> {
     let span = text.trim().trim_start_matches('-').trim_end_matches(" ago");
-    let ago = humantime::parse_duration(span).ok();
+    let ago = humantime::parse_duration(if span == "now" { "0s" } else { span }).ok();
     let ago = ago.map(|ago| {
         SystemTime::now()
             .checked_sub(ago)
