@@ -8,7 +8,7 @@
 //!
 //! | To | Use |
 //! |---|---|
-//! | create a member | [`Node::new`], with a [`Config`], an [`Identity`] and a [`PersistentState`] |
+//! | create a member | [`Node::new`], with [`Config`], [`Identity`] and [`PersistentState`] |
 //! | drive it | the `handle_*` and `poll_*` methods of [`Node`], and [`Action`] |
 //! | learn who has joined or failed | [`Event`], [`Node::members`], [`Agreement`] |
 //! | see two nodes find each other | `examples/two_nodes.rs` |
@@ -18,7 +18,8 @@
 //! A node without seeds forms a cluster by itself when its timers fire:
 //!
 //! ```
-//! use muster_swim::{Config, Identity, Instance, PersistentState, Name, Node, Tags, Time, VoterKey};
+//! use muster_swim::{Config, Identity, Instance, Name, Node, Tags, Time};
+//! use muster_swim::{PersistentState, VoterKey};
 //!
 //! let identity = Identity {
 //!     cluster: Name::new("example")?,

@@ -60,7 +60,7 @@ struct Shared {
     waiting: RefCell<Waiting>,
     /// The app that must attach before this member joins.
     waits_for: RefCell<Option<String>>,
-    /// Unset without a data catalog.
+    /// Unset without a data directory.
     store: OnceCell<StoreMetrics>,
     paths: RefCell<Paths>,
     /// Where reload requests go, once the loop runs.
@@ -227,7 +227,7 @@ impl Handle {
         is_far_behind(deadline, self.0.clock.now()) && self.waits_for().is_none()
     }
 
-    /// The storage metrics; `None` without a data catalog.
+    /// The storage metrics; `None` without a data directory.
     pub(crate) fn store(&self) -> Option<&StoreMetrics> {
         self.0.store.get()
     }

@@ -537,7 +537,8 @@ impl Node {
     /// ```
     /// # use muster_swim::doctest::*;
     /// # let identity = identity("anna", "10.0.0.1:7946")?;
-    /// # let memory = PersistentState { durable: true, ..PersistentState::volatile(VoterKey::from_seed(&[7; 32])) };
+    /// # let mut memory = PersistentState::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # memory.durable = true;
     /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
     /// # let now = Time::ZERO;
     /// # node.handle_timeout(now);
@@ -740,7 +741,8 @@ impl Node {
         versions::own(&self.shared.config)
     }
 
-    /// The protocol version of each voter, as far as it is known. See the example of [`VoterProtocol`].
+    /// The protocol version of each voter, as far as it is known. See the example of
+    /// [`VoterProtocol`].
     pub fn speakers(&self) -> Vec<VoterProtocol> {
         self.versions
             .list(&self.replica, &self.around(self.shared.now))

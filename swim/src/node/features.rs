@@ -209,8 +209,8 @@ impl Node {
         self.on_calls(now, |calls, cx| calls.dismiss(consumer, cx));
     }
 
-    /// Asks to begin an offered call. The consumer may act once [`CallUpdate::Begun`] allows it. See
-    /// the example of [`Node::attend`].
+    /// Asks to begin an offered call. The consumer may act once [`CallUpdate::Begun`] allows it.
+    /// See the example of [`Node::attend`].
     pub fn begin_call(&mut self, offer: OfferId, now: Time) -> Result<(), OfferError> {
         self.on_calls(now, |calls, cx| calls.begin_offer(offer, cx))
     }
@@ -870,7 +870,7 @@ impl Node {
 /// Latency.
 impl Node {
     /// Has these members measure their round-trip times to each other. Only the first
-    /// [`LATENCY_MEMBERS`](crate::base::limits::LATENCY_MEMBERS) are used. [`Node::poll_latency`] returns
+    /// [`LATENCY_MEMBERS`](crate::limits::LATENCY_MEMBERS) are used. [`Node::poll_latency`] returns
     /// one row for each, within three seconds.
     ///
     /// ```

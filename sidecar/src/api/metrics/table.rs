@@ -353,7 +353,7 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Gauge "muster_storage_failed"
-        "1 from a failed write to the data catalog until the disk works again; this member does not vote meanwhile",
+        "1 from a failed write to the data directory until the disk works again; this member does not vote meanwhile",
         storage_failed
     ),
     metric!(
@@ -363,12 +363,12 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Histogram "muster_store_save" in Seconds
-        "Duration of durable writes to the data catalog; absent without one",
+        "Duration of durable writes to the data directory; absent without one",
         |s| s.store.as_ref().map_or(Samples::None, |store| Samples::Histogram(store.saves.clone()))
     ),
     metric!(
         Gauge "muster_store" in Bytes
-        "Size of the state file in the data catalog; absent without one",
+        "Size of the state file in the data directory; absent without one",
         |s| optional(s.store.as_ref().map(StoreMetrics::bytes))
     ),
     metric!(

@@ -8,8 +8,8 @@ use crate::agreement::{Adopted, Applied, NodeState, RoleContext, VisibleState};
 use crate::history::{History, Roster, Signed, SignedHash, Transition, Verdict};
 
 impl Learner {
-    /// The encoding of a cut that another member sent. `None` if it cannot be the next cut, or if no
-    /// current voter signed it.
+    /// The encoding of a cut that another member sent. `None` if it cannot be the next cut, or if
+    /// no current voter signed it.
     pub(crate) fn verify_cut(
         &self,
         signed: &Signed,

@@ -34,8 +34,8 @@ pub(crate) trait Feature: Any + Debug + Send + Sync + UnwindSafe + RefUnwindSafe
         1
     }
 
-    /// A counterpart's request. Returns the response, or `None` to [respond](FeatureContext::respond)
-    /// later.
+    /// A counterpart's request. Returns the response, or `None` to
+    /// [respond](FeatureContext::respond) later.
     fn handle_request(
         &mut self,
         from: OfferId,

@@ -70,8 +70,8 @@ impl Locks {
         Ok(())
     }
 
-    /// Requests a lock for a local program. Progress is reported as [`LockUpdate`]. A random `nonce`
-    /// makes the lock resumable.
+    /// Requests a lock for a local program. Progress is reported as [`LockUpdate`]. A random
+    /// `nonce` makes the lock resumable.
     pub(crate) fn want(
         &mut self,
         new: NewLock,

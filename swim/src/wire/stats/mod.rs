@@ -49,8 +49,8 @@ macro_rules! stats {
         /// Monotonic counters since the node was created.
         ///
         /// ```
-        /// # use muster_swim::{Config, Identity, Instance, PersistentState, Name, Node, Tags, Time};
-        /// # use muster_swim::VoterKey;
+        /// # use muster_swim::{Config, Identity, Instance, Name, Node, Tags, Time};
+        /// # use muster_swim::{PersistentState, VoterKey};
         /// # fn drain(node: &mut Node) {
         /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
         /// #     while node.poll_action().is_some() {}
