@@ -3,7 +3,7 @@
 use crate::history::{Lineage, View};
 use crate::members::{Name, NameHash};
 use crate::wire::encryption::{Crypto, Keyring, Plaintext};
-use crate::wire::lies::{Person, slander};
+use crate::wire::forgery::{Person, slander};
 use crate::wire::{self, ClusterId, Header, LineageTag, ViewHeader};
 
 /// Produces false messages that are encrypted with the cluster key.

@@ -10,7 +10,7 @@ mod steps;
 mod wire;
 mod world;
 
-pub use crate::wire::lies::Person;
+pub use crate::wire::forgery::Person;
 pub use liar::Liar;
 pub use steps::node;
 pub use wire::{datagram, decode_datagram, decode_stream, handshake, stream};

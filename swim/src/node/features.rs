@@ -910,7 +910,8 @@ impl Node {
     /// registration.check = Some(Thresholds { failures: 1, successes: 1 });
     /// let attachment = node.attach_service("web-1", &registration, None, now)?;
     /// drain(&mut node);
-    /// let is_listed = |node: &Node| node.service("web").is_some_and(|web| web.endpoints[0].is_listed);
+    /// let is_listed =
+    ///     |node: &Node| node.service("web").is_some_and(|web| web.endpoints[0].is_listed);
     /// assert!(!is_listed(&node));
     /// node.report_check("web-1", attachment, &CheckResult::Passed, now)?;
     /// assert!(is_listed(&node));

@@ -10,14 +10,14 @@ pub(crate) mod checks;
 mod coordinator;
 mod datagram;
 pub(crate) mod encryption;
-mod frame;
-mod kind;
 #[cfg(any(feature = "sim", feature = "fuzz"))]
 #[cfg_attr(
     not(feature = "fuzz"),
     allow(unreachable_pub, reason = "only the `fuzz` feature exports it")
 )]
-pub(crate) mod lies;
+pub(crate) mod forgery;
+mod frame;
+mod kind;
 mod message;
 pub(crate) mod rates;
 pub mod stats;

@@ -1,10 +1,66 @@
-//! The requests about failures, waiters and moves of locks.
+//! The requests about locks.
 
 use std::time::Duration;
 
-use super::{CLUSTER_WAIT, Operation, document, ignore_body, path, written};
+use super::{BYTES, CLUSTER_WAIT, Operation, document, ignore_body, path, written};
 use crate::http::uri::{query, target};
-use crate::shapes::{Failure, Lock, LockReport, LockWaiters};
+use crate::shapes::{Failure, Lock, LockReport, LockWaiters, Locks};
+
+/// `GET /v1/locks`.
+///
+/// ```
+/// # use muster_client::operations;
+/// assert_eq!(operations::locks().request().target(), "/v1/locks");
+/// ```
+pub fn locks() -> Operation<'static, Locks> {
+    Operation::new("GET", "/v1/locks".to_owned(), document).with_agent_wait(CLUSTER_WAIT)
+}
+
+/// `GET /v1/locks/{name}`.
+///
+/// ```
+/// # use muster_client::operations;
+/// assert_eq!(operations::held_lock("a b").request().target(), "/v1/locks/a%20b");
+/// ```
+pub fn held_lock(name: &str) -> Operation<'static, Lock> {
+    Operation::new("GET", path("/v1/locks/", name), document).with_agent_wait(CLUSTER_WAIT)
+}
+
+/// `PUT /v1/locks/{name}/value`, which changes the value that the holder publishes.
+///
+/// ```
+/// # use muster_client::operations;
+/// let operation = operations::publish_lock("broker", 17, "10.0.0.1:5672");
+/// assert_eq!(operation.request().target(), "/v1/locks/broker/value?token=17");
+/// ```
+pub fn publish_lock<'a>(name: &str, token: u64, value: &'a str) -> Operation<'a, ()> {
+    let target = format!("{}/value?token={token}", path("/v1/locks/", name));
+    let operation = Operation::new("PUT", target, ignore_body).with_agent_wait(CLUSTER_WAIT);
+    Operation {
+        request: operation.request.with_body(BYTES, value.as_bytes()),
+        ..operation
+    }
+}
+
+/// `DELETE /v1/locks/{name}`, which revokes the lock. With `token`, it is revoked only from the
+/// holder with that token.
+///
+/// ```
+/// # use muster_client::operations;
+/// let operation = operations::revoke_lock("broker", Some(17));
+/// assert_eq!(operation.request().target(), "/v1/locks/broker?token=17");
+/// ```
+pub fn revoke_lock(name: &str, token: Option<u64>) -> Operation<'static, ()> {
+    let token = token.map(|token| token.to_string());
+    let parameters: Vec<(&str, &str)> = token.iter().map(|token| ("token", &**token)).collect();
+    let target = target(&path("/v1/locks/", name), &query(&parameters));
+    Operation::new("DELETE", target, ignore_body).with_agent_wait(CLUSTER_WAIT)
+}
+
+/// An alias of [`revoke_lock`]. It does not acquire the lock.
+pub fn take_lock(name: &str, token: Option<u64>) -> Operation<'static, ()> {
+    revoke_lock(name, token)
+}
 
 /// `GET /v1/locks/{name}`, including the fields that [`Lock`] lacks.
 pub fn lock_report(name: &str) -> Operation<'static, LockReport> {

@@ -32,9 +32,8 @@ use crate::error::Error;
 use crate::http::Request;
 use crate::http::uri::{percent_encoded, query, target};
 use crate::shapes::{
-    Apps, Attach, Coordinator, Ended, Evidence, Health, History, Join, Ledger, LeftLedgers, Lock,
-    Locks, Member, Members, Recover, Reloaded, Removed, Rings, Rtt, Status, StatusReport,
-    WrittenLedger,
+    Apps, Attach, Coordinator, Ended, Evidence, Health, History, Join, Ledger, LeftLedgers, Member,
+    Members, Recover, Reloaded, Removed, Rings, Rtt, Status, StatusReport, WrittenLedger,
 };
 use crate::transport::pending::Response;
 
@@ -46,7 +45,10 @@ mod shards;
 
 pub use keys::{add_key, keys, remove_key, spread_key, use_key};
 pub(crate) use locks::fail_lock_at;
-pub use locks::{fail_lock, lock_report, lock_waiters, move_lock};
+pub use locks::{
+    fail_lock, held_lock, lock_report, lock_waiters, locks, move_lock, publish_lock, revoke_lock,
+    take_lock,
+};
 pub use services::{attach_service, drain, drain_locks, service, service_since, services};
 pub use shards::{shard, shard_for_key, shard_groups, shard_inbox, shard_table};
 
@@ -456,62 +458,6 @@ pub fn write_ledger<'a>(
 pub fn left_ledgers() -> Operation<'static, LeftLedgers> {
     Operation::new("GET", "/v1/ledgers?state=dead".to_owned(), document)
         .with_agent_wait(LEDGER_WAIT)
-}
-
-/// `GET /v1/locks`.
-///
-/// ```
-/// # use muster_client::operations;
-/// assert_eq!(operations::locks().request().target(), "/v1/locks");
-/// ```
-pub fn locks() -> Operation<'static, Locks> {
-    Operation::new("GET", "/v1/locks".to_owned(), document).with_agent_wait(CLUSTER_WAIT)
-}
-
-/// `GET /v1/locks/{name}`.
-///
-/// ```
-/// # use muster_client::operations;
-/// assert_eq!(operations::held_lock("a b").request().target(), "/v1/locks/a%20b");
-/// ```
-pub fn held_lock(name: &str) -> Operation<'static, Lock> {
-    Operation::new("GET", path("/v1/locks/", name), document).with_agent_wait(CLUSTER_WAIT)
-}
-
-/// `PUT /v1/locks/{name}/value`, which changes the value that the holder publishes.
-///
-/// ```
-/// # use muster_client::operations;
-/// let operation = operations::publish_lock("broker", 17, "10.0.0.1:5672");
-/// assert_eq!(operation.request().target(), "/v1/locks/broker/value?token=17");
-/// ```
-pub fn publish_lock<'a>(name: &str, token: u64, value: &'a str) -> Operation<'a, ()> {
-    let target = format!("{}/value?token={token}", path("/v1/locks/", name));
-    let operation = Operation::new("PUT", target, ignore_body).with_agent_wait(CLUSTER_WAIT);
-    Operation {
-        request: operation.request.with_body(BYTES, value.as_bytes()),
-        ..operation
-    }
-}
-
-/// `DELETE /v1/locks/{name}`, which revokes the lock. With `token`, it is revoked only from the
-/// holder with that token.
-///
-/// ```
-/// # use muster_client::operations;
-/// let operation = operations::revoke_lock("broker", Some(17));
-/// assert_eq!(operation.request().target(), "/v1/locks/broker?token=17");
-/// ```
-pub fn revoke_lock(name: &str, token: Option<u64>) -> Operation<'static, ()> {
-    let token = token.map(|token| token.to_string());
-    let parameters: Vec<(&str, &str)> = token.iter().map(|token| ("token", &**token)).collect();
-    let target = target(&path("/v1/locks/", name), &query(&parameters));
-    Operation::new("DELETE", target, ignore_body).with_agent_wait(CLUSTER_WAIT)
-}
-
-/// An alias of [`revoke_lock`]. It does not acquire the lock.
-pub fn take_lock(name: &str, token: Option<u64>) -> Operation<'static, ()> {
-    revoke_lock(name, token)
 }
 
 /// `GET /v1/members/{member}/ledgers/{name}`.

@@ -2,20 +2,11 @@
 
 use std::time::Duration;
 
-use super::term::ActiveTerm;
+use super::term::{ActiveTerm, Window};
 use crate::agreement::{Output, RoleContext, Timer};
-use crate::base::{ProbeFailure, Time};
+use crate::base::ProbeFailure;
 use crate::history::Change;
 use crate::members::{Instance, Name, Status};
-
-/// The time window in which new members are collected into one batch.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Window {
-    first: Time,
-    pub(super) until: Time,
-    /// The number of arrivals since the window was last extended.
-    fresh: usize,
-}
 
 /// How long a new member waits for others to be admitted with it (design: Dissemination).
 const BATCH_WINDOW: Duration = Duration::from_millis(50);

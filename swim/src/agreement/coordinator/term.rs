@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use super::admission::Window;
 use super::arbitration::{Arbitration, Ruling};
 use super::epochs::Epochs;
 use super::flapping::Flapping;
-use super::prospects::Prospects;
+use super::history_check::Prospects;
 use super::protocol_floor::ProtocolFloor;
 use super::voter_slots::VotersChecked;
 use crate::agreement::{Learner, LocalVoter, NodeState, RoleContext, Timer};
@@ -51,6 +50,15 @@ pub(crate) struct Term {
     pub(super) surplus_since: Option<Time>,
     /// The last finding that the voters need no change.
     pub(super) voters_checked: VotersChecked,
+}
+
+/// The time window in which new members are collected into one batch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Window {
+    pub(super) first: Time,
+    pub(super) until: Time,
+    /// The number of arrivals since the window was last extended.
+    pub(super) fresh: usize,
 }
 
 /// A term, with what it uses of its coordinator and of the learner.

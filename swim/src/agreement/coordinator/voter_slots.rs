@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::prospects::{Check, PROBE_INTERVAL};
+use super::history_check::{Check, PROBE_INTERVAL};
 use super::term::{ActiveTerm, Term};
 use super::voter_choice::{Candidate, Presence, choose_voters, suitable_voters};
 use crate::agreement::{LocalVoter, NodeState, Output, RoleContext, Timer};

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::crash_loops::CrashLoops;
+use super::failing_work::{Probation, Trouble};
 use super::message::{Owned, Report, Reservation, Spec, Status, Version};
 use super::planner::Quota;
-use super::trouble::{Probation, Trouble};
 use super::{ShardCause, ShardOwner, WaitReason, WorkerId};
 use crate::base::{Time, Token};
 use crate::features::leases::{Failure, Requester, millis};

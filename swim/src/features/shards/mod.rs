@@ -8,6 +8,7 @@
 mod coordinator;
 mod crash_loops;
 mod exchange;
+mod failing_work;
 mod group;
 mod info;
 mod listing;
@@ -19,7 +20,6 @@ mod rebalance;
 mod resume;
 mod spread;
 mod table;
-mod trouble;
 mod types;
 mod watch;
 mod worker;

@@ -8,7 +8,7 @@ use crate::history::{View, VoterId};
 use crate::members::{Apps, Incarnation, Instance, Name, Record};
 use crate::runtime::MemberInfo;
 use crate::sim::process::{Input, Pid};
-use crate::wire::lies::{self, Person};
+use crate::wire::forgery::{self, Person};
 use crate::wire::{self, ClusterId, Header, LineageTag, Message, Update, ViewHeader};
 
 /// A datagram to forge in the name of the member `by`.
@@ -33,7 +33,7 @@ impl Cluster {
             .mark()
             .expect("the recipient belongs to a history");
         let views_ahead = self.dice().number(0..1 << 40) as u64;
-        for said in lies::slander(&speaker, &subject, (mark.lineage, mark.view)) {
+        for said in forgery::slander(&speaker, &subject, (mark.lineage, mark.view)) {
             let by = if *said.by == subject { &victim } else { &liar };
             let forgery = Forgery {
                 by,
