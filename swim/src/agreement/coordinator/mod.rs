@@ -193,7 +193,12 @@ impl Coordinator {
             .is_some_and(|mut term| term.work(voter, cx))
     }
 
-    fn begin_term(&mut self, learner: &Learner, voter: &LocalVoter, cx: &mut RoleContext<'_>) {
+    pub(super) fn begin_term(
+        &mut self,
+        learner: &Learner,
+        voter: &LocalVoter,
+        cx: &mut RoleContext<'_>,
+    ) {
         let voting = voter.voting();
         let earlier_locks_end = voting.map(|voting| voting.consensus.earlier_locks_end());
         self.term = Some(Term {

@@ -235,11 +235,14 @@ impl Replica {
         self.apply(&signed, &bytes, cx);
     }
 
+    /// The candidates that this node would find at the start of a term.
     pub(crate) fn voter_candidates(
-        &mut self,
-        cx: &RoleContext<'_>,
+        &self,
+        cx: &mut RoleContext<'_>,
     ) -> Vec<super::coordinator::Candidate> {
-        let term = self.coordinator.active(&self.learner);
-        term.expect("it is the coordinator").voter_candidates(cx)
+        let mut coordinator = Coordinator::new(cx.now);
+        coordinator.begin_term(&self.learner, &self.voter, cx);
+        let term = coordinator.active(&self.learner);
+        term.expect("its term has begun").voter_candidates(cx)
     }
 }
