@@ -75,6 +75,7 @@ browserTest("an open page shows the lock and the shards move", async (session) =
   await assertAccessible(page);
   await visit(page, "timeline");
   await shows(section(page, "Incidents"), /in zone b/, /^(?!.*(joined|started))/);
-  const moves = [/lock scheduler moved from web-2 to web-1/, /of orders moved from web-2/];
-  await shows(page.getByRole("main"), ...moves);
+  // Moves within 5 s form one incident, so these may be listed with the workers' first balancing.
+  const shards = /of orders moved (from web-2|between web-1, web-2 and web-3)/;
+  await shows(page.getByRole("main"), /lock scheduler moved from web-2 to web-1/, shards);
 });

@@ -142,6 +142,7 @@ browserTest("the page follows a restarted agent, which has no data directory", a
   await assertLive(page);
   await agent.kill();
   await assertDisconnected(page);
+  await cluster.first.sees("n4", "dead");
   await cluster.add("n5", "b");
   await agent.start();
   await tile(page, "n5", "alive").waitFor();
