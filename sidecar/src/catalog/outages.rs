@@ -1,4 +1,4 @@
-//! Tells a service that is down from one that is starting, drained or stopped.
+//! Distinguishes a service that is down from one that is starting, drained or stopped.
 
 use std::collections::BTreeSet;
 

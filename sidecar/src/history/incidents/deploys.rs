@@ -1,4 +1,4 @@
-//! Tells the failed checks of an ordinary start or stop from those of a fault.
+//! Distinguishes the failed checks of an ordinary start or stop from those of a fault.
 
 use std::collections::BTreeMap;
 

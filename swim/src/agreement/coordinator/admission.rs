@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::term::{ActiveTerm, Window};
+use super::{ActiveTerm, Window};
 use crate::agreement::{Output, RoleContext, Timer};
 use crate::base::ProbeFailure;
 use crate::history::Change;

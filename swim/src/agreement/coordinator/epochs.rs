@@ -3,8 +3,7 @@
 
 use std::sync::Arc;
 
-use super::Coordinator;
-use super::term::ActiveTerm;
+use super::{ActiveTerm, Coordinator};
 use crate::agreement::{Learner, LocalVoter, NodeState, RoleContext};
 use crate::base::{ProtocolSettings, Time, limits};
 use crate::history::{Cut, Epoch, Leader};

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::term::ActiveTerm;
+use super::ActiveTerm;
 use crate::agreement::{Output, RoleContext};
 use crate::base::Time;
 use crate::history::is_alone;

@@ -2,8 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::Coordinator;
-use super::term::ActiveTerm;
+use super::{ActiveTerm, Coordinator};
 use crate::agreement::{Learner, LocalVoter, NodeState, RoleContext, Timer, VoteStatus};
 use crate::members::{Name, NameHash};
 use crate::wire::rates::RateKey;

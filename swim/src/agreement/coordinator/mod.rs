@@ -18,18 +18,18 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use self::admission::REVIEW_INTERVAL;
-use self::arbitration::Arbitration;
+use self::arbitration::{Arbitration, Ruling};
 use self::epochs::Epochs;
 use self::flapping::Flapping;
 use self::history_check::Prospects;
 use self::protocol_floor::ProtocolFloor;
-use self::term::{Term, all_names};
+use self::term::all_names;
 use self::voter_slots::VotersChecked;
 use crate::agreement::{Learner, LocalVoter, NodeState, Output, RoleContext, Timer};
 use crate::base::Time;
 use crate::base::config::nominal_lease;
-use crate::history::{Epoch, OpenCase};
-use crate::members::Name;
+use crate::history::{Change, Epoch, OpenCase};
+use crate::members::{Instance, Name};
 
 pub(crate) use arbitration::FIRST_REPORTERS;
 #[cfg(feature = "sim")]
@@ -38,7 +38,6 @@ pub(crate) use epochs::vacancy;
 pub(crate) use link::CoordinatorLink;
 #[cfg(test)]
 pub(crate) use next_cut::encoded_size_bound;
-pub(crate) use term::ActiveTerm;
 #[cfg(test)]
 pub(crate) use voter_choice::{Candidate, Presence, choose_voters, suitable_voters};
 
@@ -71,6 +70,62 @@ pub(crate) struct LockLimits {
     pub(crate) former_until: Time,
     /// Where the tokens of this epoch begin.
     pub(crate) micros: u64,
+}
+
+/// The coordinator's state during one term.
+#[derive(Debug)]
+struct Term {
+    arbitration: Arbitration,
+    since: Time,
+    /// When all lock leases granted by earlier coordinators have expired.
+    earlier_locks_end: Time,
+    epoch: Epoch,
+    /// When it resigned in favour of a successor, because it is about to stop.
+    resigned: Option<Time>,
+    /// Since when it has had no lease, and so has decided nothing.
+    paused_since: Option<Time>,
+    /// Members whose state has changed and needs a review.
+    review: BTreeSet<Name>,
+    /// Members that are reviewed periodically: those in the view that are not present, and present
+    /// ones that are waiting to enter it.
+    absent: BTreeSet<Name>,
+    next_review: Time,
+    /// Changes to commit without delay. Only the latest one per member is kept.
+    urgent: BTreeMap<Name, Change>,
+    /// New members that are waiting to be admitted in one batch.
+    newcomers: BTreeMap<Name, Instance>,
+    window: Option<Window>,
+    rulings: VecDeque<Vec<Ruling>>,
+    /// When each member was admitted during this term.
+    admitted: BTreeMap<Name, Time>,
+    prospects: Prospects,
+    flapping: Flapping,
+    /// When each member stopped gracefully during this term.
+    stopped: BTreeMap<Name, Time>,
+    /// Since when the remaining voters have been too few for a quorum without the leaving ones.
+    few_since: Option<Time>,
+    /// Since when there have been more voters than the cluster's size calls for.
+    surplus_since: Option<Time>,
+    /// The last finding that the voters need no change.
+    voters_checked: VotersChecked,
+}
+
+/// The time window in which new members are collected into one batch.
+#[derive(Clone, Copy, Debug)]
+struct Window {
+    first: Time,
+    until: Time,
+    /// The number of arrivals since the window was last extended.
+    fresh: usize,
+}
+
+/// A term, with what it uses of its coordinator and of the learner.
+pub(crate) struct ActiveTerm<'a> {
+    term: &'a mut Term,
+    epochs: &'a mut Epochs,
+    floor: &'a mut ProtocolFloor,
+    partners: &'a BTreeSet<Name>,
+    learner: &'a Learner,
 }
 
 impl Coordinator {

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use super::ActiveTerm;
 use super::arbitration::{Ruling, removals_after};
-use super::term::ActiveTerm;
 use crate::agreement::{LocalVoter, NodeState, RoleContext};
 use crate::base::limits;
 use crate::history::{Change, Cut, Evidence, History, Impairment, Reason};

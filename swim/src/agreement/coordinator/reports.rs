@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use super::ActiveTerm;
 use super::arbitration::{Order, ProbePlan, Report};
-use super::term::ActiveTerm;
 use crate::agreement::{Output, RoleContext, Timer};
 use crate::base::ProbeFailure;
 use crate::history::{Change, Evidence, Finding, Reason};

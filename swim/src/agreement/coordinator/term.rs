@@ -1,74 +1,12 @@
-//! The state of one term, and the round of work that the coordinator does in it.
+//! The round of work that the coordinator does in its term.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::arbitration::{Arbitration, Ruling};
-use super::epochs::Epochs;
-use super::flapping::Flapping;
-use super::history_check::Prospects;
-use super::protocol_floor::ProtocolFloor;
-use super::voter_slots::VotersChecked;
+use super::ActiveTerm;
 use crate::agreement::{Learner, LocalVoter, NodeState, RoleContext, Timer};
-use crate::base::Time;
-use crate::history::{Change, Epoch, Transition, Verdict};
+use crate::history::{Change, Transition, Verdict};
 use crate::members::{Instance, Name, Status};
-
-/// The coordinator's state during one term.
-#[derive(Debug)]
-pub(crate) struct Term {
-    pub(super) arbitration: Arbitration,
-    pub(super) since: Time,
-    /// When all lock leases granted by earlier coordinators have expired.
-    pub(super) earlier_locks_end: Time,
-    pub(super) epoch: Epoch,
-    /// When it resigned in favour of a successor, because it is about to stop.
-    pub(super) resigned: Option<Time>,
-    /// Since when it has had no lease, and so has decided nothing.
-    pub(super) paused_since: Option<Time>,
-    /// Members whose state has changed and needs a review.
-    pub(super) review: BTreeSet<Name>,
-    /// Members that are reviewed periodically: those in the view that are not present, and present
-    /// ones that are waiting to enter it.
-    pub(super) absent: BTreeSet<Name>,
-    pub(super) next_review: Time,
-    /// Changes to commit without delay. Only the latest one per member is kept.
-    pub(super) urgent: BTreeMap<Name, Change>,
-    /// New members that are waiting to be admitted in one batch.
-    pub(super) newcomers: BTreeMap<Name, Instance>,
-    pub(super) window: Option<Window>,
-    pub(super) rulings: VecDeque<Vec<Ruling>>,
-    /// When each member was admitted during this term.
-    pub(super) admitted: BTreeMap<Name, Time>,
-    pub(super) prospects: Prospects,
-    pub(super) flapping: Flapping,
-    /// When each member stopped gracefully during this term.
-    pub(super) stopped: BTreeMap<Name, Time>,
-    /// Since when the remaining voters have been too few for a quorum without the leaving ones.
-    pub(super) few_since: Option<Time>,
-    /// Since when there have been more voters than the cluster's size calls for.
-    pub(super) surplus_since: Option<Time>,
-    /// The last finding that the voters need no change.
-    pub(super) voters_checked: VotersChecked,
-}
-
-/// The time window in which new members are collected into one batch.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Window {
-    pub(super) first: Time,
-    pub(super) until: Time,
-    /// The number of arrivals since the window was last extended.
-    pub(super) fresh: usize,
-}
-
-/// A term, with what it uses of its coordinator and of the learner.
-pub(crate) struct ActiveTerm<'a> {
-    pub(super) term: &'a mut Term,
-    pub(super) epochs: &'a mut Epochs,
-    pub(super) floor: &'a mut ProtocolFloor,
-    pub(super) partners: &'a BTreeSet<Name>,
-    pub(super) learner: &'a Learner,
-}
 
 impl ActiveTerm<'_> {
     /// Reviews members, runs the arbitration, and proposes the next cut. Returns whether it did.

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use super::history_check::{Check, PROBE_INTERVAL};
-use super::term::{ActiveTerm, Term};
 use super::voter_choice::{Candidate, Presence, choose_voters, suitable_voters};
+use super::{ActiveTerm, Term};
 use crate::agreement::{LocalVoter, NodeState, Output, RoleContext, Timer};
 use crate::base::{Lifecycle, Time};
 use crate::history::{Leader, RosterEntry, Verdict, View, Voter, VoterId, Voters};

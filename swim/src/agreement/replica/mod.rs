@@ -44,10 +44,10 @@ impl Deref for Replica {
 const ROUNDS: usize = 64;
 
 impl Replica {
-    pub(crate) fn new(memory: &PersistentState, now: Time) -> Replica {
+    pub(crate) fn new(saved: &PersistentState, now: Time) -> Replica {
         Replica {
             learner: Learner::new(now),
-            voter: LocalVoter::new(memory),
+            voter: LocalVoter::new(saved),
             coordinator: Coordinator::new(now),
             formation: Formation::default(),
             client: Client::default(),
@@ -57,10 +57,10 @@ impl Replica {
     /// Restores the stored state. Returns the last known addresses of the other voters.
     pub(crate) fn restore(
         &mut self,
-        memory: &PersistentState,
+        saved: &PersistentState,
         cx: &mut RoleContext<'_>,
     ) -> Result<Vec<SocketAddr>, NewError> {
-        self.voter.restore(memory, &mut self.learner, cx)
+        self.voter.restore(saved, &mut self.learner, cx)
     }
 
     /// Whether [`Replica::step`] may have something to do.
