@@ -1,0 +1,201 @@
+import { performance } from "node:perf_hooks";
+
+import type { AttachedLine, Check } from "./api.js";
+import { checkMilliseconds, route } from "./arguments.js";
+import { Broken, Silent, VersionMismatch, isProblem, isRestart } from "./errors.js";
+import { parse, stringify } from "./json.js";
+import { type Agent, JSON_BODY } from "./transport/agent.js";
+import type { Exchange } from "./transport/exchange.js";
+import { Deferred, RETRY_MS, type RequestOptions, TIMEOUT_MS, limit } from "./waiting.js";
+
+/** How long a restart of the agent may take before `check` fails, and attempts slow down. */
+const TOLERATED_MS = 3000;
+const SLOW_RETRY_MS = 200;
+
+/** How long the agent may take to notice a closed request, or to detach an app. */
+const DETACH_MS = 1000;
+
+export interface AttachOptions extends RequestOptions {
+  /** Makes the app an endpoint of a service. */
+  port?: number | undefined;
+  /** The default is the app's name. */
+  service?: string | undefined;
+  /** An IP address. The default is the member's. */
+  address?: string | undefined;
+  tags?: readonly string[] | undefined;
+  meta?: Record<string, string> | undefined;
+  /** `"tcp"` (the default), `"tcp:PORT"`, `"http:/PATH"`, a URL, `"none"`, or the details. */
+  check?: string | Check | undefined;
+}
+
+/** `ledger-closed`: it is attached again, but its ledger was offered for takeover meanwhile. */
+export type AppState = "attached" | "ledger-closed" | "reattaching" | "detached";
+
+/** The handles that this process has not closed, whichever client opened them. */
+const handles = new Map<App, string>();
+
+function keyOf(socket: string, name: string): string {
+  return `${socket}\0${name}`;
+}
+
+/** Whether the ledger of this name must belong to an app, and never silently to the member. */
+export function isOwnApp(socket: string, name: string): boolean {
+  const isWrapped = process.env.MUSTER_APP === name && process.env.MUSTER_SOCKET === socket;
+  return isWrapped || [...handles.values()].includes(keyOf(socket, name));
+}
+
+/**
+ * An attached app. If the agent restarts, it is attached again with its health, ledger and
+ * endpoint. Other members see `detached` if it is closed, and `lost` if the process exits first.
+ */
+export class App implements AsyncDisposable {
+  readonly #agent: Agent;
+  readonly #path: string;
+  readonly #options: AttachOptions;
+  readonly #opened = new Deferred();
+  #exchange: Exchange | undefined;
+  #retry: NodeJS.Timeout | undefined;
+  #state: AppState = "reattaching";
+  #attachment: bigint | undefined;
+  #resume = "new";
+  #interruptedAt: number | undefined;
+  /** Until then, the name may still belong to a handle that this one has superseded. */
+  #supersedesUntil = 0;
+  #why = "it was closed";
+
+  private constructor(agent: Agent, readonly name: string, options: AttachOptions) {
+    this.#agent = agent;
+    this.#path = route`/v1/apps/${name}`;
+    this.#options = options;
+  }
+
+  /** @internal */
+  static async attach(agent: Agent, name: string, options: AttachOptions): Promise<App> {
+    const ms = checkMilliseconds("timeoutMs", options.timeoutMs ?? TIMEOUT_MS);
+    options.signal?.throwIfAborted();
+    const [app, key] = [new App(agent, name, options), keyOf(agent.socket, name)];
+    // A program may attach again by itself after a restart. Its old handle must not compete.
+    for (const [earlier, earlierKey] of handles) {
+      if (earlierKey === key && earlier.#interruptedAt !== undefined) {
+        earlier.#end(new Broken("this process has attached it again"));
+        handles.delete(earlier);
+        app.#supersedesUntil = performance.now() + DETACH_MS;
+      }
+    }
+    app.#connect();
+    const fail = (error: Error) => app.#end(error);
+    const cancel = limit(ms, options.signal, () => fail(new Silent(agent.socket, ms)), fail);
+    await app.#opened.promise.finally(cancel);
+    handles.set(app, key);
+    return app;
+  }
+
+  get state(): AppState {
+    return this.#state;
+  }
+
+  /** The number of the current attachment, which can change when the agent restarts. */
+  get attachment(): bigint | undefined {
+    return ["attached", "ledger-closed"].includes(this.#state) ? this.#attachment : undefined;
+  }
+
+  /**
+   * Throws `Broken` if the app has ended, while the agent has been gone for more than three
+   * seconds, and while the app's ledger is closed because of a takeover.
+   */
+  check(): void {
+    const app = `the app "${this.name}"`;
+    if (this.#state === "detached") {
+      throw new Broken(`${app} has ended (${this.#why}): attach it again`);
+    } else if (this.#state === "ledger-closed") {
+      const next = "abandon its jobs, and write an empty ledger";
+      throw new Broken(`the ledger of ${app} was offered for takeover: ${next}`);
+    } else if (this.#state === "reattaching" && this.#isLate()) {
+      throw new Broken(`${app} is not attached: start the agent at ${this.#agent.socket}`);
+    }
+  }
+
+  /** Unlists the app's endpoint, while the app stays attached. With `off`, lists it again. */
+  async drain(options: RequestOptions & { off?: boolean } = {}): Promise<void> {
+    // After this app has ended, its name may belong to another process.
+    if (this.attachment === undefined) {
+      const next = "retry if the agent is restarting, or else attach it again";
+      throw new Broken(`the app "${this.name}" is not attached by this process: ${next}`);
+    }
+    const method = options.off ? "DELETE" : "PUT";
+    await this.#agent.send({ method, path: `${this.#path}/drain` }, options);
+  }
+
+  /** Detaches the app. Never rejects: if the agent does not respond, the app ends as `lost`. */
+  async close(): Promise<void> {
+    const { attachment } = this;
+    handles.delete(this);
+    this.#state = "detached";
+    this.#exchange?.freeze();
+    if (attachment !== undefined) {
+      const body = stringify({ attachment });
+      const request = { method: "DELETE", path: this.#path, headers: JSON_BODY, body };
+      await this.#agent.send(request, {}, DETACH_MS).catch(() => undefined);
+    }
+    this.#end(undefined);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #connect(): void {
+    const { port, service, address, tags, meta, check } = this.#options;
+    const body = stringify({ port, service, address, tags, meta, check });
+    const headers = `${JSON_BODY}muster-resume: ${this.#resume}\r\n`;
+    this.#exchange = this.#agent.lines(
+      { method: "POST", path: this.#path, headers, body },
+      {
+        onLine: (line) => this.#onLine(parse(line)),
+        onEnd: (error) => this.#onEnd(error ?? new Broken("the agent has stopped: start it again")),
+      },
+    );
+  }
+
+  #onLine(line: Partial<AttachedLine>): void {
+    if (this.#state === "detached") return;
+    if (line.state === "down") {
+      this.#end(new Broken(`the agent reported it as ${line.ended ?? "down"}`));
+    } else if (line.state === "up") {
+      const isFirst = this.#attachment === undefined;
+      if (isFirst && this.#options.port !== undefined && line.service === undefined) {
+        throw new VersionMismatch("it does not support services");
+      }
+      this.#state = line.ledger_closed ? "ledger-closed" : "attached";
+      this.#attachment = line.attachment;
+      this.#resume = line.resume?.replace(/[^!-~]/g, "") ?? "new";
+      this.#opened.resolve();
+    }
+  }
+
+  #onEnd(error: Error): void {
+    this.#exchange?.close();
+    if (this.#attachment !== undefined && isRestart(error)) {
+      if (this.#state !== "reattaching") this.#interruptedAt = performance.now();
+      this.#state = "reattaching";
+    } else if (!isProblem(error, "app-attached") || performance.now() >= this.#supersedesUntil) {
+      this.#end(error);
+      return;
+    }
+    this.#retry = setTimeout(() => this.#connect(), this.#isLate() ? SLOW_RETRY_MS : RETRY_MS);
+  }
+
+  #isLate(): boolean {
+    return performance.now() - (this.#interruptedAt ?? Infinity) > TOLERATED_MS;
+  }
+
+  #end(error: Error | undefined): void {
+    this.#state = "detached";
+    this.#exchange?.close();
+    clearTimeout(this.#retry);
+    if (error !== undefined) {
+      this.#why = String(error);
+      this.#opened.reject(error);
+    }
+  }
+}

@@ -1,0 +1,436 @@
+import { performance } from "node:perf_hooks";
+import { unescape } from "node:querystring";
+
+import type * as api from "./api.js";
+import { App, type AttachOptions, isOwnApp } from "./apps.js";
+import { type Bytes, checkBytes, checkMilliseconds, query, route } from "./arguments.js";
+import { type CallOptions, type Called, callAll, callOne } from "./calls/caller.js";
+import type { Handler } from "./calls/consumer.js";
+import { Inbox, type InboxOptions } from "./calls/inbox.js";
+import { UsageError, VersionMismatch, isProblem } from "./errors.js";
+import { Events, type WatchOptions } from "./events.js";
+import { parse, stringify } from "./json.js";
+import { Lock, type LockOptions } from "./leases/lock.js";
+import { Worker, type WorkerOptions } from "./leases/worker.js";
+import { Agent, JSON_BODY, type Log } from "./transport/agent.js";
+import { findSocket } from "./transport/discovery.js";
+import { utf8 } from "./transport/response.js";
+import { type RequestOptions, TIMEOUT_MS } from "./waiting.js";
+
+/** The default timeouts of requests for which the agent waits for the cluster. */
+const CLUSTER_TIMEOUT_MS = 65_000;
+const LEDGER_TIMEOUT_MS = 20_000;
+
+/** The longest wait that the agent accepts, and its default for a change of a service. */
+const LONGEST_WAIT_MS = 300_000;
+const SERVICE_WAIT_MS = 30_000;
+
+export interface ConnectOptions {
+  /** The default is `MUSTER_SOCKET`, or else the first default path with an agent. */
+  socket?: string | undefined;
+  /** How long to wait for an agent to start. */
+  waitMs?: number | undefined;
+  /** Receives failures of work and handlers, and lost shards. The default is `console.warn`. */
+  log?: Log | undefined;
+  signal?: AbortSignal | undefined;
+}
+
+export interface MembersOptions extends RequestOptions {
+  state?: api.Member["state"] | undefined;
+  tags?: Record<string, string> | undefined;
+  app?: string | undefined;
+  /** Waits until the agent has the view with this number. */
+  atLeast?: number | undefined;
+  /** Checks with the coordinator first, so that the list has every committed verdict. */
+  consistent?: boolean | undefined;
+}
+
+export interface ServiceOptions extends RequestOptions {
+  /** An endpoint must have all of them. */
+  tags?: readonly string[] | undefined;
+  /** Adds the unlisted endpoints. */
+  all?: boolean | undefined;
+  /** Sorts the endpoints in rendezvous-hash order. */
+  key?: string | undefined;
+  /** Puts this member's zone first. */
+  near?: boolean | undefined;
+  /** The `cursor` of an earlier result. The request first waits for a change. */
+  since?: string | undefined;
+  /** How long to wait for that change (30 s by default), or for the list to be complete. */
+  waitMs?: number | undefined;
+}
+
+/** Selects the ledger of one instance of a member, and one attachment of its app. */
+export interface LedgerOptions extends RequestOptions {
+  instance?: bigint | undefined;
+  attachment?: bigint | undefined;
+}
+
+export interface Ledger {
+  member: string;
+  name: string;
+  instance: bigint;
+  attachment: bigint;
+  version: number;
+  body: Buffer;
+}
+
+/**
+ * Finds the local agent, and returns a client for it.
+ *
+ * @example
+ * const client = await connect();
+ * for (const member of (await client.members()).members) console.log(member.name);
+ */
+export async function connect(options: ConnectOptions = {}): Promise<Client> {
+  if (typeof options !== "object") throw new UsageError("pass the socket as `{ socket: PATH }`");
+  const { socket, waitMs = 0, signal, log = warn } = options;
+  const found = await findSocket(socket, checkMilliseconds("waitMs", waitMs), signal);
+  // From a microtask, so that a logger that throws cannot interrupt a change of state.
+  return new Client(new Agent(found, (...entry) => queueMicrotask(() => log(...entry))));
+}
+
+function warn(message: string, error?: unknown): void {
+  console.warn("muster: %s", message, ...(error === undefined ? [] : [error]));
+}
+
+/** A client of one agent. It need not be closed: only its open handles keep the process alive. */
+export class Client {
+  readonly #agent: Agent;
+
+  /** @internal */
+  constructor(agent: Agent) {
+    this.#agent = agent;
+  }
+
+  /** The path of the agent's socket. */
+  get socket(): string {
+    return this.#agent.socket;
+  }
+
+  /** Closes the idle connections. Handles and requests in progress are not affected. */
+  close(): void {
+    this.#agent.pool.clear();
+  }
+
+  /** Lists the members that match the filters, with the cursor from which to `watch`. */
+  async members(options: MembersOptions = {}): Promise<api.Members> {
+    const { state, app, atLeast, consistent, timeoutMs = TIMEOUT_MS } = options;
+    const filters: Parameters<typeof query>[0] = { state, app, at_least: atLeast, consistent };
+    for (const [key, value] of Object.entries(options.tags ?? {})) filters[`tag.${key}`] = value;
+    const get = (timeout?: string) =>
+      this.#agent.get<api.Members>(`/v1/members${query({ ...filters, timeout })}`, options);
+    if (atLeast === undefined && !consistent) return get();
+    // The agent times out first, because its error says what was missing.
+    const waitMs = Math.max(0.9 * checkMilliseconds("timeoutMs", timeoutMs), timeoutMs - 500);
+    return waitInAgent(waitMs, "view-not-reached", get);
+  }
+
+  async member(name: string, options?: RequestOptions): Promise<api.Member> {
+    return this.#agent.get(route`/v1/members/${name}`, options);
+  }
+
+  /** Returns the current coordinator. If there is none, waits up to `waitMs`. */
+  async coordinator(options: RequestOptions & { waitMs?: number } = {}): Promise<api.Coordinator> {
+    const { waitMs } = options;
+    if (waitMs === undefined) return this.#agent.get("/v1/coordinator", options);
+    return waitInAgent(checkMilliseconds("waitMs", waitMs), "no-coordinator", (timeout) =>
+      this.#agent.get(`/v1/coordinator?wait=true&timeout=${timeout}`, extended(options, waitMs)),
+    );
+  }
+
+  async status(options?: RequestOptions): Promise<api.Status> {
+    return this.#agent.get("/v1/status", options);
+  }
+
+  /** Returns which members monitor each other. */
+  async ring(options?: RequestOptions): Promise<api.Rings> {
+    return this.#agent.get("/v1/ring", options);
+  }
+
+  /** Returns why a member was suspected or removed. */
+  async evidence(name: string, options?: RequestOptions): Promise<api.Evidence> {
+    return this.#agent.get(route`/v1/members/${name}/evidence`, options);
+  }
+
+  /** Sets a tag on the local member. */
+  async setTag(key: string, value: string, options?: RequestOptions): Promise<void> {
+    const path = route`/v1/tags/${key}`;
+    await this.#agent.send({ method: "PUT", path, body: checkBytes(value) }, options);
+  }
+
+  async removeTag(key: string, options?: RequestOptions): Promise<void> {
+    await this.#agent.send({ method: "DELETE", path: route`/v1/tags/${key}` }, options);
+  }
+
+  /** Joins a cluster through these seeds (`host:port`). Does not wait for the join to complete. */
+  async join(seeds: string | readonly string[], options?: RequestOptions): Promise<void> {
+    const body = stringify({ seeds: [seeds].flat() });
+    await this.#agent.send({ method: "POST", path: "/v1/join", headers: JSON_BODY, body }, options);
+  }
+
+  /** Makes the agent leave the cluster and stop. Resolves when the other members are notified. */
+  async leave(options?: RequestOptions): Promise<void> {
+    await this.#agent.send({ method: "POST", path: "/v1/leave" }, options, CLUSTER_TIMEOUT_MS);
+  }
+
+  /** Asks the coordinator to remove a member that is no longer running. */
+  async remove(name: string, options?: RequestOptions): Promise<void> {
+    const path = route`/v1/members/${name}`;
+    await this.#agent.send({ method: "DELETE", path }, options, CLUSTER_TIMEOUT_MS);
+  }
+
+  /**
+   * Sends any request of the HTTP API. A body that is not a string or bytes is sent as JSON.
+   * Returns the parsed JSON, a `Buffer` for binary data, or else the text.
+   */
+  async request(
+    method: string,
+    path: string,
+    body?: unknown,
+    options: RequestOptions & { contentType?: string } = {},
+  ): Promise<unknown> {
+    const isJson = body !== undefined && typeof body !== "string" && !(body instanceof Uint8Array);
+    const { contentType = isJson ? "application/json" : "" } = options;
+    if (!/^[A-Z]+$/.test(method) || !/^\/[!-~]*$/.test(path) || /[^ -~]/.test(contentType)) {
+      const next = "pass a method in capitals, and a percent-encoded path that starts with /";
+      throw new UsageError(`${JSON.stringify(`${method} ${path}`)} is not a request: ${next}`);
+    }
+    const ledger = method === "PUT" && /^\/v1\/ledgers\/([^?]+)/.exec(path)?.[1];
+    const owner = ledger ? this.#ownerHeader(unescape(ledger)) : "";
+    const headers = owner + (contentType && `content-type: ${contentType}\r\n`);
+    const request = { method, path, headers, body: isJson ? stringify(body) : body, isRaw: true };
+    const response = await this.#agent.send(request, options);
+    const bytes = response.body;
+    if (response.head.hasType("application/octet-stream")) return Buffer.from(bytes, "latin1");
+    return bytes && response.head.hasType("application/json") ? parse(utf8(bytes)) : utf8(bytes);
+  }
+
+  /**
+   * Opens an event stream. Without `since`, it has every event that follows.
+   *
+   * @example
+   * for await (const event of await client.watch({ types: ["member-dead"] })) console.log(event);
+   */
+  watch(options: WatchOptions = {}): Promise<Events> {
+    return Events.open(this.#agent, options);
+  }
+
+  /** Attaches this process as an app, so that all members learn when it starts and ends. */
+  attach(app: string, options: AttachOptions = {}): Promise<App> {
+    return App.attach(this.#agent, app, options);
+  }
+
+  /** Lists a service's endpoints. Throws `not-synchronized` while the list may be incomplete. */
+  async service(name: string, options: ServiceOptions = {}): Promise<api.Service> {
+    return this.#endpoints(route`/v1/services/${name}`, options);
+  }
+
+  async services(options: ServiceOptions = {}): Promise<api.Services> {
+    return this.#endpoints("/v1/services", options);
+  }
+
+  /** Unlists all endpoints of the local member, or that of `app`. With `off`, lists them again. */
+  async drain(options: RequestOptions & { app?: string; off?: boolean } = {}): Promise<void> {
+    const path = options.app === undefined ? "/v1/drain" : route`/v1/apps/${options.app}/drain`;
+    await this.#agent.send({ method: options.off ? "DELETE" : "PUT", path }, options);
+  }
+
+  /**
+   * Calls a program on one member. `to` is a member's name, `@coordinator`, `@any.KEY=VALUE`,
+   * `@lock.NAME`, `@shard.GROUP.N`, or `@shard.GROUP` with a `shardKey`. Throws `NotDone` if the
+   * call never started, which is safe to retry, and `OutcomeUnknown` if it may have been executed.
+   *
+   * @example
+   * const { status, answer } = await client.call("m3", "stop", "4711", { deadlineMs: 5000 });
+   */
+  call(to: string, topic: string, body: Bytes = "", options: CallOptions = {}): Promise<Called> {
+    return callOne(this.#agent, to, topic, body, options);
+  }
+
+  /**
+   * Like `call`, for any number of members, such as `@all` or `@all.KEY=VALUE`. Yields each outcome
+   * as soon as it is known. Leaving the loop cancels the call wherever it has not started.
+   */
+  callAll(
+    target: string,
+    topic: string,
+    body: Bytes = "",
+    options: CallOptions = {},
+  ): Promise<AsyncIterableIterator<Called>> {
+    return callAll(this.#agent, target, topic, body, options);
+  }
+
+  /**
+   * Answers the calls of a topic with the handler's result. Resolves when calls can arrive.
+   *
+   * @example
+   * const inbox = await client.inbox("stop", (call) => `stopped ${call.body.toString()}`);
+   */
+  inbox(topic: string, handler: Handler, options: InboxOptions = {}): Promise<Inbox> {
+    return Inbox.open(this.#agent, topic, handler, options);
+  }
+
+  /** Records this process's work in progress. Resolves when `copies` other members store it. */
+  async writeLedger(
+    name: string,
+    body: Bytes,
+    options: LedgerOptions & { copies?: number } = {},
+  ): Promise<api.WrittenLedger> {
+    const { copies, instance, attachment } = options;
+    const path = route`/v1/ledgers/${name}` + query({ copies, instance, attachment });
+    const headers = this.#ownerHeader(name);
+    const request = { method: "PUT", path, headers, body: checkBytes(body) };
+    return this.#agent.json(request, options, LEDGER_TIMEOUT_MS);
+  }
+
+  /** Lists the orphaned ledgers. Each can be passed as the options of `ledger` and `dropLedger`. */
+  async leftLedgers(options?: RequestOptions): Promise<api.LeftLedger[]> {
+    const path = "/v1/ledgers?state=dead";
+    return (await this.#agent.get<api.LeftLedgers>(path, options, LEDGER_TIMEOUT_MS)).ledgers;
+  }
+
+  /** Reads a member's latest orphaned ledger, which closes it, or else the one being written. */
+  async ledger(member: string, name: string, options: LedgerOptions = {}): Promise<Ledger> {
+    const request = { method: "GET", path: ledgerPath(member, name, options) };
+    const { head, body } = await this.#agent.send(request, options, LEDGER_TIMEOUT_MS);
+    return {
+      member,
+      name,
+      instance: BigInt(head.header("muster-instance") ?? 0),
+      attachment: BigInt(head.header("muster-attachment") ?? 0),
+      version: Number(head.header("muster-version") ?? 0),
+      body: Buffer.from(body, "latin1"),
+    };
+  }
+
+  /** Deletes a ledger after its work has been taken over. */
+  async dropLedger(member: string, name: string, options: LedgerOptions = {}): Promise<void> {
+    const request = { method: "DELETE", path: ledgerPath(member, name, options) };
+    await this.#agent.send(request, options, LEDGER_TIMEOUT_MS);
+  }
+
+  /**
+   * Waits for a cluster-wide lock, including across agent restarts.
+   *
+   * @example
+   * await using lock = await client.lock("scheduler");
+   * await schedule(lock.token, lock.signal);
+   */
+  lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    return Lock.acquire(this.#agent, name, options);
+  }
+
+  /** Lists the locks that have a holder or waiters. */
+  async locks(options?: RequestOptions): Promise<api.Lock[]> {
+    return (await this.#agent.get<api.Locks>("/v1/locks", options, CLUSTER_TIMEOUT_MS)).locks;
+  }
+
+  /** Returns a lock's current and earlier holders. */
+  async heldLock(name: string, options?: RequestOptions): Promise<api.Lock> {
+    return this.#agent.get(route`/v1/locks/${name}`, options, CLUSTER_TIMEOUT_MS);
+  }
+
+  /** Changes the value that the holder with this token publishes. */
+  async publishLock(
+    name: string,
+    token: bigint,
+    value: string,
+    options?: RequestOptions,
+  ): Promise<void> {
+    const path = route`/v1/locks/${name}/value` + query({ token });
+    const request = { method: "PUT", path, body: checkBytes(value) };
+    await this.#agent.send(request, options, CLUSTER_TIMEOUT_MS);
+  }
+
+  /** Revokes a lock. With `token`, it is revoked only from the holder with that token. */
+  async revokeLock(name: string, options: RequestOptions & { token?: bigint } = {}): Promise<void> {
+    const path = route`/v1/locks/${name}` + query({ token: options.token });
+    await this.#agent.send({ method: "DELETE", path }, options, CLUSTER_TIMEOUT_MS);
+  }
+
+  /**
+   * Joins a shard group, and runs `work` for each shard that this worker owns, until `signal`
+   * aborts. It then stops the work, waits for it, and leaves the group.
+   *
+   * @example
+   * await client.runShards("orders", { count: 16, work: (shard) => consume(shard), signal });
+   */
+  async runShards(group: string, options: WorkerOptions): Promise<void> {
+    await new Worker(this.#agent, group, options).wait();
+  }
+
+  /** Like `runShards`, but resolves as soon as the agent has accepted the worker. */
+  async joinShards(group: string, options: WorkerOptions): Promise<Worker> {
+    const worker = new Worker(this.#agent, group, options);
+    if (!(await worker.joined())) options.signal?.throwIfAborted();
+    return worker;
+  }
+
+  /** Lists the shard groups, with their totals. */
+  async shardGroups(options?: RequestOptions): Promise<api.ShardGroup[]> {
+    const path = "/v1/shards";
+    return (await this.#agent.get<api.ShardGroups>(path, options, CLUSTER_TIMEOUT_MS)).groups;
+  }
+
+  /** Returns a group's workers, and the owner of each shard. */
+  async shards(group: string, options?: RequestOptions): Promise<api.ShardTable> {
+    return this.#agent.get(route`/v1/shards/${group}`, options, CLUSTER_TIMEOUT_MS);
+  }
+
+  /** Returns the current and earlier owners of a shard, given its number or a key. */
+  async shard(
+    group: string,
+    which: number | { key: string },
+    options?: RequestOptions,
+  ): Promise<api.Shard> {
+    const selector = query(typeof which === "number" ? { shard: which } : { key: which.key });
+    if (selector === "") throw new UsageError("no shard is named: pass its number, or `{ key }`");
+    const path = route`/v1/shards/${group}` + selector;
+    const table = await this.#agent.get<api.ShardTable>(path, options, CLUSTER_TIMEOUT_MS);
+    if (!table.shards[0]) throw new VersionMismatch("it did not return the shard");
+    return table.shards[0];
+  }
+
+  #endpoints<T>(path: string, options: ServiceOptions): Promise<T> {
+    const { tags, all, key, near, since, waitMs } = options;
+    const ms = waitMs === undefined ? undefined : checkMilliseconds("waitMs", waitMs);
+    const wait = ms === undefined ? undefined : agentWait(ms);
+    const limits = extended(options, ms ?? (since === undefined ? 0 : SERVICE_WAIT_MS));
+    return this.#agent.get(path + query({ tag: tags, all, key, near, since, wait }), limits);
+  }
+
+  /** Makes the agent refuse an app's write, instead of assigning the ledger to the member. */
+  #ownerHeader(ledger: string): string {
+    return isOwnApp(this.socket, ledger) ? "muster-owner: app\r\n" : "";
+  }
+}
+
+function ledgerPath(member: string, name: string, { instance, attachment }: LedgerOptions): string {
+  return route`/v1/members/${member}/ledgers/${name}` + query({ instance, attachment });
+}
+
+/** Adds the time that the agent may wait to the timeout of the request. */
+function extended({ signal, timeoutMs = TIMEOUT_MS }: RequestOptions, ms: number): RequestOptions {
+  return { signal, timeoutMs: checkMilliseconds("timeoutMs", timeoutMs) + ms };
+}
+
+function agentWait(ms: number): string {
+  return `${Math.max(1, Math.ceil(Math.min(ms, LONGEST_WAIT_MS)))}ms`;
+}
+
+/** Repeats a request that ends with `problem` only because the agent limits each wait. */
+async function waitInAgent<T>(
+  ms: number,
+  problem: string,
+  send: (timeout: string) => Promise<T>,
+): Promise<T> {
+  for (const end = performance.now() + ms; ; ) {
+    const leftMs = end - performance.now();
+    try {
+      return await send(agentWait(leftMs));
+    } catch (error) {
+      if (!isProblem(error, problem) || leftMs <= LONGEST_WAIT_MS) throw error;
+    }
+  }
+}

@@ -1,0 +1,158 @@
+import type { StreamData } from "./api.js";
+import { checkMilliseconds, query } from "./arguments.js";
+import { Silent, isTransient } from "./errors.js";
+import { parse } from "./json.js";
+import { Queue } from "./queue.js";
+import type { Agent } from "./transport/agent.js";
+import type { Exchange } from "./transport/exchange.js";
+import { Backoff, Deferred, type RequestOptions, TIMEOUT_MS, limit } from "./waiting.js";
+
+/** How long a connection may be silent before it is replaced. Keep-alives come every 15 s. */
+const SILENCE_MS = 40_000;
+
+/** Reading pauses while this many events wait for the program. */
+const READ_AHEAD = 1024;
+
+export interface WatchOptions extends RequestOptions {
+  /** The cursor of an event or a member list, after which the stream starts. */
+  since?: string | undefined;
+  /** The event types. `reset` is always sent, and those of locks and shards only if named. */
+  types?: readonly string[] | undefined;
+  /** Cancels opening the stream, and later ends the iteration. */
+  signal?: AbortSignal | undefined;
+}
+
+/**
+ * The agent's events. The stream reconnects, and resumes after the last event. If events were
+ * lost, as when the agent restarts, it yields a `reset`. Leaving a `for await` loop closes it.
+ */
+export class Events implements AsyncIterableIterator<StreamData>, Disposable {
+  readonly #agent: Agent;
+  readonly #options: WatchOptions;
+  readonly #queue = new Queue<StreamData>();
+  readonly #opened = new Deferred();
+  #exchange: Exchange | undefined;
+  /** For the next attempt to connect, or for the silence of the connection. */
+  #timer: NodeJS.Timeout | undefined;
+  #backoff: Backoff | undefined;
+  #received: string | undefined;
+  #returned: string | undefined;
+  #isConnected = false;
+
+  private constructor(agent: Agent, options: WatchOptions) {
+    this.#agent = agent;
+    this.#options = options;
+    this.#received = this.#returned = options.since || undefined;
+  }
+
+  /** @internal */
+  static async open(agent: Agent, options: WatchOptions): Promise<Events> {
+    const { signal } = options;
+    const ms = checkMilliseconds("timeoutMs", options.timeoutMs ?? TIMEOUT_MS);
+    signal?.throwIfAborted();
+    const events = new Events(agent, options);
+    events.#connect();
+    const fail = (error: Error) => events.#end(error);
+    const cancel = limit(ms, signal, () => fail(new Silent(agent.socket, ms)), fail);
+    signal?.addEventListener("abort", events.close);
+    await events.#opened.promise.finally(cancel);
+    return events;
+  }
+
+  /** The cursor from which another stream can resume. */
+  get cursor(): string | undefined {
+    return this.#queue.length > 0 ? this.#returned : this.#received;
+  }
+
+  get isConnected(): boolean {
+    return this.#isConnected;
+  }
+
+  async next(): Promise<IteratorResult<StreamData, undefined>> {
+    if (this.#queue.length === 0) this.#exchange?.resume();
+    const next = await this.#queue.next();
+    if (!next.done) this.#returned = next.value.cursor;
+    return next;
+  }
+
+  return(): Promise<IteratorResult<StreamData, undefined>> {
+    this.close();
+    return Promise.resolve({ done: true, value: undefined });
+  }
+
+  /** Closes the stream, and ends the iteration. */
+  readonly close = (): void => {
+    this.#received = this.cursor;
+    this.#queue.discard();
+    this.#end(undefined);
+  };
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
+  #connect(): void {
+    const types = [this.#options.types ?? []].flat().join(",") || undefined;
+    const path = `/v1/events${query({ since: this.#received, types })}`;
+    let id: string | undefined;
+    let data = "";
+    const onLine = (line: string) => {
+      this.#timer?.refresh();
+      if (line.startsWith("id:")) id = line.slice(3).trim();
+      else if (line.startsWith("data:")) data += line.slice(5);
+      else if (line === "") {
+        this.#onMessage(id, data);
+        data = "";
+      }
+    };
+    const onOpen = () => {
+      this.#isConnected = true;
+      this.#backoff = new Backoff(50, 2000);
+      this.#opened.resolve();
+    };
+    const listener = { onOpen, onLine, onEnd: (error?: Error) => this.#onEnd(error) };
+    this.#exchange = this.#agent.lines({ method: "GET", path }, listener, "text/event-stream");
+    this.#timer = setTimeout(() => {
+      if (this.#queue.length > 0) this.#timer?.refresh();
+      else this.#onEnd(new Silent(this.#agent.socket, SILENCE_MS));
+    }, SILENCE_MS);
+  }
+
+  /** A message without data only advances the cursor. */
+  #onMessage(id: string | undefined, data: string): void {
+    if (data !== "") {
+      this.#returned = this.cursor;
+      this.#queue.push(parse(data) as StreamData);
+      if (this.#queue.length >= READ_AHEAD) this.#exchange?.pause();
+    }
+    this.#received = id ?? this.#received;
+  }
+
+  #onEnd(error: Error | undefined): void {
+    // There is no back-off until an agent has responded.
+    if (this.#backoff && (!error || isTransient(error))) {
+      this.#disconnect();
+      this.#timer = setTimeout(() => this.#connect(), this.#backoff.next());
+    } else {
+      this.#end(error);
+    }
+  }
+
+  #end(error: Error | undefined): void {
+    this.#disconnect();
+    this.#options.signal?.removeEventListener("abort", this.close);
+    this.#queue.end(error);
+    if (error) this.#opened.reject(error);
+  }
+
+  #disconnect(): void {
+    this.#isConnected = false;
+    this.#exchange?.close();
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+  }
+}

@@ -1,0 +1,151 @@
+import { performance } from "node:perf_hooks";
+
+import type { LockLine } from "../api.js";
+import { checkMilliseconds, query, route } from "../arguments.js";
+import { Lost, Silent, VersionMismatch, isRestart } from "../errors.js";
+import { stringify } from "../json.js";
+import { type Agent, JSON_BODY } from "../transport/agent.js";
+import { Deferred, RETRY_MS, TIMEOUT_MS, limit, pause } from "../waiting.js";
+import { Lease } from "./lease.js";
+import { Progress } from "./progress.js";
+
+/** How long reporting a stall may delay the release. */
+const REPORT_MS = 1000;
+
+export interface LockOptions {
+  /** How long to wait before `Refused` (`lock-held`) is thrown. By default there is no limit. */
+  timeoutMs?: number | undefined;
+  /** What the holder publishes, typically its address. */
+  value?: string | undefined;
+  /** The holder's app, for information only. */
+  app?: string | undefined;
+  /** The lock is lost (`stalled`) unless `lock.progress()` is called at least this often. */
+  progressTimeoutMs?: number | undefined;
+  /** Cancels the wait. It does not release a lock that is held. */
+  signal?: AbortSignal | undefined;
+}
+
+/**
+ * A lock that this process holds. It survives a short restart of the agent. The event loop renews
+ * it, so blocking that for longer than the cluster's `outage_tolerance` can lose it.
+ */
+export class Lock implements AsyncDisposable {
+  readonly #agent: Agent;
+  readonly #lease: Lease<LockLine>;
+  readonly #progress: Progress;
+  readonly #controller = new AbortController();
+  /** False if the request has ended without an error, and must be repeated. */
+  readonly #acquired = new Deferred<boolean>();
+  #token: bigint | undefined;
+  #report: Promise<unknown> | undefined;
+
+  private constructor(agent: Agent, readonly name: string, leftMs: number, options: LockOptions) {
+    const timeout = leftMs > Number.MAX_SAFE_INTEGER ? undefined : `${Math.ceil(leftMs)}ms`;
+    const parameters = query({ timeout, value: options.value, app: options.app });
+    this.#agent = agent;
+    this.#progress = new Progress(options.progressTimeoutMs);
+    this.#lease = new Lease(agent, route`/v1/locks/${name}` + parameters, {
+      isInUse: () => this.#token !== undefined,
+      onLine: (line) => this.#onLine(line),
+      onTick: () => this.#checkProgress(),
+      onLost: (reason, error) => {
+        this.#abort(reason);
+        if (error) this.#acquired.reject(error);
+        else this.#acquired.resolve(false);
+      },
+    });
+  }
+
+  /** @internal */
+  static async acquire(agent: Agent, name: string, options: LockOptions): Promise<Lock> {
+    const { signal, timeoutMs = Infinity, progressTimeoutMs = Infinity } = options;
+    checkMilliseconds("progressTimeoutMs", progressTimeoutMs, 1);
+    const end = performance.now() + checkMilliseconds("timeoutMs", timeoutMs);
+    const leftMs = () => Math.max(0, end - performance.now());
+    for (; ; await pause(RETRY_MS, signal)) {
+      try {
+        await agent.calibrate({ signal });
+        signal?.throwIfAborted();
+        const lock = new Lock(agent, name, leftMs(), options);
+        if (await lock.#wait(leftMs() + TIMEOUT_MS, signal)) return lock;
+      } catch (error) {
+        // An agent was running when the client connected, so a missing one is restarting.
+        if (!isRestart(error) || leftMs() === 0 || signal?.aborted) throw error;
+      }
+    }
+  }
+
+  /** The fencing token. Send it with each write, and have the database reject older ones. */
+  get token(): bigint {
+    return this.#token ?? 0n;
+  }
+
+  /** Aborts with a `Lost` error when the work must stop, which is before the lease expires. */
+  get signal(): AbortSignal {
+    this.#lease.isValid();
+    return this.#controller.signal;
+  }
+
+  /** Why the lock was lost, such as `not-renewed`. After `moved` it is renewed until released. */
+  get reason(): string | undefined {
+    return (this.signal.reason as Lost | undefined)?.reason;
+  }
+
+  /** Reads the clock, so it is right immediately after a pause or a blocked event loop. */
+  isHeld(): boolean {
+    return !this.signal.aborted;
+  }
+
+  /** Reports that the work is making progress. Only needed with `progressTimeoutMs`. */
+  progress(): void {
+    this.#progress.note();
+  }
+
+  /** Lets the next waiter acquire the lock. Stop the work first. Call it after a loss too. */
+  async release(): Promise<void> {
+    this.#abort("released");
+    if (this.#report) await this.#report;
+    this.#lease.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.release();
+  }
+
+  async #wait(ms: number, signal: AbortSignal | undefined): Promise<boolean> {
+    const { promise, reject } = this.#acquired;
+    const cancel = limit(ms, signal, () => reject(new Silent(this.#agent.socket, ms)), reject);
+    let isHeld = false;
+    try {
+      // It may have been granted, and have expired, while this process was paused.
+      isHeld = (await promise) && !signal?.aborted && this.isHeld();
+      this.progress();
+      return isHeld;
+    } finally {
+      cancel();
+      if (!isHeld) this.#lease.close();
+    }
+  }
+
+  #onLine(line: LockLine): void {
+    if (line.state !== "held") return;
+    if (typeof line.token !== "bigint") throw new VersionMismatch("a lock has no token");
+    this.#token ??= line.token;
+    this.#acquired.resolve(true);
+    if (line.reason === "moving") this.#abort("moved");
+  }
+
+  #checkProgress(): void {
+    const failure = this.#controller.signal.aborted ? undefined : this.#progress.check();
+    if (!failure) return;
+    const path = route`/v1/locks/${this.name}/failure` + query({ token: this.token });
+    const request = { method: "PUT", path, headers: JSON_BODY, body: stringify(failure) };
+    // This only explains the loss, and must precede the release.
+    this.#report = this.#agent.send(request, {}, REPORT_MS).catch(() => undefined);
+    this.#lease.lose(failure.reason);
+  }
+
+  #abort(reason: string): void {
+    this.#controller.abort(new Lost(`the lock "${this.name}"`, reason));
+  }
+}

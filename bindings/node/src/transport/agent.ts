@@ -1,0 +1,119 @@
+import { checkMilliseconds } from "../arguments.js";
+import { NotMuster, Silent, SystemFailed } from "../errors.js";
+import { parse } from "../json.js";
+import { type RequestOptions, TIMEOUT_MS, limit } from "../waiting.js";
+import { Clock } from "./clock.js";
+import { Pool } from "./connection.js";
+import { Exchange, type Request } from "./exchange.js";
+import { BODY_BYTES, type Head, utf8 } from "./response.js";
+
+export const JSON_BODY = "content-type: application/json\r\n";
+export const JSON_LINES = "application/x-ndjson";
+
+/** A call to no member that has long expired. Its response has Muster-Clock, and no delay. */
+const CLOCK_PROBE = "/v1/calls/@all.muster-clock=probe/clock?deadline=1ms&asked=0";
+const CLOCK_PROBES = 20;
+
+/** Receives what no promise can report, such as the failure of a shard's work. */
+export type Log = (message: string, error?: unknown) => void;
+
+export interface Response {
+  head: Head;
+  /** In latin1. */
+  body: string;
+}
+
+export interface LineListener {
+  onOpen?(): void;
+  onLine(line: string): void;
+  onEnd(error: Error | undefined): void;
+}
+
+/** The requests to one agent. */
+export class Agent {
+  readonly pool = new Pool();
+
+  constructor(readonly socket: string, readonly log: Log, readonly clock = new Clock()) {}
+
+  /** Sends a request, and reads the whole response. `ifSent` replaces an ambiguous error. */
+  send(
+    request: Request,
+    { signal, timeoutMs }: RequestOptions = {},
+    defaultTimeoutMs = TIMEOUT_MS,
+    ifSent?: (error: Error) => Error,
+  ): Promise<Response> {
+    return new Promise((resolve, reject) => {
+      signal?.throwIfAborted();
+      const ms = checkMilliseconds("timeoutMs", timeoutMs ?? defaultTimeoutMs);
+      let head: Head;
+      let body = "";
+      const fail = (error: Error) => {
+        reject(ifSent && exchange.mayHaveArrived ? ifSent(error) : error);
+        cancel();
+        exchange.close();
+      };
+      const listener = {
+        onOpen: (received: Head) => (head = received),
+        onData: (bytes: string) => (body = this.#append(body, bytes)),
+        onEnd: (error: Error | undefined) => {
+          cancel();
+          if (error) fail(error);
+          else resolve({ head, body });
+        },
+      };
+      const exchange = new Exchange(this, request, listener, this.pool);
+      const cancel = limit(ms, signal, () => fail(new Silent(this.socket, ms)), fail);
+    });
+  }
+
+  /** Like `send`, for a response with a JSON document. */
+  async json<T>(request: Request, options?: RequestOptions, defaultTimeoutMs?: number): Promise<T> {
+    const { head, body } = await this.send(request, options, defaultTimeoutMs);
+    this.checkType(head, "application/json");
+    return parse(utf8(body)) as T;
+  }
+
+  get<T>(path: string, options?: RequestOptions, defaultTimeoutMs?: number): Promise<T> {
+    return this.json({ method: "GET", path }, options, defaultTimeoutMs);
+  }
+
+  /** Sends a request on a connection of its own, and reports each line of the response. */
+  lines(request: Request, listener: LineListener, mediaType = JSON_LINES): Exchange {
+    let partial = "";
+    return new Exchange(this, request, {
+      onOpen: (head) => {
+        this.checkType(head, mediaType);
+        listener.onOpen?.();
+      },
+      onData: (bytes) => {
+        const lines = this.#append(partial, bytes).split("\n");
+        partial = lines.pop() ?? "";
+        for (const line of lines) {
+          // Among JSON lines, an empty one is a keep-alive.
+          if (line !== "" || mediaType !== JSON_LINES) listener.onLine(utf8(line));
+        }
+      },
+      onEnd: (error) => listener.onEnd(error),
+    });
+  }
+
+  /** Measures the agent's clock, if /proc/uptime does not show it. */
+  async calibrate(options?: RequestOptions): Promise<void> {
+    for (let probes = 0; !this.clock.isCalibrated; probes++) {
+      if (probes === CLOCK_PROBES) {
+        const next = "check whether this host is overloaded, and retry";
+        throw new SystemFailed(`cannot measure the clock of the agent at ${this.socket}: ${next}`);
+      }
+      await this.send({ method: "POST", path: CLOCK_PROBE, time: this.clock.read() }, options);
+    }
+  }
+
+  checkType(head: Head, mediaType: string): void {
+    if (!head.hasType(mediaType)) throw new NotMuster(this.socket, `it did not send ${mediaType}`);
+  }
+
+  #append(bytes: string, more: string): string {
+    if (bytes.length > BODY_BYTES) throw new NotMuster(this.socket, "its response is too long");
+    return bytes + more;
+  }
+}

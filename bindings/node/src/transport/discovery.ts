@@ -1,0 +1,61 @@
+import { isAbsolute, join } from "node:path";
+import { performance } from "node:perf_hooks";
+
+import { Denied, NoAgent, UsageError } from "../errors.js";
+import { RETRY_MS, pause } from "../waiting.js";
+import { Connection, connectError, isBusy } from "./connection.js";
+
+/** The kernel's limit. Node.js would silently connect to a truncated path. */
+const PATH_BYTES = 107;
+
+/** Returns the path of a socket on which an agent is listening. */
+export async function findSocket(
+  given: string | undefined,
+  waitMs: number,
+  signal: AbortSignal | undefined,
+): Promise<string> {
+  const named = given ?? (process.env.MUSTER_SOCKET || undefined);
+  if (named !== undefined && !isValid(named)) {
+    throw new UsageError(`the socket is "${named}": pass a path of 1 to ${PATH_BYTES} bytes`);
+  }
+  const paths = named === undefined ? defaultPaths().filter(isValid) : [named];
+  for (const end = performance.now() + waitMs; ; await pause(RETRY_MS, signal)) {
+    signal?.throwIfAborted();
+    const errors = [];
+    for (const path of paths) {
+      const error = await attempt(path);
+      if (!error) return path;
+      errors.push(error);
+    }
+    const denied = errors.find((error) => error instanceof Denied);
+    if (denied) throw denied;
+    if (performance.now() >= end) {
+      throw errors.find((error) => !(error instanceof NoAgent)) ?? new NoAgent(paths.join(" or "));
+    }
+  }
+}
+
+function isValid(path: unknown): boolean {
+  return typeof path === "string" && path !== "" && Buffer.byteLength(path) <= PATH_BYTES;
+}
+
+function defaultPaths(): string[] {
+  const runtime = process.env.XDG_RUNTIME_DIR ?? "";
+  return [
+    ...(isAbsolute(runtime) ? [join(runtime, "muster.sock")] : []),
+    "/run/muster/muster.sock",
+    `/tmp/muster-${process.geteuid?.() ?? 0}/muster.sock`,
+  ];
+}
+
+function attempt(path: string): Promise<Error | undefined> {
+  return new Promise((resolve) => {
+    const connection = new Connection(path);
+    connection.socket
+      .on("error", (error) => resolve(isBusy(error) ? undefined : connectError(path, error)))
+      .on("connect", () => {
+        connection.close();
+        resolve(undefined);
+      });
+  });
+}
