@@ -1,0 +1,262 @@
+package muster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+)
+
+// toleratedRestart is how long the agent may be gone before [App.Err] reports that.
+const toleratedRestart = 3 * time.Second
+
+// ErrDetached means that an app is not attached by this process, for now or permanently.
+var ErrDetached = errors.New("the app is not attached")
+
+// attachedApps has the latest open handle for each appKey. It is global, because an app belongs
+// to the process, whichever client writes its ledger.
+var attachedApps sync.Map
+
+type appKey struct{ socket, name string }
+
+// AttachOptions makes an app an endpoint of a service.
+type AttachOptions struct {
+	// Port is the endpoint's port. The other options require it.
+	Port int
+	// Service is the service's name. The default is the app's.
+	Service string
+	// Address is an IP address. The default is the member's.
+	Address string
+	Tags    []string
+	Meta    map[string]string
+	// Check decides whether the endpoint is listed. The default is a TCP check of Port.
+	Check Check
+}
+
+// Check is a health check, which the local agent runs. Zero values select the agent's defaults.
+type Check struct {
+	// None lists the endpoint without any check.
+	None bool
+	// HTTP replaces the TCP check with a request: "/PATH", "https:/PATH" or a URL.
+	HTTP    string
+	Headers map[string]string
+	// CA has the certificates to trust, in PEM format. Insecure accepts any certificate.
+	CA       string
+	Insecure bool
+	// Port is the port to check, if it is not the endpoint's.
+	Port              int
+	Interval, Timeout time.Duration
+	// Failures and Successes are how many in a row change the endpoint's health.
+	Failures, Successes int
+}
+
+// App is an attached app. It is up until it is closed or the process exits. If the agent restarts,
+// it is attached again, with its health, its ledger and its endpoint.
+type App struct {
+	client  *Client
+	name    string
+	request request
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	done    chan struct{}
+
+	mu   sync.Mutex
+	line *attachedLine
+	// goneSince is zero while the app is attached.
+	goneSince      time.Time
+	wasInterrupted bool
+}
+
+// Attach attaches this process as an app, so that all members are notified when it starts and when
+// it ends. It fails with [ErrAppAttached] if the name is in use. An earlier handle of this process
+// whose agent has restarted is closed instead, which orphans its ledger.
+func (c *Client) Attach(ctx context.Context, name string, options *AttachOptions) (*App, error) {
+	o := orZero(options)
+	a := &App{client: c, name: name, done: make(chan struct{})}
+	a.request = newRequest("POST", "/v1/apps/%s", name).forLines().withJSON(o.document())
+	var retryUntil time.Time
+	if earlier, ok := attachedApps.Load(a.key()); ok && earlier.(*App).supersede() {
+		// The agent needs a moment to notice that the request was closed.
+		retryUntil = time.Now().Add(time.Second)
+	}
+	conn, line, err := a.attach(ctx, "new", requestTimeout)
+	for errors.Is(err, ErrAppAttached) && time.Now().Before(retryUntil) && sleep(ctx, retryDelay) {
+		conn, line, err = a.attach(ctx, "new", requestTimeout)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if !conn.unbind() {
+		conn.close()
+		return nil, contextError(ctx)
+	}
+	a.line = line
+	a.ctx, a.cancel = context.WithCancelCause(context.Background())
+	conn.bind(a.ctx)
+	attachedApps.Store(a.key(), a)
+	go a.keepAttached(conn, line)
+	return a, nil
+}
+
+func (o AttachOptions) document() attach {
+	c := o.Check
+	wanted := &check{
+		HTTP: c.HTTP, Headers: c.Headers, CA: c.CA, Insecure: c.Insecure, Port: c.Port,
+		Interval: formatDuration(c.Interval), Timeout: formatDuration(c.Timeout),
+		Failures: c.Failures, Successes: c.Successes,
+	}
+	if c.None {
+		wanted = &check{TCP: new(bool)}
+	} else if string(encodeJSON(wanted)) == "{}" {
+		wanted = nil
+	}
+	return attach{
+		Port: o.Port, Service: o.Service, Address: o.Address, Tags: o.Tags, Meta: o.Meta,
+		Check: wanted,
+	}
+}
+
+// Attachment returns the number of the current attachment, which can change when the agent
+// restarts. It is 0 while the app is not attached.
+func (a *App) Attachment() uint64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.goneSince.IsZero() || a.ctx.Err() != nil {
+		return 0
+	}
+	return a.line.Attachment
+}
+
+// Err returns nil while the app is attached, and during a short restart of the agent. It returns
+// [ErrDetached] once the app has ended, and while the agent has been gone for over three seconds.
+// It returns [ErrLedgerClosed] if the app's ledger was offered for takeover during a restart, until
+// the app writes an empty one.
+func (a *App) Err() error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch {
+	case a.ctx.Err() != nil:
+		return context.Cause(a.ctx)
+	case !a.goneSince.IsZero() && time.Since(a.goneSince) > toleratedRestart:
+		return fmt.Errorf("%w until the agent is running again", ErrDetached)
+	case a.line.LedgerClosed:
+		return fmt.Errorf("%w: the app's ledger was offered for takeover while the agent "+
+			"restarted; abandon its jobs, and write an empty ledger", ErrLedgerClosed)
+	}
+	return nil
+}
+
+// Done is closed when the app has ended permanently. [App.Err] then returns why.
+func (a *App) Done() <-chan struct{} { return a.done }
+
+// SetHealth reports the app's health, "passing", "warning" or "failing", with an optional note.
+func (a *App) SetHealth(ctx context.Context, state, note string) error {
+	r := newRequest("PUT", "/v1/apps/%s/health", a.name)
+	return a.do(ctx, r.withJSON(health{Health: state, Note: note}))
+}
+
+// Drain unlists the app's endpoint, while the app stays attached.
+func (a *App) Drain(ctx context.Context) error { return a.do(ctx, drainRequest("PUT", a.name)) }
+
+// Undrain undoes [App.Drain].
+func (a *App) Undrain(ctx context.Context) error {
+	return a.do(ctx, drainRequest("DELETE", a.name))
+}
+
+// Close detaches the app. The other members see the cause "detached", or "lost" if the agent does
+// not respond within a second. It always returns nil.
+func (a *App) Close() error {
+	if number := a.Attachment(); number != 0 {
+		r := newRequest("DELETE", "/v1/apps/%s", a.name).within(time.Second)
+		_ = a.client.do(context.Background(), r.withJSON(map[string]uint64{"attachment": number}))
+	}
+	a.cancel(fmt.Errorf("%w: it was closed", ErrDetached))
+	<-a.done
+	attachedApps.CompareAndDelete(a.key(), a)
+	return nil
+}
+
+func (a *App) key() appKey { return appKey{a.client.socket, a.name} }
+
+func (a *App) do(ctx context.Context, r request) error {
+	// After this app has ended, its name may belong to another process.
+	if a.Attachment() == 0 {
+		return fmt.Errorf("%w: retry if the agent is restarting, or else attach %q again",
+			ErrDetached, a.name)
+	}
+	return a.client.do(ctx, r)
+}
+
+// supersede ends the app if its agent has restarted, and reports whether it did.
+func (a *App) supersede() bool {
+	a.mu.Lock()
+	wasInterrupted := a.wasInterrupted
+	a.mu.Unlock()
+	if wasInterrupted {
+		a.cancel(fmt.Errorf("%w: this process has attached its name again", ErrDetached))
+		<-a.done
+	}
+	return wasInterrupted
+}
+
+func (a *App) attach(
+	ctx context.Context, resume string, timeout time.Duration,
+) (*conn, *attachedLine, error) {
+	resume = strings.Join(strings.FieldsFunc(resume, isNotGraphic), "")
+	conn, err := a.client.openStream(ctx, a.request.header("Muster-Resume", resume).within(timeout))
+	if err != nil {
+		return nil, nil, err
+	}
+	conn.setTimeout(timeout)
+	line, err := readDocument(conn, (*attachedLine).isKnown)
+	if err != nil {
+		conn.close()
+		return nil, nil, err
+	}
+	conn.setTimeout(0)
+	return conn, line, nil
+}
+
+func (l *attachedLine) isKnown() bool { return l.State == "up" || l.State == "down" }
+
+func (a *App) keepAttached(conn *conn, line *attachedLine) {
+	defer close(a.done)
+	var err error
+	for err == nil && line.State == "up" {
+		a.mu.Lock()
+		a.line, a.goneSince = line, time.Time{}
+		a.mu.Unlock()
+		resume := cmp.Or(line.Resume, "new")
+		if line, err = readDocument(conn, (*attachedLine).isKnown); isRestart(err) {
+			conn.close()
+			conn, line, err = a.reattach(resume)
+		}
+	}
+	conn.close()
+	if err == nil {
+		err = fmt.Errorf("it has ended (%s)", line.Ended)
+	}
+	a.cancel(fmt.Errorf("%w: %w", ErrDetached, err))
+}
+
+func (a *App) reattach(resume string) (*conn, *attachedLine, error) {
+	since := time.Now()
+	a.mu.Lock()
+	a.goneSince, a.wasInterrupted = since, true
+	a.mu.Unlock()
+	for {
+		// There is no timeout, because a second request would compete for the app's name.
+		conn, line, err := a.attach(a.ctx, resume, 0)
+		if !isRestart(err) {
+			return conn, line, err
+		}
+		if time.Since(since) < toleratedRestart {
+			sleep(a.ctx, retryDelay)
+		} else {
+			sleep(a.ctx, 200*time.Millisecond)
+		}
+	}
+}
