@@ -1,0 +1,284 @@
+// The driver of the Go client. ../../README.md describes its protocol.
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"muster"
+)
+
+const tick = 50 * time.Millisecond
+
+var (
+	client    *muster.Client
+	isHanging atomic.Bool
+	// held has each *muster.Lock, and each *muster.Shard whose work has not returned.
+	held sync.Map
+)
+
+var commands = map[string]func(context.Context) error{
+	"members": members, "watch": watch, "attach": attach, "service": service, "takeover": takeover,
+	"lock": lock, "try-lock": tryLock, "shards": shards, "call": call, "answer": answer,
+}
+
+func main() {
+	ctx, stop := context.WithCancel(context.Background())
+	var err error
+	if client, err = muster.Dial(ctx, ""); err == nil {
+		go readOrders(stop)
+		err = commands[os.Args[1]](ctx)
+	}
+	if err != nil && !errors.Is(err, context.Canceled) {
+		printError(err)
+		os.Exit(1)
+	}
+	if ctx.Err() != nil {
+		fmt.Println("stopped")
+		select {}
+	}
+}
+
+func readOrders(stop func()) {
+	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
+		switch order, body, _ := strings.Cut(input.Text(), " "); order {
+		case "stop":
+			stop()
+		case "check":
+			check()
+		case "hang":
+			isHanging.Store(true)
+			fmt.Println("hanging")
+		case "go":
+			isHanging.Store(false)
+		case "write":
+			write(body)
+		}
+	}
+	os.Exit(0)
+}
+
+func check() {
+	var valid []uint64
+	for each := range held.Range {
+		if lock, ok := each.(*muster.Lock); ok && lock.Err() == nil {
+			valid = append(valid, lock.Token())
+		} else if shard, ok := each.(*muster.Shard); ok && shard.Err() == nil {
+			valid = append(valid, uint64(shard.Number()))
+		}
+	}
+	slices.Sort(valid)
+	words := []any{"valid"}
+	for _, number := range valid {
+		words = append(words, number)
+	}
+	fmt.Println(words...)
+}
+
+func write(body string) {
+	if _, err := client.WriteLedger(context.Background(), os.Args[2], []byte(body), nil); err != nil {
+		printError(err)
+	} else {
+		fmt.Println("written")
+	}
+}
+
+func printError(err error) {
+	var code muster.Code
+	switch {
+	case errors.As(err, &code):
+		fmt.Println("error", code)
+	case errors.Is(err, muster.ErrNoAgent):
+		fmt.Println("error no-agent")
+	default:
+		fmt.Println("error", err)
+	}
+}
+
+// number returns 0 for an argument that is absent.
+func number(index int) (value int) {
+	if index < len(os.Args) {
+		value, _ = strconv.Atoi(os.Args[index])
+	}
+	return value
+}
+
+func milliseconds(index int) time.Duration { return time.Duration(number(index)) * time.Millisecond }
+
+// workUntil asks for the channel only once, so that the library's timer has to signal a loss.
+func workUntil(ctx context.Context, stop <-chan struct{}, progress func()) {
+	for done := ctx.Done(); ; {
+		select {
+		case <-done:
+			return
+		case <-stop:
+			return
+		case <-time.After(tick):
+			if !isHanging.Load() {
+				progress()
+			}
+		}
+	}
+}
+
+func hang() {
+	for isHanging.Load() {
+		time.Sleep(tick)
+	}
+}
+
+func members(ctx context.Context) error {
+	list, err := client.Members(ctx, nil)
+	if err != nil {
+		return err
+	}
+	for _, member := range list.Members {
+		fmt.Println("member", member.Name, member.Instance, member.State)
+	}
+	return nil
+}
+
+func watch(ctx context.Context) error {
+	events, err := client.Watch(ctx, nil)
+	if err != nil {
+		return err
+	}
+	fmt.Println("ready")
+	for event, err := range events.All() {
+		if err != nil {
+			return err
+		}
+		words := []any{"event", event.Type}
+		if event.Type == muster.EventReset {
+			words = []any{"reset"}
+			for _, member := range event.Members {
+				words = append(words, member.Name)
+			}
+		} else if event.Member != nil {
+			words = append(words, event.Member.Name, event.Member.Instance)
+		}
+		fmt.Println(words...)
+	}
+	return nil
+}
+
+func attach(ctx context.Context) error {
+	options := &muster.AttachOptions{Port: number(3), Check: muster.Check{None: true}}
+	app, err := client.Attach(ctx, os.Args[2], options)
+	if err != nil {
+		return err
+	}
+	fmt.Println("attached")
+	<-ctx.Done()
+	return app.Close()
+}
+
+func service(ctx context.Context) error {
+	found, err := client.Service(ctx, os.Args[2], &muster.ServiceOptions{Wait: 20 * time.Second})
+	if err != nil {
+		return err
+	}
+	for _, endpoint := range found.Endpoints {
+		fmt.Println("endpoint", endpoint.Member, endpoint.Port)
+	}
+	return nil
+}
+
+func takeover(ctx context.Context) error {
+	list, err := client.LeftLedgers(ctx)
+	if err != nil {
+		return err
+	}
+	for _, left := range list.Ledgers {
+		ledger, err := client.Ledger(ctx, left.ID())
+		if err != nil {
+			return err
+		}
+		fmt.Println("ledger", left.Member, left.Name, string(ledger.Body))
+		if err := client.DropLedger(ctx, left.ID()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func lock(ctx context.Context) error {
+	lock, err := client.Lock(ctx, os.Args[2], &muster.LockOptions{ProgressTimeout: milliseconds(3)})
+	if err != nil {
+		return err
+	}
+	held.Store(lock, nil)
+	fmt.Println("held", lock.Token())
+	workUntil(lock.Context(), ctx.Done(), lock.Progress)
+	var lost *muster.LostError
+	if errors.As(context.Cause(lock.Context()), &lost) {
+		fmt.Println("lost", lost.Reason)
+	}
+	<-ctx.Done()
+	return lock.Close()
+}
+
+func tryLock(ctx context.Context) error {
+	lock, err := client.TryLock(ctx, os.Args[2], nil)
+	if err != nil {
+		return err
+	}
+	fmt.Println("held", lock.Token())
+	return lock.Close()
+}
+
+func shards(ctx context.Context) error {
+	work := func(ctx context.Context, shard *muster.Shard) error {
+		held.Store(shard, nil)
+		defer held.Delete(shard)
+		fmt.Println("start", shard.Number(), shard.Token())
+		workUntil(ctx, nil, shard.Progress)
+		fmt.Println("end", shard.Number(), shard.Token())
+		hang()
+		return nil
+	}
+	token := func(_ context.Context, call *muster.Call) (muster.Answer, error) {
+		return muster.Answer{Body: fmt.Append(nil, call.Shard.Token())}, nil
+	}
+	return client.RunShards(ctx, os.Args[2], number(3), work, &muster.ShardOptions{
+		ProgressTimeout: milliseconds(4), Handlers: map[string]muster.Handler{"token": token},
+	})
+}
+
+func call(ctx context.Context) error {
+	options := &muster.CallOptions{Deadline: milliseconds(5)}
+	result, err := client.Call(ctx, os.Args[2], os.Args[3], []byte(os.Args[4]), options)
+	var failed *muster.CallError
+	if errors.As(err, &failed) {
+		fmt.Println(failed.Outcome, failed.Reason)
+		return nil
+	}
+	if err == nil {
+		fmt.Println(result.Outcome, result.Status, string(result.Body))
+	}
+	return err
+}
+
+func answer(ctx context.Context) error {
+	echo := func(_ context.Context, call *muster.Call) (muster.Answer, error) {
+		fmt.Println("call", string(call.Body))
+		hang()
+		return muster.Answer{Status: 3, Body: call.Body}, nil
+	}
+	inbox, err := client.OpenInbox(ctx, os.Args[2], echo, &muster.InboxOptions{MaxConcurrent: 1})
+	if err != nil {
+		return err
+	}
+	fmt.Println("ready")
+	<-ctx.Done()
+	return inbox.Close()
+}
