@@ -279,7 +279,9 @@ func (in *Inbox) execute(offer *offered, conn *conn) (isDue bool, err error) {
 		return false, unlessOver(
 			in.client.do(context.Background(), r.withBody(typeBytes, answer.Body)))
 	}
-	line := encodeJSON(answerLine{ID: offer.ID, Status: int(answer.Status), BodyBase64: answer.Body})
+	line := encodeJSON(answerLine{
+		ID: offer.ID, Status: int(answer.Status), BodyBase64: answer.Body,
+	})
 	conn.setTimeout(requestTimeout)
 	if _, err := fmt.Fprintf(conn.raw, "%x\r\n%s\n\r\n", len(line)+1, line); err != nil {
 		return false, conn.disconnected(err)
@@ -305,8 +307,8 @@ func (in *Inbox) run(ctx context.Context, call *Call) (answer Answer, err error)
 		}
 	}()
 	answer, err = in.handler(ctx, call)
-	if err == nil && len(answer.Body) > maxAnswer {
-		err = fmt.Errorf("the answer has %d bytes, but the limit is %d", len(answer.Body), maxAnswer)
+	if size := len(answer.Body); err == nil && size > maxAnswer {
+		err = fmt.Errorf("the answer has %d bytes, but the limit is %d", size, maxAnswer)
 	}
 	if err == nil || errors.Is(err, ErrAbandon) {
 		return answer, err

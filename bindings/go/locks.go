@@ -54,7 +54,9 @@ func (c *Client) TryLock(ctx context.Context, name string, options *LockOptions)
 }
 
 // acquire sends one request. It fails with ErrLost if the lock was granted and has already expired.
-func (c *Client) acquire(ctx context.Context, name string, o LockOptions, waits bool) (*Lock, error) {
+func (c *Client) acquire(
+	ctx context.Context, name string, o LockOptions, waits bool,
+) (*Lock, error) {
 	if err := errors.Join(checkProgressTimeout(o.ProgressTimeout), contextError(ctx)); err != nil {
 		return nil, err
 	}

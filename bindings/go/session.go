@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// leaveTimeout is how long a worker whose work has ended waits for the agent to confirm a leave.
+	// leaveTimeout is how long a worker whose work has ended waits for the `left` line.
 	leaveTimeout = 2 * time.Second
 	// defaultReleaseTimeout is the agent's.
 	defaultReleaseTimeout = 30 * time.Second
@@ -221,7 +221,8 @@ func (s *session) onJoined(line *shardLine) {
 	s.id, w.name = line.Session, line.Worker
 	for topic, handler := range w.options.Handlers {
 		inbox := &Inbox{
-			client: w.client, topic: topic, handler: handler, limit: defaultMaxConcurrent, session: s,
+			client: w.client, topic: topic, handler: handler,
+			limit: defaultMaxConcurrent, session: s,
 		}
 		inbox.start(s.lease.ctx, nil)
 		s.inboxes = append(s.inboxes, inbox)

@@ -184,7 +184,7 @@ func (g generator) typeOf(key string, s *schema, isOptional bool) string {
 
 func camelCase(name string) string {
 	var result string
-	for _, word := range strings.FieldsFunc(name, func(r rune) bool { return r == '_' || r == '-' }) {
+	for _, word := range strings.Split(strings.ReplaceAll(name, "-", "_"), "_") {
 		if slices.Contains(initialisms, word) {
 			word = strings.ToUpper(word)
 		}

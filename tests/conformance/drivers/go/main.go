@@ -85,7 +85,8 @@ func check() {
 }
 
 func write(body string) {
-	if _, err := client.WriteLedger(context.Background(), os.Args[2], []byte(body), nil); err != nil {
+	_, err := client.WriteLedger(context.Background(), os.Args[2], []byte(body), nil)
+	if err != nil {
 		printError(err)
 	} else {
 		fmt.Println("written")
@@ -112,7 +113,9 @@ func number(index int) (value int) {
 	return value
 }
 
-func milliseconds(index int) time.Duration { return time.Duration(number(index)) * time.Millisecond }
+func milliseconds(index int) time.Duration {
+	return time.Duration(number(index)) * time.Millisecond
+}
 
 // workUntil asks for the channel only once, so that the library's timer has to signal a loss.
 func workUntil(ctx context.Context, stop <-chan struct{}, progress func()) {

@@ -1,0 +1,112 @@
+package muster_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"muster"
+)
+
+func idle(ctx context.Context, _ *muster.Shard) error {
+	<-ctx.Done()
+	return nil
+}
+
+func TestAKeyReachesItsShardInTheLargestGroup(t *testing.T) {
+	ctx, client, _ := setUp(t)
+	const count, key = 4096, "customer 7"
+	number := func(_ context.Context, call *muster.Call) (muster.Answer, error) {
+		return muster.Answer{Body: fmt.Append(nil, call.Shard.Group(), call.Shard.Number())}, nil
+	}
+	worker := must(client.JoinShards(ctx, "jobs", count, idle, &muster.ShardOptions{
+		Worker: "w1", Grace: time.Minute, Handlers: map[string]muster.Handler{"number": number},
+	}))
+	eventually(t, "it owns all shards", func() bool { return len(worker.Shards()) == count })
+	shard := worker.Shards()[muster.ShardOf(key, count)]
+	options := &muster.CallOptions{ShardKey: key}
+	result := must(client.Call(ctx, "@shard.jobs", "number", nil, options))
+	equal(t, string(result.Body), fmt.Sprint("jobs", shard.Number()))
+	equal(t, must(client.ShardInfoByKey(ctx, "jobs", key)).Shard, shard.Number())
+	equal(t, must(client.ShardInfo(ctx, "jobs", shard.Number())).Token, shard.Token())
+	equal(t, must(client.ShardTable(ctx, "jobs")).Workers[0].Name, worker.Name())
+
+	check(worker.Close())
+	equal(t, as[*muster.LostError](t, shard.Err()).Reason, "leaving")
+	eventually(t, "the shards are reserved", func() bool {
+		return must(client.ShardGroups(ctx))[0].Reserved == count
+	})
+}
+
+func TestFailedWorkIsReportedAndRestartedWithBackoff(t *testing.T) {
+	for detail, fail := range map[string]func() error{
+		"no database": func() error { return errors.New("no database") },
+		"panic: bug":  func() error { panic("bug") },
+	} {
+		t.Run(detail, func(t *testing.T) {
+			ctx, client, _ := setUp(t)
+			starts := make(chan time.Time, 100)
+			work := func(context.Context, *muster.Shard) error {
+				starts <- time.Now()
+				return fail()
+			}
+			defer must(client.JoinShards(ctx, "jobs", 1, work, nil)).Close()
+			first, _, third := receive(t, starts), receive(t, starts), receive(t, starts)
+			if gap := third.Sub(first); gap < 300*time.Millisecond {
+				t.Fatalf("the work ran three times in %v", gap)
+			}
+			equal(t, must(client.ShardTable(ctx, "jobs")).Failing[0].Detail, detail)
+		})
+	}
+}
+
+func TestAShardIsNotReleasedWhileAHandlerRuns(t *testing.T) {
+	ctx, client, _ := setUp(t)
+	begun, finish, returned := make(chan bool), make(chan bool), make(chan bool)
+	slow := func(context.Context, *muster.Call) (muster.Answer, error) {
+		close(begun)
+		<-finish
+		return muster.Answer{Status: 7}, nil
+	}
+	work := func(ctx context.Context, shard *muster.Shard) error {
+		defer close(returned)
+		return idle(ctx, shard)
+	}
+	options := &muster.ShardOptions{Handlers: map[string]muster.Handler{"slow": slow}}
+	worker := must(client.JoinShards(ctx, "jobs", 1, work, options))
+	results := make(chan *muster.Result)
+	go func() { results <- must(client.Call(ctx, "@shard.jobs.0", "slow", nil, nil)) }()
+	receive(t, begun)
+	worker.Leave()
+	receive(t, returned)
+	// A release would have arrived by the time that another group is complete.
+	other := must(client.JoinShards(ctx, "other", 1, idle, nil))
+	eventually(t, "it owns its shard", func() bool { return len(other.Shards()) == 1 })
+	check(other.Close())
+	equal(t, must(client.ShardInfo(ctx, "jobs", 0)).Worker, worker.Name())
+	close(finish)
+	equal(t, receive(t, results).Status, 7)
+	check(worker.Close())
+}
+
+func TestAWorkerJoinsAgainWithoutWorkThatHangs(t *testing.T) {
+	ctx, client, _ := setUp(t)
+	starts, finish := make(chan *muster.Shard, 10), make(chan bool)
+	work := func(_ context.Context, s *muster.Shard) error {
+		starts <- s
+		<-finish
+		return nil
+	}
+	options := &muster.ShardOptions{ReleaseTimeout: 100 * time.Millisecond}
+	worker := must(client.JoinShards(ctx, "jobs", 1, work, options))
+	defer worker.Close()
+	defer close(finish)
+	first, name := receive(t, starts), worker.Name()
+	check(client.Drain(ctx, ""))
+	eventually(t, "it has joined again", func() bool { return worker.Name() != name })
+	check(client.Undrain(ctx, ""))
+	equal(t, receive(t, starts).Token() > first.Token(), true)
+	equal(t, as[*muster.LostError](t, first.Err()).Reason, "revoked")
+}
