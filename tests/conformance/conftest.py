@@ -1,0 +1,101 @@
+"""Builds the drivers, and runs each scenario once for each language."""
+
+import fcntl
+import os
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import pytest
+from processes import Agent, Driver
+from proxy import Proxy
+
+ROOT = Path(__file__).resolve().parents[2]
+DRIVERS = Path(__file__).resolve().parent / "drivers"
+BUILT = Path(os.environ["MUSTER_BUILT"])
+
+
+def python(output):
+    build = [sys.executable, ROOT / "tests/lib/python_package.py", BUILT / "libmuster.so", output]
+    return build, ["env", f"PYTHONPATH={output}", sys.executable, DRIVERS / "driver.py"]
+
+
+def rust(_):
+    return None, [BUILT / "examples/conformance-driver"]
+
+
+def c(output):
+    build = ["cc", "-std=c11", "-Wall", "-Wextra", "-Werror", "-pthread", f"-I{ROOT}/ffi/include", "-o", output]
+    library = output.with_name("libmuster.so.0")
+    library.is_symlink() or library.symlink_to(BUILT / "libmuster.so")
+    return [*build, DRIVERS / "driver.c", library, f"-Wl,-rpath,{output.parent}"], [output]
+
+
+def go(output):
+    return ["go", "build", "-C", DRIVERS / "go", "-race", "-o", output], ["env", "GORACE=halt_on_error=1", output]
+
+
+def node(_):
+    return None, ["node", DRIVERS / "driver.mjs"]
+
+
+#: Each returns the command that builds its driver at the given path, if there is one, and the command that runs it.
+LANGUAGES = [python, rust, c, go, node]
+
+
+@pytest.fixture(params=LANGUAGES, ids=lambda language: f"{language.__name__}_driver")
+def driver_command(request, tmp_path_factory, worker_id):
+    folder = tmp_path_factory.getbasetemp()
+    output = (folder if worker_id == "master" else folder.parent) / request.param.__name__
+    # The processes of one run share the build.
+    with output.with_suffix(".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        build, run = request.param(output)
+        if build and not output.exists():
+            subprocess.run(build, check=True)
+    return run
+
+
+@pytest.fixture
+def cluster():
+    """`cluster(3, FLAG...)` starts three agents, and returns them."""
+    agents = []
+    # Not `tmp_path`, which can be too long for a socket.
+    with tempfile.TemporaryDirectory() as folder:
+
+        def start(count, *flags):
+            for _ in range(count):
+                agents.append(Agent(Path(folder), len(agents) + 1, flags))
+            return agents[-count:]
+
+        yield start
+        for agent in agents:
+            agent.kill()
+
+
+@pytest.fixture
+def drive(driver_command):
+    """`drive(agent, "lock db")` starts a driver."""
+    drivers = []
+
+    def start(agent, command):
+        drivers.append(Driver([*driver_command, *command.split()], agent.socket))
+        return drivers[-1]
+
+    yield start
+    for driver in drivers:
+        driver.close()
+
+
+@pytest.fixture
+def proxy():
+    proxies = []
+
+    def start(agent, is_newer=False):
+        proxies.append(Proxy(agent, is_newer))
+        return proxies[-1]
+
+    yield start
+    for each in proxies:
+        each.close()

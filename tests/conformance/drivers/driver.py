@@ -1,0 +1,163 @@
+"""The driver of the blocking Python client. ../README.md describes its protocol."""
+
+import contextlib
+import os
+import sys
+import threading
+from collections.abc import Callable, Iterator
+
+import muster
+
+stopping, working, printing = threading.Event(), threading.Event(), threading.Lock()
+orders: dict[str, Callable[..., object]] = {"go": working.set}
+
+
+def say(*words: object) -> None:
+    with printing:
+        print(*words, flush=True)
+
+
+def code_of(error: muster.MusterError) -> str:
+    if isinstance(error, muster.Refused):
+        return str(error.problem)
+    return "no-agent" if isinstance(error, muster.NoAgent) else type(error).__name__
+
+
+def read_orders(client: muster.Client) -> None:
+    for order, *arguments in map(str.split, sys.stdin):
+        if order == "stop":
+            stopping.set()
+            client.close()
+        elif order == "hang":
+            working.clear()
+            say("hanging")
+        else:
+            orders[order](*arguments)
+    os._exit(0)
+
+
+def seconds(milliseconds: str | None) -> float | None:
+    return None if milliseconds is None else int(milliseconds) / 1000
+
+
+def members(client: muster.Client) -> None:
+    for member in client.members():
+        say("member", member.name, member.instance, member.raw["state"])
+
+
+def watch(client: muster.Client) -> None:
+    with client.watch() as events:
+        say("ready")
+        for event in events:
+            if isinstance(event, muster.Reset):
+                say("reset", *(member.name for member in event.members))
+            else:
+                say("event", event.raw["type"], *([event.member.name, event.member.instance] if event.member else []))
+
+
+def attach(client: muster.Client, name: str, port: str) -> None:
+    def write(body: str) -> None:
+        try:
+            client.write_ledger(name, body)
+            say("written")
+        except muster.MusterError as error:
+            say("error", code_of(error))
+
+    orders["write"] = write
+    with client.attach(name, port=int(port), check="none"):
+        say("attached")
+        stopping.wait()
+
+
+def service(client: muster.Client, name: str) -> None:
+    for endpoint in client.service(name, wait=20):
+        say("endpoint", endpoint.member, endpoint.port)
+
+
+def takeover(client: muster.Client) -> None:
+    for left in client.left_ledgers():
+        ledger = client.ledger(left.member, left.name, instance=left.instance, attachment=left.attachment)
+        say("ledger", left.member, left.name, ledger.body.decode())
+        client.drop_ledger(left.member, left.name, instance=left.instance, attachment=left.attachment)
+
+
+def work_until(stop: threading.Event, progress: Callable[[], None]) -> None:
+    while not stop.wait(0.05) and not stopping.is_set():
+        if working.is_set():
+            progress()
+
+
+def lock(client: muster.Client, name: str, progress: str | None = None) -> None:
+    with client.lock(name, progress_timeout=seconds(progress)) as held:
+        orders["check"] = lambda: say("valid", *[held.token] * held.is_held)
+        say("held", held.token)
+        work_until(held.lost, held.progress)
+        if held.reason:
+            say("lost", held.reason)
+        stopping.wait()
+
+
+def try_lock(client: muster.Client, name: str) -> None:
+    with client.lock(name, timeout=0) as held:
+        say("held", held.token)
+
+
+def shards(client: muster.Client, group: str, count: str, progress: str | None = None) -> None:
+    running: set[muster.Shard] = set()
+    orders["check"] = lambda: say("valid", *sorted(each.number for each in set(running) if not each.stop.is_set()))
+
+    def work(shard: muster.Shard) -> None:
+        running.add(shard)
+        say("start", shard.number, shard.token)
+        work_until(shard.stop, shard.progress)
+        shard.stop.wait()
+        say("end", shard.number, shard.token)
+        working.wait()
+        running.remove(shard)
+
+    answers = {"token": lambda shard, _: str(shard.token)}
+    client.run_shards(group, count=int(count), work=work, answers=answers, progress_timeout=seconds(progress))
+
+
+def call(client: muster.Client, target: str, topic: str, body: str, deadline: str) -> None:
+    try:
+        called = client.call(target, topic, body, deadline=int(deadline) / 1000)
+        say("answered", called.status, called.answer.decode())
+    except muster.NotDone as error:
+        say("not-done", error.reason)
+    except muster.OutcomeUnknown as error:
+        say("unknown", error.reason)
+
+
+def answer(client: muster.Client, topic: str) -> None:
+    with client.inbox(topic) as inbox:
+        say("ready")
+        for incoming in inbox:
+            say("call", incoming.body.decode())
+            working.wait()
+            incoming.answer(incoming.body, status=3)
+
+
+@contextlib.contextmanager
+def reporting_errors() -> Iterator[None]:
+    try:
+        yield
+    except muster.Closed:
+        pass
+    except muster.MusterError as error:
+        say("error", code_of(error))
+        os._exit(1)
+
+
+def main(name: str, *arguments: str) -> None:
+    working.set()
+    with reporting_errors():
+        client = muster.Client()
+        threading.Thread(target=read_orders, args=[client]).start()
+        globals()[name.replace("-", "_")](client, *arguments)
+    if not stopping.is_set():
+        os._exit(0)
+    say("stopped")
+
+
+main(*sys.argv[1:])

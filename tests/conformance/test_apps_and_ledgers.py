@@ -1,0 +1,73 @@
+import signal
+
+from processes import eventually
+
+
+def app(observer, member):
+    return observer.request("GET", f"/v1/members/{member}")["apps"].get("web", {})
+
+
+def attach(drive, agent):
+    web = drive(agent, "attach web 8080")
+    web.expect("attached")
+    return web
+
+
+def write_after_restart(web, body):
+    """Writes fail until the agent has rejoined. Returns the first result that is final."""
+
+    def write():
+        result = web.ask(f"write {body}", "written", "error")
+        return "written" if not result else result == ["closed"] and "closed"
+
+    return eventually(write, lambda: web.lines)
+
+
+def test_an_app_is_an_endpoint_until_it_is_detached(cluster, drive):
+    n1, n2 = cluster(2)
+    web = attach(drive, n2)
+    eventually(lambda: drive(n1, "service web").output() == ["endpoint n2 8080"])
+    assert drive(n2, "attach web 8081").output(status=1) == ["error app-attached"]
+    web.ask("stop", "stopped")
+    assert eventually(lambda: app(n1, "n2").get("ended")) == "detached"
+    eventually(lambda: not n1.request("GET", "/v1/services/web").get("endpoints"))
+
+
+def test_an_app_keeps_its_endpoint_and_its_ledger_over_a_restart_of_the_agent(cluster, drive):
+    n1, n2 = cluster(2, "--restart-grace=60s")
+    web = attach(drive, n2)
+    web.ask("write before", "written")
+    n2.restart(signal.SIGTERM)
+    assert write_after_restart(web, "after") == "written"
+    eventually(lambda: drive(n2, "service web").output() == ["endpoint n2 8080"])
+    assert drive(n1, "takeover").output() == []
+
+
+def test_the_last_write_of_a_killed_app_is_taken_over_once(cluster, drive):
+    n1, n2 = cluster(2)
+    web = attach(drive, n2)
+    web.ask("write first", "written")
+    web.ask("write zwölf", "written")
+    web.kill()
+    assert eventually(lambda: app(n1, "n2").get("ended")) == "lost"
+    assert eventually(lambda: drive(n1, "takeover").output()) == ["ledger n2 web zwölf"]
+    assert drive(n1, "takeover").output() == []
+
+
+def test_a_writer_learns_of_a_takeover_during_a_restart_of_its_agent(cluster, drive):
+    n1, n2 = cluster(2)
+    web = attach(drive, n2)
+    web.ask("write jobs", "written")
+    n2.kill()
+    assert eventually(lambda: drive(n1, "takeover").output()) == ["ledger n2 web jobs"]
+    n2.start()
+    eventually(lambda: app(n2, "n2").get("state") == "up")
+    assert write_after_restart(web, "more") == "closed"
+
+
+def test_an_app_that_was_ended_cannot_write(cluster, drive):
+    n1, n2 = cluster(2)
+    web = attach(drive, n2)
+    n2.request("DELETE", "/v1/apps/web")
+    assert web.ask("write jobs", "written", "error") == ["closed"]
+    assert app(n2, "n2")["state"] == "down"

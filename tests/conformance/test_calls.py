@@ -1,0 +1,91 @@
+from processes import eventually
+
+
+def consumer_on(drive, agent):
+    consumer = drive(agent, "answer job")
+    consumer.expect("ready")
+    return consumer
+
+
+def call(drive, agent, target, body, deadline=20_000):
+    return drive(agent, f"call {target} job {body} {deadline}")
+
+
+def test_a_call_is_answered_or_not_done(cluster, drive):
+    n1, n2 = cluster(2)
+    assert call(drive, n1, "n2", "early").output() == ["not-done no-consumer"]
+    consumer = consumer_on(drive, n2)
+    for body in "first", "größe→𝄞", "x" * 60_000:
+        assert call(drive, n1, "n2", body).output() == [f"answered 3 {body}"]
+    consumer.ask("stop", "stopped")
+    assert len(consumer.printed("call")) == 3
+    eventually(lambda: call(drive, n1, "n2", "late").output() == ["not-done no-consumer"])
+
+
+def test_a_call_that_has_begun_is_unknown_at_its_deadline(cluster, drive):
+    [n1] = cluster(1)
+    consumer = consumer_on(drive, n1)
+    consumer.ask("hang", "hanging")
+    assert call(drive, n1, "n1", "slow", deadline=3000).output() == ["unknown at-work"]
+    consumer.send("go")
+    assert call(drive, n1, "n1", "next").output() == ["answered 3 next"]
+
+
+def test_a_call_is_unknown_if_its_consumer_dies(cluster, drive):
+    n1, n2 = cluster(2)
+    consumer = consumer_on(drive, n2)
+    consumer.ask("hang", "hanging")
+    caller = call(drive, n1, "n2", "fatal")
+    consumer.expect("call fatal")
+    consumer.kill()
+    assert caller.output() == ["unknown consumer-gone"]
+
+
+def test_a_call_is_unknown_and_not_repeated_if_its_own_agent_dies(cluster, drive):
+    n1, n2 = cluster(2)
+    consumer = consumer_on(drive, n1)
+    consumer.ask("hang", "hanging")
+    caller = call(drive, n2, "n1", "once")
+    consumer.expect("call once")
+    n2.restart()
+    consumer.send("go")
+    caller.expect("unknown")
+    assert call(drive, n2, "n1", "next").output() == ["answered 3 next"]
+    assert consumer.printed("call") == [["once"], ["next"]]
+
+
+def test_a_paused_consumer_starts_no_call_late(cluster, drive):
+    [n1] = cluster(1)
+    consumer = consumer_on(drive, n1)
+    # Only a call that follows an answered one may begin on delivery.
+    assert call(drive, n1, "n1", "first").output() == ["answered 3 first"]
+    consumer.pause()
+    assert call(drive, n1, "n1", "late", deadline=1000).output() == ["not-done expired"]
+    consumer.resume()
+    assert call(drive, n1, "n1", "next").output() == ["answered 3 next"]
+    assert consumer.printed("call") == [["first"], ["next"]]
+
+
+def test_a_cancelled_call_that_is_still_queued_never_starts(cluster, drive, proxy):
+    [n1] = cluster(1)
+    consumer = consumer_on(drive, n1)
+    consumer.ask("hang", "hanging")
+    call(drive, n1, "n1", "first")
+    consumer.expect("call first")
+    path = proxy(n1)
+    caller = call(drive, path, "n1", "cancelled")
+    eventually(lambda: path.carries("cancelled"))
+    caller.ask("stop", "stopped")
+    eventually(lambda: not path.carries("cancelled"))
+    # The agent has noticed the closed connection by the time it has served a later one.
+    n1.instance()
+    consumer.send("go")
+    assert call(drive, n1, "n1", "next").output() == ["answered 3 next"]
+    assert consumer.printed("call") == [["first"], ["next"]]
+
+
+def test_a_consumer_outlives_its_agent(cluster, drive):
+    _, n2 = cluster(2)
+    consumer_on(drive, n2)
+    n2.restart()
+    eventually(lambda: call(drive, n2, "n2", "again").output() == ["answered 3 again"])
