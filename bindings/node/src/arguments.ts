@@ -5,11 +5,21 @@ import { UsageError, describe } from "./errors.js";
 /** The body of a call, an answer or a ledger. A string is sent as UTF-8. */
 export type Bytes = string | Uint8Array;
 
+const BODY_BYTES = 64 * 1024;
+
 type Value = string | number | bigint | boolean | undefined;
 
 export function checkBytes(body: unknown): Bytes {
   if (typeof body === "string" || body instanceof Uint8Array) return body;
   throw new UsageError(`the body is ${describe(body)}: pass a string or a Uint8Array`);
+}
+
+/** The agent may close the connection on a larger body, which would hide why it was rejected. */
+export function checkBody(body: unknown): Bytes {
+  const bytes = checkBytes(body);
+  const length = Buffer.byteLength(bytes);
+  if (length <= BODY_BYTES) return bytes;
+  throw new UsageError(`the body has ${length} bytes: pass at most ${BODY_BYTES}`);
 }
 
 export function checkFunction(name: string, value: unknown): void {

@@ -3,7 +3,7 @@ import { unescape } from "node:querystring";
 
 import type * as api from "./api.js";
 import { App, type AttachOptions, isOwnApp } from "./apps.js";
-import { type Bytes, checkBytes, checkMilliseconds, query, route } from "./arguments.js";
+import { type Bytes, checkBody, checkMilliseconds, query, route } from "./arguments.js";
 import { type CallOptions, type Called, callAll, callOne } from "./calls/caller.js";
 import type { Handler } from "./calls/consumer.js";
 import { Inbox, type InboxOptions } from "./calls/inbox.js";
@@ -156,7 +156,7 @@ export class Client {
   /** Sets a tag on the local member. */
   async setTag(key: string, value: string, options?: RequestOptions): Promise<void> {
     const path = route`/v1/tags/${key}`;
-    await this.#agent.send({ method: "PUT", path, body: checkBytes(value) }, options);
+    await this.#agent.send({ method: "PUT", path, body: checkBody(value) }, options);
   }
 
   async removeTag(key: string, options?: RequestOptions): Promise<void> {
@@ -280,7 +280,7 @@ export class Client {
     const { copies, instance, attachment } = options;
     const path = route`/v1/ledgers/${name}` + query({ copies, instance, attachment });
     const headers = this.#ownerHeader(name);
-    const request = { method: "PUT", path, headers, body: checkBytes(body) };
+    const request = { method: "PUT", path, headers, body: checkBody(body) };
     return this.#agent.json(request, options, LEDGER_TIMEOUT_MS);
   }
 
@@ -339,7 +339,7 @@ export class Client {
     options?: RequestOptions,
   ): Promise<void> {
     const path = route`/v1/locks/${name}/value` + query({ token });
-    const request = { method: "PUT", path, body: checkBytes(value) };
+    const request = { method: "PUT", path, body: checkBody(value) };
     await this.#agent.send(request, options, CLUSTER_TIMEOUT_MS);
   }
 

@@ -146,7 +146,7 @@ export class Events implements AsyncIterableIterator<StreamData>, Disposable {
     this.#disconnect();
     this.#options.signal?.removeEventListener("abort", this.close);
     this.#queue.end(error);
-    if (error) this.#opened.reject(error);
+    if (error !== undefined) this.#opened.reject(error);
   }
 
   #disconnect(): void {

@@ -8,7 +8,6 @@ import { VersionMismatch } from "./errors.js";
 type Fields = Record<string, unknown>;
 
 const NAMES = new Set(IDENTIFIERS);
-const MAY_BE_ROUNDED = /9\d{15}|\d{17}/;
 
 // This cannot match inside a string, where a backslash precedes each quotation mark.
 const KEY = String.raw`[{,]\s*"(?:${IDENTIFIERS.join("|")})"\s*:\s*`;
@@ -25,23 +24,28 @@ export function parse(text: string): object {
   if (typeof document !== "object" || document === null) {
     throw new VersionMismatch(`cannot parse ${JSON.stringify(text.slice(0, 200))}`);
   }
-  const exact: unknown = MAY_BE_ROUNDED.test(text)
-    ? JSON.parse(text.replace(FIELD, '$1"$2"'))
-    : document;
-  convert(document as Fields, exact as Fields);
-  return document;
+  if (convert(document as Fields, document as Fields)) return document;
+  const again = JSON.parse(text) as Fields;
+  convert(again, JSON.parse(text.replace(FIELD, '$1"$2"')) as Fields);
+  return again;
 }
 
-/** `exact` is the same document, in which identifiers may be strings of digits. */
-function convert(fields: Fields, exact: Fields): void {
+/**
+ * `source` is the same document, in which identifiers may be strings of digits. Returns false if
+ * one may have been rounded.
+ */
+function convert(fields: Fields, source: Fields): boolean {
+  let isExact = true;
   for (const name in fields) {
     const value = fields[name];
     if (typeof value === "object" && value !== null) {
-      convert(value as Fields, exact[name] as Fields);
-    } else if (NAMES.has(name) && Number.isInteger(value)) {
-      fields[name] = BigInt(exact[name] as number | string);
+      if (!convert(value as Fields, source[name] as Fields)) isExact = false;
+    } else if (Number.isInteger(value) && NAMES.has(name)) {
+      fields[name] = BigInt(source[name] as number | string);
+      if (!Number.isSafeInteger(value)) isExact = false;
     }
   }
+  return isExact;
 }
 
 /** Like `JSON.stringify`, but writes a `bigint` as a number. */

@@ -1,5 +1,5 @@
 import type * as api from "../api.js";
-import { type Bytes, checkBytes, checkMilliseconds, query, route } from "../arguments.js";
+import { type Bytes, checkBody, checkMilliseconds, query, route } from "../arguments.js";
 import { Broken, NotDone, OutcomeUnknown, Silent, SystemFailed, UsageError } from "../errors.js";
 import { bytesOf, parse } from "../json.js";
 import { Queue } from "../queue.js";
@@ -52,8 +52,8 @@ export async function callOne(
   let called: Called | undefined;
   try {
     agent.checkType(response.head, JSON_LINES);
-    for (const line of utf8(response.body).split("\n")) {
-      if (line !== "") called ??= outcomeOf(parse(line));
+    for (const line of response.body.split("\n")) {
+      if (line !== "") called ??= outcomeOf(parse(utf8(line)));
     }
   } catch (error) {
     throw ifSent(error as Error);
@@ -133,7 +133,7 @@ function requestFor(
   // With `asked`, an agent that is suspended before it reads the request does not start it late.
   const parameters = { deadline, asked: time.min, instance, key, redeliver, shard_key: shardKey };
   const path = route`/v1/calls/${target}/${topic}` + query(parameters);
-  return { method: "POST", path, headers: "", body: checkBytes(body), time };
+  return { method: "POST", path, body: checkBody(body), time };
 }
 
 function deadlineOf({ deadlineMs = TIMEOUT_MS }: CallOptions): number {

@@ -1,11 +1,12 @@
-import type { AnswerReceipt, Offered } from "../api.js";
-import { type Bytes, checkBytes } from "../arguments.js";
+import type { Offered } from "../api.js";
+import { type Bytes, checkBody } from "../arguments.js";
 import { Broken, UsageError, describe, isProblem } from "../errors.js";
 import { bytesOf, parse } from "../json.js";
 import type { Agent } from "../transport/agent.js";
 import type { Exchange, Request } from "../transport/exchange.js";
 
-const ANSWER_BYTES = 64 * 1024;
+/** How a receipt starts. A rejected answer means that the call is over, so the rest is unused. */
+const RECEIPT = '{"answered":';
 
 /** How long a closing consumer waits for the agent to accept its last answer. */
 const RECEIPT_MS = 2000;
@@ -62,7 +63,7 @@ export class Consumer {
   ) {
     this.#exchange = agent.lines(request, {
       onOpen: () => owner.onOpen(),
-      onLine: (line) => this.#onLine(parse(line)),
+      onLine: (line) => this.#onLine(line),
       onEnd: (error) => this.#disconnect(error ?? new Broken("the agent closed the inbox")),
     });
   }
@@ -73,9 +74,13 @@ export class Consumer {
     this.#advance();
   }
 
-  #onLine(line: Partial<Offered & AnswerReceipt>): void {
-    if (line.answered !== undefined) this.#dueReceipts--;
-    else if (line.id !== undefined && line.topic !== undefined) this.#offers.push(line as Offered);
+  #onLine(text: string): void {
+    if (text.startsWith(RECEIPT)) {
+      this.#dueReceipts--;
+    } else {
+      const line: Partial<Offered> = parse(text);
+      if (line.id !== undefined && line.topic !== undefined) this.#offers.push(line as Offered);
+    }
     // When closing, the call that was read together with the last receipt must be seen first.
     if (this.#isClosing) queueMicrotask(() => this.#advance());
     else this.#advance();
@@ -121,7 +126,8 @@ export class Consumer {
       await this.agent.send({ method: "POST", path: `/v1/inbox/${offer.id}/begin` });
       // This process may have been paused since the agent responded.
       const isLate = (clock.read().uptime.min - now.uptime.max) * 1000 > offer.left_ms;
-      if (isLate || admission.isValid?.() === false) throw new Broken("the call began too late");
+      const isGone = this.#end !== undefined || admission.isValid?.() === false;
+      if (isLate || isGone) throw new Broken("the call began too late");
     }
     const { from, topic } = offer;
     let answer: { status: number; body: Bytes };
@@ -170,10 +176,5 @@ function checkAnswer(answer: Answer | null): { status: number; body: Bytes } {
   if (Object.keys(rest).length > 0 || !Number.isInteger(status) || status < 0 || status > 255) {
     throw new UsageError("the answer is invalid: return bytes, or { status: 0 to 255, body }");
   }
-  const bytes = checkBytes(body);
-  const length = Buffer.byteLength(bytes);
-  if (length > ANSWER_BYTES) {
-    throw new UsageError(`the answer has ${length} bytes: return at most ${ANSWER_BYTES}`);
-  }
-  return { status, body: bytes };
+  return { status, body: checkBody(body) };
 }

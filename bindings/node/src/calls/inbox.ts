@@ -2,6 +2,7 @@ import type { Offered } from "../api.js";
 import { checkFunction, checkMilliseconds, query, route } from "../arguments.js";
 import { Silent, UsageError, isProblem, isTransient } from "../errors.js";
 import type { Agent } from "../transport/agent.js";
+import type { Request } from "../transport/exchange.js";
 import { Deferred, RETRY_MS, type RequestOptions, TIMEOUT_MS, limit } from "../waiting.js";
 import { type Admission, Consumer, type ConsumerOwner, type Handler } from "./consumer.js";
 
@@ -103,12 +104,19 @@ export class Inbox implements AsyncDisposable {
   #grow(): void {
     if (this.#isClosing || this.#retry || this.#consumers.size >= this.#maxConcurrent) return;
     for (const consumer of this.#consumers) if (!consumer.isBusy) return;
+    try {
+      this.#consumers.add(new Consumer(this.#agent, this.#request(), this.#owner));
+    } catch (error) {
+      this.#stop(error as Error);
+    }
+  }
+
+  #request(): Request {
     const time = this.#agent.clock.read();
     // A worker may decline a call to a shard, so such a call must not begin on delivery.
     const mode = this.#session ? { session: this.#session() } : { begin_on_delivery: time.min };
     const path = this.#path + query({ ...mode, answers: true });
-    const request = { method: "POST", path, isChunked: true, time };
-    this.#consumers.add(new Consumer(this.#agent, request, this.#owner));
+    return { method: "POST", path, isChunked: true, time };
   }
 
   #onEnd(consumer: Consumer, error: Error | undefined): void {

@@ -38,9 +38,9 @@ export class Lease<Line extends LockLine | ShardLine> {
   reason: string | undefined;
   /** From the end of a connection until the first line of the next one. */
   isResuming = false;
-  /** In seconds of the agent's clock. */
-  until = 0;
   graceMs = 0;
+  /** In seconds of the agent's clock. */
+  #until = 0;
   #secret: string | undefined;
   #exchange: Exchange;
   #tick: NodeJS.Timeout | undefined;
@@ -57,7 +57,7 @@ export class Lease<Line extends LockLine | ShardLine> {
   /** Reads the clock, and loses the lease if only the termination grace is left. */
   isValid(): boolean {
     const canExpire = this.reason === undefined && (this.isResuming || this.holder.isInUse());
-    if (canExpire && !(this.#leftMs() > 0)) {
+    if (canExpire && !(this.leftMs() > 0)) {
       this.lose(this.isResuming ? "agent-gone" : "not-renewed");
     }
     return this.reason === undefined;
@@ -83,9 +83,10 @@ export class Lease<Line extends LockLine | ShardLine> {
     clearTimeout(this.#retry);
   }
 
-  #leftMs(): number {
+  /** The time until work must stop, unless the lease is renewed. */
+  leftMs(): number {
     try {
-      return (this.until - this.agent.clock.latest()) * 1000 - this.graceMs;
+      return (this.#until - this.agent.clock.latest()) * 1000 - this.graceMs;
     } catch {
       // Without a clock, nothing shows that the lease is valid.
       return 0;
@@ -123,7 +124,7 @@ export class Lease<Line extends LockLine | ShardLine> {
     if (typeof until !== "number" || typeof lease_ms !== "number") {
       throw new VersionMismatch("a renewal has no expiry time");
     }
-    this.until = until;
+    this.#until = until;
     // Agents before release 0.4 name no grace.
     this.graceMs = grace_ms ?? lease_ms / 3;
     this.#secret = secret ?? this.#secret;
@@ -131,7 +132,7 @@ export class Lease<Line extends LockLine | ShardLine> {
   }
 
   #schedule(): void {
-    const leftMs = this.#leftMs();
+    const leftMs = this.leftMs();
     this.#tick = setTimeout(
       () => {
         if (!this.isValid()) return;
@@ -154,7 +155,7 @@ export class Lease<Line extends LockLine | ShardLine> {
 
   #resume(): void {
     if (!this.isValid()) return;
-    const resume = query({ resume: this.#secret, until: this.until });
+    const resume = query({ resume: this.#secret, until: this.#until });
     const path = this.path + (this.path.includes("?") ? `&${resume.slice(1)}` : resume);
     const body = this.holder.onResume?.();
     this.#exchange = this.#send({ method: "POST", path, headers: body ? JSON_BODY : "", body });

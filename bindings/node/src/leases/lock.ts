@@ -62,7 +62,7 @@ export class Lock implements AsyncDisposable {
     checkMilliseconds("progressTimeoutMs", progressTimeoutMs, 1);
     const end = performance.now() + checkMilliseconds("timeoutMs", timeoutMs);
     const leftMs = () => Math.max(0, end - performance.now());
-    for (; ; await pause(RETRY_MS, signal)) {
+    for (;;) {
       try {
         await agent.calibrate({ signal });
         signal?.throwIfAborted();
@@ -72,6 +72,7 @@ export class Lock implements AsyncDisposable {
         // An agent was running when the client connected, so a missing one is restarting.
         if (!isRestart(error) || leftMs() === 0 || signal?.aborted) throw error;
       }
+      await pause(RETRY_MS, signal);
     }
   }
 

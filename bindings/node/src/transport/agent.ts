@@ -1,17 +1,16 @@
-import { checkMilliseconds } from "../arguments.js";
+import type { Status } from "../api.js";
+import { checkMilliseconds, route } from "../arguments.js";
 import { NotMuster, Silent, SystemFailed } from "../errors.js";
 import { parse } from "../json.js";
 import { type RequestOptions, TIMEOUT_MS, limit } from "../waiting.js";
 import { Clock } from "./clock.js";
 import { Pool } from "./connection.js";
 import { Exchange, type Request } from "./exchange.js";
-import { BODY_BYTES, type Head, utf8 } from "./response.js";
+import { RESPONSE_BYTES, type Head, utf8 } from "./response.js";
 
 export const JSON_BODY = "content-type: application/json\r\n";
 export const JSON_LINES = "application/x-ndjson";
 
-/** A call to no member that has long expired. Its response has Muster-Clock, and no delay. */
-const CLOCK_PROBE = "/v1/calls/@all.muster-clock=probe/clock?deadline=1ms&asked=0";
 const CLOCK_PROBES = 20;
 
 /** Receives what no promise can report, such as the failure of a shard's work. */
@@ -99,12 +98,17 @@ export class Agent {
 
   /** Measures the agent's clock, if /proc/uptime does not show it. */
   async calibrate(options?: RequestOptions): Promise<void> {
-    for (let probes = 0; !this.clock.isCalibrated; probes++) {
+    const isDone = () => this.clock.isCalibrated;
+    if (isDone()) return;
+    // The agent responds immediately to a call that has long expired, and adds Muster-Clock.
+    const { name } = await this.get<Status>("/v1/status", options);
+    const path = route`/v1/calls/${name}/clock-probe?deadline=1ms&asked=0`;
+    for (let probes = 0; !isDone(); probes++) {
       if (probes === CLOCK_PROBES) {
         const next = "check whether this host is overloaded, and retry";
         throw new SystemFailed(`cannot measure the clock of the agent at ${this.socket}: ${next}`);
       }
-      await this.send({ method: "POST", path: CLOCK_PROBE, time: this.clock.read() }, options);
+      await this.send({ method: "POST", path, time: this.clock.read() }, options);
     }
   }
 
@@ -113,7 +117,7 @@ export class Agent {
   }
 
   #append(bytes: string, more: string): string {
-    if (bytes.length > BODY_BYTES) throw new NotMuster(this.socket, "its response is too long");
+    if (bytes.length > RESPONSE_BYTES) throw new NotMuster(this.socket, "its response is too long");
     return bytes + more;
   }
 }

@@ -19,7 +19,8 @@ export async function findSocket(
     throw new UsageError(`the socket is "${named}": pass a path of 1 to ${PATH_BYTES} bytes`);
   }
   const paths = named === undefined ? defaultPaths().filter(isValid) : [named];
-  for (const end = performance.now() + waitMs; ; await pause(RETRY_MS, signal)) {
+  const end = performance.now() + waitMs;
+  for (;;) {
     signal?.throwIfAborted();
     const errors = [];
     for (const path of paths) {
@@ -32,6 +33,7 @@ export async function findSocket(
     if (performance.now() >= end) {
       throw errors.find((error) => !(error instanceof NoAgent)) ?? new NoAgent(paths.join(" or "));
     }
+    await pause(RETRY_MS, signal);
   }
 }
 

@@ -4,7 +4,7 @@
 import { NotMuster } from "../errors.js";
 
 const HEAD_BYTES = 64 * 1024;
-export const BODY_BYTES = 256 * 1024 * 1024;
+export const RESPONSE_BYTES = 256 * 1024 * 1024;
 
 const NOT_ASCII = /[\x80-\xff]/;
 
@@ -102,7 +102,7 @@ export class Decoder {
   }
 
   #expect(length: number, state: State, stateIfEmpty: State): void {
-    if (!(length >= 0 && length <= BODY_BYTES)) this.#fail("its response has an invalid length");
+    if (!(length >= 0 && length <= RESPONSE_BYTES)) this.#fail("it sent an invalid length");
     this.#length = length;
     this.state = length > 0 ? state : stateIfEmpty;
   }

@@ -1,0 +1,193 @@
+import assert from "node:assert/strict";
+import { getEventListeners } from "node:events";
+import { join } from "node:path";
+import { test } from "node:test";
+
+import * as muster from "../dist/index.js";
+import { parse } from "../dist/json.js";
+import { directory, eventually, startAgent, startMock } from "./support.mjs";
+
+const { client } = await startAgent();
+const JSON_HEAD = "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n";
+
+test("the queries about members", async () => {
+  const status = await client.status();
+  assert.equal(typeof status.instance, "bigint");
+  assert.equal((await client.member("n1")).instance, status.instance);
+  assert.equal((await client.coordinator()).epoch, status.epoch);
+  await assert.rejects(client.evidence("n1"), { code: "no-evidence" });
+  assert.deepEqual((await client.ring()).buddies, []);
+  assert.equal((await client.members({ consistent: true, state: "alive" })).members.length, 1);
+  const later = { atLeast: status.view + 100, timeoutMs: 3000 };
+  await assert.rejects(client.members(later), { code: "view-not-reached" });
+});
+
+test("tags select members, and their events can be resumed", async () => {
+  const named = async () => (await client.members({ tags: { "rôle": "a&b ü" } })).members.length;
+  const events = await client.watch({ types: ["member-updated"] });
+  await client.setTag("rôle", "a&b ü");
+  assert.equal(await named(), 1);
+  for await (const event of events) {
+    assert.deepEqual(event.member.tags, { "rôle": "a&b ü" });
+    break;
+  }
+  assert.equal(events.isConnected, false);
+  await client.removeTag("rôle");
+  assert.equal(await named(), 0);
+  const resumed = await client.watch({ since: events.cursor, types: ["member-updated"] });
+  assert.deepEqual((await resumed.next()).value.member.tags, {});
+  resumed.close();
+});
+
+test("an agent joins, leaves, and cannot be removed if it is unknown", async () => {
+  const [first, second] = await Promise.all([startAgent(), startAgent("n2", "--expect=2")]);
+  const verdict = async () => (await first.client.members()).members[1]?.verdict;
+  await second.client.join((await first.client.status()).addr);
+  await eventually(async () => (await verdict()) === "up");
+  await second.client.leave();
+  await eventually(async () => (await verdict()) === "left");
+  await assert.rejects(first.client.remove("n9"), { code: "no-such-member", status: 404 });
+});
+
+test("a binary ledger, and raw requests", async () => {
+  const body = Buffer.from(Array.from({ length: 65_536 }, (_, index) => index % 256));
+  const { instance, attachment, version } = await client.writeLedger("a/b", body);
+  const expected = { member: "n1", name: "a/b", instance, attachment, version, body };
+  assert.deepEqual(await client.ledger("n1", "a/b", { instance }), expected);
+  assert.deepEqual(await client.request("GET", "/v1/members/n1/ledgers/a%2Fb"), body);
+  assert.equal((await client.request("GET", "/v1/status")).instance, instance);
+  assert.match(await client.request("GET", "/metrics"), /^# /);
+  assert.equal(await client.request("HEAD", "/v1/status"), "");
+  await assert.rejects(client.request("GET", "/v1/nothing"), { code: "no-such-route" });
+});
+
+test("an endpoint is drained, and its app ends", async () => {
+  const registration = { port: 80, tags: ["v2"], meta: { a: "b" }, check: "none" };
+  const app = await client.attach("web", registration);
+  const listed = async (tags) => (await client.service("web", { tags, waitMs: 20_000 })).endpoints;
+  assert.deepEqual((await eventually(async () => (await listed(["v2"]))[0])).meta, { a: "b" });
+  assert.deepEqual(await listed(["v2", "v3"]), []);
+  await assert.rejects(client.attach("web"), { code: "app-attached" });
+  for (const owner of [app, client]) {
+    const { cursor } = await client.services();
+    const changed = client.services({ since: cursor, all: true });
+    await owner.drain();
+    assert.notEqual((await changed).cursor, cursor);
+    await eventually(async () => (await listed()).length === 0);
+    await owner.drain({ off: true });
+    await eventually(async () => (await listed()).length === 1);
+  }
+  app.check();
+  await client.request("DELETE", "/v1/apps/web", { attachment: app.attachment });
+  await eventually(() => app.state === "detached");
+  assert.throws(() => app.check(), muster.Broken);
+  await assert.rejects(app.drain(), muster.Broken);
+  await assert.rejects(client.writeLedger("web", "job"), { code: "closed" });
+  await assert.rejects(client.request("PUT", "/v1/ledgers/web", "job"), { code: "closed" });
+  await app.close();
+});
+
+test("attaching again after a restart closes the old handle", async () => {
+  const agent = await startAgent();
+  const old = await agent.client.attach("web");
+  await agent.kill();
+  await agent.start();
+  await eventually(() => old.attachment !== undefined);
+  const app = await agent.client.attach("web");
+  assert.deepEqual([old.state, app.state], ["detached", "attached"]);
+  await app.close();
+  assert.equal((await agent.client.member("n1")).apps.web.ended, "detached");
+});
+
+test("identifiers are exact, and nothing else is changed", () => {
+  const note = '{"token":18446744073709551615}';
+  const text = `{"a":[{"token": 18446744073709551615}],"id":"7","instance":9007199254740993,
+    "epoch":null,"view":3,"note":${JSON.stringify(note)}}`;
+  const exact = { a: [{ token: 2n ** 64n - 1n }], instance: 2n ** 53n + 1n };
+  assert.deepEqual(parse(text), { ...exact, id: "7", epoch: null, view: 3, note });
+});
+
+test("invalid arguments are rejected", async () => {
+  const work = () => {};
+  const attempts = [
+    () => muster.connect("/a/path"),
+    () => muster.connect({ socket: `/${"x".repeat(107)}` }),
+    () => client.member(""),
+    () => client.member("\ud800"),
+    () => client.status({ timeoutMs: NaN }),
+    () => client.request("GET", "/v1/status HTTP/1.1\r\n"),
+    () => client.call("@all", "topic"),
+    () => client.call("n1", "topic", { an: "object" }),
+    () => client.call("n1", "topic", Buffer.alloc(65_537)),
+    () => client.call("n1", "topic", "", { deadlineMs: 0 }),
+    () => client.call("n1", "topic", "", { instance: 2 ** 62 }),
+    () => client.inbox("topic"),
+    () => client.inbox("topic", work, { maxConcurrent: 0 }),
+    () => client.lock("a", { timeoutMs: "5" }),
+    () => client.lock("a", { progressTimeoutMs: 0 }),
+    () => client.runShards("group", { count: 1 }),
+    () => client.joinShards("group", { count: 1, work, graceMs: -1 }),
+    () => client.shard("group", {}),
+  ];
+  for (const attempt of attempts) await assert.rejects(attempt(), muster.UsageError, `${attempt}`);
+  await assert.rejects(client.watch({ types: ["none"] }), { code: "invalid-request" });
+  await assert.rejects(client.inbox("muster.own", work), { code: "invalid-request" });
+});
+
+test("errors name the cause", async (context) => {
+  const socket = join(directory(), "none.sock");
+  await assert.rejects(muster.connect({ socket, waitMs: 30 }), {
+    name: "NoAgent",
+    message: /none\.sock: start one/,
+  });
+  const problem = '{"type":"urn:muster:problem:no-such-route"}';
+  const responses = [
+    [muster.NotMuster, "SSH-2.0\r\n"],
+    [muster.NotMuster, "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nhi"],
+    [muster.NotMuster, "HTTP/1.1 502 Bad Gateway\r\n\r\n<html>"],
+    [muster.VersionMismatch, `HTTP/1.1 404 Not Found\r\n\r\n${problem}`],
+    [muster.VersionMismatch, `${JSON_HEAD}content-length: 1\r\n\r\n{`],
+    [muster.Broken, `${JSON_HEAD}content-length: 9\r\n\r\n{`],
+  ];
+  for (const [expected, response] of responses) {
+    const mock = await startMock(context, (connection) => connection.end(response));
+    await assert.rejects(mock.status(), expected);
+  }
+  const silent = await startMock(context, () => {});
+  await assert.rejects(silent.status({ timeoutMs: 20 }), muster.Silent);
+  await assert.rejects(silent.watch({ timeoutMs: 20 }), muster.Silent);
+});
+
+test("a response may arrive byte by byte, after the agent was too busy", async (context) => {
+  const busy = 'HTTP/1.1 503 Busy\r\n\r\n{"type":"urn:muster:problem:too-many-connections"}';
+  const response = `${JSON_HEAD}transfer-encoding: chunked\r\n\r\na\r\n{"a":"ü"}\r\n0\r\n\r\n`;
+  let requests = 0;
+  const mock = await startMock(context, async (connection) => {
+    if (requests++ === 0) return connection.end(busy);
+    for (const byte of Buffer.from(response)) {
+      connection.write(Buffer.of(byte));
+      await new Promise(setImmediate);
+    }
+  });
+  assert.deepEqual(await mock.status(), { a: "ü" });
+});
+
+test("a signal cancels every wait with its reason, and keeps no listener", async (context) => {
+  let controller;
+  const mock = await startMock(context, () => controller.abort(new Error("enough")));
+  const waits = [
+    (signal) => mock.members({ signal }),
+    (signal) => mock.watch({ signal }),
+    (signal) => mock.attach("web", { signal }),
+    (signal) => mock.inbox("topic", () => {}, { signal }),
+    (signal) => mock.lock("a", { signal }),
+    (signal) => mock.joinShards("group", { count: 1, work() {}, signal }),
+  ];
+  for (const wait of waits) {
+    controller = new AbortController();
+    // First during the wait, and then before it.
+    await assert.rejects(wait(controller.signal), { message: "enough" }, `${wait}`);
+    await assert.rejects(wait(controller.signal), { message: "enough" }, `${wait}`);
+    assert.deepEqual(getEventListeners(controller.signal, "abort"), [], `${wait}`);
+  }
+});

@@ -1,0 +1,93 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { Lost, UsageError, shardOf } from "../dist/index.js";
+import { system } from "../dist/transport/clock.js";
+import { aborted, eventually, gate, startAgent } from "./support.mjs";
+
+const { client, logged } = await startAgent();
+const untilStopped = (shard) => aborted(shard.signal);
+
+test("a lock publishes its value, and is revoked", async () => {
+  const lock = await client.lock("a b", { value: "one" });
+  assert.deepEqual((await client.locks()).map((it) => [it.name, it.value]), [["a b", "one"]]);
+  await client.publishLock("a b", lock.token, "two");
+  const { token, value } = await client.heldLock("a b");
+  assert.deepEqual([token, value], [lock.token, "two"]);
+  await assert.rejects(client.lock("a b", { timeoutMs: 50 }), { code: "lock-held", status: 409 });
+  await assert.rejects(client.revokeLock("a b", { token: token - 1n }), { code: "stale-token" });
+  await client.revokeLock("a b", { token });
+  await aborted(lock.signal);
+  assert.ok(lock.signal.reason instanceof Lost);
+  await lock[Symbol.asyncDispose]();
+  assert.equal(lock.reason, "taken-away");
+});
+
+test("checks are right immediately after the event loop was blocked", async (context) => {
+  const { client } = await startAgent("n1", "--outage-tolerance=500ms");
+  const worker = await client.joinShards("blocked", { count: 1, work: untilStopped });
+  context.after(() => worker.close());
+  const [lock, shard] = [await client.lock("blocked"), await eventually(() => worker.shards[0])];
+  context.after(() => lock.release());
+  const signals = [lock.signal, shard.signal];
+  assert.deepEqual([lock.isHeld(), shard.isHeld()], [true, true]);
+  // The pause is the subject here: nothing but the checks can notice that the time has passed.
+  const [end, cell] = [system.uptime() + 10, new Int32Array(new SharedArrayBuffer(4))];
+  while ((lock.isHeld() || shard.isHeld()) && system.uptime() < end) Atomics.wait(cell, 0, 0, 10);
+  assert.deepEqual(signals.map((it) => it.reason?.reason), ["not-renewed", "not-renewed"]);
+});
+
+test("shardOf agrees with the agent, and calls reach the shard of a key", async (context) => {
+  const answers = { number: (shard) => String(shard.number) };
+  const worker = await client.joinShards("keys", { count: 7, work: untilStopped, answers });
+  context.after(() => worker.close());
+  await eventually(() => worker.shards.length === 7);
+  for (const key of ["customer-7", "ü & €", "x"]) {
+    const { shard, token } = await client.shard("keys", { key });
+    assert.deepEqual([shard, token], [shardOf(key, 7), worker.shards[shard].token]);
+    const { answer } = await client.call("@shard.keys", "number", "", { shardKey: key });
+    assert.equal(Number(answer), shard);
+  }
+  assert.equal((await client.shard("keys", 0)).worker, worker.name);
+  assert.equal((await client.shards("keys")).shards.length, 7);
+  assert.equal((await client.shardGroups()).find((it) => it.name === "keys").owned, 7);
+  const other = client.runShards("keys", { count: 8, work: untilStopped });
+  await assert.rejects(other, { code: "shard-count" });
+  assert.throws(() => shardOf("x", 0), UsageError);
+});
+
+test("work that throws is reported, and runs again with a delay and a new token", async () => {
+  const runs = [];
+  const work = async (shard) => {
+    if (runs.push({ token: shard.token, at: performance.now() }) < 3) throw new Error("no \ud800");
+    await sleep(60_000, undefined, { signal: shard.signal });
+  };
+  const worker = await client.joinShards("failing", { count: 1, work });
+  await eventually(() => runs.length === 3);
+  const { failing } = await client.shards("failing");
+  await worker.close();
+  assert.deepEqual([failing[0].reason, failing[0].detail], ["error", "Error: no \ufffd"]);
+  assert.ok(runs[2].token > runs[1].token && runs[2].at - runs[1].at > 150);
+  assert.equal(logged.filter((message) => message.includes("failing/0")).length, 2);
+});
+
+test("a shard is not released while one of its handlers runs", async () => {
+  const [started, finish] = [gate(), gate()];
+  const answers = { slow: (shard) => (shard.number === 0 ? (started.open(), finish) : "") };
+  const worker = await client.joinShards("busy", { count: 2, work: untilStopped, answers });
+  const call = client.call("@shard.busy.0", "slow");
+  await started;
+  await eventually(() => worker.shards.length === 2);
+  const closed = worker.close();
+  await eventually(async () => (await client.shard("busy", 1)).token === null);
+  assert.notEqual((await client.shard("busy", 0)).token, null);
+  finish.open("done");
+  await closed;
+  assert.equal(String((await call).answer), "done");
+});
+
+test("an invalid topic ends the worker with that error", async () => {
+  const options = { count: 1, work: untilStopped, answers: { "muster.own": () => "" } };
+  await assert.rejects(client.runShards("topics", options), { code: "invalid-request" });
+});

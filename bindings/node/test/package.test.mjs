@@ -1,0 +1,93 @@
+import assert from "node:assert/strict";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+
+import { directory, eventually, startAgent } from "./support.mjs";
+
+const root = fileURLToPath(new URL("..", import.meta.url));
+const read = (...path) => readFileSync(join(...path), "utf8");
+const { socket } = await startAgent();
+const env = { ...process.env, MUSTER_SOCKET: socket };
+
+async function run(cwd, program, ...words) {
+  const running = promisify(execFile)(program, words, { cwd, env, timeout: 120_000 });
+  const { stdout } = await running.catch((error) => assert.fail(error.message + error.stdout));
+  return stdout;
+}
+
+describe("the package", { concurrency: true }, () => {
+  test("has the types of the API description; if not, run `npm run generate`", async () => {
+    const generated = await run(root, "node", "scripts/generate.mjs", "--print");
+    assert.ok(generated === read(root, "src/api.ts"));
+  });
+
+  test("installs outside the checkout, for ESM, CommonJS and TypeScript", async () => {
+    const app = directory();
+    const write = (name, text) => writeFileSync(join(app, name), text);
+    const flags = ["--ignore-scripts", "--offline", "--no-audit", `--cache=${app}/cache`];
+    const tarball = await run(root, "npm", "pack", ...flags, `--pack-destination=${app}`);
+    write("package.json", "{}");
+    await run(app, "npm", "install", ...flags, `./${tarball.trim()}`);
+    for (const name of ["LICENSE-APACHE", "LICENSE-MIT"]) {
+      // They are copies, because `npm pack` omits symbolic links.
+      assert.equal(read(app, "node_modules/muster-cluster", name), read(root, "../..", name));
+    }
+    write("common.cts", `
+      import muster = require("muster-cluster");
+      export = () => muster.connect().then((client) => client.member("n9"));`);
+    write("main.mts", `
+      import { Refused, type api, connect } from "muster-cluster";
+      import failInCommonJs from "./common.cjs";
+      const client = await connect();
+      const member: api.Member = await client.member("n1");
+      await using lock = await client.lock("packed");
+      // @ts-expect-error A token is not a number.
+      const token: number = lock.token;
+      const error: unknown = await failInCommonJs().catch((thrown: unknown) => thrown);
+      console.log(member.name, typeof token, error instanceof Refused);`);
+    const tsc = [join(root, "node_modules/typescript/bin/tsc"), "--strict", "--module", "node16"];
+    const types = ["--typeRoots", join(root, "node_modules/@types"), "--types", "node"];
+    const target = ["--target", "es2022", "--lib", "es2022", "--skipDefaultLibCheck"];
+    await run(app, "node", ...tsc, ...types, ...target, "main.mts");
+    assert.equal(await run(app, "node", "main.mjs"), "n1 bigint true\n");
+  });
+
+  const handles = {
+    lock: 'const it = await client.lock("alive"); close = () => it.release()',
+    app: 'const it = await client.attach("alive"); close = () => it.close()',
+    inbox: 'const it = await client.inbox("alive", () => {}); close = () => it.close()',
+    stream: "close = (await client.watch()).close",
+    worker: `const work = (shard) => once(shard.signal, "abort");
+      const it = await client.joinShards("alive", { count: 1, work, answers: { a() {} } });
+      close = () => it.close()`,
+  };
+  for (const [name, code] of Object.entries(handles)) {
+    test(`keeps the process alive until its ${name} is closed, and no longer`, async (context) => {
+      // The timer does not keep the process alive, so it fires only if something else does.
+      const script = `
+        import { once } from "node:events";
+        import { connect } from "muster-cluster";
+        const client = await connect();
+        let close;
+        await client.status();
+        ${code};
+        setTimeout(async () => {
+          await close();
+          console.log("closed");
+          setTimeout(() => console.log("still running"), 5000).unref();
+        }, 100).unref();`;
+      const child = spawn("node", ["--input-type=module", "-e", script], { cwd: root, env });
+      context.after(() => child.kill("SIGKILL"));
+      let [output, status] = [""];
+      for (const from of [child.stdout, child.stderr]) from.on("data", (data) => (output += data));
+      void once(child, "close").then((result) => (status = result));
+      await eventually(() => status || output.includes("still running"));
+      assert.deepEqual([output, status], ["closed\n", [0, null]]);
+    });
+  }
+});
