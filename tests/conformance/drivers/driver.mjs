@@ -1,0 +1,159 @@
+// The conformance driver of the TypeScript client. ../README.md describes its protocol.
+import { once } from "node:events";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import * as muster from "../../../bindings/node/dist/index.js";
+
+const { MusterError, NotDone, OutcomeUnknown, connect } = muster;
+const stopping = new AbortController();
+const { signal } = stopping;
+const print = (...words) => console.log(words.join(" "));
+const aborted = (of) => (of.aborted ? Promise.resolve() : once(of, "abort"));
+const optional = (number) => (number === undefined ? undefined : Number(number));
+let isHanging = false;
+
+/** What to do for each line of the input. A command may add to it. */
+const inputs = {
+  stop: () => stopping.abort(),
+  hang() {
+    isHanging = true;
+    print("hanging");
+  },
+  go: () => (isHanging = false),
+  check: () => print("valid"),
+};
+
+/** Reports progress until `end` aborts, and does not return while the work hangs. */
+async function work(held, end) {
+  while (isHanging || !end.aborted) {
+    if (!isHanging) held?.progress();
+    await sleep(50, undefined, end.aborted ? {} : { signal: end }).catch(() => {});
+  }
+}
+
+const unhung = () => work(undefined, AbortSignal.abort());
+
+const commands = {
+  async members(client) {
+    for (const { name, instance, state } of (await client.members()).members) {
+      print("member", name, instance, state);
+    }
+  },
+
+  async watch(client) {
+    const events = await client.watch({ signal });
+    print("ready");
+    for await (const { type, member, members } of events) {
+      if (type === "reset") print("reset", ...members.map(({ name }) => name));
+      else print("event", type, ...(member ? [member.name, member.instance] : []));
+    }
+  },
+
+  async attach(client, name, port) {
+    const app = await client.attach(name, { port: Number(port), check: "none", signal });
+    inputs.write = (body = "") =>
+      client.writeLedger(name, body).then(
+        () => print("written"),
+        (error) => print("error", error.code),
+      );
+    print("attached");
+    await aborted(signal);
+    await app.close();
+  },
+
+  async service(client, name) {
+    const { endpoints } = await client.service(name, { waitMs: 20_000 });
+    for (const { member, port } of endpoints) print("endpoint", member, port);
+  },
+
+  async takeover(client) {
+    for (const left of await client.leftLedgers()) {
+      const { member, name, body } = await client.ledger(left.member, left.name, left);
+      print("ledger", member, name, body);
+      await client.dropLedger(left.member, left.name, left);
+    }
+  },
+
+  async lock(client, name, progressMs) {
+    const lock = await client.lock(name, { progressTimeoutMs: optional(progressMs), signal });
+    inputs.check = () => print("valid", ...(lock.isHeld() ? [lock.token] : []));
+    print("held", lock.token);
+    aborted(lock.signal).then(() => lock.reason === "released" || print("lost", lock.reason));
+    const reporting = setInterval(() => isHanging || lock.progress(), 50);
+    await aborted(signal);
+    clearInterval(reporting);
+    await lock.release();
+  },
+
+  async "try-lock"(client, name) {
+    const lock = await client.lock(name, { timeoutMs: 0 });
+    print("held", lock.token);
+    await lock.release();
+  },
+
+  async shards(client, group, count, progressMs) {
+    const running = new Set();
+    inputs.check = () => {
+      const held = [...running].filter((shard) => shard.isHeld());
+      print("valid", ...held.map((shard) => shard.number).sort((a, b) => a - b));
+    };
+    await client.runShards(group, {
+      count: Number(count),
+      progressTimeoutMs: optional(progressMs),
+      signal,
+      answers: { token: (shard) => unhung().then(() => String(shard.token)) },
+      async work(shard) {
+        running.add(shard);
+        print("start", shard.number, shard.token);
+        const ended = aborted(shard.signal).then(() => print("end", shard.number, shard.token));
+        await Promise.all([ended, work(shard, shard.signal)]);
+        running.delete(shard);
+      },
+    });
+  },
+
+  async call(client, target, topic, body, deadlineMs) {
+    try {
+      const options = { deadlineMs: Number(deadlineMs), signal };
+      const { status, answer } = await client.call(target, topic, body, options);
+      print("answered", status, answer);
+    } catch (error) {
+      if (signal.aborted) return;
+      if (!(error instanceof NotDone || error instanceof OutcomeUnknown)) throw error;
+      print(error.code, error.reason);
+    }
+  },
+
+  async answer(client, topic) {
+    const handler = async ({ body }) => {
+      print("call", body);
+      await unhung();
+      return { status: 3, body };
+    };
+    const inbox = await client.inbox(topic, handler, { maxConcurrent: 1, signal });
+    print("ready");
+    await inbox.wait();
+  },
+};
+
+const input = createInterface({ input: process.stdin });
+input.on("line", (line) => {
+  const [word, ...rest] = line.split(" ");
+  inputs[word](...rest);
+});
+
+const [command, ...words] = process.argv.slice(2);
+try {
+  await commands[command](await connect(), ...words);
+} catch (error) {
+  if (error instanceof MusterError) {
+    console.error(error.message);
+    print("error", error.code);
+    process.exit(1);
+  }
+  if (error !== signal.reason) throw error;
+}
+// The open input keeps the process running after `stop`.
+if (signal.aborted) print("stopped");
+else process.stdin.destroy();
