@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -135,4 +136,19 @@ func TestServeEndsWithItsContext(t *testing.T) {
 	})
 	cancel()
 	equal(t, receive(t, ended), nil)
+}
+
+func TestAHandlerThatExitsItsGoroutineAbandonsTheCall(t *testing.T) {
+	ctx, client, _ := setUp(t)
+	exit := func(_ context.Context, call *muster.Call) (muster.Answer, error) {
+		if len(call.Body) > 0 {
+			runtime.Goexit() // As t.Fatal does.
+		}
+		return muster.Answer{}, nil
+	}
+	inbox := must(client.OpenInbox(ctx, "job", exit, &muster.InboxOptions{MaxConcurrent: 1}))
+	err := errorOf(client.Call(ctx, "n1", "job", []byte("exit"), nil))
+	equal(t, as[*muster.CallError](t, err).Reason, "consumer-gone")
+	must(client.Call(ctx, "n1", "job", nil, nil))
+	check(inbox.Close())
 }

@@ -146,3 +146,18 @@ func TestAModuleOutsideTheCheckoutRunsAnExample(t *testing.T) {
 	}
 	equal(t, string(output), "n1 not-done no-consumer\n")
 }
+
+func TestAnEmptyNameIsInvalid(t *testing.T) {
+	ctx, client, _ := setUp(t)
+	for what, err := range map[string]error{
+		"member": errorOf(client.Member(ctx, "")),
+		"lock":   errorOf(client.Lock(ctx, "", nil)),
+		"topic":  errorOf(client.Call(ctx, "n1", "", nil, nil)),
+		"group":  client.RunShards(ctx, "", 1, idle, nil),
+	} {
+		t.Run(what, func(t *testing.T) {
+			is(t, err, muster.ErrInvalid)
+			contains(t, err.Error(), "is empty")
+		})
+	}
+}

@@ -115,7 +115,7 @@ func (in *Inbox) Close() error {
 func (in *Inbox) start(ctx context.Context, conn *conn) {
 	in.ctx, in.cancel = context.WithCancelCause(ctx)
 	in.total, in.done = 1, make(chan struct{})
-	go in.consume(conn)
+	go in.consume(conn, nil)
 }
 
 func (in *Inbox) connect(ctx context.Context) (*conn, error) {
@@ -135,19 +135,25 @@ func (in *Inbox) connect(ctx context.Context) (*conn, error) {
 	return conn, err
 }
 
-// consume serves one connection, and replaces it after an error.
-func (in *Inbox) consume(current *conn) {
+// consume serves one connection, and replaces it after an error. err is one that has already
+// occurred.
+func (in *Inbox) consume(current *conn, err error) {
+	isRetired := false
+	defer func() {
+		if !isRetired { // A handler has called runtime.Goexit.
+			go in.consume(current, ErrAbandon)
+		}
+	}()
 	var retry backoff
-	for {
-		var err error
-		if current != nil {
+	for ; ; err = nil {
+		if current != nil && err == nil {
 			retry = backoff{}
 			err = in.serve(current)
 		}
 		if errors.Is(err, ErrProtocol) {
 			in.fail(err)
 		}
-		if in.retire(current, isRestart(err)) {
+		if isRetired = in.retire(current, isRestart(err)); isRetired {
 			return
 		}
 		// Closing ends an abandoned call. The new connection comes first, or the calls in the
@@ -158,7 +164,7 @@ func (in *Inbox) consume(current *conn) {
 		if isAny(err, ErrInvalid, ErrNotAllowed, ErrProtocol, ErrClock, Code("no-such-route")) {
 			in.fail(err)
 		} else if err != nil {
-			if in.retire(nil, true) {
+			if isRetired = in.retire(nil, true); isRetired {
 				return
 			}
 			sleep(in.ctx, retry.next(0, time.Second)/5)
@@ -194,7 +200,7 @@ func (in *Inbox) addBusy(change int) {
 	defer in.mu.Unlock()
 	if in.busy += change; in.busy == in.total && in.total < in.limit {
 		in.total++
-		go in.consume(nil)
+		go in.consume(nil, nil)
 	}
 }
 

@@ -22,6 +22,9 @@ type pool struct {
 // connection only if nothing was written, so a request is never sent twice. Pass the result to
 // recycle, also after an error.
 func (c *Client) sendPooled(ctx context.Context, r request) (*conn, error) {
+	if r.err != nil {
+		return nil, r.err
+	}
 	r = r.header("Muster-Reuse", "true")
 	// The agent checks the credentials that the process had when it connected.
 	user := [2]int{os.Geteuid(), os.Getegid()}

@@ -33,17 +33,24 @@ type request struct {
 	accept string
 	// timeout is zero for no limit.
 	timeout time.Duration
+	// err is why the request must not be sent.
+	err error
 }
 
 // newRequest replaces each %s in path with a percent-encoded name.
 func newRequest(method, path string, names ...string) request {
 	var target strings.Builder
+	var err error
 	for _, name := range names {
 		before, after, _ := strings.Cut(path, "%s")
 		target.WriteString(before + escape(name))
-		path = after
+		if path = after; name == "" && err == nil {
+			err = invalid("the name after %s is empty: pass one", target.String())
+		}
 	}
-	return request{method: method, target: target.String() + path, timeout: requestTimeout}
+	return request{
+		method: method, target: target.String() + path, timeout: requestTimeout, err: err,
+	}
 }
 
 func escape(text string) string { return strings.ReplaceAll(url.QueryEscape(text), "+", "%20") }
@@ -195,6 +202,9 @@ func fetch[T any](ctx context.Context, c *Client, r request) (*T, error) {
 // openStream sends a request on a connection of its own, which stays bound to ctx. The request's
 // timeout applies only to the head of the response.
 func (c *Client) openStream(ctx context.Context, r request) (*conn, error) {
+	if r.err != nil {
+		return nil, r.err
+	}
 	conn, err := dial(ctx, c.socket)
 	if err != nil {
 		return nil, err
