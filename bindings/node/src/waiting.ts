@@ -27,12 +27,28 @@ export function limit(
   // After a blocked event loop, timers run first, although the response may be ready.
   const afterReading = () => (immediate = setImmediate(onTimeout));
   const timer = ms > LONGEST_TIMER_MS ? undefined : setTimeout(afterReading, ms);
-  const abort = () => onAbort(signal?.reason as Error);
-  signal?.addEventListener("abort", abort);
+  const unsubscribe = signal && subscribe(signal, () => onAbort(signal.reason as Error));
   return () => {
     clearTimeout(timer);
     clearImmediate(immediate);
-    signal?.removeEventListener("abort", abort);
+    unsubscribe?.();
+  };
+}
+
+const subscribers = new WeakMap<AbortSignal, Set<() => void>>();
+
+function notifySubscribers(this: AbortSignal): void {
+  for (const callback of subscribers.get(this) ?? []) callback();
+}
+
+/** All waits on a signal share one listener, because Node.js warns of a leak above ten. */
+function subscribe(signal: AbortSignal, callback: () => void): () => void {
+  const callbacks = subscribers.get(signal) ?? new Set();
+  if (callbacks.size === 0) signal.addEventListener("abort", notifySubscribers);
+  subscribers.set(signal, callbacks.add(callback));
+  return () => {
+    callbacks.delete(callback);
+    if (callbacks.size === 0) signal.removeEventListener("abort", notifySubscribers);
   };
 }
 

@@ -191,3 +191,16 @@ test("a signal cancels every wait with its reason, and keeps no listener", async
     assert.deepEqual(getEventListeners(controller.signal, "abort"), [], `${wait}`);
   }
 });
+
+test("requests that share a signal add one listener, and are all cancelled", async (context) => {
+  const mock = await startMock(context, () => {});
+  const controller = new AbortController();
+  const { signal } = controller;
+  const waits = Array.from({ length: 20 }, () => mock.members({ signal }));
+  const outcomes = Promise.allSettled(waits);
+  await assert.rejects(mock.members({ signal, timeoutMs: 1 }), muster.Silent);
+  assert.equal(getEventListeners(signal, "abort").length, 1);
+  controller.abort("enough");
+  for (const { reason } of await outcomes) assert.equal(reason, "enough");
+  assert.deepEqual(getEventListeners(signal, "abort"), []);
+});

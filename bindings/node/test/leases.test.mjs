@@ -91,3 +91,11 @@ test("an invalid topic ends the worker with that error", async () => {
   const options = { count: 1, work: untilStopped, answers: { "muster.own": () => "" } };
   await assert.rejects(client.runShards("topics", options), { code: "invalid-request" });
 });
+
+test("a lock reports the time until its lease expires", async () => {
+  const lock = await (await startAgent()).client.lock("expiry");
+  await lock.release();
+  const first = lock.expiresInMs;
+  assert.ok(first > 0 && first < 60_000, `${first}`);
+  await eventually(() => lock.expiresInMs < first);
+});

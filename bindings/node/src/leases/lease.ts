@@ -93,6 +93,11 @@ export class Lease<Line extends LockLine | ShardLine> {
     }
   }
 
+  /** Includes the termination grace, and is never negative. */
+  expiresInMs(): number {
+    return Math.max(0, this.leftMs() + this.graceMs);
+  }
+
   #send(request: Request): Exchange {
     return this.agent.lines(
       { ...request, time: this.agent.clock.read() },

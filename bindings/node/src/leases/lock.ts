@@ -92,6 +92,11 @@ export class Lock implements AsyncDisposable {
     return (this.signal.reason as Lost | undefined)?.reason;
   }
 
+  /** The time until the lease expires unless it is renewed. After a loss, work must end by then. */
+  get expiresInMs(): number {
+    return this.#lease.expiresInMs();
+  }
+
   /** Reads the clock, so it is right immediately after a pause or a blocked event loop. */
   isHeld(): boolean {
     return !this.signal.aborted;

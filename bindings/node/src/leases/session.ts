@@ -237,7 +237,7 @@ export class Session {
     this.#error = error;
     this.#releases.close();
     for (const inbox of this.#inboxes) void inbox.close();
-    const leaseMs = Math.max(0, this.#lease.leftMs() + this.#lease.graceMs);
+    const leaseMs = this.#lease.expiresInMs();
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => {
       const hung = [...this.#slots.keys()].join(", ");
