@@ -73,12 +73,12 @@ class Proxy:
         with contextlib.suppress(OSError):
             while True:
                 client = self.listener.accept()[0]
-                if not self.is_open:
-                    client.close()
-                    continue
                 agent = socket.socket(socket.AF_UNIX)
+                if not self.is_open or agent.connect_ex(self.target) != 0:
+                    client.close()
+                    agent.close()
+                    continue
                 self.connections += [client, agent]
-                agent.connect(self.target)
                 for ends in (self.record, client, agent), (rewrite if self.is_newer else copy, agent, client):
                     threading.Thread(target=self.forward, args=ends, daemon=True).start()
 

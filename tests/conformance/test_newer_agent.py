@@ -16,16 +16,19 @@ def test_members_and_events(cluster, drive, proxy):
 
 
 def test_locks_and_shards(cluster, drive, proxy):
-    [n1] = cluster(1)
-    newer = proxy(n1, is_newer=True)
-    holder, worker = drive(newer, "lock db"), drive(newer, "shards jobs 1")
+    n1, n2 = cluster(2, "--outage-tolerance=5s")
+    newer = proxy(n2, is_newer=True)
+    holder, worker = drive(newer, "lock db 2000"), drive(newer, "shards jobs 1")
     [token] = holder.expect("held")
     assert int(token) == n1.request("GET", "/v1/locks/db")["token"] + LARGE
     worker.expect("start 0")
+    n2.restart()
     n1.outlast_a_lease()
     assert holder.ask("check", "valid") == [token]
     assert worker.ask("check", "valid") == ["0"]
     assert not worker.printed("end")
+    holder.ask("hang", "hanging")
+    assert holder.expect("lost") == ["stalled"]
 
 
 def test_apps_and_calls(cluster, drive, proxy):

@@ -247,16 +247,16 @@ impl Resumer {
     fn note(&mut self, line: &[u8]) {
         let line = Renewal::of(line);
         self.outage = None;
-        self.token = line.token.filter(|_| line.reason.is_none());
         if ["held", "acquired", "renewed"].contains(&&*line.state) {
+            self.token = line.token.filter(|_| line.reason.is_none());
             self.until = line.until;
             self.give_up_at = line.until - line.grace_ms.unwrap_or(line.lease_ms / 3.0) / 1000.0;
             self.secret = line.secret.or(self.secret.take());
             if let Some(shards) = &self.shards {
                 shards.stop_at(self.give_up_at);
             }
-        } else if self.shards.is_none() {
-            self.secret = None;
+        } else if self.shards.is_none() && ["waiting", "lost", "refused"].contains(&&*line.state) {
+            (self.token, self.secret) = (None, None);
         }
     }
 
