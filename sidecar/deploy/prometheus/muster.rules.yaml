@@ -132,7 +132,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The lock {{ $labels.lock }} in {{ $labels.job }} has {{ $value }} waiters and no holder"
-          description: "Run `muster locks NAME` to see its waiters, and `muster doctor` on their hosts."
+          description: "Find its waiters on the web page, and run `muster doctor` on their hosts."
           manual: docs/operating.md#alerts
 
       # Only the coordinator reports groups. It forgets a group an hour after its last worker has stopped.

@@ -112,7 +112,7 @@ enum Command {
     Ledger(ledger::LedgerArgs),
     /// Run a command while holding a cluster-wide lock
     Lock(lock::LockArgs),
-    /// List the locks and their holders, or revoke a lock
+    /// List the locks and their holders, or move or revoke a lock
     Locks(locks::LocksArgs),
     /// Join a shard group, and run a command for each shard that this worker owns
     Shard(shard::ShardArgs),

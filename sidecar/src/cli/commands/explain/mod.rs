@@ -233,6 +233,7 @@ fn open_case_lines(
 fn case_lines(name: &str, case: &Case, now: SystemTime, style: Style) -> Vec<String> {
     let (what, tone) = match case.removed {
         true => ("REMOVED", Tone::Bad),
+        false if case.reason == "unreached" => ("UNREACHABLE", Tone::Warning),
         false => ("DEGRADED", Tone::Warning),
     };
     let mut lines = vec![

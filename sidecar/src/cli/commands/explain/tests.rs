@@ -181,6 +181,14 @@ fn current_suspicion_comes_before_past_cases() {
 }
 
 #[test]
+fn an_outage_is_called_unreachable_as_in_the_events() {
+    let known = evidence("null", &[case("unreached", false, &[])]);
+    let alive = member("alive", "\"up\"");
+    let lines = evidence_lines(&known, Some(&alive), now(), Style::PLAIN);
+    assert!(lines[2].starts_with("UNREACHABLE n3 in view"), "{lines:?}");
+}
+
+#[test]
 fn member_without_evidence_shows_only_its_state() {
     let known = evidence("null", &[]);
     assert_eq!(
