@@ -1,0 +1,179 @@
+"""The measurement of tests/bench/thousand, as process 1 of the namespaces that it creates.
+
+Only the hosts that are cut off have a network namespace. The other agents have an address each in this one, because
+the kernel's table of neighbours cannot hold a thousand hosts that all talk to each other.
+"""
+
+import argparse
+import json
+import os
+import re
+import selectors
+import socket
+import statistics
+import subprocess
+import tempfile
+import time
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from testbed.network import ENVIRONMENT, SUBNET, Host, Network, output_of
+from testbed.report import Failure, duration, log, table, wait_for
+from testbed.schedule import pause
+
+BINARY = os.environ["MUSTER_BIN"]
+VOTERS = 5
+
+
+@dataclass
+class Agent:
+    name: str
+    socket: Path
+    process: "subprocess.Popen[bytes]"
+    host: Host | None
+
+    def send(self, path: str) -> socket.socket:
+        connection = socket.socket(socket.AF_UNIX)
+        connection.settimeout(60)
+        connection.connect(str(self.socket))
+        connection.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())
+        return connection
+
+    def get(self, path: str) -> Any:
+        with self.send(path) as connection, connection.makefile("rb") as response:
+            return json.loads(response.read().partition(b"\r\n\r\n")[2])
+
+    def cpu_seconds(self) -> float:
+        threads = Path(f"/proc/{self.process.pid}/task").glob("*/schedstat")
+        return sum(int(thread.read_text().split()[0]) for thread in threads) / 1e9
+
+    def megabytes(self, field: str) -> float:
+        status = Path(f"/proc/{self.process.pid}/status").read_text()
+        return int(re.findall(rf"{field}:\s*(\d+)", status)[0]) / 1024
+
+
+def local_address(number: int) -> str:
+    return f"10.78.{number // 250}.{number % 250 + 1}"
+
+
+def start(number: int, folder: Path, host: Host | None) -> Agent:
+    name, path = f"n{number}", folder / f"{number}.sock"
+    command = [BINARY, "agent", f"--name={name}", f"--socket={path}", f"--key-file={folder}/keys", "--log-level=error"]
+    command += [f"--bind={host.address if host else local_address(number)}"]
+    command += [f"--join={','.join(map(local_address, range(VOTERS)))}"]
+    process = host.start("agent", *command) if host else subprocess.Popen(command, env=ENVIRONMENT)
+    return Agent(name, path, process, host)
+
+
+def await_agreement(agents: list[Agent]) -> None:
+    """Waits until every agent has a view in which all are up, and sees all as alive."""
+
+    def is_complete() -> bool:
+        return sum(one["verdict"] == "up" for one in agents[0].get("/v1/members").get("members", [])) == len(agents)
+
+    def agrees(agent: Agent) -> bool:
+        status = agent.get("/v1/status")
+        return bool(status["view"] >= view and status["members"]["alive"] == len(agents))
+
+    wait_for("a view with all members", is_complete, 600, 1)
+    view = agents[0].get("/v1/status")["view"]
+    for agent in agents:
+        wait_for(f"the view on {agent.name}", lambda: agrees(agent), 300, 0.2)
+
+
+class Verdicts:
+    """The deaths that each agent has reported."""
+
+    def __init__(self, agents: list[Agent]) -> None:
+        self.selector = selectors.DefaultSelector()
+        self.reported: dict[str, set[str]] = {agent.name: set() for agent in agents}
+        for agent in agents:
+            stream = agent.send("/v1/events?types=member-dead")
+            stream.recv(4096)
+            self.selector.register(stream, selectors.EVENT_READ, (agent.name, bytearray()))
+
+    def read(self) -> None:
+        for key, _ in self.selector.select(1):
+            name, unread = key.data
+            if not (data := os.read(key.fd, 65536)):
+                self.selector.unregister(key.fileobj)
+            *lines, unread[:] = (unread + data).split(b"\n")
+            self.reported[name] |= {json.loads(line[5:])["member"]["name"] for line in lines if line[:5] == b"data:"}
+
+    def fail(self, victim: Agent) -> float:
+        """Returns the seconds until all survivors have reported the verdict."""
+        del self.reported[victim.name]
+        stream = next(key for key in self.selector.get_map().values() if key.data[0] == victim.name)
+        self.selector.unregister(stream.fileobj)
+        began = time.monotonic()
+        if victim.host:
+            victim.host.switch_off()
+        else:
+            victim.process.kill()
+        while not all(victim.name in names for names in self.reported.values()):
+            if time.monotonic() > began + 60:
+                raise Failure(f"not all members have reported {victim.name} as dead after a minute")
+            self.read()
+        return time.monotonic() - began
+
+
+def spread(samples: list[float]) -> str:
+    return f"{duration(statistics.median(samples))} ({duration(min(samples))} to {duration(max(samples))})"
+
+
+def measure(folder: Path, members: int, failures: int, settle: float) -> None:
+    Network(folder)
+    output_of(*"ip route add local 10.78.0.0/16 dev lo".split())
+    hosts = [Host(number + 1, folder) for number in range(failures)]
+    for host in hosts:
+        host.run("ip", "route", "add", "default", "via", f"{SUBNET}.254")
+    (folder / "keys").touch(0o600)
+    (folder / "keys").write_text(output_of(BINARY, "keys", "generate"))
+    places = [*[None] * (members - failures), *hosts]
+    agents = [start(number, folder, None) for number in range(VOTERS)]
+    await_agreement(agents)
+    began = time.monotonic()
+    agents += [start(number, folder, places[number]) for number in range(VOTERS, members)]
+    await_agreement(agents)
+    rows = [["Time until every member has all others in its view", duration(time.monotonic() - began)]]
+    log(f"formed after {rows[0][1]}")
+    coordinator = agents[int(agents[0].get("/v1/coordinator")["name"][1:])]
+    rows += [["The coordinator's CPU time until then", duration(coordinator.cpu_seconds())]]
+
+    verdicts = Verdicts(agents)
+    pause(settle)
+    before = [agent.cpu_seconds() for agent in agents]
+    pause(settle)
+    used = {agent.name: (agent.cpu_seconds() - earlier) * 1000 / settle for agent, earlier in zip(agents, before)}
+    memory = {agent.name: agent.megabytes("VmRSS") for agent in agents}
+    for name, unit, values in ("Idle CPU time", "ms/s", used), ("Resident memory", "MB", memory):
+        both = f"{values[coordinator.name]:.1f} {unit}, {statistics.median(values.values()):.1f} {unit}"
+        rows += [[f"{name}: the coordinator, the median member", both]]
+    rows += [["The coordinator's peak memory", f"{coordinator.megabytes('VmHWM'):.1f} MB"]]
+
+    voters = {one["name"] for one in coordinator.get("/v1/members")["members"] if one["voter"]}
+    killed = [agent for agent in agents if agent.name not in voters and not agent.host][:failures]
+    cut_off = agents[-failures:]
+    for name, victims in ("A process is killed", killed), ("A host is cut off", cut_off):
+        samples = []
+        for victim in victims:
+            samples.append(verdicts.fail(victim))
+            pause(settle / 3)
+        rows += [[f"{name}: all survivors have the verdict", spread(samples)]]
+    dead = set().union(*verdicts.reported.values())
+    rows += [["Healthy members declared dead", str(len(dead - {agent.name for agent in killed + cut_off}))]]
+    note = (
+        f"{members - VOTERS:,} agents join a cluster of {VOTERS} at once, with encryption and default settings, but "
+        f"without data directories or logs. {failures} members fail in each way, one at a time."
+    )
+    table("A large cluster", note, ["", f"{members:,} agents"], rows)
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(prog="tests/bench/thousand")
+    parser.add_argument("--members", type=int, default=1000)
+    parser.add_argument("--failures", type=int, default=3)
+    parser.add_argument("--settle", type=float, default=20, help="the seconds before and of the idle measurement")
+    with tempfile.TemporaryDirectory() as temporary:
+        measure(Path(temporary), **vars(parser.parse_args()))
