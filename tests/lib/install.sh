@@ -6,6 +6,7 @@ readonly DENY_VERSION=0.20.2
 readonly FUZZ_VERSION=0.13.2
 readonly DEB_VERSION=3.8.0
 readonly CONSUL_VERSION=1.7.3
+readonly GO_VERSION=1.26.3
 readonly HELM_VERSION=4.2.0
 readonly TOOLS="${MUSTER_TOOLS:-${XDG_CACHE_HOME:-$HOME/.cache}/muster-tools}"
 readonly TARGET="${CARGO_TARGET_DIR:-target}"
@@ -98,26 +99,56 @@ need_helm() {
         mkdir -p "$TOOLS/bin" && ln -sf "$(realpath "$folder/helm")" "$TOOLS/bin/helm"
 }
 
-# Installs what the scripts in tests/ui need: Chromium, and the npm packages of the lock file. Those are kept in $TOOLS,
-# and tests/ui/node_modules links to them.
-need_browser() {
+# Puts Go on the PATH. Without micromamba, any installed Go will do. It never downloads anything.
+need_go() {
     local folder
-    [ -n "${MUSTER_CHROMIUM:-}" ] || need_packages chromium:chromium || return
-    need_packages node:nodejs npm:npm setpriv:util-linux fc-list:fontconfig || return
-    fc-list | grep DejaVuSans >/dev/null || need_packages no-program:fonts-dejavu-core || return
+    export GOTOOLCHAIN=local GOPROXY=off GOFLAGS=-buildvcs=false GOCACHE=$TOOLS/go-cache CGO_ENABLED=1 CC=${CC:-cc}
+    command -v micromamba >/dev/null || ! command -v go >/dev/null || return 0
+    folder=$(need_conda go "$GO_VERSION" go-nocgo) &&
+        mkdir -p "$TOOLS/bin" && ln -sf "$(realpath "$folder/go")" "$(realpath "$folder/gofmt")" "$TOOLS/bin/"
+}
+
+# `need_npm DIRECTORY`: installs the npm packages of its lock file. They are kept in $TOOLS, and its node_modules links
+# to them.
+need_npm() {
+    local folder
+    need_packages node:nodejs npm:npm || return
     if [ "$(node --print 'parseInt(process.versions.node)')" -lt 20 ]; then
-        echo "Playwright needs Node.js 20 or later, but this is $(node --version)"
+        echo "$1 needs Node.js 20 or later, but this is $(node --version)"
         return 1
     fi
-    folder=$(realpath -m "$TOOLS/npm-ui-$(cksum <tests/ui/package-lock.json | cut -d' ' -f1)")
+    folder=$(realpath -m "$TOOLS/npm-$(basename "$1")-$(cksum <"$1/package-lock.json" | cut -d' ' -f1)")
     (
         flock 9
         [ ! -e "$folder/installed" ] || exit 0
-        echo "installing the packages of tests/ui into $folder"
-        mkdir -p "$folder" && cp tests/ui/package{,-lock}.json "$folder" && cd "$folder" &&
+        echo "installing the packages of $1 into $folder"
+        mkdir -p "$folder" && cp "$1"/package{,-lock}.json "$folder" && cd "$folder" &&
             npm ci --include=dev --ignore-scripts --no-audit --no-fund --loglevel=error && touch installed
     ) 9>"$TOOLS/npm.lock" || return
-    rm -rf tests/ui/node_modules && ln -s "$folder/node_modules" tests/ui/node_modules
+    rm -rf "$1/node_modules" && ln -s "$folder/node_modules" "$1/node_modules"
+}
+
+# Compiles the TypeScript client, unless it is up to date.
+need_node_client() {
+    local built=bindings/node/dist/index.js
+    [ -e "$built" ] && [ -z "$(find bindings/node/{src,*.json} -newer "$built")" ] && [ -d bindings/node/node_modules ] ||
+        { need_npm bindings/node && rm -rf bindings/node/dist && npm run --silent --prefix bindings/node build; }
+}
+
+# Installs NATS, and builds the callers that the benchmark of calls compares with it.
+need_call_benchmarks() {
+    MUSTER_GO_CALLS=$(realpath -m "$TARGET/go-calls")
+    export MUSTER_GO_CALLS PATH="$PATH:/usr/sbin"
+    need_packages nats-server:nats-server && need_node_client && need_npm tests/bench/node && need_go &&
+        go build -C tests/bench/go -o "$MUSTER_GO_CALLS" && need_python bench nats-py==2.17.0 cffi==2.1.1
+}
+
+# Installs what the scripts in tests/ui need.
+need_browser() {
+    [ -n "${MUSTER_CHROMIUM:-}" ] || need_packages chromium:chromium || return
+    need_packages setpriv:util-linux fc-list:fontconfig || return
+    fc-list | grep DejaVuSans >/dev/null || need_packages no-program:fonts-dejavu-core || return
+    need_npm tests/ui
 }
 
 # `need_tool NAME VERSION`: installs a Cargo subcommand. Uses the prebuilt binary from PyPI if there is one for this

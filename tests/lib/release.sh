@@ -136,7 +136,8 @@ step_peers() {
     need_root "a network namespace" peers && need_packages "${CLUSTER_PACKAGES[@]}" || return
     export MUSTER_BUILT="$TARGET/debug"
     tests/bench/peers --quick && tests/bench/failover --smoke &&
-        tests/bench/outages --members 3 --outages 1 --failures 1 --systems muster
+        tests/bench/outages --members 3 --outages 1 --failures 1 --systems muster &&
+        tests/bench/thousand --members 10 --failures 1 --settle 3
 }
 
 step_upgrade() {

@@ -15,7 +15,7 @@ readonly TEST_PYTHON=(pytest==9.2.0 pytest-xdist==3.8.0 cffi==2.1.1 "celery[redi
 # `NAME:DESCRIPTION`. The steps run one after the other, so a test that is sensitive to timing never competes with a
 # compiler or a simulation.
 readonly STEPS=(
-    "lint:formatting, clippy, the dependencies, and the Python and JavaScript linters and type checkers"
+    "lint:formatting, clippy, the dependencies, and the linters and type checkers of Python, Go and JavaScript"
     "core:the core's unit tests and simulated clusters, the doc examples, and the generated API requests"
     "model:every execution of a model of the leases"
     "promises:backward compatibility with earlier releases"
@@ -23,7 +23,10 @@ readonly STEPS=(
     "cluster:clusters of up to thirty real agents in network namespaces"
     "chaos:one minute of random faults, judged by what the clients saw"
     "ffi:C and C++ programs with an installed libmuster, under AddressSanitizer"
-    "python:the Python package, and the Python, Rust and shell examples with real agents, Redis and PostgreSQL"
+    "conformance:the rules for client libraries, in five languages"
+    "go:the Go module, under the race detector"
+    "node:the TypeScript package"
+    "python:the Python package, and the examples of all languages but C with real agents, Redis and PostgreSQL"
     "ui:the web page in Chromium, with real agents and 5,000 simulated members"
 )
 
@@ -47,7 +50,7 @@ run_each() {
 }
 
 step_lint() {
-    run_each lint_format lint_rust lint_dependencies lint_python tests/ui/lint
+    run_each lint_format lint_rust lint_dependencies lint_python lint_go lint_node tests/ui/lint
 }
 
 lint_format() {
@@ -72,6 +75,18 @@ lint_dependencies() {
 lint_python() {
     need_python lint "${LINT_PYTHON[@]}" && "$MUSTER_PYTHON/ruff" check --no-cache &&
         (cd bindings/python && "$MUSTER_PYTHON/mypy" && "$MUSTER_PYTHON/pyright" --pythonpath "$MUSTER_PYTHON/python")
+}
+
+lint_go() {
+    local module
+    need_go || return
+    for module in $(find bindings tests -name node_modules -prune -o -name go.mod -printf '%h\n'); do
+        ! gofmt -l "$module" | sed 's/^/not formatted: /' | grep . && go vet -C "$module" ./... || return
+    done
+}
+
+lint_node() {
+    need_node_client && npm run --silent --prefix bindings/node lint
 }
 
 step_core() {
@@ -131,6 +146,18 @@ test_c_programs() {
         ffi/install --prefix "$MUSTER_PREFIX" --built "$1" && run_tests 'binary(programs)'
 }
 
+step_conformance() {
+    tests/conformance/run
+}
+
+step_go() {
+    need_go && go test -C bindings/go -race -count=1 ./...
+}
+
+step_node() {
+    need_node_client && npm test --silent --prefix bindings/node
+}
+
 step_python() {
     local package
     package=$(realpath -m "$TARGET/python")
@@ -140,6 +167,9 @@ step_python() {
 }
 
 run_pytest() {
+    MUSTER_GO_EXAMPLES=$(realpath -m "$TARGET/go-examples")
+    export MUSTER_GO_EXAMPLES
+    need_node_client && need_go && go build -C bindings/go -o "$MUSTER_GO_EXAMPLES/" ./examples/... || return
     MUSTER_ROOT=$PWD MUSTER_RUST_EXAMPLES=$(realpath "$TARGET/debug/examples") env --chdir bindings/python \
         "$MUSTER_PYTHON/python" -m pytest -rfE -W error --numprocesses "$WAITING_TESTS" --dist worksteal "$@"
 }

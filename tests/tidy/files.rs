@@ -4,7 +4,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Directories of generated or downloaded files.
-const SKIPPED: [&str; 5] = [".git", "target", "node_modules", "__pycache__", ".venv"];
+const SKIPPED: [&str; 6] = [
+    ".git",
+    "target",
+    "dist",
+    "node_modules",
+    "__pycache__",
+    ".venv",
+];
 
 /// One text file.
 pub(crate) struct File {

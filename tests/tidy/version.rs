@@ -73,6 +73,8 @@ fn all_packages_have_this_version() {
     }
     let wheel = read("bindings/python/pyproject.toml");
     assert!(wheel.contains("\ndynamic = [\"version\"]"));
+    let package = read("bindings/node/package.json");
+    assert!(package.contains(&format!("\"version\": \"{VERSION}\"")));
     let chart = read("sidecar/deploy/helm/muster/Chart.yaml");
     for field in ["version", "appVersion"] {
         let wanted = format!("\n{field}: {VERSION}\n");

@@ -155,37 +155,6 @@ def test_a_call_with_a_key_is_done_once(sidecar: Any) -> None:
     assert (answers, done) == ([b"1"] * 3, [b"x"])
 
 
-def test_an_expired_call_does_not_start(sidecar: Any) -> None:
-    client = sidecar.client()
-    with client.inbox("kill") as inbox:
-        first = client.call_all("n1", "kill", b"1", deadline=30)
-        call = take(inbox)
-        with pytest.raises(muster.NotDone) as caught:
-            client.call("n1", "kill", b"2", deadline=0.1)
-        assert caught.value.reason == "expired"
-        last = client.call_all("n1", "kill", b"3", deadline=30)
-        assert call.answer() and next(first).outcome is Outcome.ANSWERED
-        assert take(inbox).body == b"3"
-        last.close()
-        assert list(last) == []
-
-
-def test_an_inbox_outlives_its_agent(sidecar: Any) -> None:
-    client = sidecar.client()
-    with consumer(client, "kill", lambda call: call.answer(b"done")):
-        assert client.call("n1", "kill", deadline=20).answer == b"done"
-        sidecar.kill()
-        sidecar.start()
-
-        def again() -> bool:
-            try:
-                return client.call("n1", "kill", deadline=20).answer == b"done"
-            except muster.NotDone:
-                return False
-
-        eventually(again)
-
-
 def test_a_call_whose_own_agent_dies_is_unknown(sidecar: Any) -> None:
     client = sidecar.client()
     with consumer(client, "kill", lambda call: sidecar.kill()):

@@ -26,17 +26,21 @@ RUST = Path(os.environ["MUSTER_RUST_EXAMPLES"])
 def sample_of(language: str, name: str) -> List[Any]:
     if language == "python":
         return [sys.executable, EXAMPLES / f"{name}.py"]
+    if language == "node":
+        return ["node", SHELL.parent / f"node/examples/{name}.mjs"]
+    if language == "go":
+        return [Path(os.environ["MUSTER_GO_EXAMPLES"]) / name]
     return [(SHELL if language == "shell" else RUST) / name]
 
 
-@pytest.mark.parametrize("language", ["python", "shell", "rust"])
+@pytest.mark.parametrize("language", ["python", "shell", "rust", "go", "node"])
 def test_call(sidecar: Any, language: str) -> None:
     command = [*map(str, sample_of(language, "call")), "@all", "kill", "4711", sidecar.socket]
     reported = subprocess.run(command, check=True, capture_output=True, text=True)
     assert reported.stdout == "n1 not-done no-consumer\n"
 
 
-@pytest.mark.parametrize("language", ["python", "shell", "rust"])
+@pytest.mark.parametrize("language", ["python", "shell", "rust", "go", "node"])
 def test_join_watch_and_leave(
     cluster: Callable[..., Any], programs: Programs, language: str, tmp_path: Path
 ) -> None:
@@ -59,7 +63,7 @@ def test_join_watch_and_leave(
         second.kill()
 
 
-@pytest.mark.parametrize("language", ["python", "shell", "rust"])
+@pytest.mark.parametrize("language", ["python", "shell", "rust", "go", "node"])
 def test_lock(sidecar: Any, programs: Programs, language: str) -> None:
     client = sidecar.client()
     holder, output = programs.start(*sample_of(language, "lock"), "a", sidecar.socket)
@@ -72,8 +76,9 @@ def test_lock(sidecar: Any, programs: Programs, language: str) -> None:
         assert lock.token > token
 
 
-def test_shard(sidecar: Any, programs: Programs) -> None:
-    process, output = programs.start(*sample_of("python", "shard"), "orders", 1, sidecar.socket)
+@pytest.mark.parametrize("language", ["python", "go", "node"])
+def test_shard(sidecar: Any, programs: Programs, language: str) -> None:
+    process, output = programs.start(*sample_of(language, "shard"), "orders", 1, sidecar.socket)
     token = output.wait_for("shard 0 started").split()[-1]
     assert sidecar.client().call("@shard.orders.0", "token").answer == token.encode()
     process.send_signal(signal.SIGINT)

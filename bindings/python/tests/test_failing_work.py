@@ -6,7 +6,6 @@ import asyncio
 import ctypes
 import queue
 import threading
-from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -74,18 +73,6 @@ def test_progress_keeps_an_asyncio_lock(sidecar: Sidecar) -> None:
             return lock.reason
 
     assert asyncio.run(main()) == "stalled"
-
-
-def test_a_moved_lock_is_renewed_until_its_holder_has_stopped(sidecar: Sidecar) -> None:
-    client = sidecar.client()
-    with ThreadPoolExecutor() as pool, client.lock("db", progress_timeout=60) as lock:
-        standby = pool.submit(client.lock, "db", timeout=60)
-        eventually(lambda: client.held_lock("db").waiting)
-        client.request("POST", "/v1/locks/db/move")
-        assert lock.lost.wait(30) and lock.reason == "moved"
-        outlast_a_lease(sidecar, hold_gil=False)
-        assert client.held_lock("db").token == lock.token
-    standby.result().close()
 
 
 @pytest.mark.parametrize("seconds", [0, -1, float("nan"), "10", True])

@@ -88,13 +88,6 @@ def test_type_errors_name_the_argument(sidecar: Any, name: Any, timeout: Any, me
         sidecar.client().lock(name, timeout=timeout)
 
 
-def test_a_held_lock_is_renewed(sidecar: Any) -> None:
-    with sidecar.client().lock("a") as lock:
-        first = lock.until
-        eventually(lambda: lock.until > first + 3)
-        assert lock.is_held and not lock.lost.wait(0.01)
-
-
 def test_a_waiter_acquires_the_lock_when_the_holder_is_killed(cluster: Any) -> None:
     first, second = cluster("n1"), cluster("n2")
     eventually(lambda: len(first.client().members()) == 2)
@@ -133,19 +126,6 @@ def test_a_suspended_holder_sees_the_loss_as_soon_as_it_resumes(
             assert lock.token > token
             holder.send_signal(signal.SIGCONT)
             assert holder.stdout.readline() == "True not-renewed\n"
-
-
-def test_a_waiter_that_was_suspended_during_its_turn_queues_again(sidecar: Any) -> None:
-    client = sidecar.client()
-    with program(sidecar, 'lock = client.lock("a")\nprint(lock.token, lock.is_held)') as waiting:
-        with client.lock("a"):
-            eventually(lambda: client.held_lock("a").waiting)
-            waiting.send_signal(signal.SIGSTOP)
-        late = eventually(lambda: client.held_lock("a").token)
-        eventually(lambda: client.held_lock("a").holder is None)
-        waiting.send_signal(signal.SIGCONT)
-        token, is_held = waiting.stdout.readline().split()
-        assert int(token) > late and is_held == "True"
 
 
 WAITS_IN_TASK = """
@@ -213,18 +193,6 @@ except muster.NoAgent as error:
         eventually(lambda: sidecar.client().held_lock("a").waiting)
         sidecar.kill()
         assert sidecar.socket in waiting.stdout.readline()
-
-
-@pytest.mark.parametrize("sent, reason", [("SIGKILL", "agent-gone"), ("SIGSTOP", "not-renewed")])
-def test_without_an_agent_the_lock_is_lost_before_the_lease_expires(
-    cluster: Any, sent: str, reason: str
-) -> None:
-    # The margin is a fraction of the lease, and this thread must be scheduled within it.
-    sidecar = cluster("a", "--lease=6s")
-    with sidecar.client().lock("a") as lock:
-        sidecar.process.send_signal(getattr(signal, sent))
-        assert lock.lost.wait(20)
-        assert now() < lock.until and lock.reason == reason and not lock.is_held
 
 
 @pytest.mark.parametrize("sent", ["SIGTERM", "SIGKILL"])

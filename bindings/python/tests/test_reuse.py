@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import math
 import os
-import signal
 import sys
 from typing import List, Set
 
@@ -106,20 +105,6 @@ def test_forked_children_use_connections_of_their_own(sidecar: Sidecar, programs
         children.append(child)
     assert gets_its_own_answers()
     assert [os.waitpid(child, 0)[1] for child in children] == [0, 0]
-
-
-def test_a_suspended_consumer_starts_no_call_late(sidecar: Sidecar, programs: Programs) -> None:
-    process, output = programs.start(sys.executable, "-c", CONSUMER, sidecar.socket)
-    client = sidecar.client()
-    eventually(lambda: is_served(client))
-    process.send_signal(signal.SIGSTOP)
-    os.waitid(os.P_PID, process.pid, os.WSTOPPED)
-    [called] = client.call_all("n1", "echo", "late", deadline=1)
-    assert (called.outcome, called.reason) == ("not-done", "expired")
-    process.send_signal(signal.SIGCONT)
-    assert client.call("n1", "echo", "next", deadline=20).answer == b"next"
-    eventually(lambda: "started next\n" in output.lines)
-    assert "started late\n" not in output.lines
 
 
 @pytest.mark.parametrize("is_in_time", [True, False])

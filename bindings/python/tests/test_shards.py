@@ -22,10 +22,6 @@ import muster, os, signal, sys
 
 def work(shard):
     os.write(1, f"start {shard.token}\\n".encode())
-    if sys.argv[2] == "freeze":
-        sys.argv[2] = ""
-        signal.raise_signal(signal.SIGSTOP)
-        os.write(1, f"resumed with stop={shard.stop.is_set()}\\n".encode())
     shard.stop.wait()
     os.write(1, b"stopped\\n")
 
@@ -90,23 +86,6 @@ def test_1024_shards_are_spread_over_ten_workers_and_an_eleventh_moves_93(sideca
     assert not work.running and not work.overlaps
 
 
-def test_a_revoked_shard_is_released_only_when_its_work_has_ended(sidecar: Sidecar) -> None:
-    client, work = sidecar.client(), Recorder()
-    with client.join_shards("g", count=2, work=work, worker="a") as first:
-        work.await_running(2)
-        work.may_end.clear()
-        with client.join_shards("g", count=2, work=work, worker="b") as second:
-            revoked = eventually(lambda: next((one for one in work.runs if one.stop.is_set()), None))
-            assert not second.wait(0.3) and second.shards == []
-            assert client.shard("g", revoked.number).state is muster.ShardState.MOVING
-            work.may_end.set()
-            assert eventually(lambda: second.shards)[0].number == revoked.number
-            assert [one.number for one in first.shards] == [1 - revoked.number]
-            past = client.shard("g", revoked.number).past[0]
-            assert (past.worker, past.token, past.reason) == ("a", revoked.token, "rebalanced")
-    assert not work.overlaps
-
-
 def test_shards_and_locks_are_renewed_without_the_gil(sidecar: Sidecar) -> None:
     client, work = sidecar.client(), Recorder()
     with client.lock("job") as lock, client.join_shards("g", count=2, work=work):
@@ -160,42 +139,6 @@ def test_work_that_ends_by_itself_is_logged_and_backs_off(sidecar: Sidecar, capl
     assert ("returned before" if error is None else type(error).__name__) in caplog.text
 
 
-def test_shards_survive_restarts_of_the_agent(trio: List[Sidecar]) -> None:
-    leader = trio[0].client().coordinator(wait=20).name
-    host = next(one for one in trio if one.name != leader)
-    client, work = host.client(), Recorder()
-    with client.join_shards("g", count=4, work=work, answers={"ping": lambda *_: "pong"}):
-        work.await_running(4)
-        for stop in host.stop, host.kill:
-            stop()
-            host.start()
-            assert eventually(lambda: answer_or_none(client)) == b"pong"
-        # A revoke and its release need the resumed stream.
-        with client.join_shards("g", count=4, work=idle) as other:
-            eventually(lambda: len(other.shards) == 2)
-            assert len(work.runs) == 4 and len(work.running) == 2
-
-
-def answer_or_none(client: muster.Client) -> Any:
-    try:
-        return client.call("@shard.g.0", "ping").answer
-    except (muster.NotDone, muster.Refused):
-        return None
-
-
-@pytest.mark.parametrize("number", [signal.SIGSTOP, signal.SIGKILL], ids=["silent", "gone"])
-def test_work_stops_without_the_agent_and_starts_again_with_it(sidecar: Any, number: int) -> None:
-    work = Recorder()
-    with sidecar.client().join_shards("g", count=2, work=work):
-        work.await_running(2)
-        sidecar.process.send_signal(number)
-        eventually(lambda: not work.running)
-        sidecar.kill()
-        sidecar.start()
-        work.await_running(2)
-    assert min(one.token for one in work.runs[2:]) > max(one.token for one in work.runs[:2])
-
-
 def test_closing_does_not_wait_for_an_agent_that_is_gone(sidecar: Sidecar) -> None:
     work = Recorder()
     worker = sidecar.client().join_shards("g", count=1, work=work)
@@ -205,19 +148,9 @@ def test_closing_does_not_wait_for_an_agent_that_is_gone(sidecar: Sidecar) -> No
     assert worker.wait(20) and not work.running
 
 
-def test_a_suspended_worker_sees_stop_as_soon_as_it_resumes(sidecar: Sidecar, programs: Programs) -> None:
-    process, output = programs.start(sys.executable, "-c", WORKER, sidecar.socket, "freeze")
-    token = int(output.wait_for("start").split()[1])
-    with sidecar.client().join_shards("g", count=1, work=idle) as successor:
-        assert eventually(lambda: successor.shards)[0].token > token
-        process.send_signal(signal.SIGCONT)
-        assert "stop=True" in output.wait_for("resumed")
-    eventually(lambda: sum("start" in line for line in output.lines) == 2)
-
-
 @pytest.mark.parametrize("number, last", [(signal.SIGINT, "KeyboardInterrupt"), (signal.SIGTERM, "returned")])
 def test_a_signal_leaves_gracefully(sidecar: Sidecar, programs: Programs, number: int, last: str) -> None:
-    process, output = programs.start(sys.executable, "-c", WORKER, sidecar.socket, "")
+    process, output = programs.start(sys.executable, "-c", WORKER, sidecar.socket)
     output.wait_for("start")
     process.send_signal(number)
     output.wait_for(last)

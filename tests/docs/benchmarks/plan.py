@@ -5,11 +5,8 @@ from dataclasses import dataclass
 # The examples that the measurements need. Each is linked with LTO, which is slow, so the list is minimal.
 EXAMPLES = ["peers", "failover", "foca-agent", "bench-calls", "bench-ledgers", "bench-locks", "bench-phases"]
 
-# What `tests/bench/run` installs. That script is not used, because it needs all benchmarks to be built.
-CALLS_SETUP = (
-    "source tests/lib/install.sh && need_packages nats-server:nats-server redis-server:redis-server >&2"
-    " && need_python bench nats-py==2.17.0 cffi==2.1.1 >&2"
-)
+# `tests/bench/run` is not used, because it needs all benchmarks to be built.
+CALLS_SETUP = "source tests/lib/install.sh && need_packages redis-server:redis-server >&2 && need_call_benchmarks >&2"
 
 
 @dataclass
@@ -123,6 +120,7 @@ def measurements(smoke: bool) -> list[Measurement]:
         Measurement(
             "large", 150, [[peers("quiet", "muster", 3, members=150)], [peers("quiet", "serf", 1, members=150)]]
         ),
+        Measurement("thousand", 300, [["tests/bench/thousand" + " --members 10 --failures 1 --settle 3" * smoke]]),
         Measurement("services", 110, [[f"tests/system/services/run speed --repetitions {full(2)}"]]),
         Measurement("shards", 150, [[f"tests/system/shards/run speed --repetitions {full(3)}"]]),
         Measurement(

@@ -213,7 +213,7 @@ def summary(*results: Results) -> str:
         "3 processes killed": column("KillDead", " s"),
         "3 hosts cut off": column("CutDead", " s"),
         "Tolerated outage": medians([samples([tolerance], "Tolerated", system) for system in SYSTEMS], " s", max),
-        "Leader's host off": medians(
+        "Coordinator's host off": medians(
             [leaders.get(("host off", name.split(",")[0]), []) for name in SYSTEMS.values()], " s"
         ),
         "Idle packets/s per member": medians([idle_packets(detection, system) for system in SYSTEMS]),
@@ -290,6 +290,7 @@ TABLES: dict[str, tuple[Callable[..., str], list[str]]] = {
     "locks": (lambda *results: failover_table("lock holder", results), ["failover", "peer-failover"]),
     "calls": (lambda results: report(results.output("a call")), ["calls"]),
     "latency": (latency, ["calls"]),
+    "thousand": (lambda results: report(results.output("tests/bench/thousand")), ["thousand"]),
     "services": (lambda results: report(results.output("tests/system/services/run")), ["services"]),
     "shards": (shards, ["shards"]),
     "phases": (phases, ["simulated"]),

@@ -35,7 +35,7 @@ struct Amount {
     time: Duration,
 }
 
-/// Prints a Markdown table. The Python rows need `MUSTER_PYTHON`, which `tests/bench/run` sets.
+/// Prints a Markdown table. The rows of other languages need variables that `tests/bench/run` sets.
 pub(crate) fn compare(options: &Options) -> io::Result<()> {
     let (turns, calls, time) = match options.smoke {
         true => (1, 20, Duration::from_millis(100)),
@@ -63,9 +63,22 @@ pub(crate) fn compare(options: &Options) -> io::Result<()> {
     }
     let [ours, theirs] = &mut rust;
     print_latency("from Rust", ours, theirs);
-    match env::var_os("MUSTER_PYTHON") {
-        Some(folder) => python(&Path::new(&folder).join("python"), amount)?,
-        None => println!("| from Python | not measured: run tests/bench/run | | |"),
+    let scripts = Path::new(env!("CARGO_MANIFEST_DIR"));
+    if let Some(go) = env::var_os("MUSTER_GO_CALLS") {
+        compare_program(&[go.into()], &[("muster", "from Go")], Some(theirs), amount)?;
+        let node = ["node".into(), scripts.join("node/calls.mjs")];
+        compare_program(&node, &[("muster", "from Node.js")], None, amount)?;
+    }
+    if let Some(folder) = env::var_os("MUSTER_PYTHON") {
+        let python = [
+            Path::new(&folder).join("python"),
+            scripts.join("python/calls.py"),
+        ];
+        let clients = [
+            ("blocking", "from Python"),
+            ("asyncio", "from Python with asyncio"),
+        ];
+        compare_program(&python, &clients, None, amount)?;
     }
     let [ours, theirs] = rates.map(|sum| sum / amount.turns as f64);
     let ratio = ours / theirs;
@@ -137,19 +150,20 @@ where
     Ok(f64::from(count) / taken.as_secs_f64())
 }
 
-/// Compares both Python clients with nats-py. Callers and consumers are separate processes.
-fn python(interpreter: &Path, amount: Amount) -> io::Result<()> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("python/calls.py");
+/// Compares the clients of another language with that of NATS, or else with `minimal`, the times of
+/// this program's own NATS client. Callers and consumers are separate processes.
+fn compare_program(
+    program: &[PathBuf],
+    clients: &[(&str, &str)],
+    minimal: Option<&[Duration]>,
+    amount: Amount,
+) -> io::Result<()> {
     let library = env::current_exe()?.with_file_name("../libmuster.so");
     let measure = |client: &str, [caller, consumer]: [PathBuf; 2]| {
         let command = |role: &str, address: &Path| {
-            let mut command = Command::new(interpreter);
-            command
-                .arg("-B")
-                .arg(&script)
-                .args([client, role])
-                .arg(address);
-            command.env("MUSTER_LIBRARY", &library);
+            let mut command = Command::new(&program[0]);
+            command.args(&program[1..]).args([client, role]);
+            command.arg(address).env("MUSTER_LIBRARY", &library);
             command
         };
         let _consumer = Server::start(&mut command("answer", &consumer))?;
@@ -168,19 +182,22 @@ fn python(interpreter: &Path, amount: Amount) -> io::Result<()> {
             .collect::<Result<Vec<_>, _>>()
             .map_err(io::Error::other)
     };
-    let (mut blocking, mut asyncio, mut theirs) = (Vec::new(), Vec::new(), Vec::new());
+    let mut ours = vec![Vec::new(); clients.len()];
+    let mut theirs = minimal.unwrap_or_default().to_vec();
     let pair = Pair::start()?;
     let sockets = [0, 1].map(|number| pair.members.0[number].1.clone());
+    let ports = pair.ports.map(|port| PathBuf::from(port.to_string()));
     for _ in 0..amount.turns {
-        blocking.extend(measure("blocking", sockets.clone())?);
-        asyncio.extend(measure("asyncio", sockets.clone())?);
-        theirs.extend(measure(
-            "nats",
-            pair.ports.map(|port| port.to_string().into()),
-        )?);
+        for ((client, _), times) in clients.iter().zip(&mut ours) {
+            times.extend(measure(client, sockets.clone())?);
+        }
+        if minimal.is_none() {
+            theirs.extend(measure("nats", ports.clone())?);
+        }
     }
-    print_latency("from Python", &mut blocking, &mut theirs);
-    print_latency("from Python with asyncio", &mut asyncio, &mut theirs);
+    for ((_, name), times) in clients.iter().zip(&mut ours) {
+        print_latency(name, times, &mut theirs);
+    }
     Ok(())
 }
 

@@ -17,7 +17,8 @@ from testbed.report import Failure, wait_for
 from .history import Recorder, Sabotage
 
 HERE = Path(__file__).parent
-RESOURCES = ["muster lock", "library lock", *(f"{kind} shard {n}" for kind in ("muster", "library") for n in range(3))]
+RESOURCES = [f"{kind} lock" for kind in ("muster", "library", "go", "node")]
+RESOURCES += [f"{kind} shard {number}" for kind in ("muster", "library") for number in range(3)]
 PORTS = itertools.count(10_000)
 
 
@@ -58,9 +59,11 @@ class Machine:
         self.port, known = next(PORTS), [str(self.cluster.history), self.name]
         job = [sys.executable, "-S", str(HERE / "job.py"), *known]
         forever = ["sh", "-c", 'while :; do "$@"; sleep 0.2; done', "sh", self.cluster.binary, f"--socket={self.socket}"]
-        library = [sys.executable, str(HERE / "program.py"), *known, str(self.socket), str(self.port)]
+        arguments = [*known, str(self.socket), str(self.port)]
         self.programs = [
-            self.host.start("program", *library, *self.cluster.names),
+            self.host.start("program", sys.executable, HERE / "program.py", *arguments, *self.cluster.names),
+            self.host.start("go", os.environ["MUSTER_GO_WORKLOAD"], *arguments),
+            self.host.start("node", "node", HERE.parent / "workloads/lock.mjs", *arguments),
             self.host.start("lock", *forever, "lock", "wrapped", "--watchdog=3s", "--", *job, "5"),
             self.host.start("shard", *forever, "shard", "wrapped", "--count=3", "--watchdog=3s", "--", *job, "inf"),
         ]
