@@ -7,7 +7,7 @@
 pub(crate) mod tests;
 
 use std::fmt::{self, Write as _};
-use std::io::{self, Write as _};
+use std::io::{self, BufWriter, Write as _};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -31,6 +31,10 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the writer thread sleeps after it has emptied the queue. Lines that are queued
 /// meanwhile need no system call to wake it.
 const BATCH_INTERVAL: Duration = Duration::from_millis(2);
+
+/// The most bytes of whole lines that share a write. It is `PIPE_BUF`, so that other writers to the
+/// same pipe cannot split a line.
+const WRITE_BYTES: usize = 4096;
 
 /// A handle on the process's logger.
 #[derive(Clone)]
@@ -99,12 +103,13 @@ impl Log {
 
 /// Writes lines until the process exits. If standard output is closed, they are silently lost.
 fn write_lines(commands: &Receiver<Command>, dropped: &AtomicU64, format: LogFormat) {
-    let mut stdout = io::stdout();
-    let pause = || {
+    let mut stdout = BufWriter::with_capacity(WRITE_BYTES, io::stdout());
+    let pause = |stdout: &mut BufWriter<_>| {
+        let _ = stdout.flush();
         thread::sleep(BATCH_INTERVAL);
         commands.recv()
     };
-    while let Ok(command) = commands.try_recv().or_else(|_| pause()) {
+    while let Ok(command) = commands.try_recv().or_else(|_| pause(&mut stdout)) {
         match command {
             Command::Line(line) => {
                 let count = dropped.swap(0, Ordering::Relaxed);
