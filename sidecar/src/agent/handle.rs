@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
@@ -268,7 +269,14 @@ impl Handle {
         Arc::new(Trigger {
             job: id,
             due: self.0.due.0.clone(),
+            is_cancelled: AtomicBool::new(false),
         })
+    }
+
+    /// Discards the job of a trigger, which saves the loop a turn.
+    pub(super) fn cancel_job(&self, trigger: &Trigger) {
+        trigger.is_cancelled.store(true, Ordering::Relaxed);
+        let _job = self.0.jobs.borrow_mut().remove(&trigger.job);
     }
 
     /// Queues a change for the loop, ahead of any later request.

@@ -2,9 +2,13 @@
 
 use std::cell::Cell;
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use hyper::body::{Body, Incoming};
@@ -17,9 +21,9 @@ use rustix::process::{Resource, getrlimit};
 use smol::channel::{Receiver, Sender, bounded};
 use smol::future::{or, yield_now};
 use smol::{LocalExecutor, Timer};
-use smol_hyper::rt::FuturesIo;
 
 use super::body::ResponseBody;
+use super::listener::hyper_io::HyperIo;
 use super::listener::slots::{Slot, Slots, Usage};
 use super::listener::tcp::HttpListener;
 use super::listener::timer::HeadTimer;
@@ -153,7 +157,7 @@ pub(super) async fn run(
         };
         or(finished, wait(bounds.stop_timeout)).await;
     };
-    in_turns(&executor, serving).await;
+    in_turns(&executor, when_woken(serving)).await;
 }
 
 impl Bounds {
@@ -179,6 +183,40 @@ pub async fn in_turns<T>(executor: &LocalExecutor<'_>, main: impl Future<Output 
         }
     };
     or(main, tasks).await
+}
+
+/// Polls `future` only after its own wakeups, and not after those of the rest of its task.
+async fn when_woken<T>(future: impl Future<Output = T>) -> T {
+    let mut future = pin!(future);
+    let mut known: Option<Arc<WakeFlag>> = None;
+    poll_fn(|context| {
+        known.take_if(|flag| !flag.task.will_wake(context.waker()));
+        let flag = known.get_or_insert_with(|| {
+            Arc::new(WakeFlag {
+                is_set: AtomicBool::new(true),
+                task: context.waker().clone(),
+            })
+        });
+        if !flag.is_set.swap(false, Ordering::SeqCst) {
+            return Poll::Pending;
+        }
+        let waker = Waker::from(Arc::clone(flag));
+        future.as_mut().poll(&mut Context::from_waker(&waker))
+    })
+    .await
+}
+
+/// Records a wakeup, and passes it on to a task.
+struct WakeFlag {
+    is_set: AtomicBool,
+    task: Waker,
+}
+
+impl Wake for WakeFlag {
+    fn wake(self: Arc<Self>) {
+        self.is_set.store(true, Ordering::SeqCst);
+        self.task.wake_by_ref();
+    }
 }
 
 /// The server for one listener.
@@ -289,7 +327,7 @@ pub(super) async fn serve<D: Acceptor>(
         .header_read_timeout(bounds.head_timeout)
         .max_buf_size(HEAD_BYTES)
         .max_headers(HEADERS)
-        .serve_connection(FuturesIo::new(stream), service);
+        .serve_connection(HyperIo(stream), service);
     let mut connection = pin!(connection);
     let until_end = async { Some(connection.as_mut().await) };
     let until_stop = async {
@@ -305,7 +343,7 @@ pub(super) async fn serve<D: Acceptor>(
         }
         Some(Ok(()))
     };
-    let result = match or(until_end, or(until_stop, until_evicted)).await {
+    let result = match or(until_end, when_woken(or(until_stop, until_evicted))).await {
         Some(result) => result,
         None => {
             connection.as_mut().graceful_shutdown();

@@ -344,6 +344,10 @@ impl<T: DeserializeOwned> Pollable for LinesRequest<'_, T> {
                     PendingLines::begin_with(self.socket, self.request, &self.headers, canceller)?
                 }
             };
+            if self.pool.is_some() {
+                // The response to a call has rarely arrived yet, so a read would be wasted.
+                return Ok(None);
+            }
         }
         let Some(lines) = &mut self.lines else {
             return Ok(None);

@@ -4,6 +4,7 @@ mod delivery;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::{Arc, Weak};
 
 use muster_swim::{
     CallId, CallUpdate, ConsumerId, Name, NewCall, Node, Offer, OfferError, OfferId, Time, WorkerId,
@@ -14,17 +15,24 @@ use crate::agent::command::{
     Answer, Attending, CallCommand, Calling, CommandError, Outcome, reply,
 };
 use crate::agent::handle::{Feature, Handle};
+use crate::agent::trigger::Trigger;
 
 pub(crate) use delivery::Delivery;
 
 /// The clients that make or serve calls.
 #[derive(Default)]
 pub(super) struct Calls {
-    callers: BTreeMap<CallId, Sender<CallUpdate>>,
+    callers: BTreeMap<CallId, Caller>,
     consumers: BTreeMap<ConsumerId, Consumer>,
     begins: BTreeMap<OfferId, Answer>,
     /// The latest offer to each consumer that has a [`Delivery`].
     offered: BTreeMap<OfferId, ConsumerId>,
+}
+
+struct Caller {
+    updates: Sender<CallUpdate>,
+    /// Abandons the call.
+    trigger: Weak<Trigger>,
 }
 
 struct Consumer {
@@ -81,14 +89,18 @@ impl Calls {
 
     fn call(&mut self, call: NewCall, handle: &Handle, now: Time) -> Result<Outcome, CommandError> {
         let id = handle.change(|node| node.call(call, now))?;
-        let (sender, news) = unbounded();
-        self.callers.insert(id, sender);
+        let (updates, news) = unbounded();
         let trigger = handle.on_drop(move |handle, now| {
             let is_open = handle.feature::<Calls>().callers.remove(&id).is_some();
             if is_open {
                 handle.change(|node| node.give_up_call(id, now));
             }
         });
+        let caller = Caller {
+            updates,
+            trigger: Arc::downgrade(&trigger),
+        };
+        self.callers.insert(id, caller);
         Ok(Outcome::Calling(Calling { trigger, news }))
     }
 
@@ -188,12 +200,15 @@ impl Feature for Calls {
             match news {
                 CallUpdate::Told { call, .. } => {
                     if let Some(caller) = self.callers.get(&call) {
-                        let _ = caller.try_send(news);
+                        let _ = caller.updates.try_send(news);
                     }
                 }
                 CallUpdate::Over { call } => {
                     if let Some(caller) = self.callers.remove(&call) {
-                        let _ = caller.try_send(news);
+                        let _ = caller.updates.try_send(news);
+                        if let Some(trigger) = caller.trigger.upgrade() {
+                            handle.cancel_job(&trigger);
+                        }
                     }
                 }
                 CallUpdate::Offered { consumer, offer } => self.on_offered(consumer, offer, handle),

@@ -1,6 +1,7 @@
 //! The API's two listeners, the UNIX socket and the TCP address: who their clients are, what those
 //! may do, and the traffic counters.
 
+pub(super) mod hyper_io;
 pub(super) mod slots;
 pub(super) mod tcp;
 pub(super) mod timer;
