@@ -1,10 +1,13 @@
 //! Lease requests: the leader sends them, and the other voters answer.
 
+use std::time::Duration;
+
 use omnipaxos::ballot_leader_election::Ballot;
 use smallvec::SmallVec;
 
 use super::message::ConsensusMessage;
 use super::{BEHIND, Consensus, RENEWALS, REPEATS, VoterNumber};
+use crate::base::config::shortest_lease;
 use crate::base::{Time, limits};
 use crate::members::Instance;
 
@@ -62,6 +65,16 @@ impl Consensus {
         }
     }
 
+    /// The lease length by which requests are paced. A candidate may have been granted only the
+    /// last microseconds of a lease. At that pace, it would forget each round before its grants.
+    pub(super) fn paced_length(&self, now: Time) -> Duration {
+        let length = self.leases.length();
+        match self.leases.left(now) {
+            Some(_) => length,
+            None => length.max(shortest_lease(self.settings.lease)),
+        }
+    }
+
     /// Starts a new round of lease requests.
     pub(super) fn ask(&mut self, now: Time) {
         let Some(ballot) = self.leading else {
@@ -69,7 +82,7 @@ impl Consensus {
         };
         self.leases.ask(self.facts.me, ballot, now);
         let settled = self.ask_silent(ballot, now);
-        let length = self.leases.length();
+        let length = self.paced_length(now);
         let interval = self.leases.lock_leases.request_interval(now);
         (self.next_ask, self.repeat) = if settled {
             let soon = now + length / BEHIND;
@@ -85,7 +98,7 @@ impl Consensus {
             return;
         };
         self.ask_silent(ballot, now);
-        let pause = self.leases.length() / BEHIND * 2u32.pow(REPEATS + 1 - times);
+        let pause = self.paced_length(now) / BEHIND * 2u32.pow(REPEATS + 1 - times);
         self.repeat = (times > 1).then_some((now + pause, times - 1));
     }
 

@@ -340,7 +340,7 @@ impl Consensus {
                     let begins = self.leases.left(now).is_none();
                     self.leases.on_grant(from.0, round, lasts, now);
                     // The new lease may be shorter than the previous ones.
-                    let renewal = now + self.leases.length() / RENEWALS;
+                    let renewal = now + self.paced_length(now) / RENEWALS;
                     self.next_ask = self.next_ask.min(renewal);
                     if self.leases.left(now).is_some() {
                         self.pace.on_lease();

@@ -499,3 +499,20 @@ fn the_next_leader_knows_when_all_lock_leases_expire() {
         assert!(known <= died + longest / 20 * 21, "{known:?}, {died:?}");
     }
 }
+
+#[test]
+fn a_grant_that_is_shorter_than_a_round_trip_causes_no_flood_of_requests() {
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.elect();
+    cluster.loses = Box::new(|_, _, message| matches!(message, ConsensusMessage::Grant { .. }));
+    cluster.until(2 * LEASE, |cluster| !cluster.leads(leader));
+    let now = cluster.clock(leader);
+    let leases = &mut cluster.consensus(leader).leases;
+    let round = leases.last_round();
+    leases.on_grant(leader % 3 + 1, round, LATENCY / 10, now);
+    cluster.run_for(LEASE / 8);
+    let rounds = cluster.consensus(leader).leases.last_round() - round;
+    assert!((1..20).contains(&rounds), "{rounds} rounds");
+    cluster.loses = Box::new(|_, _, _| false);
+    cluster.elect();
+}
