@@ -1,4 +1,4 @@
-"""What is measured, in order of importance. Everything together takes about 30 minutes on two idle cores."""
+"""What is measured, in order of importance. Everything together takes about 45 minutes on two idle cores."""
 
 from dataclasses import dataclass
 
