@@ -348,7 +348,7 @@ impl AsyncOutcomes {
     }
 }
 
-/// The incoming calls of a topic. The async version of [`Inbox`].
+/// The incoming calls of a topic. The async version of [`Inbox`](crate::Inbox).
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), muster_client::Error> {
@@ -490,7 +490,8 @@ impl AsFd for AsyncShardLines {
     }
 }
 
-/// The calls of a topic to a worker's shards. The async version of [`ShardInbox`].
+/// The calls of a topic to a worker's shards. The async version of
+/// [`ShardInbox`](crate::ShardInbox).
 #[derive(Debug)]
 pub struct AsyncShardInbox(Offers<ShardCall>);
 

@@ -571,7 +571,7 @@ impl Node {
     }
 
     /// The failure or move that ended the holder with this token. It is known for the holders that
-    /// a recent [change](LockNews::Changed), or the listing of a single lock, has named.
+    /// a recent [change](LockUpdate::Changed), or the listing of a single lock, has named.
     pub fn lock_ending(&self, token: Token) -> Option<&LockEnding> {
         self.features.get::<Locks>().ending(token)
     }

@@ -41,7 +41,7 @@ pub(crate) struct Learner {
     /// Set while this node waits for the first sign of the quorum of a history that it has loaded
     /// or adopted: when it reports the quorum as lost.
     quorum_due: Option<Time>,
-    /// Whether [`Output::QuorumLost`] was emitted and still applies.
+    /// Whether `Output::QuorumLost` was emitted and still applies.
     announced_lost: bool,
     /// A conflicting history under the same cluster name, and when a member of it was last heard.
     conflict: Option<(Lineage, Time)>,

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use super::Learner;
 use crate::agreement::{CaseFile, NodeState, ViewPosition};
-use crate::history::{Verdict, View, Voter, Voters};
+use crate::history::Voter;
+#[cfg(feature = "sim")]
+use crate::history::{Verdict, View, Voters};
 use crate::members::{Instance, Name, Rank, Record, Status};
 
 impl Learner {
@@ -28,7 +30,7 @@ impl Learner {
     }
 
     /// The leader named in the latest view, unless another instance of it is known. The placeholder
-    /// that [`Replica::recover`] leaves in the roster does not count.
+    /// that `Replica::recover` leaves in the roster does not count.
     pub(crate) fn coordinator_name(&self, cx: &NodeState<'_>) -> Option<Name> {
         let leader = self.roster()?.head.leader.as_ref()?;
         let known = cx.members.get(leader.coordinator.as_str());

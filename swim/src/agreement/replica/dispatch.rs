@@ -48,7 +48,7 @@ pub(crate) enum Input {
     PeerView(Name, SocketAddr, ViewHeader),
     /// Fetch the history from this address.
     CatchUp(SocketAddr),
-    /// The stream for [`Output::CatchUp`](Output::CatchUp), unless there was no room for
+    /// The stream for [`Output::CatchUp`], unless there was no room for
     /// one.
     CatchingUp(Option<StreamId>),
     /// Consecutive cuts of a history, from this view on.
@@ -61,7 +61,7 @@ pub(crate) enum Input {
     Sending(VoterId, StreamId),
     /// The stream of a message is closed.
     Sent(StreamId),
-    /// Ask the coordinator. [`Output::Answered`](Output::Answered) follows.
+    /// Ask the coordinator. [`Output::Answered`] follows.
     Ask(Ticket, CoordinatorRequest),
     /// As the coordinator, commit a new epoch.
     NewEpoch,
@@ -69,9 +69,9 @@ pub(crate) enum Input {
     LeaseRequested,
     /// Until this time, only members that support this protocol version may become voters.
     RequireProtocol(u8, Time),
-    /// The answer to [`Output::AskProtocol`](Output::AskProtocol), if there was one.
+    /// The answer to [`Output::AskProtocol`], if there was one.
     Protocol(Name, Instance, Option<u8>),
-    /// The caller has stored the writes of [`Output::Save`](Output::Save), or failed to.
+    /// The caller has stored the writes of [`Output::Save`], or failed to.
     Saved(SaveTicket, bool),
     /// The node has halted: decide nothing more, and fail all questions.
     Halt,

@@ -7,7 +7,6 @@ mod queries;
 use std::net::SocketAddr;
 use std::ops::Deref;
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::agreement::{
     ActiveTerm, Agenda, Client, Coordinator, Formation, Learner, LocalVoter, NewError, Output,
@@ -216,7 +215,7 @@ impl Replica {
         self.learner.begin_history(roster);
         self.formation.stop_founding(cx);
         self.learner
-            .on_quorum_heard(Duration::ZERO, self.voter.status(cx), cx);
+            .on_quorum_heard(std::time::Duration::ZERO, self.voter.status(cx), cx);
     }
 }
 

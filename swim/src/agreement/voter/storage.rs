@@ -189,7 +189,7 @@ impl LocalVoter {
         }
     }
 
-    /// Saves changes. After a failure they wait for [`Replica::save_all`].
+    /// Saves changes. After a failure they wait for [`Self::save_all`].
     pub(super) fn save(
         &mut self,
         mut writes: Vec<Write>,

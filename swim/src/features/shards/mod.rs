@@ -1,6 +1,6 @@
 //! Shards: locks whose next holder a planner chooses (design: Shards).
 //!
-//! Each worker has one [lease](crate::leases) for all its shards. Its member reports the worker's
+//! Each worker has one [lease](super::leases) for all its shards. Its member reports the worker's
 //! whole state whenever that changes, and gets its whole assignment back ([`exchange`]). A release
 //! is a report without the shard, and a claim is a report to a new coordinator, so a lost or
 //! repeated message needs no special handling. The coordinator keeps its [`table`] only in RAM.

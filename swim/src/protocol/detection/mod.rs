@@ -1,5 +1,5 @@
 //! Failure detection: whom to probe when, and what an unanswered probe leads to (design: Watching).
-//! The algorithms that it uses are in [`detector`](crate::detector).
+//! The round-trip times and suspicion timeouts that it uses are in [`members`](crate::members).
 
 mod contacts;
 mod expected;
