@@ -163,6 +163,9 @@ def measure(folder: Path, members: int, failures: int, settle: float) -> None:
         rows += [[f"{name}: all survivors have the verdict", spread(samples)]]
     dead = set().union(*verdicts.reported.values())
     rows += [["Healthy members declared dead", str(len(dead - {agent.name for agent in killed + cut_off}))]]
+    # Otherwise they would log an error when the key file is removed.
+    for agent in agents:
+        agent.process.kill()
     note = (
         f"{members - VOTERS:,} agents join a cluster of {VOTERS} at once, with encryption and default settings, but "
         f"without data directories or logs. {failures} members fail in each way, one at a time."

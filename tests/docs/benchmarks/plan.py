@@ -6,7 +6,10 @@ from dataclasses import dataclass
 EXAMPLES = ["peers", "failover", "foca-agent", "bench-calls", "bench-ledgers", "bench-locks", "bench-phases"]
 
 # `tests/bench/run` is not used, because it needs all benchmarks to be built.
-CALLS_SETUP = "source tests/lib/install.sh && need_packages redis-server:redis-server >&2 && need_call_benchmarks >&2"
+CALLS_SETUP = (
+    "source tests/lib/install.sh && need_packages redis-server:redis-server etcd:etcd-server >&2"
+    " && need_call_benchmarks >&2"
+)
 
 
 @dataclass
@@ -120,7 +123,7 @@ def measurements(smoke: bool) -> list[Measurement]:
         Measurement(
             "large", 150, [[peers("quiet", "muster", 3, members=150)], [peers("quiet", "serf", 1, members=150)]]
         ),
-        Measurement("thousand", 300, [["tests/bench/thousand" + " --members 10 --failures 1 --settle 3" * smoke]]),
+        Measurement("thousand", 340, [["tests/bench/thousand" + " --members 10 --failures 1 --settle 3" * smoke]]),
         Measurement("services", 110, [[f"tests/system/services/run speed --repetitions {full(2)}"]]),
         Measurement("shards", 150, [[f"tests/system/shards/run speed --repetitions {full(3)}"]]),
         Measurement(
