@@ -102,7 +102,7 @@ enum Command {
     Attach(Box<attach::AttachArgs>),
     /// List the services, their endpoints, and why an endpoint is left out
     Services(services::ServicesArgs),
-    /// Unlist this member's endpoints for maintenance, or list them again
+    /// Unlist this member's endpoints and move its shards away, or undo that
     Drain(drain::DrainArgs),
     /// Send a request to a member, and print its answer
     Call(call::CallArgs),

@@ -551,7 +551,7 @@ pub static TABLE: &[Setting] = &[
     ),
     duration!(
         forget_after,
-        "How long an unreachable member is remembered and contacted"
+        "How long a dead or unreachable member is remembered and contacted"
     ),
     count!(
         expect,
@@ -573,7 +573,8 @@ pub static TABLE: &[Setting] = &[
     duration!(
         lease,
         "Maximum length of the coordinator's lease, during which no other coordinator is elected. \
-         Below 500ms, the leases of locks and shards are shortened too"
+         Below 500ms, the leases of locks and shards are shortened too, and outage_tolerance \
+         defaults to 100ms"
     ),
     duration!(
         stall_timeout,

@@ -283,7 +283,7 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Counter "muster_dns_truncated"
-        "DNS answers that did not fit into a datagram, so that the client had to use TCP",
+        "DNS answers that did not fit into a datagram, and were truncated",
         |s| whole(s.catalog.counters.dns_truncated.get())
     ),
     metric!(

@@ -11,7 +11,8 @@ use crate::cli::support::switchover;
 
 const EXAMPLES: &str = "\
 The processes keep running, and the member stays in the cluster. A drained member stays drained
-when its agent restarts, and endpoints that register on it are drained too.
+when its agent restarts, and endpoints that register on it are drained too. Its workers give up
+their shards, even if no other worker is left.
 
 Examples:
   muster drain                 before maintenance
@@ -22,7 +23,7 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct DrainArgs {
-    /// List the endpoints again
+    /// Undo the drain
     #[arg(long)]
     off: bool,
 

@@ -19,8 +19,8 @@ use crate::shapes::{Details, EVENT_TYPES, Event, RESET, Reset, Word};
 
 const EXAMPLES: &str = "\
 The command reconnects if the agent restarts, and resumes after the last cursor. If events were
-missed, it prints a `reset` event with the current member list. The events shard-owned and
-shard-free are shown only if --types names them.
+missed, it prints a `reset` event with the current member list. The events lock-held, lock-free,
+shard-owned and shard-free are shown only if --types names them.
 
 --exec runs its command with `sh -c`, for one event at a time and in order. The event is passed as
 JSON on standard input. The environment has MUSTER_EVENT_TYPE, MUSTER_CURSOR and MUSTER_SOCKET and,
