@@ -138,7 +138,7 @@ pub struct Member {
     pub zone: Option<String>,
     /// The member's tags: up to 64, and 1 KiB in total.
     pub tags: BTreeMap<String, String>,
-    /// The member's running and recently ended apps, by name. Up to 8.
+    /// The member's running and recently ended apps, by name. Up to 64 can be running.
     #[serde(default)]
     pub apps: BTreeMap<String, App>,
     /// Whether the member is a voter.

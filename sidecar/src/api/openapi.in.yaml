@@ -240,7 +240,7 @@ paths:
           description: Also list changes in which nothing went wrong, such as joins, deploys and graceful stops.
           schema: { type: boolean, default: false }
         limit:
-          description: List at most this many of the newest incidents.
+          description: List at most this many of the newest incidents. The default is 1,000.
           schema: { type: integer, minimum: 1, maximum: 100000, default: 1000 }
       responses:
         200:
@@ -459,7 +459,7 @@ paths:
   /v1/drain:
     put:
       operationId: drain
-      summary: Unlist all endpoints of this member, also across restarts of the agent.
+      summary: Unlist all endpoints of this member and move its shards away, also across restarts of the agent.
       query:
         locks:
           description: >-
@@ -472,7 +472,7 @@ paths:
       errors: [DrainNotStored, EarlierRelease]
     delete:
       operationId: undrain
-      summary: List the endpoints of this member again.
+      summary: Undo the drain of this member.
       responses:
         204:
           description: The member is no longer drained.
@@ -573,7 +573,7 @@ paths:
         deadline:
           description: >-
             The time limit, such as `500ms`, `5s` or `1m 30s`, up to `1h`. The call never starts after its deadline, and
-            the response ends by then.
+            the response ends by then. The default is `10s`.
           schema: { type: string, pattern: '^([1-9][0-9]{0,5}ms|[1-9][0-9]{0,2}s|[1-5]?[1-9]m|1h)$', default: 10s }
         asked:
           description: >-
@@ -744,7 +744,8 @@ paths:
       query:
         copies:
           description: >-
-            The number of other members that store a copy. If the cluster has fewer, all of them store one.
+            The number of other members that store a copy, 2 by default. If the cluster has fewer, all of them store
+            one.
           schema: { type: integer, minimum: 1, maximum: 5, default: 2 }
         instance:
           description: Write only as this instance of the member, which an earlier write returned.
@@ -1392,7 +1393,7 @@ errors:
     ShardsFull: The limit on groups, shards or workers was reached (`shards-full`). `detail` names the limit.
   501:
     EarlierRelease: >-
-      A member runs an earlier release without support for locks or shards (`earlier-release`). `detail` names the
+      A member runs an earlier release that does not support this request (`earlier-release`). `detail` names the
       member.
   503:
     Unavailable: >-
@@ -1401,18 +1402,17 @@ errors:
     NotSynchronized: >-
       The answer could be falsely empty or incomplete, because the agent has just started, or its cluster has just
       formed or regained its quorum (`not-synchronized`). Keep using the last answer. `too-many-waiting` and the errors
-      of `Unavailable` are also possible.
+      common to all routes are also possible.
     DrainNotStored: >-
-      The state could not be written to disk, and nothing was changed (`drain-not-stored`). The errors of `Unavailable`
-      are also possible.
+      The state could not be written to disk, and nothing was changed (`drain-not-stored`). The errors common to all
+      routes are also possible.
     NoCoordinator: >-
       There is no coordinator (`no-coordinator`), too many requests are waiting (`too-many-waiting`), or the agent is
       stopping (`stopping`) or has too many connections (`too-many-connections`).
     TooManyWaiting: >-
-      Too many different selections are waiting to be measured (`too-many-waiting`). The errors of `Unavailable` are
-      also possible.
+      Too many requests are waiting (`too-many-waiting`). The errors common to all routes are also possible.
     CannotJoin: >-
-      The agent could not generate a session ID (`no-randomness`). The errors of `Unavailable` are also possible.
+      The agent could not generate a session ID (`no-randomness`). The errors common to all routes are also possible.
     NotWell: >-
       The agent's protocol loop is stuck (`stuck`), or the member is not ready (`not-ready`). `detail` gives the reason.
       `stopping` and `too-many-connections` are also possible.
@@ -1423,7 +1423,7 @@ errors:
     TooFewCopies: >-
       Too few other members stored a copy (`too-few-copies`); `detail` lists those that could not, with the reasons. Or
       this member has no contact with a majority of the voters, so others may have taken over (`no-coordinator`). The
-      errors of `Unavailable` are also possible.
+      errors common to all routes are also possible.
   504:
     Waited: >-
       The view did not arrive in time (`view-not-reached`; `detail` gives the agent's current view), or the coordinator

@@ -486,7 +486,7 @@ def locks_of(raw: Json) -> List[LockInfo]:
 @dataclass(frozen=True)
 class Check:
     """A health check, which the local agent runs. It connects only to addresses of its own host.
-    Without ``http``, it checks that a TCP connection can be opened."""
+    Without ``http``, it checks that the port answers a TCP connection attempt."""
 
     #: What to request: ``/PATH``, ``https:/PATH``, or a URL with an IP address or ``localhost``.
     #: Status 2xx passes, 429 warns, and any other fails.

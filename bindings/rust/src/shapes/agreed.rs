@@ -130,7 +130,8 @@ pub struct Suspicion {
     pub accusers: Vec<String>,
 }
 
-/// A case that is open on the coordinator, because it is undecided or the member is degraded.
+/// A case that is open on the coordinator, because it is undecided or the member is unreachable or
+/// degraded.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -152,7 +153,7 @@ pub struct Hearing {
     pub testimonies: Vec<Testimony>,
 }
 
-/// A decided case: a removal, or a decision that a member is degraded.
+/// A decided case: a removal, or a decision that a member is unreachable or degraded.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -172,7 +173,8 @@ pub struct Case {
     /// When this agent learned of the decision. RFC 3339, UTC, milliseconds.
     #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub at: String,
-    /// Whether the member was removed. If not, it was marked as degraded.
+    /// Whether the member was removed. If not, it was marked as unreachable (reason `unreached`)
+    /// or degraded.
     pub removed: bool,
     /// The reason for the decision: nearly all observers failed to reach the member (`unreached`),
     /// only some reached it (`disputed`), it stayed degraded for too long (`degraded-too-long`), or

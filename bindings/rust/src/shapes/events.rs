@@ -37,9 +37,9 @@ pub const EVENT_TYPES: [&str; 19] = [
 pub const RESET: &str = "reset";
 
 /// The `data` of an event. Hints (`member-suspect`, `member-unreachable`, `member-reachable`) are
-/// this agent's own opinion, and can be wrong. Verdicts (`member-up`, `member-dead`, `member-left`)
-/// are agreed, and are never retracted for that instance of the member. `member-degraded` is
-/// agreed, but not final.
+/// this agent's own opinion or the voters' early finding, and can be wrong. Verdicts (`member-up`,
+/// `member-dead`, `member-left`) are agreed, and are never retracted for that instance of the
+/// member. `member-degraded` is agreed, but not final.
 ///
 /// `GET /v1/events` returns these.
 ///

@@ -119,7 +119,7 @@ pub struct SummaryPart {
 pub struct MemberPeriod {
     /// The member's name.
     pub member: String,
-    /// Its zone.
+    /// The member's zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
     /// Its state.
@@ -146,10 +146,10 @@ pub struct HistoryRecord {
     pub kind: Word,
     /// The member's name.
     pub member: String,
-    /// Its zone.
+    /// The member's zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// Its instance.
+    /// The member's instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance: Option<u64>,
     /// The epoch of a new coordinator.

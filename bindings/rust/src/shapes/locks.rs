@@ -62,7 +62,7 @@ pub struct ResumableLockLine {
     #[serde(flatten)]
     pub line: LockLine,
     /// How long before `until` the holder must begin to stop, in milliseconds (`held`). Before
-    /// release 0.4 it is absent, and a third of `lease_ms`.
+    /// release 0.4 it is absent; use a third of `lease_ms`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub grace_ms: Option<u64>,
     /// Needed to resume the lock; do not share it. With `Muster-Resume`, it is in the first `held`
@@ -160,7 +160,7 @@ pub struct Locks {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct LockWaiters {
-    /// The waiters. The first one acquires the lock next.
+    /// The waiters. The first one is next, except after a failure, a move or a drain.
     pub waiters: Vec<LockWaiter>,
 }
 

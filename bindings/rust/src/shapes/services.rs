@@ -31,7 +31,7 @@ pub struct Registration {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = i32::MAX)))]
     pub pid: Option<i32>,
-    /// The port that clients connect to. The fields below require it.
+    /// The port that clients connect to. All other fields except `pid` require it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1)))]
     pub port: Option<u16>,
@@ -47,7 +47,7 @@ pub struct Registration {
     /// Key-value pairs for clients.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub meta: BTreeMap<String, String>,
-    /// The health check. The default is a TCP connection to the port.
+    /// The health check. The default is a TCP check of the port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub check: Option<Check>,
 }
@@ -75,7 +75,8 @@ pub struct Check {
     /// True to accept any certificate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub insecure: Option<bool>,
-    /// True to check that a TCP connection can be opened. False, without `http`, for no check.
+    /// True to check that the port answers a TCP connection attempt. False, without `http`, for no
+    /// check.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tcp: Option<bool>,
     /// The port to check, if it is not the service's.

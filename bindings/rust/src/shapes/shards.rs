@@ -69,8 +69,8 @@ pub struct ShardLine {
         "joined", "waiting", "acquired", "renewed", "revoke", "lost", "refused", "left"
     ])))]
     pub state: Word,
-    /// Identifies this worker in its `release`, `leave` and inbox requests (`joined`). It is not
-    /// shown to other programs.
+    /// Identifies this worker in its `release`, `fail`, `leave` and inbox requests (`joined`). It
+    /// is not shown to other programs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<String>,
     /// The worker's name, which is generated if the request gave none (`joined`).
@@ -87,7 +87,7 @@ pub struct ShardLine {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_ms: Option<u64>,
     /// How long before `until` the worker must begin to stop, in milliseconds (`acquired`,
-    /// `renewed`). Before release 0.4 it is absent, and a third of `lease_ms`.
+    /// `renewed`). Before release 0.4 it is absent; use a third of `lease_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_ms: Option<u64>,
     /// When the shards must have been released, in seconds of `CLOCK_BOOTTIME` (`revoke`). After
