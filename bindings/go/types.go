@@ -78,14 +78,14 @@ type AppInfo struct {
 type attach struct {
 	// The IP address that clients connect to. The default is the member's.
 	Address string `json:"address,omitempty"`
-	// The health check. The default is a TCP connection to the port.
+	// The health check. The default is a TCP check of the port.
 	Check *check `json:"check,omitempty"`
 	// Key-value pairs for clients.
 	Meta map[string]string `json:"meta,omitempty"`
 	// A process to monitor, by its ID in the agent's PID namespace. The app ends when that process
 	// exits or the request ends.
 	PID int `json:"pid,omitempty"`
-	// The port that clients connect to. The fields below require it.
+	// The port that clients connect to. All other fields except `pid` require it.
 	Port int `json:"port,omitempty"`
 	// The name of the service. The default is the app's name.
 	Service string `json:"service,omitempty"`
@@ -162,7 +162,7 @@ type callLine struct {
 	Unknown uint64 `json:"unknown,omitempty"`
 }
 
-// Case: A decided case: a removal, or a decision that a member is degraded.
+// Case: A decided case: a removal, or a decision that a member is unreachable or degraded.
 type Case struct {
 	// The member on which an operator requested the removal (reason `operator`).
 	AskedAt string `json:"asked_at"`
@@ -174,7 +174,8 @@ type Case struct {
 	// only some reached it (`disputed`), it stayed degraded for too long (`degraded-too-long`), or
 	// an operator requested it (`operator`).
 	Reason string `json:"reason"`
-	// Whether the member was removed. If not, it was marked as degraded.
+	// Whether the member was removed. If not, it was marked as unreachable (reason `unreached`) or
+	// degraded.
 	Removed bool `json:"removed"`
 	// The observers' reports, in order of arrival.
 	Testimonies []Testimony `json:"testimonies"`
@@ -205,7 +206,8 @@ type check struct {
 	Port int `json:"port,omitempty"`
 	// How many successes in a row make it pass. The default is 1.
 	Successes int `json:"successes,omitempty"`
-	// True to check that a TCP connection can be opened. False, without `http`, for no check.
+	// True to check that the port answers a TCP connection attempt. False, without `http`, for no
+	// check.
 	TCP *bool `json:"tcp,omitempty"`
 	// How long one check may take, from `10ms` to `5m`. The default is `2s`.
 	Timeout string `json:"timeout,omitempty"`
@@ -410,7 +412,7 @@ type health struct {
 }
 
 // Hearing: A case that is open on the coordinator, because it is undecided or the member is
-// degraded.
+// unreachable or degraded.
 type Hearing struct {
 	// The instance that the case is about.
 	Instance uint64 `json:"instance"`
@@ -522,7 +524,7 @@ type lockLine struct {
 	// A human-readable explanation of `reason`.
 	Detail string `json:"detail,omitempty"`
 	// How long before `until` the holder must begin to stop, in milliseconds (`held`). Before
-	// release 0.4 it is absent, and a third of `lease_ms`.
+	// release 0.4 it is absent; use a third of `lease_ms`.
 	GraceMs uint64 `json:"grace_ms,omitempty"`
 	// The member on which the lock is held, if known (`waiting`, `refused`).
 	Holder string `json:"holder,omitempty"`
@@ -555,7 +557,7 @@ type locks struct {
 type Member struct {
 	// The member's IP address and port.
 	Addr string `json:"addr"`
-	// The member's running and recently ended apps, by name. Up to 8.
+	// The member's running and recently ended apps, by name. Up to 64 can be running.
 	Apps map[string]AppInfo `json:"apps"`
 	// A counter within the instance. The member increments it to refute a suspicion or to publish
 	// new tags.
@@ -791,7 +793,7 @@ type shardLine struct {
 	// A human-readable explanation of `reason`.
 	Detail string `json:"detail,omitempty"`
 	// How long before `until` the worker must begin to stop, in milliseconds (`acquired`,
-	// `renewed`). Before release 0.4 it is absent, and a third of `lease_ms`.
+	// `renewed`). Before release 0.4 it is absent; use a third of `lease_ms`.
 	GraceMs uint64 `json:"grace_ms,omitempty"`
 	// The duration of the lease after each renewal, in milliseconds (`acquired`, `renewed`).
 	LeaseMs uint64 `json:"lease_ms,omitempty"`
@@ -801,8 +803,8 @@ type shardLine struct {
 	// What the worker presents to resume after a restart of the agent (`acquired`, `renewed`). Sent
 	// when it changes, if the request had `Muster-Resume: new`.
 	Secret string `json:"secret,omitempty"`
-	// Identifies this worker in its `release`, `leave` and inbox requests (`joined`). It is not
-	// shown to other programs.
+	// Identifies this worker in its `release`, `fail`, `leave` and inbox requests (`joined`). It is
+	// not shown to other programs.
 	Session string `json:"session,omitempty"`
 	// The shards that the worker gains (`acquired`) or must release (`revoke`).
 	Shards []shardToken `json:"shards,omitempty"`

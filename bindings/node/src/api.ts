@@ -61,7 +61,7 @@ export interface Apps {
 export interface Attach {
   /** The IP address that clients connect to. The default is the member's. */
   address?: string;
-  /** The health check. The default is a TCP connection to the port. */
+  /** The health check. The default is a TCP check of the port. */
   check?: Check;
   /** Key-value pairs for clients. */
   meta?: Record<string, string>;
@@ -70,7 +70,7 @@ export interface Attach {
    * exits or the request ends.
    */
   pid?: number;
-  /** The port that clients connect to. The fields below require it. */
+  /** The port that clients connect to. All other fields except `pid` require it. */
   port?: number;
   /** The name of the service. The default is the app's name. */
   service?: string;
@@ -163,7 +163,7 @@ export interface Called {
   status?: number;
 }
 
-/** A decided case: a removal, or a decision that a member is degraded. */
+/** A decided case: a removal, or a decision that a member is unreachable or degraded. */
 export interface Case {
   /** The instance that the case was about. */
   instance: bigint;
@@ -171,7 +171,10 @@ export interface Case {
   view: number;
   /** When this agent learned of the decision. RFC 3339, UTC, milliseconds. */
   at: string;
-  /** Whether the member was removed. If not, it was marked as degraded. */
+  /**
+   * Whether the member was removed. If not, it was marked as unreachable (reason `unreached`) or
+   * degraded.
+   */
   removed: boolean;
   /**
    * The reason for the decision: nearly all observers failed to reach the member (`unreached`),
@@ -211,7 +214,10 @@ export interface Check {
   port?: number;
   /** How many successes in a row make it pass. The default is 1. */
   successes?: number;
-  /** True to check that a TCP connection can be opened. False, without `http`, for no check. */
+  /**
+   * True to check that the port answers a TCP connection attempt. False, without `http`, for no
+   * check.
+   */
   tcp?: boolean;
   /** How long one check may take, from `10ms` to `5m`. The default is `2s`. */
   timeout?: string;
@@ -357,9 +363,9 @@ export interface Endpoint {
 
 /**
  * The `data` of an event. Hints (`member-suspect`, `member-unreachable`, `member-reachable`) are
- * this agent's own opinion, and can be wrong. Verdicts (`member-up`, `member-dead`, `member-left`)
- * are agreed, and are never retracted for that instance of the member. `member-degraded` is agreed,
- * but not final.
+ * this agent's own opinion or the voters' early finding, and can be wrong. Verdicts (`member-up`,
+ * `member-dead`, `member-left`) are agreed, and are never retracted for that instance of the
+ * member. `member-degraded` is agreed, but not final.
  */
 export interface Event {
   /**
@@ -537,7 +543,10 @@ export interface Health {
   note?: string;
 }
 
-/** A case that is open on the coordinator, because it is undecided or the member is degraded. */
+/**
+ * A case that is open on the coordinator, because it is undecided or the member is unreachable or
+ * degraded.
+ */
 export interface Hearing {
   /** The instance that the case is about. */
   instance: bigint;
@@ -599,7 +608,7 @@ export interface HistoryRecord {
   group?: string;
   /** The app's health. */
   health?: string;
-  /** Its instance. */
+  /** The member's instance. */
   instance?: bigint;
   /** The lock's name. */
   lock?: string;
@@ -628,7 +637,7 @@ export interface HistoryRecord {
   tolerance_ms?: number;
   /** For `member-unreachable`: how long a silence usually lasts before the first suspicion. */
   unnoticed_ms?: number;
-  /** Its zone. */
+  /** The member's zone. */
   zone?: string;
 }
 
@@ -837,7 +846,7 @@ export interface LockLine {
   detail?: string;
   /**
    * How long before `until` the holder must begin to stop, in milliseconds (`held`). Before release
-   * 0.4 it is absent, and a third of `lease_ms`.
+   * 0.4 it is absent; use a third of `lease_ms`.
    */
   grace_ms?: number;
   /** The member on which the lock is held, if known (`waiting`, `refused`). */
@@ -874,7 +883,7 @@ export interface LockWaiter {
 
 /** The first 64 waiters of a lock, in the order of its queue. */
 export interface LockWaiters {
-  /** The waiters. The first one acquires the lock next. */
+  /** The waiters. The first one is next, except after a failure, a move or a drain. */
   waiters: Array<LockWaiter>;
 }
 
@@ -909,7 +918,7 @@ export interface Member {
   zone: string | null;
   /** The member's tags: up to 64, and 1 KiB in total. */
   tags: Record<string, string>;
-  /** The member's running and recently ended apps, by name. Up to 8. */
+  /** The member's running and recently ended apps, by name. Up to 64 can be running. */
   apps: Record<string, App>;
   /** Whether the member is a voter. */
   voter: boolean;
@@ -929,7 +938,7 @@ export interface MemberPeriod {
   from: string;
   /** When it left that state. Null if it has not. */
   to: string | null;
-  /** Its zone. */
+  /** The member's zone. */
   zone?: string;
 }
 
@@ -1274,7 +1283,7 @@ export interface ShardLine {
   detail?: string;
   /**
    * How long before `until` the worker must begin to stop, in milliseconds (`acquired`, `renewed`).
-   * Before release 0.4 it is absent, and a third of `lease_ms`.
+   * Before release 0.4 it is absent; use a third of `lease_ms`.
    */
   grace_ms?: number;
   /** The duration of the lease after each renewal, in milliseconds (`acquired`, `renewed`). */
@@ -1290,8 +1299,8 @@ export interface ShardLine {
    */
   secret?: string;
   /**
-   * Identifies this worker in its `release`, `leave` and inbox requests (`joined`). It is not shown
-   * to other programs.
+   * Identifies this worker in its `release`, `fail`, `leave` and inbox requests (`joined`). It is
+   * not shown to other programs.
    */
   session?: string;
   /** The shards that the worker gains (`acquired`) or must release (`revoke`). */
