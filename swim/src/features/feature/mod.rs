@@ -3,7 +3,7 @@
 //!
 //! To add one, implement [`Feature`] in a folder of its own, list it in
 //! [`Features::new`](crate::features::Features::new), and add its public methods to
-//! `node/features.rs`.
+//! `node/features`.
 
 use std::any::Any;
 use std::collections::BTreeMap;
