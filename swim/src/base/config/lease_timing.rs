@@ -115,6 +115,12 @@ impl LockTiming {
         self.length_for(shortest_lease(self.setting))
     }
 
+    /// How long renewals may be missing before the holder of a usual lease must begin to stop.
+    pub(crate) fn tolerated_silence(self) -> Duration {
+        self.usual()
+            .saturating_sub(self.over_outage(Duration::ZERO))
+    }
+
     /// The maximum length of a lock lease.
     pub(crate) fn longest(self) -> Duration {
         let tolerant = self.over_outage(self.tolerance);

@@ -18,7 +18,7 @@ const RESUME_SINCE: u8 = 5;
 /// lock goes to the next waiter.
 const OFFER_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// A holder that has been silent for this long has stopped renewing its lock.
+/// A holder that has been silent for less time has not stopped renewing its lock.
 const MISSED: Duration = Duration::from_secs(1);
 
 impl Locks {
@@ -426,8 +426,9 @@ impl Locks {
         let holder = lock.holder.as_ref();
         if let Some(holder) = holder.filter(|holder| holder.by.is(from, request)) {
             // A program that stops reading its renewals is terminated before its lease expires.
-            // Record that as a lost lock.
-            let cause = match cx.now.since(holder.by.heard) < MISSED {
+            // Record that as a lost lock. A shorter silence, such as an outage, terminates nothing.
+            let missed = cx.timing().tolerated_silence().max(MISSED);
+            let cause = match cx.now.since(holder.by.heard) < missed {
                 true => LostCause::Freed,
                 false => LostCause::NotRenewed,
             };

@@ -118,10 +118,14 @@ fn a_shorter_lease_does_not_shorten_a_granted_one() {
 }
 
 /// A suspended program counts as having lost its lock, even if its request was closed before the
-/// lease expired.
+/// lease expired. A release that a tolerated outage has delayed does not.
 #[test]
 fn a_release_is_distinguished_from_missed_renewals() {
-    for (millis, cause) in [(250, LostCause::Freed), (2_000, LostCause::NotRenewed)] {
+    for (millis, cause) in [
+        (250, LostCause::Freed),
+        (2_000, LostCause::Freed),
+        (2_300, LostCause::NotRenewed),
+    ] {
         let mut coordinator = Coordinator::new();
         assert!(held(&coordinator.want(requester())).is_some());
         coordinator.now += Duration::from_millis(millis);
