@@ -229,13 +229,18 @@ fn open_case_lines(
     lines
 }
 
+/// What was decided, as a heading and as the last entry of the timeline.
+fn outcome(case: &Case) -> (&'static str, &'static str, Tone) {
+    match case.removed {
+        true => ("REMOVED", "verdict: dead", Tone::Bad),
+        false if case.reason == "unreached" => ("UNREACHABLE", "unreachable", Tone::Warning),
+        false => ("DEGRADED", "degraded", Tone::Warning),
+    }
+}
+
 /// Formats a decided case as a timeline.
 fn case_lines(name: &str, case: &Case, now: SystemTime, style: Style) -> Vec<String> {
-    let (what, tone) = match case.removed {
-        true => ("REMOVED", Tone::Bad),
-        false if case.reason == "unreached" => ("UNREACHABLE", Tone::Warning),
-        false => ("DEGRADED", Tone::Warning),
-    };
+    let (what, _, tone) = outcome(case);
     let mut lines = vec![
         format!(
             "{} {name} in view {}, received at {}, {} ago",
@@ -275,15 +280,12 @@ fn timeline(case: &Case) -> Table {
     for testimony in &case.testimonies {
         table.row(row(testimony));
     }
-    let (verdict, tone) = match case.removed {
-        true => (format!("verdict: dead, view {}", case.view), Tone::Bad),
-        false => (format!("degraded, view {}", case.view), Tone::Warning),
-    };
+    let (_, decision, tone) = outcome(case);
     table.row([
         Cell::new(time_of_day(&case.at), Tone::Faint),
         Cell::plain(format!("{} ms", case.took_ms)),
         Cell::new("coordinator", Tone::Strong),
-        Cell::new(verdict, tone),
+        Cell::new(format!("{decision}, view {}", case.view), tone),
     ]);
     table
 }

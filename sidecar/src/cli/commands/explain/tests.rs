@@ -186,6 +186,12 @@ fn an_outage_is_called_unreachable_as_in_the_events() {
     let alive = member("alive", "\"up\"");
     let lines = evidence_lines(&known, Some(&alive), now(), Style::PLAIN);
     assert!(lines[2].starts_with("UNREACHABLE n3 in view"), "{lines:?}");
+    assert!(
+        lines
+            .last()
+            .is_some_and(|last| last.contains("unreachable, view")),
+        "{lines:?}"
+    );
 }
 
 #[test]
