@@ -7,8 +7,8 @@ import { duration, number } from "./format.js";
 import { table } from "./table.js";
 import { badge, card, code, nameList, note, time } from "./widgets.js";
 
-/** An outage came close if it used this much of the tolerance. */
-const CLOSE = 0.75;
+/** An outage came close if it used this much of the tolerance. `muster doctor` has the same threshold. */
+const CLOSE = 0.6;
 
 /** @param {Incident} incident */
 function shareOf({ outage_ms, tolerance_ms }) {
