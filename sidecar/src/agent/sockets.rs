@@ -3,6 +3,7 @@
 #[cfg(test)]
 mod tests;
 
+use std::cell::LazyCell;
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::{AsRawFd, RawFd};
@@ -429,7 +430,8 @@ pub(crate) fn own_addresses() -> Vec<IpAddr> {
 
 /// Whether a socket that is bound to `bound` can send to IPv4 addresses, and to IPv6 addresses.
 pub(crate) fn routable_families(bound: IpAddr) -> (bool, bool) {
-    let own = own_addresses();
+    // Listing the interfaces is slow, and this runs for every attempt to reach a seed.
+    let own = LazyCell::new(own_addresses);
     let is_local = |addr: &IpAddr| match addr {
         IpAddr::V4(addr) => addr.is_loopback(),
         IpAddr::V6(addr) => addr.is_loopback() || addr.is_unicast_link_local(),
