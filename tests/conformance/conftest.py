@@ -16,9 +16,13 @@ DRIVERS = Path(__file__).resolve().parent / "drivers"
 BUILT = Path(os.environ["MUSTER_BUILT"])
 
 
-def python(output):
+def python(output, driver="driver.py"):
     build = [sys.executable, ROOT / "tests/lib/python_package.py", BUILT / "libmuster.so", output]
-    return build, ["env", f"PYTHONPATH={output}", sys.executable, DRIVERS / "driver.py"]
+    return build, ["env", f"PYTHONPATH={output}", sys.executable, DRIVERS / driver]
+
+
+def asyncio(output):
+    return python(output, "asyncio_driver.py")
 
 
 def rust(_):
@@ -41,7 +45,7 @@ def node(_):
 
 
 #: Each returns the command that builds its driver at the given path, if there is one, and the command that runs it.
-LANGUAGES = [python, rust, c, go, node]
+LANGUAGES = [python, asyncio, rust, c, go, node]
 
 
 @pytest.fixture(params=LANGUAGES, ids=lambda language: f"{language.__name__}_driver")

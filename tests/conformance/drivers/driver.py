@@ -1,26 +1,15 @@
 """The driver of the blocking Python client. ../README.md describes its protocol."""
 
-import contextlib
 import os
 import sys
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 import muster
+from protocol import code_of, reporting_errors, reporting_outcome, say, say_event, seconds
 
-stopping, working, printing = threading.Event(), threading.Event(), threading.Lock()
+stopping, working = threading.Event(), threading.Event()
 orders: dict[str, Callable[..., object]] = {"go": working.set}
-
-
-def say(*words: object) -> None:
-    with printing:
-        print(*words, flush=True)
-
-
-def code_of(error: muster.MusterError) -> str:
-    if isinstance(error, muster.Refused):
-        return str(error.problem)
-    return "no-agent" if isinstance(error, muster.NoAgent) else type(error).__name__
 
 
 def read_orders(client: muster.Client) -> None:
@@ -36,10 +25,6 @@ def read_orders(client: muster.Client) -> None:
     os._exit(0)
 
 
-def seconds(milliseconds: str | None) -> float | None:
-    return None if milliseconds is None else int(milliseconds) / 1000
-
-
 def members(client: muster.Client) -> None:
     for member in client.members():
         say("member", member.name, member.instance, member.raw["state"])
@@ -49,10 +34,7 @@ def watch(client: muster.Client) -> None:
     with client.watch() as events:
         say("ready")
         for event in events:
-            if isinstance(event, muster.Reset):
-                say("reset", *(member.name for member in event.members))
-            else:
-                say("event", event.raw["type"], *([event.member.name, event.member.instance] if event.member else []))
+            say_event(event)
 
 
 def attach(client: muster.Client, name: str, port: str) -> None:
@@ -120,13 +102,9 @@ def shards(client: muster.Client, group: str, count: str, progress: str | None =
 
 
 def call(client: muster.Client, target: str, topic: str, body: str, deadline: str) -> None:
-    try:
+    with reporting_outcome():
         called = client.call(target, topic, body, deadline=int(deadline) / 1000)
         say("answered", called.status, called.answer.decode())
-    except muster.NotDone as error:
-        say("not-done", error.reason)
-    except muster.OutcomeUnknown as error:
-        say("unknown", error.reason)
 
 
 def answer(client: muster.Client, topic: str) -> None:
@@ -136,17 +114,6 @@ def answer(client: muster.Client, topic: str) -> None:
             say("call", incoming.body.decode())
             working.wait()
             incoming.answer(incoming.body, status=3)
-
-
-@contextlib.contextmanager
-def reporting_errors() -> Iterator[None]:
-    try:
-        yield
-    except muster.Closed:
-        pass
-    except muster.MusterError as error:
-        say("error", code_of(error))
-        os._exit(1)
 
 
 def main(name: str, *arguments: str) -> None:

@@ -1,0 +1,136 @@
+"""The driver of Python's asyncio client. ../README.md describes its protocol."""
+
+import asyncio
+import contextlib
+import os
+import sys
+from collections.abc import Awaitable, Callable
+
+import muster
+from muster import aio
+from protocol import code_of, reporting_errors, reporting_outcome, say, say_event, seconds
+
+working = asyncio.Event()
+orders: dict[str, Callable[..., Awaitable[None] | None]] = {"go": working.set}
+
+
+async def members(client: aio.Client) -> None:
+    for member in await client.members():
+        say("member", member.name, member.instance, member.raw["state"])
+
+
+async def watch(client: aio.Client) -> None:
+    async with client.watch() as events:
+        say("ready")
+        async for event in events:
+            say_event(event)
+
+
+async def attach(client: aio.Client, name: str, port: str) -> None:
+    async def write(body: str) -> None:
+        try:
+            await client.write_ledger(name, body)
+            say("written")
+        except muster.MusterError as error:
+            say("error", code_of(error))
+
+    orders["write"] = write
+    async with await client.attach(name, port=int(port), check="none"):
+        say("attached")
+        await asyncio.Future()
+
+
+async def service(client: aio.Client, name: str) -> None:
+    for endpoint in await client.service(name, wait=20):
+        say("endpoint", endpoint.member, endpoint.port)
+
+
+async def takeover(client: aio.Client) -> None:
+    for left in await client.left_ledgers():
+        ledger = await client.ledger(left.member, left.name, instance=left.instance, attachment=left.attachment)
+        say("ledger", left.member, left.name, ledger.body.decode())
+        await client.drop_ledger(left.member, left.name, instance=left.instance, attachment=left.attachment)
+
+
+async def work_until(stop: asyncio.Event, progress: Callable[[], None]) -> None:
+    # Not `is_set()`, which reads the clock: the library must wake the waiter.
+    stopped = asyncio.create_task(stop.wait())
+    while not stopped.done():
+        if working.is_set():
+            progress()
+        await asyncio.wait([stopped], timeout=0.05)
+
+
+async def lock(client: aio.Client, name: str, progress: str | None = None) -> None:
+    async with client.lock(name, progress_timeout=seconds(progress)) as held:
+        orders["check"] = lambda: say("valid", *[held.token] * held.is_held)
+        say("held", held.token)
+        await work_until(held.lost, held.progress)
+        say("lost", held.reason)
+        await asyncio.Future()
+
+
+async def try_lock(client: aio.Client, name: str) -> None:
+    async with client.lock(name, timeout=0) as held:
+        say("held", held.token)
+
+
+async def shards(client: aio.Client, group: str, count: str, progress: str | None = None) -> None:
+    running: set[aio.Shard] = set()
+    orders["check"] = lambda: say("valid", *sorted(each.number for each in running if not each.stop.is_set()))
+
+    async def work(shard: aio.Shard) -> None:
+        running.add(shard)
+        say("start", shard.number, shard.token)
+        await work_until(shard.stop, shard.progress)
+        say("end", shard.number, shard.token)
+        await working.wait()
+        running.remove(shard)
+
+    async def token(shard: aio.Shard, _: object) -> str:
+        return str(shard.token)
+
+    timeout = seconds(progress)
+    await client.run_shards(group, count=int(count), work=work, answers={"token": token}, progress_timeout=timeout)
+
+
+async def call(client: aio.Client, target: str, topic: str, body: str, deadline: str) -> None:
+    with reporting_outcome():
+        called = await client.call(target, topic, body, deadline=int(deadline) / 1000)
+        say("answered", called.status, called.answer.decode())
+
+
+async def answer(client: aio.Client, topic: str) -> None:
+    async with client.inbox(topic) as inbox:
+        say("ready")
+        async for incoming in inbox:
+            say("call", incoming.body.decode())
+            await working.wait()
+            await incoming.answer(incoming.body, status=3)
+
+
+async def run(name: str, *arguments: str) -> None:
+    with contextlib.suppress(asyncio.CancelledError), reporting_errors():
+        await globals()[name.replace("-", "_")](aio.Client(), *arguments)
+        os._exit(0)
+    say("stopped")
+
+
+async def main() -> None:
+    working.set()
+    lines = asyncio.StreamReader()
+    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
+    command = asyncio.create_task(run(*sys.argv[1:]))
+    async for line in lines:
+        order, *arguments = line.decode().split()
+        if order == "stop":
+            command.cancel()
+        elif order == "hang":
+            working.clear()
+            say("hanging")
+        elif pending := orders[order](*arguments):
+            await pending
+    os._exit(0)
+
+
+asyncio.run(main())

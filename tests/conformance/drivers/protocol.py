@@ -1,0 +1,53 @@
+"""The parts of the driver's protocol that both Python drivers share."""
+
+import contextlib
+import os
+import threading
+from collections.abc import Iterator
+
+import muster
+
+printing = threading.Lock()
+
+
+def say(*words: object) -> None:
+    with printing:
+        print(*words, flush=True)
+
+
+def code_of(error: muster.MusterError) -> str:
+    if isinstance(error, muster.Refused):
+        return str(error.problem)
+    return "no-agent" if isinstance(error, muster.NoAgent) else type(error).__name__
+
+
+def seconds(milliseconds: str | None) -> float | None:
+    return None if milliseconds is None else int(milliseconds) / 1000
+
+
+@contextlib.contextmanager
+def reporting_errors() -> Iterator[None]:
+    try:
+        yield
+    except muster.Closed:
+        pass
+    except muster.MusterError as error:
+        say("error", code_of(error))
+        os._exit(1)
+
+
+@contextlib.contextmanager
+def reporting_outcome() -> Iterator[None]:
+    try:
+        yield
+    except muster.NotDone as error:
+        say("not-done", error.reason)
+    except muster.OutcomeUnknown as error:
+        say("unknown", error.reason)
+
+
+def say_event(event: muster.Event) -> None:
+    if isinstance(event, muster.Reset):
+        say("reset", *(member.name for member in event.members))
+    else:
+        say("event", event.raw["type"], *([event.member.name, event.member.instance] if event.member else []))
