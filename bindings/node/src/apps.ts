@@ -4,6 +4,7 @@ import type { AttachedLine, Check } from "./api.js";
 import { checkMilliseconds, route } from "./arguments.js";
 import { Broken, Silent, VersionMismatch, isProblem, isRestart } from "./errors.js";
 import { parse, stringify } from "./json.js";
+import * as schema from "./options.js";
 import { type Agent, JSON_BODY } from "./transport/agent.js";
 import type { Exchange } from "./transport/exchange.js";
 import { Deferred, RETRY_MS, type RequestOptions, TIMEOUT_MS, limit } from "./waiting.js";
@@ -117,6 +118,7 @@ export class App implements AsyncDisposable {
 
   /** Unlists the app's endpoint, while the app stays attached. With `off`, lists it again. */
   async drain(options: RequestOptions & { off?: boolean } = {}): Promise<void> {
+    schema.check(options, { ...schema.REQUEST, off: "a boolean" });
     // After this app has ended, its name may belong to another process.
     if (this.attachment === undefined) {
       const next = "retry if the agent is restarting, or else attach it again";

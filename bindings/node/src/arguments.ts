@@ -1,6 +1,8 @@
 // Checks arguments, and encodes them for a request. The agent validates their values.
 
-import { UsageError, describe } from "./errors.js";
+import { inspect } from "node:util";
+
+import { UsageError } from "./errors.js";
 
 /** The body of a call, an answer or a ledger. A string is sent as UTF-8. */
 export type Bytes = string | Uint8Array;
@@ -9,9 +11,14 @@ const BODY_BYTES = 64 * 1024;
 
 type Value = string | number | bigint | boolean | undefined;
 
+/** A short form of a value that shows its type. */
+export function show(value: unknown): string {
+  return inspect(value, { depth: -1, maxStringLength: 100 });
+}
+
 export function checkBytes(body: unknown): Bytes {
   if (typeof body === "string" || body instanceof Uint8Array) return body;
-  throw new UsageError(`the body is ${describe(body)}: pass a string or a Uint8Array`);
+  throw new UsageError(`the body is ${show(body)}: pass a string or a Uint8Array`);
 }
 
 /** The agent may close the connection on a larger body, which would hide why it was rejected. */
@@ -24,13 +31,13 @@ export function checkBody(body: unknown): Bytes {
 
 export function checkFunction(name: string, value: unknown): void {
   if (typeof value !== "function") {
-    throw new UsageError(`${name} is ${describe(value)}: pass a function`);
+    throw new UsageError(`${name} is ${show(value)}: pass a function`);
   }
 }
 
 export function checkMilliseconds(name: string, ms: number, least = 0): number {
   if (typeof ms === "number" && ms >= least) return ms;
-  throw new UsageError(`${name} is ${describe(ms)}: pass a number of milliseconds from ${least}`);
+  throw new UsageError(`${name} is ${show(ms)}: pass a number of milliseconds from ${least}`);
 }
 
 export function duration(name: string, ms: number | undefined): string | undefined {
@@ -42,7 +49,7 @@ export function route(parts: TemplateStringsArray, ...names: string[]): string {
   let path = parts[0] ?? "";
   names.forEach((name: unknown, index) => {
     if (typeof name !== "string" || name === "") {
-      const given = name === "" ? "empty" : describe(name);
+      const given = name === "" ? "empty" : show(name);
       throw new UsageError(`the name after ${path} is ${given}: pass a string that is not empty`);
     }
     path += encode(name) + (parts[index + 1] ?? "");

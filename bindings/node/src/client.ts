@@ -12,6 +12,7 @@ import { Events, type WatchOptions } from "./events.js";
 import { parse, stringify } from "./json.js";
 import { Lock, type LockOptions } from "./leases/lock.js";
 import { Worker, type WorkerOptions } from "./leases/worker.js";
+import * as schema from "./options.js";
 import { Agent, JSON_BODY, type Log } from "./transport/agent.js";
 import { findSocket } from "./transport/discovery.js";
 import { utf8 } from "./transport/response.js";
@@ -83,7 +84,7 @@ export interface Ledger {
  * for (const member of (await client.members()).members) console.log(member.name);
  */
 export async function connect(options: ConnectOptions = {}): Promise<Client> {
-  if (typeof options !== "object") throw new UsageError("pass the socket as `{ socket: PATH }`");
+  schema.check(options, schema.CONNECT);
   const { socket, waitMs = 0, signal, log = warn } = options;
   const found = await findSocket(socket, checkMilliseconds("waitMs", waitMs), signal);
   // From a microtask, so that a logger that throws cannot interrupt a change of state.
@@ -115,6 +116,7 @@ export class Client {
 
   /** Lists the members that match the filters, with the cursor from which to `watch`. */
   async members(options: MembersOptions = {}): Promise<api.Members> {
+    schema.check(options, schema.MEMBERS);
     const { state, app, atLeast, consistent, timeoutMs = TIMEOUT_MS } = options;
     const filters: Parameters<typeof query>[0] = { state, app, at_least: atLeast, consistent };
     for (const [key, value] of Object.entries(options.tags ?? {})) filters[`tag.${key}`] = value;
@@ -126,12 +128,14 @@ export class Client {
     return waitInAgent(waitMs, "view-not-reached", get);
   }
 
-  async member(name: string, options?: RequestOptions): Promise<api.Member> {
+  async member(name: string, options: RequestOptions = {}): Promise<api.Member> {
+    schema.check(options, schema.REQUEST);
     return this.#agent.get(route`/v1/members/${name}`, options);
   }
 
   /** Returns the current coordinator. If there is none, waits up to `waitMs`. */
   async coordinator(options: RequestOptions & { waitMs?: number } = {}): Promise<api.Coordinator> {
+    schema.check(options, { ...schema.REQUEST, waitMs: "a number" });
     const { waitMs } = options;
     if (waitMs === undefined) return this.#agent.get("/v1/coordinator", options);
     return waitInAgent(checkMilliseconds("waitMs", waitMs), "no-coordinator", (timeout) =>
@@ -139,43 +143,51 @@ export class Client {
     );
   }
 
-  async status(options?: RequestOptions): Promise<api.Status> {
+  async status(options: RequestOptions = {}): Promise<api.Status> {
+    schema.check(options, schema.REQUEST);
     return this.#agent.get("/v1/status", options);
   }
 
   /** Returns which members monitor each other. */
-  async ring(options?: RequestOptions): Promise<api.Rings> {
+  async ring(options: RequestOptions = {}): Promise<api.Rings> {
+    schema.check(options, schema.REQUEST);
     return this.#agent.get("/v1/ring", options);
   }
 
   /** Returns why a member was suspected or removed. */
-  async evidence(name: string, options?: RequestOptions): Promise<api.Evidence> {
+  async evidence(name: string, options: RequestOptions = {}): Promise<api.Evidence> {
+    schema.check(options, schema.REQUEST);
     return this.#agent.get(route`/v1/members/${name}/evidence`, options);
   }
 
   /** Sets a tag on the local member. */
-  async setTag(key: string, value: string, options?: RequestOptions): Promise<void> {
+  async setTag(key: string, value: string, options: RequestOptions = {}): Promise<void> {
+    schema.check(options, schema.REQUEST);
     const path = route`/v1/tags/${key}`;
     await this.#agent.send({ method: "PUT", path, body: checkBody(value) }, options);
   }
 
-  async removeTag(key: string, options?: RequestOptions): Promise<void> {
+  async removeTag(key: string, options: RequestOptions = {}): Promise<void> {
+    schema.check(options, schema.REQUEST);
     await this.#agent.send({ method: "DELETE", path: route`/v1/tags/${key}` }, options);
   }
 
   /** Joins a cluster through these seeds (`host:port`). Does not wait for the join to complete. */
-  async join(seeds: string | readonly string[], options?: RequestOptions): Promise<void> {
+  async join(seeds: string | readonly string[], options: RequestOptions = {}): Promise<void> {
+    schema.check(options, schema.REQUEST);
     const body = stringify({ seeds: [seeds].flat() });
     await this.#agent.send({ method: "POST", path: "/v1/join", headers: JSON_BODY, body }, options);
   }
 
   /** Makes the agent leave the cluster and stop. Resolves when the other members are notified. */
-  async leave(options?: RequestOptions): Promise<void> {
+  async leave(options: RequestOptions = {}): Promise<void> {
+    schema.check(options, schema.REQUEST);
     await this.#agent.send({ method: "POST", path: "/v1/leave" }, options, CLUSTER_TIMEOUT_MS);
   }
 
   /** Asks the coordinator to remove a member that is no longer running. */
-  async remove(name: string, options?: RequestOptions): Promise<void> {
+  async remove(name: string, options: RequestOptions = {}): Promise<void> {
+    schema.check(options, schema.REQUEST);
     const path = route`/v1/members/${name}`;
     await this.#agent.send({ method: "DELETE", path }, options, CLUSTER_TIMEOUT_MS);
   }
@@ -190,6 +202,7 @@ export class Client {
     body?: unknown,
     options: RequestOptions & { contentType?: string } = {},
   ): Promise<unknown> {
+    schema.check(options, { ...schema.REQUEST, contentType: "a string" });
     const isJson = body !== undefined && typeof body !== "string" && !(body instanceof Uint8Array);
     const { contentType = isJson ? "application/json" : "" } = options;
     if (!/^[A-Z]+$/.test(method) || !/^\/[!-~]*$/.test(path) || /[^ -~]/.test(contentType)) {
@@ -212,26 +225,31 @@ export class Client {
    * @example
    * for await (const event of await client.watch({ types: ["member-dead"] })) console.log(event);
    */
-  watch(options: WatchOptions = {}): Promise<Events> {
+  async watch(options: WatchOptions = {}): Promise<Events> {
+    schema.check(options, schema.WATCH);
     return Events.open(this.#agent, options);
   }
 
   /** Attaches this process as an app, so that all members learn when it starts and ends. */
-  attach(app: string, options: AttachOptions = {}): Promise<App> {
+  async attach(app: string, options: AttachOptions = {}): Promise<App> {
+    schema.check(options, schema.ATTACH);
     return App.attach(this.#agent, app, options);
   }
 
   /** Lists a service's endpoints. Throws `not-synchronized` while the list may be incomplete. */
   async service(name: string, options: ServiceOptions = {}): Promise<api.Service> {
+    schema.check(options, schema.SERVICE);
     return this.#endpoints(route`/v1/services/${name}`, options);
   }
 
   async services(options: ServiceOptions = {}): Promise<api.Services> {
+    schema.check(options, schema.SERVICE);
     return this.#endpoints("/v1/services", options);
   }
 
   /** Unlists all endpoints of the local member, or that of `app`. With `off`, lists them again. */
   async drain(options: RequestOptions & { app?: string; off?: boolean } = {}): Promise<void> {
+    schema.check(options, { ...schema.REQUEST, app: "a string", off: "a boolean" });
     const path = options.app === undefined ? "/v1/drain" : route`/v1/apps/${options.app}/drain`;
     await this.#agent.send({ method: options.off ? "DELETE" : "PUT", path }, options);
   }
@@ -244,7 +262,13 @@ export class Client {
    * @example
    * const { status, answer } = await client.call("m3", "stop", "4711", { deadlineMs: 5000 });
    */
-  call(to: string, topic: string, body: Bytes = "", options: CallOptions = {}): Promise<Called> {
+  async call(
+    to: string,
+    topic: string,
+    body: Bytes = "",
+    options: CallOptions = {},
+  ): Promise<Called> {
+    schema.check(options, schema.CALL);
     return callOne(this.#agent, to, topic, body, options);
   }
 
@@ -252,12 +276,13 @@ export class Client {
    * Like `call`, for any number of members, such as `@all` or `@all.KEY=VALUE`. Yields each outcome
    * as soon as it is known. Leaving the loop cancels the call wherever it has not started.
    */
-  callAll(
+  async callAll(
     target: string,
     topic: string,
     body: Bytes = "",
     options: CallOptions = {},
   ): Promise<AsyncIterableIterator<Called>> {
+    schema.check(options, schema.CALL);
     return callAll(this.#agent, target, topic, body, options);
   }
 
@@ -267,7 +292,8 @@ export class Client {
    * @example
    * const inbox = await client.inbox("stop", (call) => `stopped ${call.body.toString()}`);
    */
-  inbox(topic: string, handler: Handler, options: InboxOptions = {}): Promise<Inbox> {
+  async inbox(topic: string, handler: Handler, options: InboxOptions = {}): Promise<Inbox> {
+    schema.check(options, { ...schema.REQUEST, maxConcurrent: "a number" });
     return Inbox.open(this.#agent, topic, handler, options);
   }
 
@@ -277,6 +303,7 @@ export class Client {
     body: Bytes,
     options: LedgerOptions & { copies?: number } = {},
   ): Promise<api.WrittenLedger> {
+    schema.check(options, { ...schema.LEDGER, copies: "a number" });
     const { copies, instance, attachment } = options;
     const path = route`/v1/ledgers/${name}` + query({ copies, instance, attachment });
     const headers = this.#ownerHeader(name);
@@ -285,13 +312,15 @@ export class Client {
   }
 
   /** Lists the orphaned ledgers. Each can be passed as the options of `ledger` and `dropLedger`. */
-  async leftLedgers(options?: RequestOptions): Promise<api.LeftLedger[]> {
+  async leftLedgers(options: RequestOptions = {}): Promise<api.LeftLedger[]> {
+    schema.check(options, schema.REQUEST);
     const path = "/v1/ledgers?state=dead";
     return (await this.#agent.get<api.LeftLedgers>(path, options, LEDGER_TIMEOUT_MS)).ledgers;
   }
 
   /** Reads a member's latest orphaned ledger, which closes it, or else the one being written. */
   async ledger(member: string, name: string, options: LedgerOptions = {}): Promise<Ledger> {
+    schema.checkKnown(options, schema.LEDGER);
     const request = { method: "GET", path: ledgerPath(member, name, options) };
     const { head, body } = await this.#agent.send(request, options, LEDGER_TIMEOUT_MS);
     return {
@@ -306,6 +335,7 @@ export class Client {
 
   /** Deletes a ledger after its work has been taken over. */
   async dropLedger(member: string, name: string, options: LedgerOptions = {}): Promise<void> {
+    schema.checkKnown(options, schema.LEDGER);
     const request = { method: "DELETE", path: ledgerPath(member, name, options) };
     await this.#agent.send(request, options, LEDGER_TIMEOUT_MS);
   }
@@ -317,17 +347,20 @@ export class Client {
    * await using lock = await client.lock("scheduler");
    * await schedule(lock.token, lock.signal);
    */
-  lock(name: string, options: LockOptions = {}): Promise<Lock> {
+  async lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    schema.check(options, schema.LOCK);
     return Lock.acquire(this.#agent, name, options);
   }
 
   /** Lists the locks that have a holder or waiters. */
-  async locks(options?: RequestOptions): Promise<api.Lock[]> {
+  async locks(options: RequestOptions = {}): Promise<api.Lock[]> {
+    schema.check(options, schema.REQUEST);
     return (await this.#agent.get<api.Locks>("/v1/locks", options, CLUSTER_TIMEOUT_MS)).locks;
   }
 
   /** Returns a lock's current and earlier holders. */
-  async heldLock(name: string, options?: RequestOptions): Promise<api.Lock> {
+  async heldLock(name: string, options: RequestOptions = {}): Promise<api.Lock> {
+    schema.check(options, schema.REQUEST);
     return this.#agent.get(route`/v1/locks/${name}`, options, CLUSTER_TIMEOUT_MS);
   }
 
@@ -336,8 +369,9 @@ export class Client {
     name: string,
     token: bigint,
     value: string,
-    options?: RequestOptions,
+    options: RequestOptions = {},
   ): Promise<void> {
+    schema.check(options, schema.REQUEST);
     const path = route`/v1/locks/${name}/value` + query({ token });
     const request = { method: "PUT", path, body: checkBody(value) };
     await this.#agent.send(request, options, CLUSTER_TIMEOUT_MS);
@@ -345,6 +379,7 @@ export class Client {
 
   /** Revokes a lock. With `token`, it is revoked only from the holder with that token. */
   async revokeLock(name: string, options: RequestOptions & { token?: bigint } = {}): Promise<void> {
+    schema.check(options, { ...schema.REQUEST, token: "a bigint" });
     const path = route`/v1/locks/${name}` + query({ token: options.token });
     await this.#agent.send({ method: "DELETE", path }, options, CLUSTER_TIMEOUT_MS);
   }
@@ -357,24 +392,28 @@ export class Client {
    * await client.runShards("orders", { count: 16, work: (shard) => consume(shard), signal });
    */
   async runShards(group: string, options: WorkerOptions): Promise<void> {
+    schema.check(options, schema.WORKER);
     await new Worker(this.#agent, group, options).wait();
   }
 
   /** Like `runShards`, but resolves as soon as the agent has accepted the worker. */
   async joinShards(group: string, options: WorkerOptions): Promise<Worker> {
+    schema.check(options, schema.WORKER);
     const worker = new Worker(this.#agent, group, options);
     if (!(await worker.joined())) options.signal?.throwIfAborted();
     return worker;
   }
 
   /** Lists the shard groups, with their totals. */
-  async shardGroups(options?: RequestOptions): Promise<api.ShardGroup[]> {
+  async shardGroups(options: RequestOptions = {}): Promise<api.ShardGroup[]> {
+    schema.check(options, schema.REQUEST);
     const path = "/v1/shards";
     return (await this.#agent.get<api.ShardGroups>(path, options, CLUSTER_TIMEOUT_MS)).groups;
   }
 
   /** Returns a group's workers, and the owner of each shard. */
-  async shards(group: string, options?: RequestOptions): Promise<api.ShardTable> {
+  async shards(group: string, options: RequestOptions = {}): Promise<api.ShardTable> {
+    schema.check(options, schema.REQUEST);
     return this.#agent.get(route`/v1/shards/${group}`, options, CLUSTER_TIMEOUT_MS);
   }
 
@@ -382,8 +421,10 @@ export class Client {
   async shard(
     group: string,
     which: number | { key: string },
-    options?: RequestOptions,
+    options: RequestOptions = {},
   ): Promise<api.Shard> {
+    schema.check(options, schema.REQUEST);
+    if (typeof which !== "number") schema.check(which, { key: "a string" });
     const selector = query(typeof which === "number" ? { shard: which } : { key: which.key });
     if (selector === "") throw new UsageError("no shard is named: pass its number, or `{ key }`");
     const path = route`/v1/shards/${group}` + selector;

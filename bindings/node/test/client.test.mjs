@@ -134,6 +134,32 @@ test("invalid arguments are rejected", async () => {
   await assert.rejects(client.inbox("muster.own", work), { code: "invalid-request" });
 });
 
+test("wrong options are rejected before anything is done", async (context) => {
+  const [lock, app] = [await client.lock("kept"), await client.attach("kept")];
+  context.after(() => Promise.all([lock.release(), app.close()]));
+  const attempts = [
+    [() => client.drain("web"), /options are 'web': pass an object.*app, off/],
+    [() => client.drain({ name: "web" }), /no option 'name'/],
+    [() => app.drain(false), /options are false/],
+    [() => client.revokeLock("kept", 1n), /options are 1n/],
+    [() => client.revokeLock("kept", { token: null }), /token is null/],
+    [() => client.dropLedger("n1", "kept", 1n), /options are 1n/],
+    [() => client.attach("web", 8080), /options are 8080/],
+    [() => client.lock("free", { timeout: 200 }), /no option 'timeout'.*timeoutMs/],
+    [() => client.lock("free", { timeoutMs: "5" }), /timeoutMs is '5': pass a number/],
+    [() => client.lock("free", new AbortController().signal), /options are .*AbortSignal/],
+    [() => client.status({ signal: new AbortController() }), /pass an AbortSignal/],
+    [() => client.call("n1", "topic", "", { key: null }), /key is null/],
+    [() => client.shard("group", { key: null }), /key is null/],
+    [() => client.runShards("group"), /options are undefined/],
+    [() => muster.connect(null), /options are null/],
+  ];
+  for (const [attempt, message] of attempts) {
+    await assert.rejects(attempt(), { name: "UsageError", message }, `${attempt}`);
+  }
+  assert.equal((await client.heldLock("kept")).token, lock.token);
+});
+
 test("errors name the cause", async (context) => {
   const socket = join(directory(), "none.sock");
   await assert.rejects(muster.connect({ socket, waitMs: 30 }), {
