@@ -161,3 +161,19 @@ func TestAnEmptyNameIsInvalid(t *testing.T) {
 		})
 	}
 }
+
+func TestEventsAreDisconnectedWhileTheAgentIsGone(t *testing.T) {
+	ctx, client, agent := setUp(t)
+	events := must(client.Watch(ctx, nil))
+	equal(t, events.Connected(), true)
+	go func() {
+		for range events.All() {
+		}
+	}()
+	agent.kill()
+	eventually(t, "the loss of the connection", func() bool { return !events.Connected() })
+	agent.start()
+	eventually(t, "a new connection", events.Connected)
+	check(events.Close())
+	equal(t, events.Connected(), false)
+}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"iter"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -32,6 +33,7 @@ type Events struct {
 	// conn is nil while the stream is reconnecting.
 	conn      *conn
 	stopClose func() bool
+	connected atomic.Bool
 }
 
 // Watch opens a stream of events, which lasts until ctx ends or it is closed. It has begun when
@@ -64,6 +66,7 @@ func (e *Events) Next() (*Event, error) {
 			e.stopClose()
 			e.conn.close()
 			e.conn = nil
+			e.connected.Store(false)
 		}
 		if !isTransient(err) {
 			return nil, err
@@ -90,6 +93,10 @@ func (e *Events) All() iter.Seq2[*Event, error] {
 // from the goroutine that reads the stream.
 func (e *Events) Cursor() string { return e.cursor }
 
+// Connected is false while the stream is reconnecting, and after it has ended. Only a stream that is
+// being read notices that its agent is gone. Any goroutine may call it.
+func (e *Events) Connected() bool { return e.connected.Load() && e.ctx.Err() == nil }
+
 // Close ends the stream. It always returns nil.
 func (e *Events) Close() error {
 	e.cancel()
@@ -102,6 +109,7 @@ func (e *Events) connect(since string) error {
 	conn, err := e.client.openStream(e.ctx, r)
 	if err == nil {
 		e.conn, e.stopClose = conn, context.AfterFunc(e.ctx, func() { _ = conn.raw.Close() })
+		e.connected.Store(true)
 	}
 	return err
 }
