@@ -60,7 +60,7 @@ def local_address(number: int) -> str:
 def start(number: int, folder: Path, host: Host | None) -> Agent:
     name, path = f"n{number}", folder / f"{number}.sock"
     command = [BINARY, "agent", f"--name={name}", f"--socket={path}", f"--key-file={folder}/keys", "--log-level=error"]
-    command += [f"--bind={host.address if host else local_address(number)}"]
+    command += [f"--bind={host.address if host else local_address(number)}", f"--data-dir={folder}/{name}"]
     command += [f"--join={','.join(map(local_address, range(VOTERS)))}"]
     process = host.start("agent", *command) if host else subprocess.Popen(command, env=ENVIRONMENT)
     return Agent(name, path, process, host)
@@ -166,9 +166,11 @@ def measure(folder: Path, members: int, failures: int, settle: float) -> None:
     # Otherwise they would log an error when the key file is removed.
     for agent in agents:
         agent.process.kill()
+    for agent in agents:
+        agent.process.wait()
     note = (
-        f"{members - VOTERS:,} agents join a cluster of {VOTERS} at once, with encryption and default settings, but "
-        f"without data directories or logs. {failures} members fail in each way, one at a time."
+        f"{members - VOTERS:,} agents join a cluster of {VOTERS} at once, with encryption and default settings. They log "
+        f"only errors, and have their data directories in memory. {failures} members fail in each way, one at a time."
     )
     table("A large cluster", note, ["", f"{members:,} agents"], rows)
 
@@ -178,5 +180,6 @@ if __name__ == "__main__":
     parser.add_argument("--members", type=int, default=1000)
     parser.add_argument("--failures", type=int, default=3)
     parser.add_argument("--settle", type=float, default=20, help="the seconds before and of the idle measurement")
-    with tempfile.TemporaryDirectory() as temporary:
+    # Real hosts do not share one disk.
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as temporary:
         measure(Path(temporary), **vars(parser.parse_args()))
