@@ -65,6 +65,8 @@ class Site:
 
     def until_serving(self) -> None:
         wait_for("the endpoint", lambda: self.ask("/v1/services/web")["endpoints"])
+        # A new cluster answers 503 instead of the empty list that a stopping server expects.
+        wait_for("an empty answer", lambda: self.ask("/v1/services/web?tag=none")["endpoints"] == [])
 
     def compete(self, lock: str) -> Process:
         return self.other.start(lock, MUSTER, "lock", "--socket", self.other.folder / "sock", lock, "--", "sleep", "inf")

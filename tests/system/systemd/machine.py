@@ -122,6 +122,9 @@ def machine_on(host: Host) -> Iterator[Machine]:
     machine = Machine(host, disk / "root", own_cgroup() / f"muster-test-{os.urandom(4).hex()}")
     try:
         machine.disable_all_units()
+        # The real machine may have an agent of its own.
+        for folder in ["etc/muster", "var/lib/muster"]:
+            shutil.rmtree(machine.root / folder, ignore_errors=True)
         machine.boot()
         yield machine
     finally:
