@@ -92,17 +92,17 @@ impl Node {
     /// # };
     /// node.call(call, now)?;
     /// drain(&mut node);
-    /// # let mut told = None;
+    /// # let mut reported = None;
     /// while let Some(news) = node.poll_call() {
     ///     match news {
     ///         CallUpdate::Offered { offer, .. } => node.begin_call(offer.id, now)?,
     ///         CallUpdate::Begun { offer, may: true } => node.answer_call(offer, 0, vec![], now)?,
-    ///         CallUpdate::Told { outcome, .. } => told = Some(outcome),
+    ///         CallUpdate::Told { outcome, .. } => reported = Some(outcome),
     ///         CallUpdate::Begun { .. } | CallUpdate::Over { .. } => {}
     ///     }
     ///     drain(&mut node);
     /// }
-    /// assert_eq!(told, Some(CallOutcome::Answered { status: 0, body: vec![] }));
+    /// assert_eq!(reported, Some(CallOutcome::Answered { status: 0, body: vec![] }));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn attend(&mut self, topic: &Name, room: usize, now: Time) -> ConsumerId {
@@ -134,18 +134,18 @@ impl Node {
     /// drain(&mut node);
     /// node.call(call, now)?;
     /// drain(&mut node);
-    /// let mut told = None;
+    /// let mut reported = None;
     /// while let Some(news) = node.poll_call() {
     ///     match news {
     ///         CallUpdate::Offered { offer, .. } => node.begin_call(offer.id, now)?,
     ///         // The consumer dies before it answers.
     ///         CallUpdate::Begun { .. } => node.dismiss(consumer, now),
-    ///         CallUpdate::Told { outcome, .. } => told = Some(outcome),
+    ///         CallUpdate::Told { outcome, .. } => reported = Some(outcome),
     ///         CallUpdate::Over { .. } => {}
     ///     }
     ///     drain(&mut node);
     /// }
-    /// assert_eq!(told, Some(CallOutcome::Unknown(Unknown::ConsumerGone)));
+    /// assert_eq!(reported, Some(CallOutcome::Unknown(Unknown::ConsumerGone)));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn dismiss(&mut self, consumer: ConsumerId, now: Time) {
