@@ -20,7 +20,7 @@ quick_release() {
     CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 CARGO_PROFILE_RELEASE_OPT_LEVEL=1 "$@"
 }
 
-# Builds libmuster as it is shipped, and the static binary for the container image. Both share their dependencies, have
+# Builds libmuster as it is shipped, and a static binary. Both share their dependencies, have
 # no debug assertions, and are less optimized than a release.
 build_shipped() {
     MUSTER_STATIC=$(realpath -m "$TARGET/ffi/muster")
@@ -109,17 +109,19 @@ step_install() {
 
 step_container() {
     need_root "a Docker daemon" container && need_packages "${CONTAINER_PACKAGES[@]}" && need_static_busybox &&
-        build_shipped && make_packages && run_tests 'binary(container)' --success-output final
+        make_packages && run_tests 'binary(container)' --success-output final
 }
 
-# Builds the packages twice, so that a test can check that they are reproducible.
+# Builds the packages twice, so that a test can check that they are reproducible. The image gets their binary, because
+# only a fully optimized one shows whether it has the promised size.
 make_packages() {
+    MUSTER_STATIC=$(realpath -m "$TARGET/$(rustc --print host-tuple)/release/muster")
     MUSTER_PACKAGES=$(realpath -m "$TARGET/dist") MUSTER_PACKAGES_AGAIN=$(realpath -m "$TARGET/dist-again")
-    export MUSTER_PACKAGES MUSTER_PACKAGES_AGAIN
+    export MUSTER_STATIC MUSTER_PACKAGES MUSTER_PACKAGES_AGAIN
     need_deb && need_debian || return
     local folder
     for folder in "$MUSTER_PACKAGES" "$MUSTER_PACKAGES_AGAIN"; do
-        sidecar/deploy/package --binary "$MUSTER_STATIC" --output "$folder" || return
+        sidecar/deploy/package --output "$folder" || return
     done
 }
 

@@ -20,10 +20,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const LONG_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The size that docs/containers.md promises for the image of a release.
-const PROMISED_BYTES: u64 = 20_000_000;
-
-/// The same limit for the tests' image, whose barely optimized binary is over 40% larger.
-const IMAGE_BYTES: u64 = PROMISED_BYTES / 100 * 140;
+const IMAGE_BYTES: u64 = 20_000_000;
 
 /// What app `number` sees of a member: its state, verdict and address.
 fn seen(docker: &Docker, number: usize, member: &str) -> Result<(String, String, String), String> {
