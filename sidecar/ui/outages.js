@@ -7,7 +7,7 @@ import { duration, number } from "./format.js";
 import { table } from "./table.js";
 import { badge, card, code, nameList, note, time } from "./widgets.js";
 
-/** An outage came close if it used this much of the tolerance. `muster doctor` has the same threshold. */
+/** An outage came close if it used this much of the tolerance, as in `muster doctor`. */
 const CLOSE = 0.6;
 
 /** @param {Incident} incident */
