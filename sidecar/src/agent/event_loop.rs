@@ -76,7 +76,7 @@ pub(crate) struct EventLoop {
     at_start: Settings,
     current: Settings,
     log: Option<Log>,
-    _accepting: Task<()>,
+    accepting: Task<()>,
 }
 
 impl EventLoop {
@@ -142,7 +142,7 @@ impl EventLoop {
             at_start: settings.clone(),
             current: settings,
             log,
-            _accepting: accepting,
+            accepting,
         })
     }
 
@@ -159,6 +159,9 @@ impl EventLoop {
         if let Some(memory) = self.memory.take() {
             memory.close().await;
         }
+        // A task that is only dropped keeps its listener until the executor gets to it, which can
+        // be after the next instance has tried to bind the port.
+        self.accepting.cancel().await;
         result
     }
 

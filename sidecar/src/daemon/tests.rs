@@ -52,10 +52,7 @@ impl Agents {
             all.extend(["--bind", "127.0.0.1:0"]);
         }
         all.extend(arguments);
-        let command = Flags::augment_args(Clap::new("agent").no_binary_name(true));
-        let matches = command.try_get_matches_from(all).expect("valid flags");
-        let flags = Flags::from_arg_matches(&matches).expect("valid flags");
-        let settings = Settings::load_with(flags, |_| None).expect("valid settings");
+        let settings = settings_of(&all);
         let (signals, receiver) = bounded(8);
         let (executor, reactor) = (Rc::clone(&self.executor), Rc::clone(&self.reactor));
         let task =
@@ -97,6 +94,15 @@ impl Agent {
             .await
             .expect("the agent is running");
     }
+}
+
+fn settings_of(arguments: &[&str]) -> Settings {
+    let command = Flags::augment_args(Clap::new("agent").no_binary_name(true));
+    let matches = command
+        .try_get_matches_from(arguments)
+        .expect("valid flags");
+    let flags = Flags::from_arg_matches(&matches).expect("valid flags");
+    Settings::load_with(flags, |_| None).expect("valid settings")
 }
 
 /// Waits until `condition` returns a value.
@@ -364,5 +370,34 @@ fn garbage_datagrams_are_only_counted() {
         .await;
         let too_long = sizes.iter().filter(|size| **size > 1200).count() as u64;
         assert_eq!(dropped.borrow()["too_long"], too_long);
+    });
+}
+
+/// The next instance may bind the port before the executor has run any other task.
+#[test]
+fn the_port_is_closed_when_the_event_loop_returns() {
+    Agents::run(async |agents| {
+        // No other test uses this address, so none can take the port.
+        let settings = settings_of(&["--name", "a", "--bind", "127.0.64.1:0"]);
+        let sockets = Sockets::open(settings.bind, &agents.reactor).expect("a free port");
+        let (addr, clock) = (sockets.addr, Clock::start());
+        let identity = agent::identify(&settings, addr).await.expect("an address");
+        let (keys, _) = agent::load_keys(&settings, &clock).await.expect("no keys");
+        let (memory, store) = agent::open_storage(&settings, None).expect("no storage");
+        let seed = agent::generate_seed().expect("random numbers");
+        let node = Node::with_settings(settings.protocol(), identity, memory, seed, clock.now());
+        let events = Rc::new(EventLog::new(1, settings.event_buffer).into());
+        let (handle, requests) = Handle::new(node.expect("valid settings"), events, clock);
+        handle.set_executor(&agents.executor);
+        let (executor, (_sender, signals)) = (Rc::clone(&agents.executor), bounded(1));
+        let running = EventLoop::new(
+            settings, handle, executor, sockets, store, requests, signals, None, keys,
+        );
+        let end = running
+            .expect("it starts")
+            .run(Some(Signal::Terminate), Vec::new())
+            .await;
+        assert!(matches!(end, Ok(End::Left)));
+        Sockets::open(addr, &agents.reactor).expect("the port is free again");
     });
 }
