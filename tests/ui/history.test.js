@@ -62,9 +62,15 @@ async function losePower(cluster) {
   return cluster.first.records("dead");
 }
 
+/** Pauses all first. Otherwise the last to be killed could still vote on the death of the first. */
+async function killTogether(agents) {
+  for (const agent of agents) agent.pause();
+  await Promise.all(agents.map((agent) => agent.kill()));
+}
+
 async function loseQuorum(cluster) {
   const others = VOTERS.slice(1).map((name) => cluster.agent(name));
-  await Promise.all(others.map((agent) => agent.kill()));
+  await killTogether(others);
   await cluster.first.records("quorum-lost");
   for (const agent of others) await agent.start();
   await cluster.first.records("quorum-lost", ({ end }) => end !== null);
@@ -87,7 +93,7 @@ browserTest("five incidents can be explained after all agents have restarted", a
   await loseQuorum(cluster);
 
   const survivors = [...VOTERS, "web-1"].map((name) => cluster.agent(name));
-  await Promise.all(survivors.map((agent) => agent.kill()));
+  await killTogether(survivors);
   await Promise.all(survivors.map((agent) => agent.start()));
   await cluster.settled(3);
   await cluster.first.sees("web-1", "alive");
