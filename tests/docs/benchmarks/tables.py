@@ -85,9 +85,7 @@ def counts(columns: Sequence[list[float]]) -> list[str]:
 
 
 def environment(*results: Results) -> str:
-    def distinct(name: str) -> str:
-        return " and ".join(sorted({each.header(name) for each in results}))
-
+    runs = sorted({(each.header("date"), each.header("commit"), each.header("machine")) for each in results})
     versions = {
         SYSTEMS[record[1]].split(",")[0]: re.findall(r"\d[\w.-]*", record[2])[0]
         for each in results
@@ -95,7 +93,7 @@ def environment(*results: Results) -> str:
         if record[0] == "version" and "-" not in record[1]
     }
     listed = ", ".join(f"{name} {version}" for name, version in versions.items())
-    return f"Measured on {distinct('date')} at commit {distinct('commit')}, on {distinct('machine')}: {listed}."
+    return table(["Date", "Commit", "Machine"], runs) + f"\n\nVersions: {listed}."
 
 
 def detection(*results: Results) -> str:
