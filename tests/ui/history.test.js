@@ -14,6 +14,9 @@ import { until } from "./lib/wait.js";
 
 const VOTERS = ["db-1", "db-2", "db-3"];
 
+/** The history omits shorter gaps, and agents can restart faster than this. */
+const SHORTEST_GAP_MS = 100;
+
 /** The leader passes its check until it hangs. Then so does the check. */
 async function hangLeader(cluster) {
   const [leader, standby] = [cluster.agent("web-1"), cluster.agent("db-3")];
@@ -94,6 +97,8 @@ browserTest("five incidents can be explained after all agents have restarted", a
 
   const survivors = [...VOTERS, "web-1"].map((name) => cluster.agent(name));
   await killTogether(survivors);
+  const killed = Date.now();
+  await until("a gap that is long enough to report", () => Date.now() - killed > SHORTEST_GAP_MS);
   await Promise.all(survivors.map((agent) => agent.start()));
   await cluster.settled(3);
   await cluster.first.sees("web-1", "alive");
