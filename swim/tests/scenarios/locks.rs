@@ -16,6 +16,7 @@ pub(crate) mod programs;
 mod resume;
 mod succession;
 mod tokens;
+mod watch_backlog;
 
 fn leads() -> Name {
     Name::new("leads").expect("a valid name")

@@ -472,8 +472,7 @@ impl Locks {
             self.timers.set(Timer::Known, known_from);
         } else if !std::mem::replace(&mut table.is_complete, true) {
             // Send the watchers the full list, so that they notice which locks are no longer held.
-            table.last_change += 1;
-            table.changes.clear();
+            table.changes.invalidate();
         }
         for name in names {
             self.grant_next(&name, None, cx);

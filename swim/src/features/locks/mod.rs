@@ -6,6 +6,7 @@
 //! except for locks that their holders or the previous coordinator have reported. Tokens still
 //! increase, because each one includes the epoch, which the voters commit.
 
+mod change_log;
 mod coordinator;
 mod endings;
 mod listing;

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use super::change_log::ChangeLog;
 use super::local::REMIND;
 use super::message::{Change, Held, PAST, Value, Want};
 use super::{LockEnding, LostCause, Token};
@@ -19,9 +20,6 @@ use crate::members::Name;
 
 /// A new coordinator gives the waiters this long to report, so that none loses its turn.
 const SETTLE_TIME: Duration = Duration::from_millis(500);
-
-/// The number of recent changes that are kept for watchers.
-const CHANGES: usize = 256;
 
 /// Maximum number of locks whose earlier holders are remembered.
 const PAST_LOCKS: usize = 1024;
@@ -36,9 +34,7 @@ pub(super) struct Table {
     pub(super) past: BTreeMap<Name, VecDeque<Past>>,
     /// Whether the table is known to contain all held locks.
     pub(super) is_complete: bool,
-    pub(super) changes: VecDeque<Change>,
-    /// The sequence number of the last change.
-    pub(super) last_change: u64,
+    pub(super) changes: ChangeLog,
     /// Each poll says whether it has asked for the endings.
     pub(super) watchers: PendingPolls<bool>,
 }
@@ -164,8 +160,7 @@ impl Table {
             locks: BTreeMap::new(),
             past: BTreeMap::new(),
             is_complete: known_from == since,
-            changes: VecDeque::new(),
-            last_change: 0,
+            changes: ChangeLog::default(),
             watchers: PendingPolls::default(),
         }
     }
@@ -180,16 +175,12 @@ impl Table {
     }
 
     pub(super) fn note(&mut self, name: &Name, token: Token, member: &Name, is_held: bool) {
-        self.last_change += 1;
-        self.changes.push_back(Change {
+        self.changes.push(Change {
             name: name.clone(),
             token,
             member: member.clone(),
             is_held,
         });
-        if self.changes.len() > CHANGES {
-            self.changes.pop_front();
-        }
     }
 
     /// All held locks, in the form of changes.

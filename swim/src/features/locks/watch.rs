@@ -136,20 +136,8 @@ impl Locks {
         let Some(table) = &mut self.table else {
             return;
         };
-        let last = table.last_change;
-        for (offer, is_explained, seen) in table.watchers.take_behind(last) {
-            let missed = seen.map(|seen| usize::try_from(last - seen).unwrap_or(usize::MAX));
-            let missed = missed.filter(|missed| *missed <= table.changes.len());
-            let changes = match missed {
-                Some(missed) => {
-                    let seen = table.changes.len() - missed;
-                    table.changes.range(seen..).cloned().collect()
-                }
-                None => table.all_held(),
-            };
-            let whole = missed.is_none() && table.is_complete;
-            let body = table.encode_changes((whole, changes), is_explained);
-            cx.respond(offer, body);
+        for (offer, is_explained, seen) in table.watchers.take_behind(table.changes.last()) {
+            cx.respond(offer, table.watch_response(seen, is_explained));
         }
     }
 
@@ -167,30 +155,38 @@ impl Locks {
 }
 
 impl Table {
-    /// Encodes a response with as many of the changes as fit into a call.
-    fn encode_changes(
-        &self,
-        (mut whole, mut changes): (bool, Vec<Change>),
-        mut is_explained: bool,
-    ) -> Vec<u8> {
+    /// Encodes the changes after `seen`, or else as many of the held locks as fit into a call.
+    pub(super) fn watch_response(&self, seen: Option<u64>, is_explained: bool) -> Vec<u8> {
+        if let Some(missed) = seen.and_then(|seen| self.changes.after(seen))
+            && let Some(body) = self.encode_changes((false, &missed), is_explained)
+        {
+            return body;
+        }
+        let (mut whole, mut held) = (self.is_complete, self.all_held());
         loop {
-            let mut response = Response::Changed {
-                at: (self.epoch(), self.last_change),
-                whole,
-                changes: changes.clone(),
-            };
-            if is_explained {
-                let ended = changes.iter().filter(|change| !change.is_held);
-                response = self.explain(&response, ended.map(|of| (&of.name, of.token)));
-            }
-            let body = message::encode(&response);
-            if body.len() <= limits::CALL_BYTES {
+            if let Some(body) = self.encode_changes((whole, &held), is_explained) {
                 return body;
             }
-            if !std::mem::take(&mut is_explained) {
-                changes.truncate(changes.len() / 2);
-                whole = false;
-            }
+            held.truncate(held.len() / 2);
+            whole = false;
         }
+    }
+
+    /// Returns `None` if the changes do not fit into a call, even without their endings.
+    fn encode_changes(
+        &self,
+        (whole, changes): (bool, &[Change]),
+        is_explained: bool,
+    ) -> Option<Vec<u8>> {
+        let response = Response::Changed {
+            at: (self.epoch(), self.changes.last()),
+            whole,
+            changes: changes.to_vec(),
+        };
+        let ended = changes.iter().filter(|change| !change.is_held);
+        let ended = ended.map(|change| (&change.name, change.token));
+        let explained = is_explained.then(|| self.explain(&response, ended));
+        let mut bodies = explained.iter().chain([&response]).map(message::encode);
+        bodies.find(|body| body.len() <= limits::CALL_BYTES)
     }
 }

@@ -7,7 +7,9 @@ use crate::agreement::LockLimits;
 use crate::base::{Config, LockTiming, Time};
 use crate::features::feature::fixture::Fixture;
 use crate::features::leases::{Leading, LeaseContext};
-use crate::features::locks::message::{Refusal, Request, Requester, Response, Stand, Value, Want};
+use crate::features::locks::message::{
+    Refusal, Request, Requester, Response, Stand, Value, Want, decode,
+};
 use crate::features::locks::{Locks, LostCause, Token};
 use crate::history::Epoch;
 use crate::members::Instance;
@@ -229,4 +231,22 @@ fn a_lock_is_vacant_while_its_waiters_do_not_get_it() {
         coordinator.now += Duration::from_secs(600);
         assert_eq!(vacant(&coordinator), [], "its waiter is gone");
     }
+}
+
+/// With only some of the changes, a watcher would never learn of the others.
+#[test]
+fn changes_that_do_not_fit_into_a_call_are_replaced_by_the_held_locks() {
+    let mut coordinator = Coordinator::new();
+    let token = held(&coordinator.want(requester())).expect("it is free");
+    let table = coordinator.locks.table.as_mut().expect("it leads");
+    let long = name(&"x".repeat(crate::base::limits::NAME_BYTES));
+    for turn in 0..254 {
+        table.note(&long, token, &long, turn % 2 == 0);
+    }
+    let response = decode(&table.watch_response(Some(0), false));
+    let Some(Response::Changed { whole, changes, .. }) = response else {
+        panic!("{response:?}");
+    };
+    assert!(whole);
+    assert_eq!(changes, table.all_held());
 }
