@@ -54,7 +54,7 @@ fn busy_locks_do_not_hide_the_moves_of_other_locks() {
             own.map(|(_, is_held)| *is_held).collect()
         };
         for name in ["quiet-0", "quiet-300", "quiet-600"] {
-            assert_eq!(of(name), [true, false], "{name} beside {busy}");
+            assert_eq!(of(name), [true, false], "{name}, {busy} busy locks");
         }
         assert_eq!(of("kept"), [true]);
         assert!(of("busy-0").ends_with(&[true, false]));
