@@ -23,3 +23,7 @@ mod f5cd31d7 {
 mod fcad40cd {
     include!("releases/fcad40cd/rust.txt");
 }
+
+mod v17fd188c {
+    include!("releases/17fd188c/rust.txt");
+}

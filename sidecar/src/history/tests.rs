@@ -300,6 +300,27 @@ fn damage_to_any_byte_loses_only_the_record_that_has_it() {
 }
 
 #[test]
+fn the_file_of_an_earlier_release_opens_whole() {
+    let stored = fs::read_to_string("../tests/compat/releases/17fd188c/history.log").unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join(FILE), &stored).unwrap();
+    let mut store = store_of([]);
+    HistoryFile::open(dir.path(), &mut store).unwrap();
+
+    let understood = |line: &Line| json!(serde_json::from_str::<Record>(line).unwrap());
+    let loaded: Vec<Value> = store.lines().iter().map(understood).collect();
+    assert_eq!(loaded.len(), stored.lines().count());
+    for line in stored.lines() {
+        let record: Value = serde_json::from_str(line.split_once(' ').unwrap().1).unwrap();
+        assert!(loaded.contains(&record), "{line}");
+    }
+    let summaries = summaries(&store, Query::default()).join("\n");
+    for incident in ["status 3", "n3 in zone z3 declared dead", "quorum lost"] {
+        assert!(summaries.contains(incident), "{incident}: {summaries}");
+    }
+}
+
+#[test]
 fn the_fields_of_a_later_release_are_kept() {
     let line = format!(
         r#"{{"time":"{}","type":"new","member":"n1","x":1}}"#,
