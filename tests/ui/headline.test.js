@@ -2,11 +2,12 @@
 
 import assert from "node:assert/strict";
 
-import { Cluster, IDLE, terminate } from "./lib/cluster.js";
+import { Cluster } from "../lib/node/cluster.mjs";
+import { IDLE, terminate } from "../lib/node/process.mjs";
+import { until } from "../lib/node/wait.mjs";
 import { browserTest } from "./lib/harness.js";
 import { assertAccessible, heading, section, shows, tile, visit } from "./lib/page.js";
 import { listen } from "./lib/proxy.js";
-import { until } from "./lib/wait.js";
 
 const HEALTHY = /^Cluster is healthy$/;
 

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 
+import { until } from "../lib/node/wait.mjs";
 import { browserTest, lazy } from "./lib/harness.js";
 import { assertAccessible, assertNoOverflow, PHONE, VIEWS } from "./lib/page.js";
 import { banner, heading, section, shows, tile, visit } from "./lib/page.js";
 import { SHARDS, startShop } from "./lib/shop.js";
-import { until } from "./lib/wait.js";
 
 // With a long lease, load on the machine moves neither the coordinator nor the lock.
 const shop = lazy(() => startShop(3, ["--lease", "30s"]));

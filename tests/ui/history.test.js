@@ -5,12 +5,13 @@
 import assert from "node:assert/strict";
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 
-import { Cluster, IDLE } from "./lib/cluster.js";
+import { Cluster } from "../lib/node/cluster.mjs";
+import { Network } from "../lib/node/network.mjs";
+import { IDLE } from "../lib/node/process.mjs";
+import { until } from "../lib/node/wait.mjs";
 import { browserTest } from "./lib/harness.js";
-import { Network } from "./lib/network.js";
 import { assertAccessible, heading, section, shows, visit } from "./lib/page.js";
 import { startProxy } from "./lib/proxy.js";
-import { until } from "./lib/wait.js";
 
 const VOTERS = ["db-1", "db-2", "db-3"];
 
@@ -62,7 +63,7 @@ async function losePower(cluster) {
   const agent = cluster.agent("web-2");
   await agent.host.cut();
   await agent.kill();
-  return cluster.first.records("dead");
+  await cluster.first.records("dead");
 }
 
 /** Pauses all first. Otherwise the last to be killed could still vote on the death of the first. */
@@ -71,13 +72,16 @@ async function killTogether(agents) {
   await Promise.all(agents.map((agent) => agent.kill()));
 }
 
+/** Returns the time at which the voters are restarted. */
 async function loseQuorum(cluster) {
   const others = VOTERS.slice(1).map((name) => cluster.agent(name));
   await killTogether(others);
   await cluster.first.records("quorum-lost");
+  const restarted = Date.now();
   for (const agent of others) await agent.start();
   await cluster.first.records("quorum-lost", ({ end }) => end !== null);
   await cluster.settled(3);
+  return restarted;
 }
 
 browserTest("five incidents can be explained after all agents have restarted", async (session) => {
@@ -92,8 +96,8 @@ browserTest("five incidents can be explained after all agents have restarted", a
   }
   await Promise.all([hangLeader(cluster), crashRepeatedly(cluster)]);
   await interrupt(cluster);
-  const death = await losePower(cluster);
-  await loseQuorum(cluster);
+  await losePower(cluster);
+  const firstRestart = await loseQuorum(cluster);
 
   const survivors = [...VOTERS, "web-1"].map((name) => cluster.agent(name));
   await killTogether(survivors);
@@ -120,7 +124,6 @@ browserTest("five incidents can be explained after all agents have restarted", a
   await shows(section(page, "Incidents"), /declared dead after [\d.]+ s \(host cut off\)/);
   await shows(section(page, "Incidents"), /endpoints of web went down/);
   await explained("dead-host", section(page, "Evidence"), /verdict: dead/, /db-\d .*cut off/);
-  const verdict = Date.parse(death.records.find(({ type }) => type === "member-dead").time);
   const times = await main.locator("time").evaluateAll((all) => all.map((one) => one.dateTime));
 
   await visit(page, "members/web-1", /Buddies/);
@@ -143,6 +146,6 @@ browserTest("five incidents can be explained after all agents have restarted", a
   await explained("timeline", section(page, "Incidents"), loss, /outage tolerance/, hang, loop);
   await assertAccessible(page);
 
-  // The restart is not the time of anything that happened to the dead host.
-  assert.deepEqual(times.filter((time) => Date.parse(time) > verdict + 1000), []);
+  // No restart is the time of anything that happened to the dead host.
+  assert.deepEqual(times.filter((time) => Date.parse(time) >= firstRestart), []);
 });

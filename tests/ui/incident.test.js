@@ -2,13 +2,14 @@
 
 import assert from "node:assert/strict";
 
+import { SHORT_TOLERANCE } from "../lib/node/cluster.mjs";
 import { browserTest, lazy } from "./lib/harness.js";
 import { assertAccessible, assertNoOverflow, PHONE, VIEWS } from "./lib/page.js";
 import { heading, section, shows, tile, visit } from "./lib/page.js";
 import { failZone, startShop } from "./lib/shop.js";
 
 const damaged = lazy(async () => {
-  const cluster = await startShop();
+  const cluster = await startShop(3, SHORT_TOLERANCE);
   await cluster.agent("web-3").report("web", "failing", "disk is full");
   await failZone(cluster);
   return cluster;
@@ -67,7 +68,7 @@ browserTest("every view of an incident fits a phone", async (session) => {
 });
 
 browserTest("an open page shows the lock and the shards move", async (session) => {
-  const cluster = session.own(await startShop());
+  const cluster = session.own(await startShop(3, SHORT_TOLERANCE));
   const page = await session.open(cluster.first, "shards");
   await page.getByRole("link", { name: /owned by web-2/ }).first().waitFor();
   await failZone(cluster);

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 
-import { Cluster } from "./lib/cluster.js";
+import { Cluster } from "../lib/node/cluster.mjs";
+import { until } from "../lib/node/wait.mjs";
 import { browserTest } from "./lib/harness.js";
 import { assertAccessible, banner, heading, section, shows, tile, visit } from "./lib/page.js";
 import { startProxy } from "./lib/proxy.js";
-import { until } from "./lib/wait.js";
 
 /** Three voters, `n1` to `n3`, and other members from `n4` on. */
 async function startCluster(session, size, flags = []) {
@@ -157,13 +157,33 @@ browserTest("a burst of events causes one query of the history a second", async 
   const agent = await cluster.add("n1");
   const page = await session.open(agent, "timeline");
   await visit(page, "timeline");
-  const queries = () => page.requested.filter((url) => url.includes("routine=true")).length;
-  const [before, start] = [queries(), performance.now()];
-  let build = 0;
-  await until("four queries", async () => {
-    await agent.tag("build", `${build++}`);
-    return queries() >= before + 4;
+  // From here on, the page's clocks advance only in the steps below, and not during a query.
+  await page.evaluate(() => {
+    const { fetch } = window;
+    const [start, uptime] = [Date.now(), performance.now()];
+    Object.assign(window, { step: 0, queries: [] });
+    Date.now = () => start + 250 * window.step;
+    performance.now = () => uptime + 250 * window.step;
+    window.fetch = (url, ...rest) => {
+      const response = fetch(url, ...rest);
+      if (`${url}`.includes("routine=true")) {
+        window.queries.push(window.step);
+        window.answered = response.then((it) => it.clone().text());
+      }
+      return response;
+    };
   });
-  // The first may have been sent just before the start.
-  assert.ok(performance.now() - start > 2000);
+  let build = 0;
+  const steps = await until("four queries", async () => {
+    await agent.tag("build", `${build++}`);
+    return page.evaluate(async () => {
+      await window.answered;
+      window.step++;
+      // The timer that starts the page's due requests fires before this one.
+      await new Promise((resolve) => setTimeout(resolve, 100));
+      return window.queries.length >= 4 && window.queries;
+    });
+  });
+  const early = steps.slice(1).filter((step, index) => step < steps[index] + 4);
+  assert.deepEqual(early, [], `it sent queries in the steps ${steps}`);
 });

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 
-import { Cluster } from "./lib/cluster.js";
+import { Cluster } from "../lib/node/cluster.mjs";
+import { until } from "../lib/node/wait.mjs";
 import { browserTest, lazy } from "./lib/harness.js";
-import { assertNoOverflow, heading, PHONE, section, shows, visit } from "./lib/page.js";
 import { startNginx } from "./lib/nginx.js";
+import { assertNoOverflow, heading, PHONE, section, shows, visit } from "./lib/page.js";
 import { listen, startProxy } from "./lib/proxy.js";
-import { until } from "./lib/wait.js";
 
 const MARKUP = `<img><script>alert(1)</script>"'&amp;`;
 const OVERRIDE = "\u202e";

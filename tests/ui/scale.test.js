@@ -1,19 +1,22 @@
-// A simulated cluster of 5,000 members. The limits are on the size of the document and on CPU
-// time, because elapsed time depends on the machine's load.
+// A simulated cluster of 5,000 members. The limits are on the size of the document and on the work
+// that the scripts do, because time depends on the machine.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import Ajv from "ajv/dist/2020.js";
 
-import { Cluster } from "./lib/cluster.js";
+import { Cluster } from "../lib/node/cluster.mjs";
+import { TEST_LIMIT_MS } from "../lib/node/wait.mjs";
 import { browserTest, lazy } from "./lib/harness.js";
 import { shows, tile, visit } from "./lib/page.js";
 import { startSimulated } from "./lib/simulated.js";
-import { TEST_LIMIT_MS } from "./lib/wait.js";
 
 const MAX_ELEMENTS = 6000;
-const MAX_CPU_MS = 1500;
+/** Far fewer than the events of a burst. */
+const MAX_DRAWS = 200;
+/** A pass over all members for each member or event exceeds this. */
+const MAX_CALLS_PER_DRAW = 500_000;
 const LIMIT = { timeout: TEST_LIMIT_MS };
 
 const real = lazy(async () => {
@@ -25,18 +28,24 @@ const real = lazy(async () => {
 /** Returns a function that runs an action, and checks what it cost the page's main thread. */
 async function meter(page) {
   const devtools = await page.context().newCDPSession(page);
-  await devtools.send("Performance.enable", { timeDomain: "threadTicks" });
-  const cpuMs = async () => {
-    const { metrics } = await devtools.send("Performance.getMetrics");
-    return 1000 * metrics.find(({ name }) => name === "TaskDuration").value;
+  await devtools.send("Profiler.enable");
+  await devtools.send("Profiler.startPreciseCoverage", { callCount: true });
+  /** The page's functions that were called since the last time. */
+  const called = async () => {
+    const { result } = await devtools.send("Profiler.takePreciseCoverage");
+    return result.filter(({ url }) => url.includes("/ui/")).flatMap(({ functions }) => functions);
   };
+  const count = (functions) => functions.reduce((sum, { ranges }) => sum + ranges[0].count, 0);
   return async (what, action) => {
-    const before = await cpuMs();
+    await called();
     await action();
-    const used = Math.round((await cpuMs()) - before);
+    const functions = await called();
+    const draws = count(functions.filter(({ functionName }) => functionName === "draw"));
+    const calls = Math.round(count(functions) / draws);
     const elements = await page.evaluate(() => document.querySelectorAll("*").length);
-    console.log(`${what}: ${used} ms of CPU, ${elements} elements`);
-    assert.ok(used < MAX_CPU_MS, `${what} took ${used} ms of CPU`);
+    console.log(`${what}: ${draws} draws, ${calls} function calls each, ${elements} elements`);
+    assert.ok(draws > 0 && draws < MAX_DRAWS, `${what} drew the page ${draws} times`);
+    assert.ok(calls < MAX_CALLS_PER_DRAW, `${what} made ${calls} function calls per draw`);
     assert.ok(elements < MAX_ELEMENTS, `${what} left ${elements} elements`);
   };
 }

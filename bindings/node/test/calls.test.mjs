@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { until } from "../../../tests/lib/node/wait.mjs";
 import { system } from "../dist/transport/clock.js";
-import { STREAM, chunk, eventually, gate, startAgent, startMock } from "./support.mjs";
+import { STREAM, chunk, gate, startClient, startMock } from "./support.mjs";
 
-const { client, logged } = await startAgent();
+const { client, logged } = await startClient();
 
 async function serve(context, ...parameters) {
   const inbox = await client.inbox(...parameters);
@@ -41,7 +42,7 @@ test("an inbox serves calls concurrently, up to its limit", async (context) => {
   let started = 0;
   await serve(context, "slow", () => (started++, finish), { maxConcurrent: 3 });
   const calls = Array.from({ length: 5 }, () => client.call("n1", "slow"));
-  await eventually(() => started >= 3);
+  await until("three calls to start", () => started >= 3);
   const late = client.call("n1", "slow", "", { deadlineMs: 200 });
   await assert.rejects(late, { name: "NotDone", reason: "expired" });
   assert.equal(started, 3);

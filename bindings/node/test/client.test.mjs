@@ -3,11 +3,13 @@ import { getEventListeners } from "node:events";
 import { join } from "node:path";
 import { test } from "node:test";
 
+import { directory } from "../../../tests/lib/node/process.mjs";
+import { PATIENCE_MS, until } from "../../../tests/lib/node/wait.mjs";
 import * as muster from "../dist/index.js";
 import { parse } from "../dist/json.js";
-import { directory, eventually, startAgent, startMock } from "./support.mjs";
+import { startClient, startMock } from "./support.mjs";
 
-const { client } = await startAgent();
+const { client } = await startClient();
 const JSON_HEAD = "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n";
 
 test("the queries about members", async () => {
@@ -40,12 +42,12 @@ test("tags select members, and their events can be resumed", async () => {
 });
 
 test("an agent joins, leaves, and cannot be removed if it is unknown", async () => {
-  const [first, second] = await Promise.all([startAgent(), startAgent("n2", "--expect=2")]);
+  const [first, second] = await Promise.all([startClient(), startClient("n2", "--expect=2")]);
   const verdict = async () => (await first.client.members()).members[1]?.verdict;
   await second.client.join((await first.client.status()).addr);
-  await eventually(async () => (await verdict()) === "up");
+  await until("n2 to join", async () => (await verdict()) === "up");
   await second.client.leave();
-  await eventually(async () => (await verdict()) === "left");
+  await until("n2 to leave", async () => (await verdict()) === "left");
   await assert.rejects(first.client.remove("n9"), { code: "no-such-member", status: 404 });
 });
 
@@ -65,7 +67,8 @@ test("an endpoint is drained, and its app ends", async () => {
   const registration = { port: 80, tags: ["v2"], meta: { a: "b" }, check: "none" };
   const app = await client.attach("web", registration);
   const listed = async (tags) => (await client.service("web", { tags, waitMs: 20_000 })).endpoints;
-  assert.deepEqual((await eventually(async () => (await listed(["v2"]))[0])).meta, { a: "b" });
+  const endpoint = await until("the endpoint", async () => (await listed(["v2"]))[0]);
+  assert.deepEqual(endpoint.meta, { a: "b" });
   assert.deepEqual(await listed(["v2", "v3"]), []);
   await assert.rejects(client.attach("web"), { code: "app-attached" });
   for (const owner of [app, client]) {
@@ -73,13 +76,13 @@ test("an endpoint is drained, and its app ends", async () => {
     const changed = client.services({ since: cursor, all: true });
     await owner.drain();
     assert.notEqual((await changed).cursor, cursor);
-    await eventually(async () => (await listed()).length === 0);
+    await until("the drain", async () => (await listed()).length === 0);
     await owner.drain({ off: true });
-    await eventually(async () => (await listed()).length === 1);
+    await until("the end of the drain", async () => (await listed()).length === 1);
   }
   app.check();
   await client.request("DELETE", "/v1/apps/web", { attachment: app.attachment });
-  await eventually(() => app.state === "detached");
+  await until("the app to end", () => app.state === "detached");
   assert.throws(() => app.check(), muster.Broken);
   await assert.rejects(app.drain(), muster.Broken);
   await assert.rejects(client.writeLedger("web", "job"), { code: "closed" });
@@ -88,15 +91,17 @@ test("an endpoint is drained, and its app ends", async () => {
 });
 
 test("attaching again after a restart closes the old handle", async () => {
-  const agent = await startAgent();
-  const old = await agent.client.attach("web");
+  const { agent, client } = await startClient();
+  const old = await client.attach("web");
   await agent.kill();
   await agent.start();
-  await eventually(() => old.attachment !== undefined);
-  const app = await agent.client.attach("web");
+  await agent.sees("n1", "alive");
+  await client.coordinator({ waitMs: PATIENCE_MS });
+  await until("the app to attach again", () => old.attachment !== undefined);
+  const app = await client.attach("web");
   assert.deepEqual([old.state, app.state], ["detached", "attached"]);
   await app.close();
-  assert.equal((await agent.client.member("n1")).apps.web.ended, "detached");
+  assert.equal((await client.member("n1")).apps.web.ended, "detached");
 });
 
 test("identifiers are exact, and nothing else is changed", () => {

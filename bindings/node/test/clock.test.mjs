@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { Client, SystemFailed } from "../dist/index.js";
 import { Agent } from "../dist/transport/agent.js";
 import { Clock, system } from "../dist/transport/clock.js";
-import { STREAM, aborted, chunk, startAgent, startMock } from "./support.mjs";
+import { STREAM, aborted, chunk, startClient, startMock } from "./support.mjs";
 
 /** A host whose agent's time is `boot`, in a container that started at `containerStart`. */
 function simulate(containerStart) {
@@ -26,8 +26,8 @@ function simulate(containerStart) {
 
 /** A client of a real agent, with parts of the system's time source replaced. */
 async function clientWith(source) {
-  const { socket } = await startAgent();
-  return new Client(new Agent(socket, () => {}, new Clock({ ...system, ...source })));
+  const { agent } = await startClient();
+  return new Client(new Agent(agent.socket, () => {}, new Clock({ ...system, ...source })));
 }
 
 for (const [name, containerStart] of [["the kernel", 0], ["lxcfs", 1234.5678]]) {
@@ -99,7 +99,7 @@ test("locks and calls work if the uptime counts from the start of a container", 
   await inbox.close();
   const lock = await client.lock("a");
   assert.ok(lock.isHeld());
-  ahead += 4;
+  ahead += 60;
   assert.equal(lock.isHeld(), false);
   await lock.release();
 });

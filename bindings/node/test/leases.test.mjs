@@ -2,11 +2,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { PATIENCE_MS, until } from "../../../tests/lib/node/wait.mjs";
 import { Lost, UsageError, shardOf } from "../dist/index.js";
 import { system } from "../dist/transport/clock.js";
-import { aborted, eventually, gate, startAgent } from "./support.mjs";
+import { aborted, gate, startClient } from "./support.mjs";
 
-const { client, logged } = await startAgent();
+const { client, logged } = await startClient();
 const untilStopped = (shard) => aborted(shard.signal);
 
 test("a lock publishes its value, and is revoked", async () => {
@@ -25,15 +26,17 @@ test("a lock publishes its value, and is revoked", async () => {
 });
 
 test("checks are right immediately after the event loop was blocked", async (context) => {
-  const { client } = await startAgent("n1", "--outage-tolerance=500ms");
+  const { client } = await startClient("n1", "--outage-tolerance=500ms");
   const worker = await client.joinShards("blocked", { count: 1, work: untilStopped });
   context.after(() => worker.close());
-  const [lock, shard] = [await client.lock("blocked"), await eventually(() => worker.shards[0])];
+  const lock = await client.lock("blocked");
+  const shard = await until("a shard", () => worker.shards[0]);
   context.after(() => lock.release());
   const signals = [lock.signal, shard.signal];
   assert.deepEqual([lock.isHeld(), shard.isHeld()], [true, true]);
   // The pause is the subject here: nothing but the checks can notice that the time has passed.
-  const [end, cell] = [system.uptime() + 10, new Int32Array(new SharedArrayBuffer(4))];
+  const end = system.uptime() + PATIENCE_MS / 1000;
+  const cell = new Int32Array(new SharedArrayBuffer(4));
   while ((lock.isHeld() || shard.isHeld()) && system.uptime() < end) Atomics.wait(cell, 0, 0, 10);
   assert.deepEqual(signals.map((it) => it.reason?.reason), ["not-renewed", "not-renewed"]);
 });
@@ -42,7 +45,7 @@ test("shardOf agrees with the agent, and calls reach the shard of a key", async 
   const answers = { number: (shard) => String(shard.number) };
   const worker = await client.joinShards("keys", { count: 7, work: untilStopped, answers });
   context.after(() => worker.close());
-  await eventually(() => worker.shards.length === 7);
+  await until("all shards", () => worker.shards.length === 7);
   for (const key of ["customer-7", "ü & €", "x"]) {
     const { shard, token } = await client.shard("keys", { key });
     assert.deepEqual([shard, token], [shardOf(key, 7), worker.shards[shard].token]);
@@ -59,17 +62,22 @@ test("shardOf agrees with the agent, and calls reach the shard of a key", async 
 
 test("work that throws is reported, and runs again with a delay and a new token", async () => {
   const runs = [];
+  let timers = 0;
   const work = async (shard) => {
-    if (runs.push({ token: shard.token, at: performance.now() }) < 3) throw new Error("no \ud800");
+    // Timers fire in order, and this one is shorter than the second delay.
+    if (runs.length === 1) setTimeout(() => timers++, 150);
+    if (runs.push({ token: shard.token, timers }) < 3) throw new Error("no \ud800");
     await sleep(60_000, undefined, { signal: shard.signal });
   };
   const worker = await client.joinShards("failing", { count: 1, work });
-  await eventually(() => runs.length === 3);
+  await until("three runs", () => runs.length === 3);
   const { failing } = await client.shards("failing");
   await worker.close();
   assert.deepEqual([failing[0].reason, failing[0].detail], ["error", "Error: no \ufffd"]);
-  assert.ok(runs[2].token > runs[1].token && runs[2].at - runs[1].at > 150);
-  assert.equal(logged.filter((message) => message.includes("failing/0")).length, 2);
+  assert.ok(runs[2].token > runs[1].token);
+  assert.equal(runs[2].timers, 1);
+  const reports = logged.filter((message) => message.includes("failing/0"));
+  assert.deepEqual(reports.map((it) => it.split("delayed by ")[1]), ["100 ms", "200 ms"]);
 });
 
 test("a shard is not released while one of its handlers runs", async () => {
@@ -78,9 +86,9 @@ test("a shard is not released while one of its handlers runs", async () => {
   const worker = await client.joinShards("busy", { count: 2, work: untilStopped, answers });
   const call = client.call("@shard.busy.0", "slow");
   await started;
-  await eventually(() => worker.shards.length === 2);
+  await until("both shards", () => worker.shards.length === 2);
   const closed = worker.close();
-  await eventually(async () => (await client.shard("busy", 1)).token === null);
+  await until("the release of shard 1", async () => (await client.shard("busy", 1)).token === null);
   assert.notEqual((await client.shard("busy", 0)).token, null);
   finish.open("done");
   await closed;
@@ -93,9 +101,9 @@ test("an invalid topic ends the worker with that error", async () => {
 });
 
 test("a lock reports the time until its lease expires", async () => {
-  const lock = await (await startAgent()).client.lock("expiry");
+  const lock = await (await startClient()).client.lock("expiry");
   await lock.release();
   const first = lock.expiresInMs;
   assert.ok(first > 0 && first < 60_000, `${first}`);
-  await eventually(() => lock.expiresInMs < first);
+  await until("the lease to run down", () => lock.expiresInMs < first);
 });

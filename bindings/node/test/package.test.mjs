@@ -1,18 +1,19 @@
 import assert from "node:assert/strict";
-import { execFile, spawn } from "node:child_process";
-import { once } from "node:events";
+import { execFile } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
-import { directory, eventually, startAgent } from "./support.mjs";
+import { directory } from "../../../tests/lib/node/process.mjs";
+import { startClient } from "./support.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const read = (...path) => readFileSync(join(...path), "utf8");
-const { socket } = await startAgent();
-const env = { ...process.env, MUSTER_SOCKET: socket };
+const { agent } = await startClient();
+// From Node.js 22 on, npm and tsc leave a compile cache in $TMPDIR.
+const env = { ...process.env, MUSTER_SOCKET: agent.socket, TMPDIR: directory() };
 
 async function run(cwd, program, ...words) {
   const running = promisify(execFile)(program, words, { cwd, env, timeout: 120_000 });
@@ -67,7 +68,7 @@ describe("the package", { concurrency: true }, () => {
       close = () => it.close()`,
   };
   for (const [name, code] of Object.entries(handles)) {
-    test(`keeps the process alive until its ${name} is closed, and no longer`, async (context) => {
+    test(`keeps the process alive until its ${name} is closed, and no longer`, async () => {
       // The timer does not keep the process alive, so it fires only if something else does.
       const script = `
         import { once } from "node:events";
@@ -78,16 +79,12 @@ describe("the package", { concurrency: true }, () => {
         ${code};
         setTimeout(async () => {
           await close();
-          console.log("closed");
-          setTimeout(() => console.log("still running"), 5000).unref();
+          // A socket is closed at the end of a turn of the event loop.
+          for (let turn = 0; turn < 2; turn++) await new Promise(setImmediate);
+          process.stderr.unref();
+          console.log("closed", process.getActiveResourcesInfo());
         }, 100).unref();`;
-      const child = spawn("node", ["--input-type=module", "-e", script], { cwd: root, env });
-      context.after(() => child.kill("SIGKILL"));
-      let [output, status] = [""];
-      for (const from of [child.stdout, child.stderr]) from.on("data", (data) => (output += data));
-      void once(child, "close").then((result) => (status = result));
-      await eventually(() => status || output.includes("still running"));
-      assert.deepEqual([output, status], ["closed\n", [0, null]]);
+      assert.equal(await run(root, "node", "--input-type=module", "-e", script), "closed []\n");
     });
   }
 });

@@ -1,63 +1,30 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
-import { createServer } from "node:net";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
+// Clients of real agents and of mock servers.
 
+import { once } from "node:events";
+import { createServer } from "node:net";
+import { join } from "node:path";
+import { after } from "node:test";
+
+import { Cluster } from "../../../tests/lib/node/cluster.mjs";
+import { directory } from "../../../tests/lib/node/process.mjs";
+import { PATIENCE_MS } from "../../../tests/lib/node/wait.mjs";
 import { connect } from "../dist/index.js";
 
-/** Only a failing test waits this long. */
-const TIMEOUT_MS = 30_000;
+after(() => Cluster.stopAll());
 
-/** A temporary directory, which is removed when the process exits. */
-export function directory() {
-  const path = mkdtempSync(join(tmpdir(), "muster-node-"));
-  process.on("exit", () => rmSync(path, { recursive: true, force: true }));
-  return path;
-}
-
-const sockets = directory();
-const children = [];
-let count = 0;
-
-process.setMaxListeners(0);
-process.on("exit", () => children.forEach((child) => child.kill("SIGKILL")));
-
-/** Starts an agent that lives as long as this process, and a client whose log is in `logged`. */
-export async function startAgent(name = "n1", ...flags) {
-  if (!process.env.MUSTER_BIN) throw new Error("set MUSTER_BIN to the path of `muster`");
-  const socket = join(sockets, `${count++}.sock`);
-  const agent = {
-    socket,
-    logged: [],
-    async start() {
-      const fixed = ["--cluster=test", "--preset=local", "--bind=127.0.0.1:0"];
-      const own = [`--name=${name}`, `--socket=${socket}`, "--exit-with-parent", ...flags];
-      agent.process = spawn(process.env.MUSTER_BIN, ["agent", ...fixed, ...own], {
-        stdio: "ignore",
-      });
-      agent.process.unref();
-      children.push(agent.process);
-      const log = (message) => agent.logged.push(message);
-      const client = await connect({ socket, waitMs: TIMEOUT_MS, log });
-      if (flags.length === 0) await client.coordinator({ waitMs: TIMEOUT_MS });
-      agent.client ??= client;
-    },
-    async kill() {
-      agent.process.ref();
-      agent.process.kill("SIGKILL");
-      await once(agent.process, "exit");
-    },
-  };
-  await agent.start();
-  return agent;
+/** Returns an `agent` in a cluster of its own, and a `client` whose log is in `logged`. */
+export async function startClient(name = "n1", ...flags) {
+  const agent = await new Cluster(["--preset=local"]).start(name, ...flags);
+  const logged = [];
+  const log = (message) => logged.push(message);
+  const client = await connect({ socket: agent.socket, waitMs: PATIENCE_MS, log });
+  if (flags.length === 0) await client.coordinator({ waitMs: PATIENCE_MS });
+  return { agent, client, logged };
 }
 
 /** A server that calls `respond(connection, request)` for each request, and a client for it. */
 export async function startMock(context, respond) {
-  const socket = join(sockets, `${count++}.sock`);
+  const socket = join(directory(), "mock.sock");
   const connections = [];
   const server = createServer((connection) => {
     connections.push(connection);
@@ -77,15 +44,6 @@ export const STREAM = "HTTP/1.1 200 OK\r\ncontent-type: application/x-ndjson\r\n
 export function chunk(line) {
   const text = `${JSON.stringify(line)}\n`;
   return `${Buffer.byteLength(text).toString(16)}\r\n${text}\r\n`;
-}
-
-/** Polls until `condition` returns something true, and returns that. */
-export async function eventually(condition) {
-  for (const end = performance.now() + TIMEOUT_MS; performance.now() < end; await sleep(10)) {
-    const result = await condition();
-    if (result) return result;
-  }
-  throw new Error(`this never became true: ${condition}`);
 }
 
 export function aborted(signal) {

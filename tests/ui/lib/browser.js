@@ -5,7 +5,8 @@ import { delimiter, join } from "node:path";
 
 import { chromium } from "playwright-core";
 
-import { PATIENCE_MS } from "./wait.js";
+import { directory } from "../../lib/node/process.mjs";
+import { PATIENCE_MS } from "../../lib/node/wait.mjs";
 
 /** Starts $MUSTER_CHROMIUM, or the `chromium` on the PATH. */
 export function launch() {
@@ -15,5 +16,8 @@ export function launch() {
   const args = ["--disable-gpu", "--disable-quic", "--disable-background-networking"];
   // Browsers send fewer headers to a host name without TLS than to a loopback address.
   args.push("--host-resolver-rules=MAP *.test 127.0.0.1", "--no-proxy-server");
-  return chromium.launch({ executablePath, args, timeout: PATIENCE_MS });
+  // Chromium leaves sockets, caches and a crash database outside its profile.
+  const [home, env] = [directory(), { ...process.env }];
+  for (const name of ["TMPDIR", "HOME", "XDG_CONFIG_HOME", "XDG_CACHE_HOME"]) env[name] = home;
+  return chromium.launch({ executablePath, args, env, timeout: PATIENCE_MS });
 }

@@ -3,11 +3,11 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 
+import { Cluster } from "../../lib/node/cluster.mjs";
+import { PATIENCE_MS, TEST_LIMIT_MS, within } from "../../lib/node/wait.mjs";
 import { launch } from "./browser.js";
-import { Cluster } from "./cluster.js";
 import { startProxy } from "./proxy.js";
 import { installTimers } from "./timers.js";
-import { PATIENCE_MS, TEST_LIMIT_MS, within } from "./wait.js";
 
 const NETWORK_ERROR = /^Failed to load resource: net::/;
 const API_ERROR = /^Failed to load resource: .* status of (404|503|504) /;
@@ -23,8 +23,11 @@ function isExpected(url, text) {
 let browser;
 
 after(async () => {
-  await within("the browser to close", (await browser)?.close());
-  for (const cluster of Cluster.running) await cluster.stop();
+  try {
+    await within("the browser to close", (await browser)?.close());
+  } finally {
+    await Cluster.stopAll();
+  }
 });
 
 /** Returns a function that starts a cluster on its first call. It is stopped after all tests. */

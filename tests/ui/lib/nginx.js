@@ -1,21 +1,19 @@
 // A real nginx in front of an agent, with the configuration from docs/ui.md.
 
-import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import net from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pipeline } from "node:stream";
 
-import { terminate, WITH_PARENT } from "./cluster.js";
-import { until } from "./wait.js";
+import { directory, start, terminate } from "../../lib/node/process.mjs";
+import { until } from "../../lib/node/wait.mjs";
 
 const MANUAL = new URL("../../../docs/ui.md", import.meta.url);
 
 /** Serves the agent at `origin` under `/muster/`. */
 export async function startNginx(origin) {
-  const folder = mkdtempSync(join(tmpdir(), "muster-nginx-"));
+  const folder = directory();
   // nginx cannot pick a free port, so a port is forwarded to its socket.
   const socket = join(folder, "socket");
   const server = net.createServer((client) => {
@@ -40,10 +38,8 @@ export async function startNginx(origin) {
       }
     }`;
   writeFileSync(join(folder, "nginx.conf"), config);
-  const [command, ...args] = [...WITH_PARENT, "nginx", "-p", folder, "-c", "nginx.conf"];
-  const env = { PATH: `${process.env.PATH}:/usr/sbin` };
-  const stdio = ["ignore", "ignore", "inherit"];
-  const child = spawn(command, [...args, "-e", "error.log"], { env, stdio });
+  const command = ["nginx", "-p", folder, "-c", "nginx.conf", "-e", "error.log"];
+  const child = start(command, ["ignore", "ignore", "inherit"]);
   await until("nginx to start", () => existsSync(join(folder, "nginx.pid")));
   return {
     port,
@@ -57,7 +53,6 @@ export async function startNginx(origin) {
     async stop() {
       server.close();
       await terminate(child);
-      rmSync(folder, { recursive: true, force: true });
     },
   };
 }

@@ -1,7 +1,7 @@
 // The example cluster of the tests and the pictures: an online shop in three zones.
 
-import { Cluster } from "./cluster.js";
-import { until } from "./wait.js";
+import { Cluster } from "../../lib/node/cluster.mjs";
+import { until } from "../../lib/node/wait.mjs";
 
 export const SHARDS = 12;
 

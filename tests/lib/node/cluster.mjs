@@ -1,56 +1,44 @@
 // Real agents on loopback, and the programs that use them.
 
-import { spawn } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
 import http from "node:http";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 
-import { until, within } from "./wait.js";
+import { directory, IDLE, start, terminate } from "./process.mjs";
+import { until, within } from "./wait.mjs";
 
 const PROGRAM =
   process.env.MUSTER_BIN ?? fileURLToPath(new URL("../../../target/debug/muster", import.meta.url));
 
-/** Runs a command that the kernel kills when its parent exits, so that nothing is left behind. */
-export const WITH_PARENT = ["setpriv", "--pdeathsig", "KILL"];
-export const IDLE = [...WITH_PARENT, "sleep", "infinity"];
+/**
+ * A test's flags replace these. With these timeouts, an agent or a client that is starved of CPU is
+ * not declared dead, and keeps its leases.
+ */
+const DEFAULTS = { "--cluster": "shop", "--stall-timeout": "5m", "--outage-tolerance": "30s" };
 
-/** An agent reads its settings from `MUSTER_*` variables, and rejects the unknown ones. */
-const ENVIRONMENT = Object.fromEntries(
-  Object.entries(process.env).filter(([name]) => !name.startsWith("MUSTER_")),
-);
-
-function run(args, output = "ignore", prefix = []) {
-  const [command, ...rest] = [...prefix, ...WITH_PARENT, PROGRAM, ...args];
-  return spawn(command, rest, { env: ENVIRONMENT, stdio: ["pipe", output, output] });
-}
-
-export async function terminate(child, signal = "SIGKILL") {
-  if (child.exitCode !== null || child.signalCode !== null) return;
-  child.kill(signal);
-  await within(`${child.spawnargs.join(" ")} to exit`, once(child, "exit"));
-}
+/** The flags of a test that waits for a lease to expire. */
+export const SHORT_TOLERANCE = ["--outage-tolerance", "2s"];
 
 /** One member: its agent, and the clients on its host. */
-export class Agent {
+class Agent {
   #flags;
   #process;
   #clients = [];
 
   /** `host` has the `ip`, and may have a `prefix` for commands that enters its network. */
-  constructor(name, path, host, flags) {
+  constructor(name, host, flags) {
     this.name = name;
     this.host = host;
-    this.socket = `${path}.sock`;
+    this.socket = join(directory(), "muster.sock");
     this.addr = `${host.ip}:0`;
     this.http = `${host.prefix ? "127.0.0.1" : host.ip}:0`;
-    const storage = flags.includes("--non-voting") ? [] : ["--data-dir", path];
-    this.#flags = ["--name", name, "--socket", this.socket, ...storage, ...flags];
+    const given = flags.map((flag) => flag.split("=")[0]);
+    const defaults = Object.entries(DEFAULTS).filter(([flag]) => !given.includes(flag));
+    this.#flags = ["--name", name, "--socket", this.socket, ...defaults.flat(), ...flags];
   }
 
   /** The origin of the agent's TCP listener. */
@@ -62,7 +50,7 @@ export class Agent {
   async start() {
     const addresses = ["--bind", this.addr, "--http", this.http];
     const args = ["agent", "--log-format", "json", ...addresses, ...this.#flags];
-    this.#process = run(args, "pipe", this.host.prefix);
+    this.#process = start([PROGRAM, ...args], "pipe", this.host.prefix);
     const log = [];
     for (const output of [this.#process.stdout, this.#process.stderr]) {
       createInterface(output).on("line", (line) => log.push(line));
@@ -147,7 +135,7 @@ export class Agent {
 
   /** Starts a subcommand, and returns its process. It ends with the agent at the latest. */
   spawn(...args) {
-    const child = run(["--socket", this.socket, ...args]);
+    const child = start([PROGRAM, "--socket", this.socket, ...args], ["pipe", "ignore", "ignore"]);
     this.#clients.push(child);
     return child;
   }
@@ -182,21 +170,23 @@ export class Agent {
 
 /** A cluster on a loopback address of its own, so that no other test takes a port that it frees. */
 export class Cluster {
-  /** The clusters that have not been stopped. */
-  static running = new Set();
+  static #running = new Set();
+
+  /** Stops the clusters that are still running. */
+  static async stopAll() {
+    for (const cluster of Cluster.#running) await cluster.stop();
+  }
 
   /** By name, in the order in which they joined. */
   agents = new Map();
-  #folder = mkdtempSync(join(tmpdir(), "muster-ui-"));
   #ip = `127.48.${randomInt(256)}.${randomInt(1, 255)}`;
   #flags;
   #network;
 
-  /** The long stall timeout keeps an agent that is starved of CPU from being declared dead. */
   constructor(flags = [], network) {
     this.#network = network;
-    this.#flags = ["--cluster", "shop", "--stall-timeout", "5m", ...flags];
-    Cluster.running.add(this);
+    this.#flags = flags;
+    Cluster.#running.add(this);
   }
 
   /** The first agent, which is the seed of the others. */
@@ -208,15 +198,20 @@ export class Cluster {
     return this.agents.get(name);
   }
 
-  /** Starts an agent, and waits until it is a member. */
+  /** Starts an agent that has only the seeds and the storage that the flags give it. */
+  async start(name, ...flags) {
+    const host = (await this.#network?.addHost()) ?? { ip: this.#ip };
+    const agent = new Agent(name, host, [...this.#flags, ...flags]);
+    this.agents.set(name, agent);
+    return agent.start();
+  }
+
+  /** Starts an agent, with storage if it may vote, and waits until it is a member. */
   async add(name, zone, ...flags) {
     const seed = this.first ? ["--join", this.first.addr] : [];
     const tag = zone ? ["--tag", `zone=${zone}`] : [];
-    const path = join(this.#folder, `${this.agents.size}`);
-    const host = (await this.#network?.addHost()) ?? { ip: this.#ip };
-    const agent = new Agent(name, path, host, [...this.#flags, ...seed, ...tag, ...flags]);
-    this.agents.set(name, agent);
-    await agent.start();
+    const storage = flags.includes("--non-voting") ? [] : ["--data-dir", directory()];
+    const agent = await this.start(name, ...seed, ...tag, ...storage, ...flags);
     await until(`${name} to join`, async () => {
       const member = await this.first.get(`/v1/members/${encodeURIComponent(name)}`);
       return member.verdict === "up";
@@ -243,8 +238,7 @@ export class Cluster {
   }
 
   async stop() {
-    Cluster.running.delete(this);
+    Cluster.#running.delete(this);
     await Promise.all([...this.agents.values()].map((agent) => agent.kill()));
-    rmSync(this.#folder, { recursive: true, force: true });
   }
 }

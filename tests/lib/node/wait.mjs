@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 /** Long enough for a machine whose cores are saturated. A passing test never waits this long. */
-export const PATIENCE_MS = Number(process.env.MUSTER_UI_PATIENCE_MS ?? 90_000);
+export const PATIENCE_MS = Number(process.env.MUSTER_PATIENCE_MS ?? 90_000);
 
 /** The limit of a whole test. A single wait fails sooner, and names what it waited for. */
 export const TEST_LIMIT_MS = 2 * PATIENCE_MS;

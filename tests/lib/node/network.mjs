@@ -1,14 +1,14 @@
 // Hosts in network namespaces on one bridge, whose cables a test can pull. It needs no privileges.
+// The namespaces have no names, so they vanish with their processes.
 
-import { execFile, spawn } from "node:child_process";
+import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { promisify } from "node:util";
 
-import { terminate, WITH_PARENT } from "./cluster.js";
-import { within } from "./wait.js";
+import { ENVIRONMENT, start, terminate } from "./process.mjs";
+import { within } from "./wait.mjs";
 
 const HOLD = ["sh", "-c", "echo && exec sleep infinity"];
-const ENVIRONMENT = { ...process.env, PATH: `${process.env.PATH}:/usr/sbin` };
 
 /** Forwards a Unix socket to a TCP port on loopback. */
 const RELAY = `
@@ -32,8 +32,7 @@ export class Network {
 
   /** Starts a process, and waits for its first output. */
   async #start(prefix, program) {
-    const [command, ...args] = [...prefix, ...WITH_PARENT, ...program];
-    const child = spawn(command, args, { stdio: ["ignore", "pipe", "inherit"] });
+    const child = start(program, ["ignore", "pipe", "inherit"], prefix);
     this.#processes.push(child);
     await within(`${prefix.join(" ")} to start`, once(child.stdout, "data"));
     return child;
