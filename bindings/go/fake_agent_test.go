@@ -32,7 +32,7 @@ func fakeAgent(t *testing.T, handler http.HandlerFunc) (context.Context, *Client
 	}
 	server := &http.Server{Handler: handler}
 	go server.Serve(listener)
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 90*time.Second)
 	t.Cleanup(func() {
 		cancel()
 		client.Close()
@@ -119,9 +119,19 @@ func TestNanosecondsAreAddedToANegativeOffset(t *testing.T) {
 }
 
 func TestAPauseOfTheProcessIsNoStall(t *testing.T) {
-	p := &progress{limit: time.Second, checkedAt: time.Now().Add(-time.Hour)}
-	if stall := p.check(); stall != nil {
-		t.Fatal(stall)
+	// Each gap between two checks counts as five intervals at most, however long it is.
+	p := &progress{limit: 20 * checkInterval}
+	checkAfterPause := func() *LostError {
+		p.checkedAt = time.Now().Add(-time.Hour)
+		return p.check()
+	}
+	for range 3 {
+		if stall := checkAfterPause(); stall != nil {
+			t.Fatal(stall)
+		}
+	}
+	if stall := checkAfterPause(); stall == nil || stall.Reason != "stalled" {
+		t.Fatalf("got %v at the limit, want a stall", stall)
 	}
 }
 

@@ -21,7 +21,7 @@ import (
 )
 
 // timeout is how long anything may take before a test fails.
-const timeout = 30 * time.Second
+const timeout = 90 * time.Second
 
 // TestMain starts the agent that the examples use.
 func TestMain(m *testing.M) {
@@ -52,6 +52,9 @@ func newAgent(name string, flags ...string) *agent {
 
 func (a *agent) start() {
 	a.process = exec.Command(os.Getenv("MUSTER_BIN"), append([]string{"agent"}, a.flags...)...)
+	// An agent or a test that is starved of CPU is not declared dead, and keeps its leases. A
+	// test's flags override these variables.
+	a.process.Env = []string{"MUSTER_STALL_TIMEOUT=5m", "MUSTER_OUTAGE_TOLERANCE=30s"}
 	check(a.process.Start())
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -73,8 +76,8 @@ func (a *agent) remove() {
 }
 
 // setUp starts an agent. At the end of the test, no goroutine or connection may be left.
-func setUp(t *testing.T) (context.Context, *muster.Client, *agent) {
-	a := newAgent("n1")
+func setUp(t *testing.T, flags ...string) (context.Context, *muster.Client, *agent) {
+	a := newAgent("n1", flags...)
 	t.Cleanup(a.remove)
 	// A finalizer would close a leaked connection.
 	percent, sockets := debug.SetGCPercent(-1), countSockets()

@@ -47,15 +47,25 @@ func TestFailedWorkIsReportedAndRestartedWithBackoff(t *testing.T) {
 	} {
 		t.Run(detail, func(t *testing.T) {
 			ctx, client, _ := setUp(t)
-			starts := make(chan time.Time, 100)
+			starts, proceed := make(chan time.Time, 100), make(chan bool)
 			work := func(context.Context, *muster.Shard) error {
 				starts <- time.Now()
+				<-proceed
 				return fail()
 			}
-			defer must(client.JoinShards(ctx, "jobs", 1, work, nil)).Close()
-			first, _, third := receive(t, starts), receive(t, starts), receive(t, starts)
-			if gap := third.Sub(first); gap < 300*time.Millisecond {
-				t.Fatalf("the work ran three times in %v", gap)
+			worker := must(client.JoinShards(ctx, "jobs", 1, work, nil))
+			defer worker.Close()
+			defer close(proceed)
+			receive(t, starts)
+			for _, want := range []time.Duration{100 * time.Millisecond, 200 * time.Millisecond} {
+				failed := time.Now()
+				proceed <- true
+				started := receive(t, starts)
+				delay, due := muster.NextRun(worker, 0)
+				equal(t, delay, want)
+				if due.Before(failed.Add(delay)) || started.Before(due) {
+					t.Fatalf("the work failed at %v, was due at %v and ran at %v", failed, due, started)
+				}
 			}
 			equal(t, must(client.ShardTable(ctx, "jobs")).Failing[0].Detail, detail)
 		})
@@ -92,7 +102,8 @@ func TestAShardIsNotReleasedWhileAHandlerRuns(t *testing.T) {
 }
 
 func TestAWorkerJoinsAgainWithoutWorkThatHangs(t *testing.T) {
-	ctx, client, _ := setUp(t)
+	// The shard is granted again only when the first lease has expired.
+	ctx, client, _ := setUp(t, "--outage-tolerance=2s")
 	starts, finish := make(chan *muster.Shard, 10), make(chan bool)
 	work := func(_ context.Context, s *muster.Shard) error {
 		starts <- s
