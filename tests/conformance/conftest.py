@@ -4,12 +4,12 @@ import fcntl
 import os
 import subprocess
 import sys
-import tempfile
 from pathlib import Path
 
 import pytest
-from processes import Agent, Driver
+from participants import Driver, Member
 from proxy import Proxy
+from testbed.loopback import HOST, loopback
 
 ROOT = Path(__file__).resolve().parents[2]
 DRIVERS = Path(__file__).resolve().parent / "drivers"
@@ -45,7 +45,7 @@ def node(_):
 
 
 #: Each returns the command that builds its driver at the given path, if there is one, and the command that runs it.
-LANGUAGES = [python, asyncio, rust, c, go, node]
+LANGUAGES = [python, asyncio, rust, c, *(pytest.param(one, marks=pytest.mark.system) for one in (go, node))]
 
 
 @pytest.fixture(params=LANGUAGES, ids=lambda language: f"{language.__name__}_driver")
@@ -63,19 +63,18 @@ def driver_command(request, tmp_path_factory, worker_id):
 
 @pytest.fixture
 def cluster():
-    """`cluster(3, FLAG...)` starts three agents, and returns them."""
-    agents = []
-    # Not `tmp_path`, which can be too long for a socket.
-    with tempfile.TemporaryDirectory() as folder:
+    """`cluster(3, FLAG...)` starts three agents, and returns them.
 
-        def start(count, *flags):
-            for _ in range(count):
-                agents.append(Agent(Path(folder), len(agents) + 1, flags))
-            return agents[-count:]
+    The first agent is the only voter, so that stopping another never affects the quorum.
+    """
+    with loopback(Member) as members:
 
-        yield start
-        for agent in agents:
-            agent.kill()
+        def add(*flags):
+            number = len(members.agents) + 1
+            role = ["--non-voting"] if number > 1 else []
+            return members.start(f"n{number}", f"--bind={HOST}:{7000 + number}", *role, *flags)
+
+        yield lambda count, *flags: [add(*flags) for _ in range(count)]
 
 
 @pytest.fixture

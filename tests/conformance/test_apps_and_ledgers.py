@@ -1,10 +1,12 @@
+import json
 import signal
 
-from processes import eventually
+from testbed.loopback import SHORT_TIMEOUTS
+from testbed.wait import eventually
 
 
 def app(observer, member):
-    return observer.request("GET", f"/v1/members/{member}")["apps"].get("web", {})
+    return observer.api.get(f"/v1/members/{member}")["apps"].get("web", {})
 
 
 def attach(drive, agent):
@@ -20,7 +22,7 @@ def write_after_restart(web, body):
         result = web.ask(f"write {body}", "written", "error")
         return "written" if not result else result == ["closed"] and "closed"
 
-    return eventually(write, lambda: web.lines)
+    return eventually(write, lambda: f"a final result in {web.lines}")
 
 
 def test_an_app_is_an_endpoint_until_it_is_detached(cluster, drive):
@@ -30,7 +32,7 @@ def test_an_app_is_an_endpoint_until_it_is_detached(cluster, drive):
     assert drive(n2, "attach web 8081").output(status=1) == ["error app-attached"]
     web.ask("stop", "stopped")
     assert eventually(lambda: app(n1, "n2").get("ended")) == "detached"
-    eventually(lambda: not n1.request("GET", "/v1/services/web").get("endpoints"))
+    eventually(lambda: not json.loads(n1.api.request("GET", "/v1/services/web").text).get("endpoints"))
 
 
 def test_an_app_keeps_its_endpoint_and_its_ledger_over_a_restart_of_the_agent(cluster, drive):
@@ -55,7 +57,7 @@ def test_the_last_write_of_a_killed_app_is_taken_over_once(cluster, drive):
 
 
 def test_a_writer_learns_of_a_takeover_during_a_restart_of_its_agent(cluster, drive):
-    n1, n2 = cluster(2)
+    n1, n2 = cluster(2, SHORT_TIMEOUTS)
     web = attach(drive, n2)
     web.ask("write jobs", "written")
     n2.kill()
@@ -68,6 +70,6 @@ def test_a_writer_learns_of_a_takeover_during_a_restart_of_its_agent(cluster, dr
 def test_an_app_that_was_ended_cannot_write(cluster, drive):
     n1, n2 = cluster(2)
     web = attach(drive, n2)
-    n2.request("DELETE", "/v1/apps/web")
+    n2.api.request("DELETE", "/v1/apps/web")
     assert web.ask("write jobs", "written", "error") == ["closed"]
     assert app(n2, "n2")["state"] == "down"

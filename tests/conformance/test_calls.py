@@ -1,4 +1,4 @@
-from processes import eventually
+from testbed.wait import eventually
 
 
 def consumer_on(drive, agent):

@@ -1,4 +1,4 @@
-from processes import eventually
+from testbed.loopback import SHORT_TIMEOUTS
 
 
 def test_a_missing_agent_is_a_distinct_error(cluster, drive):
@@ -8,10 +8,10 @@ def test_a_missing_agent_is_a_distinct_error(cluster, drive):
 
 
 def test_a_stream_has_begun_when_it_is_returned_and_names_instances(cluster, drive):
-    [n1] = cluster(1)
+    [n1] = cluster(1, SHORT_TIMEOUTS)
     watcher = drive(n1, "watch")
     watcher.expect("ready")
-    [n2] = cluster(1)
+    [n2] = cluster(1, SHORT_TIMEOUTS)
     subject = ["n2", str(n2.instance())]
     n2.kill()
     assert watcher.expect("event member-dead") == subject
@@ -47,6 +47,6 @@ def test_cancelling_a_stream_closes_its_connection(cluster, drive):
     [n1] = cluster(1)
     watcher = drive(n1, "watch")
     watcher.expect("ready")
-    eventually(lambda: n1.metric("muster_subscribers") == 1)
+    n1.await_subscribers(1)
     watcher.ask("stop", "stopped")
-    eventually(lambda: n1.metric("muster_subscribers") == 0)
+    n1.await_subscribers(0)

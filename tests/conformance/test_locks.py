@@ -1,9 +1,7 @@
 import signal
 
 import pytest
-
-#: A lease that outlasts every wait of a scenario, so that only a release can pass the lock on.
-ENDLESS = "--outage-tolerance=60s"
+from testbed.loopback import SHORT_TIMEOUTS
 
 #: A lease that survives a restart of the agent on a slow machine too.
 LONG = "--outage-tolerance=5s"
@@ -23,9 +21,9 @@ def takes_over(waiter, token):
 
 
 def test_a_lock_is_exclusive_until_it_is_released(cluster, drive):
-    n1, n2 = cluster(2, ENDLESS)
+    n1, n2 = cluster(2)
     holder, token, waiter = compete(drive, n2, n1)
-    assert n1.request("GET", "/v1/locks/db")["token"] == int(token)
+    assert n1.api.get("/v1/locks/db")["token"] == int(token)
     assert drive(n1, "try-lock db").output(status=1) == ["error lock-held"]
     assert not waiter.lines
     holder.ask("stop", "stopped")
@@ -41,7 +39,7 @@ def test_cancelling_a_wait_leaves_the_queue(cluster, drive):
 
 @pytest.mark.parametrize("fault", ["pause", "kill"])
 def test_without_its_agent_the_lock_is_lost_before_the_lease_expires(cluster, drive, fault):
-    n1, n2 = cluster(2)
+    n1, n2 = cluster(2, SHORT_TIMEOUTS)
     holder, token, waiter = compete(drive, n2, n1)
     getattr(n2, fault)()
     assert takes_over(waiter, token)
@@ -50,7 +48,7 @@ def test_without_its_agent_the_lock_is_lost_before_the_lease_expires(cluster, dr
 
 
 def test_a_paused_holder_knows_of_the_loss_when_it_resumes(cluster, drive):
-    n1, n2 = cluster(2)
+    n1, n2 = cluster(2, SHORT_TIMEOUTS)
     holder, token, waiter = compete(drive, n2, n1)
     holder.pause()
     assert takes_over(waiter, token)
@@ -61,7 +59,7 @@ def test_a_paused_holder_knows_of_the_loss_when_it_resumes(cluster, drive):
 
 
 def test_a_waiter_that_was_paused_during_its_turn_does_not_use_the_expired_grant(cluster, drive):
-    [n1] = cluster(1)
+    [n1] = cluster(1, SHORT_TIMEOUTS)
     holder, _, waiter = compete(drive, n1, n1)
     waiter.pause()
     third = drive(n1, "lock db")
@@ -96,9 +94,9 @@ def test_a_waiter_keeps_waiting_over_a_restart_of_its_agent(cluster, drive):
 
 
 def test_a_revoked_lock_is_not_released_before_its_holder_has_stopped(cluster, drive):
-    n1, n2 = cluster(2, ENDLESS)
+    n1, n2 = cluster(2)
     holder, token, waiter = compete(drive, n2, n1)
-    n1.request("DELETE", "/v1/locks/db")
+    n1.api.request("DELETE", "/v1/locks/db")
     assert holder.expect("lost") == ["taken-away"]
     assert holder.ask("check", "valid") == []
     assert drive(n2, "try-lock other").expect("held")
@@ -108,9 +106,9 @@ def test_a_revoked_lock_is_not_released_before_its_holder_has_stopped(cluster, d
 
 
 def test_a_moved_lock_is_renewed_while_its_holder_stops(cluster, drive):
-    n1, n2 = cluster(2)
+    n1, n2 = cluster(2, SHORT_TIMEOUTS)
     holder, token, waiter = compete(drive, n2, n1)
-    n1.request("POST", "/v1/locks/db/move?to=n1")
+    n1.api.request("POST", "/v1/locks/db/move?to=n1")
     assert holder.expect("lost") == ["moved"]
     n1.outlast_a_lease()
     assert not waiter.lines
@@ -119,7 +117,7 @@ def test_a_moved_lock_is_renewed_while_its_holder_stops(cluster, drive):
 
 
 def test_progress_keeps_a_lock_and_a_holder_that_hangs_loses_it(cluster, drive):
-    n1, n2 = cluster(2)
+    n1, n2 = cluster(2, SHORT_TIMEOUTS)
     holder, token, waiter = compete(drive, n2, n1, options="2000")
     n1.outlast_a_lease()
     assert holder.ask("check", "valid") == [token]

@@ -9,7 +9,7 @@ def test_members_and_events(cluster, drive, proxy):
     assert drive(newer, "members").output() == [f"member n1 {instance} hibernating"]
     watcher = drive(newer, "watch")
     watcher.expect("ready")
-    n1.request("PUT", "/v1/tags/role", "worker")
+    n1.api.request("PUT", "/v1/tags/role", "worker")
     assert watcher.expect("event member-teleported") == ["n1", str(instance)]
     cluster(1)
     watcher.expect("event member-up n2")
@@ -20,7 +20,7 @@ def test_locks_and_shards(cluster, drive, proxy):
     newer = proxy(n2, is_newer=True)
     holder, worker = drive(newer, "lock db 2000"), drive(newer, "shards jobs 1")
     [token] = holder.expect("held")
-    assert int(token) == n1.request("GET", "/v1/locks/db")["token"] + LARGE
+    assert int(token) == n1.api.get("/v1/locks/db")["token"] + LARGE
     worker.expect("start 0")
     n2.restart()
     n1.outlast_a_lease()

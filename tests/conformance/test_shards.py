@@ -1,7 +1,8 @@
 import signal
 
 import pytest
-from processes import eventually
+from testbed.loopback import SHORT_TIMEOUTS
+from testbed.wait import eventually
 
 
 def starts(worker, count):
@@ -34,7 +35,7 @@ def test_a_join_and_a_leave_move_only_the_necessary_shards(cluster, drive):
 
 
 def test_a_revoked_shard_is_released_only_when_its_work_has_returned(cluster, drive):
-    [n1] = cluster(1)
+    [n1] = cluster(1, SHORT_TIMEOUTS)
     first = drive(n1, "shards jobs 2")
     starts(first, 2)
     first.ask("hang", "hanging")
@@ -48,7 +49,7 @@ def test_a_revoked_shard_is_released_only_when_its_work_has_returned(cluster, dr
 
 
 def test_without_its_agent_work_stops_before_the_lease_expires(cluster, drive):
-    n1, n2 = cluster(2)
+    n1, n2 = cluster(2, SHORT_TIMEOUTS)
     first = drive(n2, "shards jobs 2")
     before = starts(first, 2)
     n2.pause()
@@ -58,7 +59,7 @@ def test_without_its_agent_work_stops_before_the_lease_expires(cluster, drive):
 
 
 def test_a_worker_joins_again_when_its_agent_is_back(cluster, drive):
-    _, n2 = cluster(2)
+    _, n2 = cluster(2, SHORT_TIMEOUTS)
     worker = drive(n2, "shards jobs 2")
     before = starts(worker, 2)
     n2.kill()
@@ -68,7 +69,7 @@ def test_a_worker_joins_again_when_its_agent_is_back(cluster, drive):
 
 
 def test_a_paused_worker_knows_of_the_loss_when_it_resumes(cluster, drive):
-    [n1] = cluster(1)
+    [n1] = cluster(1, SHORT_TIMEOUTS)
     first = drive(n1, "shards jobs 2")
     before = starts(first, 2)
     first.ask("hang", "hanging")
@@ -96,11 +97,11 @@ def test_shards_survive_a_restart_of_the_agent(cluster, drive, stop):
 
 
 def test_progress_keeps_a_shard_and_work_that_hangs_loses_it(cluster, drive):
-    n1, n2 = cluster(2)
+    n1, n2 = cluster(2, SHORT_TIMEOUTS)
     first = drive(n2, "shards jobs 1 2000")
     before = starts(first, 1)
     second = drive(n1, "shards jobs 1")
-    eventually(lambda: len(n1.request("GET", "/v1/shards/jobs")["workers"]) == 2)
+    eventually(lambda: len(n1.api.get("/v1/shards/jobs")["workers"]) == 2)
     n1.outlast_a_lease()
     assert not ended(first)
     first.ask("hang", "hanging")

@@ -12,10 +12,8 @@ A page that is merely up to date can still be incomplete: a generator that misse
 This module shares no parsing code with the generator, so that one mistake cannot affect both.
 """
 
-import http.client
 import json
 import re
-import socket
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterable, Iterator
@@ -23,29 +21,18 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-TIMEOUT = 30  # seconds, for one response
+from testbed.agent import Agent
 
 
 @dataclass
 class Product:
-    """The `muster` program, and the socket of a running agent that reports every metric."""
+    """The `muster` program, and a running agent that reports every metric."""
 
     program: str
-    socket_path: str
+    agent: Agent
 
     def run(self, *arguments: str) -> str:
         return subprocess.run([self.program, *arguments], check=True, capture_output=True, text=True, env={}).stdout
-
-    def request(self, method: str, path: str, accept: str = "*/*") -> tuple[http.client.HTTPMessage, str]:
-        """Returns the headers and the body of the response, whatever its status."""
-        with socket.socket(socket.AF_UNIX) as stream:
-            stream.settimeout(TIMEOUT)
-            stream.connect(self.socket_path)
-            connection = http.client.HTTPConnection("muster")
-            connection.sock = stream
-            connection.request(method, path, headers={"Accept": accept})
-            response = connection.getresponse()
-            return response.headers, response.read().decode()
 
     def flags(self) -> dict[str, set[str]]:
         """The long flags of each command, from the synopsis of its man page."""
@@ -129,7 +116,7 @@ def metrics(page: str, product: Product) -> Iterator[str]:
     kinds: dict[str, str] = {}
     labels: dict[str, set[str]] = {}
     name = ""
-    for line in product.request("GET", "/metrics", "application/openmetrics-text")[1].splitlines():
+    for line in product.agent.api.request("GET", "/metrics", Accept="application/openmetrics-text").text.splitlines():
         if line.startswith("# TYPE "):
             family, kind = line.split()[2:]
             name = family + suffixes.get(kind, "")
@@ -150,9 +137,9 @@ def metrics(page: str, product: Product) -> Iterator[str]:
 
 def served_routes(product: Product) -> Iterator[str]:
     """The agent lists its paths in response to an unknown path, and a path's methods in response to another method."""
-    detail = json.loads(product.request("GET", "/no-such-path")[1])["detail"]
+    detail = json.loads(product.agent.api.request("GET", "/no-such-path").text)["detail"]
     for path in detail.partition("the paths are ")[2].split(", "):
-        headers, _ = product.request("OPTIONS", re.sub(r"\{\w+\}", "x", path))
+        headers = product.agent.api.request("OPTIONS", re.sub(r"\{\w+\}", "x", path)).headers
         yield from (f"{method} {path}" for method in headers["Allow"].split(", ") if method != "HEAD")
 
 
@@ -167,12 +154,12 @@ def http_api(page: str, product: Product) -> Iterator[str]:
         named_type = re.search(r"^\| 200 \| \[(\w+)\]\(#\w+\) \|", described[route], re.MULTILINE)
         if method != "GET" or "{" in path or not named_type:
             continue
-        headers, body = product.request(method, path)
+        response = product.agent.api.request(method, path)
         # Without a key, for example, some routes return an error.
-        if headers.get_content_type() == "application/json":
+        if response.headers.get_content_type() == "application/json":
             fields = {code(row[0])[0] for row in rows(described.get(named_type[1], ""))}
             # A response may omit the optional fields.
-            returned = set(json.loads(body))
+            returned = set(json.loads(response.text))
             yield from compare(f"fields of {named_type[1]}", fields & returned, returned)
 
 

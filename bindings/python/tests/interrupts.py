@@ -8,7 +8,6 @@ import gc
 import signal
 import sys
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import FrameType
@@ -17,16 +16,13 @@ from typing import Any, Callable, Iterator, Optional
 import pytest
 
 import muster
-from support import eventually
+from testbed.agent import Agent
+from testbed.wait import eventually
 
 PACKAGE = str(Path(muster.__file__).parent)
 
 #: The timeout of a wait that must be interrupted, in seconds.
 LONG = 60
-
-#: How long the interrupt may take. This is less than the interval of the agent's keep-alive lines,
-#: which would also wake the waiter.
-PROMPT = 5
 
 
 def is_waiting(thread: threading.Thread) -> bool:
@@ -42,25 +38,31 @@ def is_waiting(thread: threading.Thread) -> bool:
 
 
 @contextlib.contextmanager
-def ctrl_c(once: Callable[[], Any] = lambda: True) -> Iterator[pytest.ExceptionInfo[KeyboardInterrupt]]:
+def ctrl_c(
+    agent: Optional[Agent] = None, once: Callable[[], Any] = lambda: True
+) -> Iterator[pytest.ExceptionInfo[KeyboardInterrupt]]:
     """Sends SIGINT when `once` holds and the block is waiting, and requires that to end the wait.
 
     Another thread receives the signal, so the kernel does not wake the main thread. A signal that
-    arrives just before a wait has the same effect.
+    arrives just before a wait has the same effect. The agent is suspended meanwhile, because its
+    keepalive lines would also wake the waiter.
     """
+    ended = threading.Event()
 
-    def press() -> float:
+    def press() -> None:
         eventually(lambda: once() and is_waiting(threading.main_thread()))
-        pressed = time.monotonic()
-        signal.raise_signal(signal.SIGINT)
-        return pressed
+        with agent.paused() if agent else contextlib.nullcontext():
+            eventually(lambda: is_waiting(threading.main_thread()))
+            signal.raise_signal(signal.SIGINT)
+            # After a longer silence, an event stream wakes up to reconnect.
+            eventually(ended.is_set, "the end of the wait after Ctrl-C", timeout=20)
 
     with ThreadPoolExecutor(1) as pool:
         pressing = pool.submit(press)
         with pytest.raises(KeyboardInterrupt) as interrupted:
             yield interrupted
-        took = time.monotonic() - pressing.result()
-    assert took < PROMPT, f"the wait ended {took:.1f} s after Ctrl-C"
+        ended.set()
+        pressing.result()
 
 
 class Interrupt(Exception):

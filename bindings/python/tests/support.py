@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import ctypes
 import faulthandler
-import inspect
 import os
+import shlex
 import signal
 import subprocess
 import threading
-import time
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from socketserver import TCPServer
@@ -18,70 +17,22 @@ from typing import Any, Callable, Dict, Generator, Iterator, List, Optional, Tup
 import pytest
 
 import muster
+from testbed.agent import Agent
+from testbed.loopback import HOST, SHORT_TIMEOUTS, loopback
+from testbed.wait import eventually
 
-#: A loopback address that only this process uses. Tests can run in several processes, and must not
-#: take or contact the port of an agent that another test has killed.
-HOST = ".".join(map(str, (0x7F800000 + os.getpid()).to_bytes(4, "big")))
 
-
-class Sidecar:
-    """An agent process on loopback that can be killed and restarted."""
-
-    def __init__(self, folder: Path, name: str, *more: str) -> None:
-        self.name = name
-        self.socket = str(folder / f"{name}.sock")
-        self._more = more
-        self.process: Optional["subprocess.Popen[bytes]"] = None
-        self.start()
-
-    def start(self) -> None:
-        binary = os.environ["MUSTER_BIN"]
-        command = [binary, "agent", "--cluster=test", "--preset=local"]
-        if not any(flag.startswith("--bind=") for flag in self._more):
-            command.append(f"--bind={HOST}:0")
-        command += [f"--name={self.name}", f"--socket={self.socket}", "--exit-with-parent"]
-        self.process = subprocess.Popen([*command, *self._more], stdout=subprocess.DEVNULL)
-        muster.Client(self.socket, wait=20)
-
+class Sidecar(Agent):
     def client(self) -> muster.Client:
         return muster.Client(self.socket)
 
-    @property
-    def addr(self) -> str:
-        return self.client().member(self.name).addr
-
-    def await_subscribers(self, count: int) -> None:
-        """Waits until this many event streams have started. Each has every later event."""
-        line = f"muster_subscribers {count}.0"
-        eventually(lambda: line in self.client().request("GET", "/metrics").splitlines())
-
-    def stop(self) -> None:
-        """Stops it gracefully."""
-        if self.process is not None:
-            self.process.terminate()
-            self.process.wait()
-            self.process = None
-
-    def kill(self) -> None:
-        if self.process is not None:
-            self.process.send_signal(signal.SIGKILL)
-            self.process.wait()
-            self.process = None
-
 
 @pytest.fixture
-def cluster(tmp_path: Path) -> Iterator[Callable[..., Sidecar]]:
+def cluster(request: pytest.FixtureRequest) -> Iterator[Callable[..., Sidecar]]:
     """Returns a function that starts an agent and joins it to the first one."""
-    sidecars: List[Sidecar] = []
-
-    def start(name: str, *more: str) -> Sidecar:
-        join = [f"--join={sidecars[0].addr}"] if sidecars else []
-        sidecars.append(Sidecar(tmp_path, name, *join, *more))
-        return sidecars[-1]
-
-    yield start
-    for sidecar in sidecars:
-        sidecar.kill()
+    flags = [SHORT_TIMEOUTS] if request.node.get_closest_marker("short_timeouts") else []
+    with loopback(Sidecar, *flags) as agents:
+        yield agents.start
 
 
 @pytest.fixture
@@ -104,7 +55,7 @@ def trio(cluster: Callable[..., Sidecar], tmp_path: Path) -> List[Sidecar]:
         for number, address in enumerate(addresses, 1)
     ]
     client = sidecars[0].client()
-    eventually(lambda: sum(member.voter for member in client.members()) == 3, 60)
+    eventually(lambda: sum(member.voter for member in client.members()) == 3, timeout=60)
     return sidecars
 
 
@@ -155,11 +106,8 @@ class Output:
     def has(self, words: str) -> Optional[str]:
         return next((line for line in list(self.lines) if words in line), None)
 
-    def wait_for(self, words: str, timeout: float = 30.0) -> str:
-        try:
-            return str(eventually(lambda: self.has(words), timeout))
-        except AssertionError:
-            raise AssertionError(f"{words!r} is not in the output: {self.lines}") from None
+    def wait_for(self, words: str) -> str:
+        return eventually(lambda: self.has(words), lambda: f"{words!r} in {self.lines}")
 
     def end(self) -> None:
         """Terminates the program's whole process group."""
@@ -252,24 +200,6 @@ def names_of_doctests(request: pytest.FixtureRequest, doctest_namespace: Dict[st
         doctest_namespace["OTHER_SOCKET"] = str(folder / "other.sock")
 
 
-def eventually(check: Callable[[], Any], timeout: float = 20.0) -> Any:
-    """Polls `check` until it returns a true value, and returns that value."""
-    end = time.monotonic() + timeout
-    while True:
-        found = check()
-        if found:
-            return found
-        assert time.monotonic() < end, f"waited {timeout} s, and the result is still {found!r}:\n{source_of(check)}"
-        time.sleep(0.02)
-
-
-def source_of(function: Callable[[], Any]) -> str:
-    try:
-        return inspect.getsource(function)
-    except (OSError, TypeError):
-        return repr(function)
-
-
 def watch_from_now(client: muster.Client, **options: Any) -> muster.Events:
     """Opens a stream that has every later event, even if the agent reads its request late."""
     return client.watch(since=client.members().cursor, **options)
@@ -277,6 +207,7 @@ def watch_from_now(client: muster.Client, **options: Any) -> muster.Events:
 
 def outlast_a_lease(sidecar: Sidecar, *, hold_gil: bool = True) -> None:
     """Returns once another process has held a lock for longer than a lease."""
-    command = f"{os.environ['MUSTER_BIN']} lock --socket {sidecar.socket} --min-hold 6s outlast -- true"
+    assert SHORT_TIMEOUTS in sidecar.flags, "mark the test with `short_timeouts`"
+    command = shlex.join(sidecar.command("lock", "--min-hold=6s", "outlast", "--", "true"))
     library = ctypes.PyDLL(None) if hold_gil else ctypes.CDLL(None)
     assert library.system(command.encode()) == 0

@@ -15,7 +15,9 @@ import pytest
 import muster
 from muster import Agent, EventType
 from muster.model import Event
-from support import HOST, eventually, watch_from_now
+from support import watch_from_now
+from testbed.loopback import HOST, OUTAGE_TOLERANCE
+from testbed.wait import eventually
 
 
 def settings(folder: Path, name: str) -> "dict[str, Any]":
@@ -25,6 +27,7 @@ def settings(folder: Path, name: str) -> "dict[str, Any]":
         "bind": f"{HOST}:0",
         "socket": str(folder / f"{name}.sock"),
         "preset": "local",
+        "outage_tolerance": f"{OUTAGE_TOLERANCE}s",
     }
 
 
@@ -52,6 +55,7 @@ def test_an_agent_joins_publishes_its_tags_and_leaves(tmp_path: Path, sidecar: A
         await_event(events, EventType.MEMBER_LEFT, "a")
 
 
+@pytest.mark.short_timeouts
 def test_a_killed_agent_is_declared_dead(tmp_path: Path, sidecar: Any) -> None:
     with watch_from_now(sidecar.client()) as events:
         agent = Agent(**settings(tmp_path, "a"), join=[sidecar.addr])

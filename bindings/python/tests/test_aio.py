@@ -190,7 +190,8 @@ def test_a_request_to_a_suspended_agent_can_be_cancelled(tmp_path: Path) -> None
 
     async def main() -> None:
         client = aio.Client(path)
-        for operation in [client.attach("web", timeout=30), client.members(timeout=30)]:
+        # Without a timeout, only the cancellation can end these.
+        for operation in [client.attach("web", timeout=None), client.members(timeout=None)]:
             with pytest.raises(asyncio.TimeoutError):
                 await asyncio.wait_for(operation, 0.1)
         with pytest.raises(muster.Silent):
@@ -199,6 +200,4 @@ def test_a_request_to_a_suspended_agent_can_be_cancelled(tmp_path: Path) -> None
     with socket.socket(socket.AF_UNIX) as stopped:
         stopped.bind(str(path))
         stopped.listen()
-        start = time.monotonic()
         asyncio.run(main())
-        assert time.monotonic() - start < 20

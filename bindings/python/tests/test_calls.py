@@ -16,7 +16,7 @@ import pytest
 import muster
 from muster import Outcome, aio
 from interrupts import LONG, ctrl_c, is_interrupted
-from support import eventually
+from testbed.wait import eventually
 
 
 @contextlib.contextmanager
@@ -192,7 +192,7 @@ def test_another_thread_may_close_an_inbox_but_not_read_it(sidecar: Any) -> None
 @pytest.mark.parametrize("what", ["call", "call_all", "inbox"])
 def test_ctrl_c_ends_a_wait(sidecar: Any, what: str) -> None:
     client = sidecar.client()
-    with client.inbox("kill") as inbox, ctrl_c():
+    with client.inbox("kill") as inbox, ctrl_c(sidecar):
         if what == "call":
             client.call("n1", "kill", deadline=LONG)
         elif what == "call_all":

@@ -24,7 +24,8 @@ import muster
 import muster.aio
 from interrupts import LONG, ctrl_c, is_interrupted
 from muster import EventType, State, _operations
-from support import eventually, watch_from_now
+from support import watch_from_now
+from testbed.wait import eventually
 
 
 def test_members_tags_and_the_coordinator(sidecar: Any) -> None:
@@ -133,12 +134,13 @@ def test_the_agent_waits_for_the_callers_timeout(sidecar: Any, monkeypatch: Any,
     monkeypatch.setattr(_operations, "AGENT_WAITS", longest)
     # The client's own deadline never passes, so only the agent can end the wait.
     monkeypatch.setattr("muster._waiting.time", SimpleNamespace(monotonic=lambda: 0.0, sleep=time.sleep))
-    start = time.monotonic()
+    # The time that is left for the agent shrinks only by the waits that were requested from it.
+    monkeypatch.setattr(_operations, "time", SimpleNamespace(monotonic=lambda: sum(timeouts) / 1000))
     with pytest.raises(muster.Refused, match=f"view {view + 1000}") as caught:
         client.members(at_least=view + 1000, timeout=1.5)
-    assert caught.value.problem == "view-not-reached" and time.monotonic() - start >= 1.3
+    assert caught.value.problem == "view-not-reached"
     # The last tenth of the timeout is left for the agent's response.
-    assert max(timeouts) <= 1000 * longest and sum(timeouts) <= 1350 + len(timeouts)
+    assert max(timeouts) <= 1000 * longest and 1300 <= sum(timeouts) <= 1350 + len(timeouts)
     assert len(client.members(at_least=view, consistent=True, timeout=None)) == 1
 
 
@@ -219,7 +221,7 @@ def test_ctrl_c_ends_a_wait(sidecar: Any, monkeypatch: Any, has_poll: bool) -> N
         monkeypatch.delattr("select.poll")
     with sidecar.client().watch(types=["app-up"]) as events:
         eventually(lambda: events.wait(0.01) is None and events.is_connected and events.cursor)
-        with ctrl_c():
+        with ctrl_c(sidecar):
             events.wait(LONG)
 
 
@@ -235,7 +237,7 @@ def test_ctrl_c_interrupts_a_wait_in_the_c_library(tmp_path: Path, wait: str) ->
     # The abandoned call continues in a thread, which would disturb the tests that count descriptors.
     program = f"import muster, sys\nfrom interrupts import LONG, ctrl_c\nwith ctrl_c(): {wait}"
     command = [sys.executable, "-B", "-c", program, str(tmp_path / "none")]
-    subprocess.run(command, cwd=Path(__file__).parent, check=True)
+    subprocess.run(command, env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}, check=True)
 
 
 def test_another_thread_ends_a_stream(sidecar: Any) -> None:
@@ -333,7 +335,7 @@ def test_exceptions_of_signal_handlers_leave_no_connection_open(sidecar: Any) ->
 
 def test_a_forked_child_that_closes_a_stream_wakes_nobody(sidecar: Any) -> None:
     with sidecar.client().watch(types="app-up") as events:
-        assert events.wait(0.01) is None
+        eventually(lambda: events.wait(0.01) is None and events.is_connected and events._bell)
         child = os.fork()
         if child == 0:
             status = 1
@@ -343,9 +345,9 @@ def test_a_forked_child_that_closes_a_stream_wakes_nobody(sidecar: Any) -> None:
             finally:
                 os._exit(status)
         assert os.waitpid(child, 0)[1] == 0
-        start = time.process_time()
-        assert events.wait(1) is None
-        assert time.process_time() - start < 0.3
+        # A descriptor that stayed readable would turn every later wait into a busy loop.
+        descriptors = [events.fileno(), events._bell.descriptor]
+        eventually(lambda: events.next_now() is None and not select.select(descriptors, [], [], 0)[0])
 
 
 @pytest.mark.parametrize("timeout", [float("inf"), 1e12, None])

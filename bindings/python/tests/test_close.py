@@ -11,9 +11,10 @@ from typing import Any, AsyncIterable, Awaitable, Callable
 import pytest
 
 import muster
-from interrupts import LONG, PROMPT, is_waiting
+from interrupts import LONG, is_waiting
 from muster import aio
-from support import Sidecar, eventually
+from support import Sidecar
+from testbed.wait import TIMEOUT, eventually
 
 UNREACHED_VIEW = 1_000_000
 
@@ -98,26 +99,26 @@ def test_close_ends_a_wait(sidecar: Sidecar, monkeypatch: pytest.MonkeyPatch, na
         if name == "inbox":
             # Once this call has been received, the inbox is open.
             eventually(lambda: next(other.call_all("n1", "idle")).reason == "consumer-gone")
-        client.close()
-        # Sooner than a keepalive line from the agent, which would also wake the waiter.
-        if raised is None:
-            assert len(result.result(10)) == (name == "inbox")
-        else:
-            assert isinstance(result.exception(10), raised)
+        # A keepalive line from the agent would also wake the waiter.
+        with sidecar.paused():
+            client.close()
+            if raised is None:
+                assert len(result.result(20)) == (name == "inbox")
+            else:
+                assert isinstance(result.exception(20), raised)
         eventually(lambda: other.held_lock("held").waiting == 0)
 
 
 @pytest.mark.parametrize("name", ["status", "attach", "lock", "inbox"])
 def test_close_ends_a_wait_for_a_suspended_agent(sidecar: Sidecar, name: str) -> None:
     client = sidecar.client()
-    assert sidecar.process is not None
-    sidecar.process.send_signal(signal.SIGSTOP)
+    sidecar.pause()
     with ThreadPoolExecutor(1) as pool:
         thread = pool.submit(threading.current_thread).result()
         result = pool.submit(getattr(client, name), *([] if name == "status" else ["a"]), timeout=LONG)
         eventually(lambda: is_waiting(thread))
         client.close()
-        assert isinstance(result.exception(PROMPT), muster.Closed)
+        assert isinstance(result.exception(TIMEOUT), muster.Closed)
 
 
 def test_a_signal_handler_ends_a_consumer_after_its_current_call(sidecar: Sidecar) -> None:

@@ -16,11 +16,17 @@ from typing import Any, Callable, Dict, Iterable, List, Optional, Set
 import pytest
 
 import muster
-from support import Programs, Sidecar, eventually
+from support import Programs, Sidecar
+from testbed.wait import eventually
 
 EXAMPLES = Path(os.environ["MUSTER_ROOT"]) / "bindings/python/examples"
 SHELL = Path(os.environ["MUSTER_ROOT"]) / "bindings/shell"
 RUST = Path(os.environ["MUSTER_RUST_EXAMPLES"])
+
+
+def in_system_tier(*languages: str) -> List[Any]:
+    """The shell examples belong there too, because they need curl and jq."""
+    return [pytest.param(language, marks=pytest.mark.system) for language in languages]
 
 
 def sample_of(language: str, name: str) -> List[Any]:
@@ -33,37 +39,32 @@ def sample_of(language: str, name: str) -> List[Any]:
     return [(SHELL if language == "shell" else RUST) / name]
 
 
-@pytest.mark.parametrize("language", ["python", "shell", "rust", "go", "node"])
+@pytest.mark.parametrize("language", ["python", "rust", *in_system_tier("shell", "go", "node")])
 def test_call(sidecar: Any, language: str) -> None:
     command = [*map(str, sample_of(language, "call")), "@all", "kill", "4711", sidecar.socket]
     reported = subprocess.run(command, check=True, capture_output=True, text=True)
     assert reported.stdout == "n1 not-done no-consumer\n"
 
 
-@pytest.mark.parametrize("language", ["python", "shell", "rust", "go", "node"])
-def test_join_watch_and_leave(
-    cluster: Callable[..., Any], programs: Programs, language: str, tmp_path: Path
-) -> None:
+@pytest.mark.parametrize("language", ["python", "rust", *in_system_tier("shell", "go", "node")])
+def test_join_watch_and_leave(cluster: Callable[..., Any], programs: Programs, language: str) -> None:
     def sample(name: str) -> List[Any]:
         return sample_of(language, name)
 
     first = cluster("n1")
     first.client().coordinator(wait=20)
-    second = type(first)(tmp_path, "n2", "--expect=2")
-    try:
-        _, output = programs.start(*sample("watch"), first.socket)
-        output.wait_for("n1 is alive")
-        subprocess.run([*map(str, sample("join")), first.addr, second.socket], check=True)
-        output.wait_for("member-up n2")
-        subprocess.run([*map(str, sample("leave")), second.socket], check=True)
-        output.wait_for("member-left n2")
-        refused = subprocess.run([*map(str, sample("leave")), "/nowhere"], capture_output=True)
-        assert refused.returncode != 0 and (b"/nowhere" in refused.stderr or language == "shell")
-    finally:
-        second.kill()
+    second = cluster("n2", "--expect=2", seeds=[])
+    _, output = programs.start(*sample("watch"), first.socket)
+    output.wait_for("n1 is alive")
+    subprocess.run([*map(str, sample("join")), first.addr, second.socket], check=True)
+    output.wait_for("member-up n2")
+    subprocess.run([*map(str, sample("leave")), second.socket], check=True)
+    output.wait_for("member-left n2")
+    refused = subprocess.run([*map(str, sample("leave")), "/nowhere"], capture_output=True)
+    assert refused.returncode != 0 and (b"/nowhere" in refused.stderr or language == "shell")
 
 
-@pytest.mark.parametrize("language", ["python", "shell", "rust", "go", "node"])
+@pytest.mark.parametrize("language", ["python", "rust", *in_system_tier("shell", "go", "node")])
 def test_lock(sidecar: Any, programs: Programs, language: str) -> None:
     client = sidecar.client()
     holder, output = programs.start(*sample_of(language, "lock"), "a", sidecar.socket)
@@ -76,7 +77,7 @@ def test_lock(sidecar: Any, programs: Programs, language: str) -> None:
         assert lock.token > token
 
 
-@pytest.mark.parametrize("language", ["python", "go", "node"])
+@pytest.mark.parametrize("language", ["python", *in_system_tier("go", "node")])
 def test_shard(sidecar: Any, programs: Programs, language: str) -> None:
     process, output = programs.start(*sample_of(language, "shard"), "orders", 1, sidecar.socket)
     token = output.wait_for("shard 0 started").split()[-1]
@@ -85,6 +86,7 @@ def test_shard(sidecar: Any, programs: Programs, language: str) -> None:
     assert process.wait(30) == 0 and output.wait_for("shard 0 stopped")
 
 
+@pytest.mark.short_timeouts
 def test_the_first_example_of_the_readme(
     cluster: Callable[..., Any], programs: Programs
 ) -> None:
@@ -111,9 +113,13 @@ class Hosts:
     """Seven agents, each with its programs, that are killed and restarted."""
 
     def __init__(
-        self, folder: Path, programs: Programs, commands_for: Callable[[Sidecar], List[Any]], **options: Any
+        self,
+        cluster: Callable[..., Sidecar],
+        programs: Programs,
+        commands_for: Callable[[Sidecar], List[Any]],
+        **options: Any,
     ) -> None:
-        self.folder, self.programs, self.commands_for, self.options = folder, programs, commands_for, options
+        self.cluster, self.programs, self.commands_for, self.options = cluster, programs, commands_for, options
         self.sidecars: Dict[str, Sidecar] = {}
         self.running: Dict[str, List[Any]] = {}
         #: The process IDs of the programs that have exited.
@@ -126,8 +132,7 @@ class Hosts:
         return next(iter(self.sidecars.values())).client()
 
     def start(self, name: str) -> None:
-        join = [f"--join={sidecar.addr}" for sidecar in list(self.sidecars.values())[:2]]
-        self.sidecars[name] = Sidecar(self.folder, name, "--voters=7", *join)
+        self.sidecars[name] = self.cluster(name, "--voters=7", seeds=list(self.sidecars.values())[:2])
 
     def restart_programs(self) -> None:
         """Starts the programs that are not running, as systemd would."""
@@ -150,7 +155,6 @@ class Hosts:
             os.killpg(process.pid, signal.SIGKILL)
         gone = [self.sidecars.pop(name) for name in sidecars]
         for sidecar in gone:
-            assert sidecar.process is not None
             sidecar.process.send_signal(signal.SIGKILL)
         for sidecar in gone:
             sidecar.kill()
@@ -161,7 +165,7 @@ class Hosts:
             self.restart_programs()
             return check()
 
-        eventually(holds, 120)
+        eventually(holds, timeout=120)
 
     def all_are_voters(self) -> bool:
         """Whether all members are voters, so that three of them may die."""
@@ -203,10 +207,6 @@ class Hosts:
                 self.kill({victim}, {victim} if rng.random() < 0.5 else set())
         self.wait_for(lambda: done() == JOBS)
 
-    def end(self) -> None:
-        for sidecar in self.sidecars.values():
-            sidecar.kill()
-
 
 def count_done(journal: Path) -> int:
     """Counts the finished jobs."""
@@ -231,8 +231,9 @@ def count_repeated(journal: Path, ended: Iterable[int]) -> int:
     return len(again)
 
 
+@pytest.mark.short_timeouts
 def test_a_pool_loses_no_job_and_repeats_only_interrupted_ones(
-    programs: Programs, tmp_path: Path
+    cluster: Callable[..., Sidecar], programs: Programs, tmp_path: Path
 ) -> None:
     results, pool = tmp_path / "results.txt", EXAMPLES / "pool/pool.py"
 
@@ -240,23 +241,21 @@ def test_a_pool_loses_no_job_and_repeats_only_interrupted_ones(
         options = ["--socket", sidecar.socket, "--results", results, "--seconds", "0.02"]
         return [[sys.executable, pool, *options]]
 
-    hosts = Hosts(tmp_path, programs, commands_for)
-    try:
-        add = [sys.executable, pool, "--socket", hosts.sidecars["n3"].socket, "--jobs", str(JOBS)]
-        subprocess.run(add, check=True)
-        begun = time.monotonic()
-        hosts.kill_repeatedly(lambda: count_done(results))
-        took = time.monotonic() - begun
-        twice = count_repeated(results, hosts.ended)
-        print(f"{JOBS} jobs in {took:.0f} s, {KILLS} rounds of kills, {twice} ran twice")
-        # A worker rejects an order with a stale token.
-        client, order = hosts.client(), json.dumps([1, 1, 0, 10])
-        topic = f"work-{client.member('n3').apps['worker']['attachment']}"
-        assert client.call("n3", topic, order).status == 1
-    finally:
-        hosts.end()
+    hosts = Hosts(cluster, programs, commands_for)
+    add = [sys.executable, pool, "--socket", hosts.sidecars["n3"].socket, "--jobs", str(JOBS)]
+    subprocess.run(add, check=True)
+    begun = time.monotonic()
+    hosts.kill_repeatedly(lambda: count_done(results))
+    took = time.monotonic() - begun
+    twice = count_repeated(results, hosts.ended)
+    print(f"{JOBS} jobs in {took:.0f} s, {KILLS} rounds of kills, {twice} ran twice")
+    # A worker rejects an order with a stale token.
+    client, order = hosts.client(), json.dumps([1, 1, 0, 10])
+    topic = f"work-{client.member('n3').apps['worker']['attachment']}"
+    assert client.call("n3", topic, order).status == 1
 
 
+@pytest.mark.short_timeouts
 def test_a_pool_runs_no_job_twice_while_its_agents_restart(
     trio: List[Sidecar], programs: Programs, tmp_path: Path
 ) -> None:
@@ -265,16 +264,18 @@ def test_a_pool_runs_no_job_twice_while_its_agents_restart(
     workers = [programs.start(*pool, "--socket", one.socket, *options)[1] for one in trio]
     subprocess.run([*pool, "--socket", trio[0].socket, "--jobs", "400"], check=True)
     for turn, sidecar in enumerate(trio, 1):
-        eventually(lambda: count_done(results) >= 100 * turn, 60)
+        eventually(lambda: count_done(results) >= 100 * turn, timeout=60)
         sidecar.stop()
         sidecar.start()
-    eventually(lambda: count_done(results) == 400, 60)
+    eventually(lambda: count_done(results) == 400, timeout=60)
     assert [worker.process.poll() for worker in workers] == [None] * 3, [w.lines for w in workers]
     assert count_repeated(results, []) == 0
 
 
+@pytest.mark.system
+@pytest.mark.short_timeouts
 def test_celery_on_redis_loses_no_task_and_repeats_only_interrupted_ones(
-    programs: Programs, tmp_path: Path
+    cluster: Callable[..., Sidecar], programs: Programs, tmp_path: Path
 ) -> None:
     redis = shutil.which("redis-server")
     assert redis is not None, "apt-get install redis-server"
@@ -282,6 +283,8 @@ def test_celery_on_redis_loses_no_task_and_repeats_only_interrupted_ones(
     programs.start(redis, "--port", "0", "--unixsocket", broker, "--save", "", cwd=tmp_path)
     eventually(broker.exists)
     environment = {**os.environ, "BROKER": f"redis+socket://{broker}", "C_FORCE_ROOT": "1"}
+    # A killed worker leaves its temporary files behind.
+    environment["TMPDIR"] = str(tmp_path)
     here = {"cwd": EXAMPLES / "celery_pool", "env": environment}
     celery = [sys.executable, "-m", "celery", "-A", "tasks", "worker", "-I", "muster_worker"]
 
@@ -292,32 +295,29 @@ def test_celery_on_redis_loses_no_task_and_repeats_only_interrupted_ones(
         is_worker = sidecar.name < "n5"
         return [requeue, [*celery, "-n", f"{sidecar.name}@test", "-c", "1"]][: 1 + is_worker]
 
-    hosts = Hosts(tmp_path, programs, commands_for, **here)
-    try:
-        # Every tenth task has a countdown. A worker holds it until it is due or the worker is
-        # killed.
-        send = f"""
+    hosts = Hosts(cluster, programs, commands_for, **here)
+    # Every tenth task has a countdown. A worker holds it until it is due or the worker is
+    # killed.
+    send = f"""
 from tasks import work
 for job in range({JOBS}):
     countdown = {JOBS // 100} if job % 10 == 9 else 0
     work.apply_async((job, 0.02, {str(journal)!r}), countdown=countdown)
 """
-        begun = time.monotonic()
-        subprocess.run([sys.executable, "-c", send], check=True, **here)
-        hosts.kill_repeatedly(lambda: count_done(journal))
-        took = time.monotonic() - begun
-        twice = count_repeated(journal, hosts.ended)
-        print(f"{JOBS} tasks in {took:.0f} s, {KILLS} rounds of kills, {twice} ran twice")
+    begun = time.monotonic()
+    subprocess.run([sys.executable, "-c", send], check=True, **here)
+    hosts.kill_repeatedly(lambda: count_done(journal))
+    took = time.monotonic() - begun
+    twice = count_repeated(journal, hosts.ended)
+    print(f"{JOBS} tasks in {took:.0f} s, {KILLS} rounds of kills, {twice} ran twice")
 
-        # Measure how soon a killed worker's task is restarted. It must not finish before the kill.
-        journal = tmp_path / "last.txt"
-        send = f"from tasks import work; work.delay(0, 3600, {str(journal)!r})"
-        subprocess.run([sys.executable, "-c", send], check=True, **here)
-        eventually(journal.exists)
-        eventually(lambda: journal.read_text().endswith("\n"))
-        os.killpg(int(journal.read_text().split()[-1]), signal.SIGKILL)
-        killed = time.monotonic()
-        eventually(lambda: journal.read_text().count("begin") == 2)
-        print(f"a killed worker's task restarted after {time.monotonic() - killed:.2f} s")
-    finally:
-        hosts.end()
+    # Measure how soon a killed worker's task is restarted. It must not finish before the kill.
+    journal = tmp_path / "last.txt"
+    send = f"from tasks import work; work.delay(0, 3600, {str(journal)!r})"
+    subprocess.run([sys.executable, "-c", send], check=True, **here)
+    eventually(journal.exists)
+    eventually(lambda: journal.read_text().endswith("\n"))
+    os.killpg(int(journal.read_text().split()[-1]), signal.SIGKILL)
+    killed = time.monotonic()
+    eventually(lambda: journal.read_text().count("begin") == 2)
+    print(f"a killed worker's task restarted after {time.monotonic() - killed:.2f} s")

@@ -12,7 +12,8 @@ import pytest
 
 import muster
 from muster import aio
-from support import Sidecar, eventually, outlast_a_lease
+from support import Sidecar, outlast_a_lease
+from testbed.wait import eventually
 
 
 def test_shards_leave_a_worker_whose_work_raises(sidecar: Sidecar) -> None:
@@ -25,9 +26,10 @@ def test_shards_leave_a_worker_whose_work_raises(sidecar: Sidecar) -> None:
         assert (failing[0].worker, failing[0].reason) == ("broken", "error")
         assert failing[0].detail.startswith("ConnectionError: no database")
         with client.join_shards("g", count=4, work=lambda shard: shard.stop.wait()) as healthy:
-            eventually(lambda: len(healthy.shards) == 4, 60)
+            eventually(lambda: len(healthy.shards) == 4, timeout=60)
 
 
+@pytest.mark.short_timeouts
 def test_a_stalled_shard_is_given_up_alone_and_can_come_back(sidecar: Sidecar) -> None:
     runs: queue.Queue[muster.Shard] = queue.Queue()
     hangs, thaw = iter([True]), threading.Event()
@@ -53,6 +55,7 @@ def test_a_stalled_shard_is_given_up_alone_and_can_come_back(sidecar: Sidecar) -
         assert not again.stop.is_set() and runs.empty()
 
 
+@pytest.mark.short_timeouts
 def test_a_lock_is_lost_without_progress_even_if_the_gil_is_held(sidecar: Sidecar) -> None:
     client = sidecar.client()
     with client.lock("db", progress_timeout=0.5) as lock:
@@ -62,6 +65,7 @@ def test_a_lock_is_lost_without_progress_even_if_the_gil_is_held(sidecar: Sideca
     assert (past[0].reason, past[0].detail) == ("stalled", "no progress for 500ms")
 
 
+@pytest.mark.short_timeouts
 def test_progress_keeps_an_asyncio_lock(sidecar: Sidecar) -> None:
     async def main() -> Any:
         async with aio.Client(sidecar.socket).lock("db", progress_timeout=3) as lock:

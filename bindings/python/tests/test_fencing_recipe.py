@@ -9,10 +9,11 @@ import subprocess
 import sys
 import tempfile
 from pathlib import Path
-from typing import Callable, Iterator
+from typing import Any, Callable, Iterator
 
-import psycopg
 import pytest
+
+pytestmark = pytest.mark.system
 
 PAGE = (Path(os.environ["MUSTER_ROOT"]) / "docs/locks.md").read_text(encoding="utf-8")
 SCHEMA = PAGE.split("```sql\n")[1].split("```")[0]
@@ -34,6 +35,13 @@ db.execute = execute_and_freeze
 Scheduler = Callable[[int, str], "subprocess.Popen[str]"]
 
 
+def connect(url: str) -> Any:
+    # Imported here, because `tests/run` collects this module without the package.
+    import psycopg
+
+    return psycopg.connect(url)
+
+
 @pytest.fixture
 def database() -> Iterator[str]:
     """The connection string of a new server that has the recipe's tables. It listens only on a UNIX socket."""
@@ -52,7 +60,7 @@ def database() -> Iterator[str]:
         pg_ctl("start", "--wait", "--log", f"{folder}/log", "-o", f"-h '' -k {folder} -p 5432 -F")
         try:
             url = f"host={folder} port=5432 user=test dbname=postgres"
-            with psycopg.connect(url) as db:
+            with connect(url) as db:
                 db.execute(SCHEMA.encode())
             yield url
         finally:
@@ -82,7 +90,7 @@ def errors(process: subprocess.Popen[str]) -> str:
 
 
 def jobs(database: str) -> list[str]:
-    with psycopg.connect(database) as db:
+    with connect(database) as db:
         return [job for (job,) in db.execute("SELECT job FROM plan ORDER BY job")]
 
 

@@ -10,7 +10,9 @@ from typing import Callable
 import pytest
 
 import muster
-from support import HOST, Programs, Sidecar, eventually
+from support import Programs, Sidecar
+from testbed.loopback import HOST
+from testbed.wait import eventually
 
 POOL = """
 import asyncio, concurrent.futures, multiprocessing, muster, signal, sys

@@ -9,7 +9,7 @@ import pytest
 
 import muster
 from muster import aio
-from support import eventually
+from testbed.wait import eventually
 
 
 def refusal(ask: Callable[[], Any]) -> str:
@@ -19,6 +19,7 @@ def refusal(ask: Callable[[], Any]) -> str:
     return refused.value.problem
 
 
+@pytest.mark.short_timeouts
 def test_a_killed_workers_ledger_is_read_and_deleted(cluster: Any) -> None:
     sidecars = [cluster(f"n{number}") for number in range(1, 6)]
     client, worker = sidecars[0].client(), sidecars[4].client()

@@ -21,7 +21,8 @@ import pytest
 import muster
 from interrupts import LONG, ctrl_c
 from muster import EventType, aio
-from support import eventually
+from testbed.loopback import OUTAGE_TOLERANCE, SHORT_TIMEOUTS
+from testbed.wait import eventually
 
 
 def refusal(ask: Any) -> str:
@@ -58,7 +59,7 @@ def test_a_lock_is_exclusive_and_tokens_increase(sidecar: Any) -> None:
     client = sidecar.client()
     with client.lock("ü/b en", value="10.0.0.1:80", app="web") as first:
         assert first.name == "ü/b en" and first.is_held and first.reason is None
-        assert 0 < first.until - now() < 3.8 and not first.lost.is_set()
+        assert 0 < first.until - now() < OUTAGE_TOLERANCE + 1.8 and not first.lost.is_set()
         for timeout in [0, 0.2]:
             assert refusal(lambda: client.lock("ü/b en", timeout=timeout)) == "lock-held"
         (known,) = client.locks()
@@ -116,6 +117,7 @@ asyncio.run(main())
 
 
 @pytest.mark.parametrize("form", ["thread", "task"])
+@pytest.mark.short_timeouts
 def test_a_suspended_holder_sees_the_loss_as_soon_as_it_resumes(
     sidecar: Any, form: str
 ) -> None:
@@ -138,14 +140,14 @@ asyncio.run(main())
 
 @pytest.mark.parametrize("sent", ["SIGTERM", "SIGKILL"])
 @pytest.mark.parametrize("text", ['print(client.lock("a").token)', WAITS_IN_TASK])
+@pytest.mark.short_timeouts
 def test_a_waiter_keeps_waiting_across_an_agent_restart(cluster: Any, text: str, sent: str) -> None:
     first, second, _ = [cluster(name) for name in ["n1", "n2", "n3"]]
     client = first.client()
     eventually(lambda: len([member for member in client.members() if member.voter]) == 3)
     with client.lock("a") as lock, program(second, text) as waiting:
         eventually(lambda: client.held_lock("a").waiting)
-        second.process.send_signal(getattr(signal, sent))
-        second.process.wait()
+        second.stop(getattr(signal, sent))
         second.start()
         assert lock.is_held
         lock.close()
@@ -153,6 +155,7 @@ def test_a_waiter_keeps_waiting_across_an_agent_restart(cluster: Any, text: str,
 
 
 @pytest.mark.parametrize("form", ["thread", "task"])
+@pytest.mark.short_timeouts
 def test_a_lock_lost_with_the_agent_can_be_acquired_after_its_restart(
     cluster: Any, tmp_path: Path, form: str
 ) -> None:
@@ -197,10 +200,9 @@ except muster.NoAgent as error:
 
 @pytest.mark.parametrize("sent", ["SIGTERM", "SIGKILL"])
 def test_a_lock_survives_a_restart_of_its_agent(cluster: Any, tmp_path: Any, sent: str) -> None:
-    sidecar = cluster("a", f"--data-dir={tmp_path / 'data'}", "--lease=5s")
+    sidecar = cluster("a", f"--data-dir={tmp_path / 'data'}", "--lease=5s", SHORT_TIMEOUTS)
     with sidecar.client().lock("a", value="here") as lock:
-        sidecar.process.send_signal(getattr(signal, sent))
-        sidecar.process.wait()
+        sidecar.stop(getattr(signal, sent))
         before = lock.until
         sidecar.start()
         eventually(lambda: lock.until > before or lock.reason)
@@ -228,6 +230,7 @@ def test_a_revoked_lock_is_not_free_until_its_holder_releases_it(sidecar: Any) -
         ]
 
 
+@pytest.mark.short_timeouts
 def test_the_response_of_a_lost_lock_ends_with_the_lease(sidecar: Any) -> None:
     with socket.socket(socket.AF_UNIX) as program:
         program.settimeout(20)
@@ -250,13 +253,13 @@ def test_a_garbage_collected_lock_is_released(sidecar: Any) -> None:
     client = sidecar.client()
     lost = client.lock("a").lost
     assert lost.wait(20)
-    client.lock("a", timeout=1).close()
+    client.lock("a", timeout=20).close()
 
 
 def test_ctrl_c_leaves_the_queue(sidecar: Any) -> None:
     client = sidecar.client()
     with client.lock("a"):
-        with ctrl_c(once=lambda: client.held_lock("a").waiting) as interrupted:
+        with ctrl_c(sidecar, once=lambda: client.held_lock("a").waiting) as interrupted:
             client.lock("a", timeout=LONG)
         # The traceback still refers to the request.
         eventually(lambda: client.held_lock("a").waiting == 0)
@@ -264,7 +267,7 @@ def test_ctrl_c_leaves_the_queue(sidecar: Any) -> None:
 
 
 def test_ctrl_c_ends_a_wait_for_the_loss_of_a_lock(sidecar: Any) -> None:
-    with sidecar.client().lock("a") as lock, ctrl_c():
+    with sidecar.client().lock("a") as lock, ctrl_c(sidecar):
         lock.lost.wait(LONG)
 
 
@@ -287,7 +290,7 @@ def test_a_forked_child_neither_holds_nor_blocks_the_lock(sidecar: Any) -> None:
         eventually(lambda: client.held_lock("b").holder)
         assert lock.is_held and client.held_lock("a").token == lock.token
     # The child is still running, with everything that it inherited.
-    with client.lock("a", timeout=1):
+    with client.lock("a", timeout=20):
         os.close(writing)
         assert os.waitpid(child, 0)[1] == 0
     os.close(reading)

@@ -3,7 +3,7 @@
 The samples in `install.md`, `python.md` and `quickstart.md` have their own tests, and so has the
 database recipe in `locks.md`. The quickstart covers the commands in `cluster.md`. `containers.md`
 needs third-party Docker images or Kubernetes. The `dig` and `consul` commands in `services.md` are
-not run here.
+not run here. The tests of pages that use curl are marked `system`.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ from typing import Callable, Iterator, List, Tuple
 
 import pytest
 
-from support import Output, Programs, Sidecar, Web, eventually
+from support import Output, Programs, Sidecar, Web
+from testbed.wait import eventually
 
 DOCS = Path(os.environ["MUSTER_ROOT"]) / "docs"
 ELSEWHERE = {"cluster", "containers", "install", "python", "quickstart"}
@@ -79,6 +80,7 @@ def hosts(
     yield both
 
 
+@pytest.mark.system
 def test_apps(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
     (attach, members, watch), (request,), (health, end) = map(commands, samples("apps"))
@@ -94,6 +96,7 @@ def test_apps(hosts: Tuple[Host, Host]) -> None:
     assert "status=3" in events.wait_for("app-down")
 
 
+@pytest.mark.system
 def test_calls(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
     (answer, call), repeated, by_hand = samples("calls")[0].splitlines(), *samples("calls")[1:]
@@ -133,6 +136,8 @@ while True:
     here.python(again).wait_for("stopped 4711")
 
 
+@pytest.mark.system
+@pytest.mark.short_timeouts
 def test_events(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
     (watch, take_over, by_hand), (sample,) = commands(*samples("events")), samples("events", "python")
@@ -150,6 +155,8 @@ def test_events(hosts: Tuple[Host, Host]) -> None:
         output.wait_for(words)
 
 
+@pytest.mark.system
+@pytest.mark.short_timeouts
 def test_ledgers(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
     (put, *look), (put_by_hand, *look_by_hand) = map(commands, samples("ledgers"))
@@ -175,6 +182,7 @@ def test_ledgers(hosts: Tuple[Host, Host]) -> None:
     here.python(sample).wait_for("handed out [b'jobs', b'4711']")
 
 
+@pytest.mark.system
 def test_locks(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
     (lock, locks, explain), *_, (by_hand,) = map(commands, samples("locks"))
@@ -190,6 +198,7 @@ def test_locks(hosts: Tuple[Host, Host]) -> None:
     there.python(sample).wait_for("leading with token")
 
 
+@pytest.mark.system
 def test_the_http_api(hosts: Tuple[Host, Host]) -> None:
     here, _ = hosts
     members, some, tag = commands(*samples("http-api"))
@@ -199,6 +208,7 @@ def test_the_http_api(hosts: Tuple[Host, Host]) -> None:
     assert names == [["m1", "m3"], ["m1"]]
 
 
+@pytest.mark.system
 def test_metrics(hosts: Tuple[Host, Host]) -> None:
     here, _ = hosts
     (scrape,) = commands(*samples("metrics"))
@@ -211,6 +221,7 @@ def test_operating(hosts: Tuple[Host, Host]) -> None:
     here.start(update).wait_for("update runs")
 
 
+@pytest.mark.system
 def test_services(hosts: Tuple[Host, Host], web: Web) -> None:
     here, there = hosts
     text = "".join(samples("services")).replace("\\\n", "").replace("8080", str(web.server_port))
@@ -237,6 +248,7 @@ def test_services(hosts: Tuple[Host, Host], web: Web) -> None:
         eventually(lambda: len(listed()) == 2)
 
 
+@pytest.mark.system
 def test_shards(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
     (run, table, explain), (named,), (serve, call), (by_hand,) = map(commands, samples("shards"))

@@ -6,7 +6,10 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 
+
+@pytest.mark.system
 def test_each_message_is_applied_once_and_in_order_under_all_faults() -> None:
     script = Path(os.environ["MUSTER_ROOT"]) / "tests/system/shards/run"
     env = {**os.environ, "MUSTER": os.environ["MUSTER_BIN"], "MUSTER_INTERPRETER": sys.executable}

@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 import contextlib
-import http.client
 import os
 import re
 import signal
 import socket
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 from typing import Callable
 
 import pytest
 
 import muster
-from support import Programs, Sidecar, eventually
+from support import Programs, Sidecar
+from testbed.http import Server
+from testbed.wait import eventually
 
 ROOT = Path(os.environ["MUSTER_ROOT"])
 WORKERS = 3
@@ -59,19 +61,8 @@ def write_recipe(folder: Path, name: str) -> None:
     (folder / name).write_text(sample.replace("INTERVAL = 60.0", "INTERVAL = 0.05"))
 
 
-def http_status(path: Path) -> int | None:
-    """None until the server listens, which uvicorn does only after it has created the socket file."""
-    connection = http.client.HTTPConnection("localhost")
-    with socket.socket(socket.AF_UNIX) as connection.sock:
-        connection.sock.settimeout(30)
-        if connection.sock.connect_ex(str(path)) != 0:
-            return None
-        connection.request("GET", "/")
-        with connection.getresponse() as response:
-            return response.status
-
-
 @pytest.mark.parametrize("server", ["gunicorn", "gunicorn --preload", "uvicorn"])
+@pytest.mark.system
 def test_one_worker_runs_the_periodic_task(sidecar: Sidecar, programs: Programs, tmp_path: Path, server: str) -> None:
     client, address = sidecar.client(), tmp_path / "web.sock"
     (tmp_path / "tasks.py").write_text(TASKS)
@@ -87,7 +78,7 @@ def test_one_worker_runs_the_periodic_task(sidecar: Sidecar, programs: Programs,
     environment = {**os.environ, "MUSTER_SOCKET": sidecar.socket, "HOME": str(tmp_path)}
     process, output = programs.start(*command, cwd=tmp_path, env=environment)
     output.wait_for("cannot acquire the lock")
-    assert eventually(lambda: http_status(address)) == 404
+    assert eventually(lambda: Server(str(address)).request("GET", "/").status) == 404
     sidecar.start()
 
     def runs() -> list[tuple[int, int]]:
@@ -96,7 +87,7 @@ def test_one_worker_runs_the_periodic_task(sidecar: Sidecar, programs: Programs,
     def leader(after: int) -> tuple[int, int]:
         """The next worker that runs the task repeatedly while all the others wait, and its token."""
         found = eventually(lambda: next((run for run in runs() if run[1] > after and runs().count(run) >= 3), None))
-        eventually(lambda: client.held_lock("clean-up").waiting == WORKERS - 1, 60)
+        eventually(lambda: client.held_lock("clean-up").waiting == WORKERS - 1, timeout=60)
         return found
 
     pid, token = leader(after=0)
@@ -139,8 +130,9 @@ def test_the_fixture_provides_an_agent(tmp_path: Path) -> None:
         write_recipe(tmp_path, name)
     # Twice: each test gets a new agent.
     (tmp_path / "test_again.py").write_text((tmp_path / "test_scheduler.py").read_text())
-    command = [sys.executable, "-m", "pytest", "-W", "error"]
-    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=120)
+    with tempfile.TemporaryDirectory() as folder:
+        command = [sys.executable, "-m", "pytest", "-W", "error", f"--basetemp={folder}"]
+        result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=120)
     assert result.returncode == 0 and "2 passed" in result.stdout, result.stdout
 
 
@@ -158,6 +150,7 @@ def test_the_shard_recipes_share_a_group(sidecar: Sidecar, programs: Programs, t
     eventually(lambda: len(other.lines) == 16)
 
 
+@pytest.mark.system
 def test_all_samples_pass_mypy_strict(tmp_path: Path) -> None:
     pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("bindings/**/*.md")]
     for page in pages:
@@ -173,6 +166,7 @@ def test_all_samples_pass_mypy_strict(tmp_path: Path) -> None:
     assert result.returncode == 0, result.stdout + result.stderr
 
 
+@pytest.mark.system
 def test_gunicorn_as_a_service_fails_no_request(
     cluster: Callable[..., Sidecar], programs: Programs, tmp_path: Path
 ) -> None:
@@ -189,14 +183,11 @@ def test_gunicorn_as_a_service_fails_no_request(
         environment = {**os.environ, "MUSTER_SOCKET": sidecar.socket, "HOME": str(tmp_path)}
         process, _ = programs.start(os.environ["MUSTER_BIN"], *words.split()[1:], cwd=tmp_path, env=environment)
         client = sidecar.client()
-        (endpoint,) = eventually(lambda: listed(client), 60)
+        (endpoint,) = eventually(lambda: listed(client), timeout=60)
     workers: set[str] = set()
 
     def request() -> str:
-        connection = http.client.HTTPConnection(endpoint.address, endpoint.port, timeout=30)
-        with contextlib.closing(connection):
-            connection.request("GET", "/")
-            answer = connection.getresponse().read().decode()
+        answer = Server(endpoint.address, endpoint.port).request("GET", "/").text
         workers.add(answer)
         return answer
 

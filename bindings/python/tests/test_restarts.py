@@ -5,7 +5,8 @@ import os
 from typing import Any, List, Optional, Tuple
 
 import pytest
-from support import Sidecar, eventually
+from support import Sidecar
+from testbed.wait import eventually
 
 import muster
 import muster.aio
@@ -70,6 +71,7 @@ def test_a_write_right_after_a_restart_belongs_to_the_app(trio: List[Sidecar]) -
     assert orphans(trio[0]) == [b"job 2"]
 
 
+@pytest.mark.short_timeouts
 def test_an_app_whose_ledger_was_taken_over_reads_closed(trio: List[Sidecar]) -> None:
     taker, _, host = trio
     client = host.client()

@@ -13,7 +13,8 @@ import pytest
 
 import muster
 from muster import _operations, aio
-from support import Programs, Sidecar, eventually
+from support import Programs, Sidecar
+from testbed.wait import eventually
 
 CONSUMER = """
 import muster, sys
@@ -72,6 +73,7 @@ def test_a_restart_between_calls_is_not_noticed(sidecar: Sidecar, ending: str) -
 
 
 @pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
+@pytest.mark.system
 def test_a_connection_is_not_reused_after_a_change_of_user(sidecar: Sidecar) -> None:
     client, before, group = sidecar.client(), sockets(), os.getegid()
     client.status()

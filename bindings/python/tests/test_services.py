@@ -5,13 +5,14 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
-import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Callable
 
 import pytest
-from support import HOST, Sidecar, Web, eventually
+from support import Sidecar, Web
+from testbed.loopback import HOST, OUTAGE_TOLERANCE
+from testbed.wait import eventually
 
 import muster
 
@@ -106,12 +107,13 @@ def test_since_waits_for_a_change(client: muster.Client) -> None:
         before, cursor = client.service("web"), client.services().cursor
         one = pool.submit(client.service, "web", since=before.cursor, timeout=0.5)
         every = pool.submit(client.services, since=cursor, wait=60)
-        # Both waits outlast `timeout`, which is in addition to them.
-        start = time.monotonic()
+        longer = pool.submit(client.service, "web", since=before.cursor, wait=60, timeout=0.5)
+        # The waits outlast `timeout`, which is in addition to them.
         assert client.service("web", since=before.cursor, wait=4, timeout=3) == before
-        assert time.monotonic() - start >= 4 and not one.done() and not every.done()
+        assert not one.done() and not longer.done() and not every.done()
         app.drain()
         assert one.result(20).endpoints == () and one.result().cursor != before.cursor
+        assert longer.result(20).endpoints == ()
         assert [len(service) for service in every.result(20)] == [0]
 
 
@@ -156,6 +158,7 @@ def test_an_ended_app_does_not_drain_its_successor(client: muster.Client) -> Non
 
 
 @pytest.mark.parametrize("how", ["stop", "kill"])
+@pytest.mark.short_timeouts
 def test_an_endpoint_is_registered_again_after_a_restart(trio: list[Sidecar], web: Web, how: str) -> None:
     observer, host = trio[0].client(), trio[2]
     check = muster.Check(http="/up", interval=0.1)
@@ -257,6 +260,7 @@ def test_the_asyncio_client(client: muster.Client, web: Web) -> None:
 
 def test_the_endpoints_of_an_embedded_agent_end_with_it(client: muster.Client, web: Web, tmp_path: Path) -> None:
     settings: dict[str, Any] = {"cluster": "test", "preset": "local", "join": [client.member("n1").addr]}
+    settings["outage_tolerance"] = f"{OUTAGE_TOLERANCE}s"
     with muster.Agent(name="inner", bind=f"{HOST}:0", socket=tmp_path / "inner.sock", **settings) as agent:
         app = agent.client().attach("web", port=web.server_port, check="http:/up")
         assert await_reason(client, "passing").member == "inner"

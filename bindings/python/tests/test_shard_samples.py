@@ -7,8 +7,9 @@ from typing import Any, Dict, Iterable
 
 import pytest
 
-from support import Programs, eventually
-from test_examples import sample_of
+from support import Programs
+from testbed.wait import eventually
+from test_examples import in_system_tier, sample_of
 
 
 def running(lines: Iterable[str]) -> Dict[int, int]:
@@ -22,6 +23,7 @@ def running(lines: Iterable[str]) -> Dict[int, int]:
     return tokens
 
 
+@pytest.mark.system
 def test_two_workers_share_a_group(sidecar: Any, programs: Programs) -> None:
     arguments = ["orders", 4, sidecar.socket]
     _, shell = programs.start(*sample_of("shell", "shard"), *arguments)
@@ -41,7 +43,7 @@ def test_two_workers_share_a_group(sidecar: Any, programs: Programs) -> None:
     eventually(lambda: len(running(shell.lines)) == 4 and not running(rust.lines))
 
 
-@pytest.mark.parametrize("language", ["shell", "rust"])
+@pytest.mark.parametrize("language", ["rust", *in_system_tier("shell")])
 def test_an_invalid_count_is_an_error(sidecar: Any, language: str) -> None:
     command = [*map(str, sample_of(language, "shard")), "orders", "0", sidecar.socket]
     refused = subprocess.run(command, capture_output=True, text=True, stdin=subprocess.DEVNULL)

@@ -6,7 +6,6 @@ import os
 import signal
 import sys
 import threading
-import time
 from collections import Counter
 from contextlib import ExitStack
 from typing import Any, Callable, Dict, List, Tuple
@@ -15,7 +14,10 @@ import pytest
 
 import muster
 from interrupts import LONG, ctrl_c
-from support import Programs, Sidecar, eventually, outlast_a_lease
+from muster._shards import Backoff
+from muster._waiting import Deadline
+from support import Programs, Sidecar, outlast_a_lease
+from testbed.wait import eventually
 
 WORKER = """
 import muster, os, signal, sys
@@ -51,7 +53,7 @@ class Recorder:
         del self.running[shard.number]
 
     def await_running(self, count: int) -> None:
-        eventually(lambda: sum(not one.stop.is_set() for one in list(self.running.values())) == count, 60)
+        eventually(lambda: sum(not one.stop.is_set() for one in list(self.running.values())) == count, timeout=60)
 
 
 def idle(shard: muster.Shard) -> None:
@@ -71,7 +73,7 @@ def test_1024_shards_are_spread_over_ten_workers_and_an_eleventh_moves_93(sideca
                 sizes = [len(worker.shards) for worker in workers]
                 return sum(sizes) == 1024 and max(sizes) - min(sizes) <= 1
 
-            eventually(is_even, 60)
+            eventually(is_even, timeout=60)
             work.await_running(1024)
 
         grow(10)
@@ -86,6 +88,7 @@ def test_1024_shards_are_spread_over_ten_workers_and_an_eleventh_moves_93(sideca
     assert not work.running and not work.overlaps
 
 
+@pytest.mark.short_timeouts
 def test_shards_and_locks_are_renewed_without_the_gil(sidecar: Sidecar) -> None:
     client, work = sidecar.client(), Recorder()
     with client.lock("job") as lock, client.join_shards("g", count=2, work=work):
@@ -96,6 +99,7 @@ def test_shards_and_locks_are_renewed_without_the_gil(sidecar: Sidecar) -> None:
         assert client.shard("g", 0).token == work.running[0].token
 
 
+@pytest.mark.short_timeouts
 def test_a_worker_works_again_although_the_work_of_a_revoked_shard_hangs(sidecar: Sidecar, caplog: Any) -> None:
     client, unhang, first = sidecar.client(), threading.Event(), {}
 
@@ -124,18 +128,29 @@ def test_a_worker_that_releases_too_late_loses_all_shards_and_joins_again(sideca
 
 
 @pytest.mark.parametrize("error", [None, RuntimeError("no database"), SystemExit(3)])
-def test_work_that_ends_by_itself_is_logged_and_backs_off(sidecar: Sidecar, caplog: Any, error: Any) -> None:
-    runs: List[Tuple[float, int]] = []
+def test_work_that_ends_by_itself_is_logged_and_backs_off(
+    sidecar: Sidecar, caplog: Any, monkeypatch: Any, error: Any
+) -> None:
+    # The token of each run, and the delays that were over when it began.
+    runs: List[Tuple[int, List[float]]] = []
+    delays: List[Tuple[float, Deadline]] = []
+    fail = Backoff.fail
+
+    def recorded(backoff: Backoff, started: float) -> float:
+        delays.append((fail(backoff, started), backoff.deadline))
+        return delays[-1][0]
+
+    monkeypatch.setattr(Backoff, "fail", recorded)
 
     def work(shard: muster.Shard) -> None:
-        runs.append((time.monotonic(), shard.token))
+        runs.append((shard.token, [delay for delay, deadline in delays if deadline.is_over]))
         if error is not None:
             raise error
 
     with sidecar.client().join_shards("g", count=1, work=work):
         eventually(lambda: len(runs) >= 3)
-    (first, old), (second, newer), (third, newest) = runs[:3]
-    assert second - first >= 0.1 and third - second >= 0.2 and old < newer < newest
+    (old, newer, newest), waited = zip(*runs[:3])
+    assert waited == ([], [0.1], [0.1, 0.2]) and old < newer < newest
     assert ("returned before" if error is None else type(error).__name__) in caplog.text
 
 
@@ -252,5 +267,5 @@ def test_work_may_leave_but_not_wait_for_its_own_worker(sidecar: Sidecar, caplog
 
 
 def test_ctrl_c_interrupts_a_wait_even_if_another_thread_gets_the_signal(sidecar: Sidecar) -> None:
-    with sidecar.client().join_shards("g", count=1, work=idle) as worker, ctrl_c():
+    with sidecar.client().join_shards("g", count=1, work=idle) as worker, ctrl_c(sidecar):
         worker.wait(LONG)

@@ -11,7 +11,8 @@ import pytest
 
 import muster
 from muster import aio
-from support import Programs, Sidecar, eventually, outlast_a_lease
+from support import Programs, Sidecar, outlast_a_lease
+from testbed.wait import eventually
 
 WORKER = """
 import asyncio, muster, sys
@@ -28,7 +29,7 @@ asyncio.run(muster.aio.Client(sys.argv[1]).run_shards("g", count=1, work=work))
 
 
 async def until(check: Callable[[], Any]) -> Any:
-    return await asyncio.to_thread(eventually, check, 60)
+    return await asyncio.to_thread(eventually, check, timeout=60)
 
 
 async def idle(shard: aio.Shard) -> None:
@@ -93,6 +94,7 @@ def test_ctrl_c_leaves_gracefully(sidecar: Sidecar, programs: Programs) -> None:
     assert eventually(lambda: sidecar.client().shard("g", 0).past)[0].reason == "left"
 
 
+@pytest.mark.short_timeouts
 def test_failed_work_runs_again_and_a_blocked_loop_keeps_the_lease(sidecar: Sidecar, caplog: Any) -> None:
     runs: List[aio.Shard] = []
 

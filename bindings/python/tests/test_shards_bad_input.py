@@ -11,7 +11,8 @@ from typing import Any, Iterator, Tuple
 import pytest
 
 import muster
-from support import Sidecar, eventually
+from support import Sidecar
+from testbed.wait import eventually
 
 
 def idle(shard: muster.Shard) -> None:
@@ -104,8 +105,9 @@ def test_a_release_needs_the_owner_and_its_token(sidecar: Sidecar, bystander: mu
         assert bystander.shards == [other]
 
 
+@pytest.mark.short_timeouts
 def test_a_worker_that_never_reads_loses_only_its_own_shards(sidecar: Sidecar, bystander: muster.Worker) -> None:
     with raw_worker(sidecar) as lines:
         eventually(lambda: len(bystander.shards) == 1)
-        eventually(lambda: len(bystander.shards) == 2, 60)
+        eventually(lambda: len(bystander.shards) == 2, timeout=60)
         assert next(line for line in lines if line["state"] == "lost")["reason"] == "not-read"

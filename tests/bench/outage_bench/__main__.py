@@ -11,9 +11,11 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from testbed.network import Host, Network, output_of
-from testbed.report import log, wait_for
+from testbed.faults import cut_off
+from testbed.network import Host, Network
+from testbed.report import log
 from testbed.schedule import pause
+from testbed.wait import eventually
 
 from .systems import Cluster, Consul, Muster, Serf
 
@@ -65,15 +67,14 @@ class Bench:
             jobs = []
             if isinstance(cluster, Muster):
                 jobs = [cluster.start_job(host, f"job-{host.name}") for host in cluster.hosts]
-                wait_for("the jobs", lambda: all(cluster.runs_job(of, f"job-{of.name}") for of in cluster.hosts), 60)
+                eventually(lambda: all(cluster.runs_job(of, f"job-{of.name}") for of in cluster.hosts), "the jobs", 60)
             pause(SETTLE)
             for turn in range(times):
                 host = cluster.hosts[turn % len(cluster.hosts)]
                 if isinstance(cluster, Muster) and turn % 4 == 3:
                     host = cluster.coordinator()
-                output_of("ip", "link", "set", "dev", host.name, "nomaster")
-                pause(seconds)
-                output_of("ip", "link", "set", "dev", host.name, "master", "switch")
+                with cut_off(host):
+                    pause(seconds)
                 pause(random.uniform(*REST))
                 ended = sum(job.poll() is not None for job in jobs)
                 if ended or cluster.has_removed_any():
@@ -94,7 +95,7 @@ class Bench:
                 observer, *_, other = (host for host in cluster.hosts if host is not leader)
                 victim = leader if of_coordinator else other
                 cluster.start_job(victim, "job")
-                wait_for("the job", lambda: cluster.runs_job(victim, "job") and cluster.is_listed(victim, observer), 60)
+                eventually(lambda: cluster.runs_job(victim, "job") and cluster.is_listed(victim, observer), timeout=60)
                 cluster.start_job(observer, "job")
                 awaited["Unlisted"] = lambda: not cluster.is_listed(victim, observer)
                 awaited["Takeover"] = lambda: cluster.runs_job(observer, "job")
@@ -109,7 +110,7 @@ class Bench:
                     del awaited[figure]
                 return not awaited
 
-            wait_for("the effects of the failure", is_over, 60, 0.02)
+            eventually(is_over, "the effects of the failure", 60, 0.02)
 
     def measure_failures(self, times: int) -> None:
         for _ in range(times):

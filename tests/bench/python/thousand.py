@@ -11,46 +11,28 @@ import re
 import selectors
 import socket
 import statistics
-import subprocess
 import tempfile
 import time
-from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
-from testbed.network import ENVIRONMENT, SUBNET, Host, Network, output_of
-from testbed.report import Failure, duration, log, table, wait_for
+from testbed.agent import Agent, new_key
+from testbed.network import GATEWAY, Host, Network
+from testbed.processes import output_of
+from testbed.report import Failure, duration, log, table
 from testbed.schedule import pause
+from testbed.wait import eventually
 
-BINARY = os.environ["MUSTER_BIN"]
 VOTERS = 5
 
 
-@dataclass
-class Agent:
-    name: str
-    socket: Path
-    process: "subprocess.Popen[bytes]"
-    host: Host | None
+def cpu_seconds(agent: Agent) -> float:
+    threads = Path(f"/proc/{agent.process.pid}/task").glob("*/schedstat")
+    return sum(int(thread.read_text().split()[0]) for thread in threads) / 1e9
 
-    def send(self, path: str) -> socket.socket:
-        connection = socket.socket(socket.AF_UNIX)
-        connection.settimeout(60)
-        connection.connect(str(self.socket))
-        connection.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())
-        return connection
 
-    def get(self, path: str) -> Any:
-        with self.send(path) as connection, connection.makefile("rb") as response:
-            return json.loads(response.read().partition(b"\r\n\r\n")[2])
-
-    def cpu_seconds(self) -> float:
-        threads = Path(f"/proc/{self.process.pid}/task").glob("*/schedstat")
-        return sum(int(thread.read_text().split()[0]) for thread in threads) / 1e9
-
-    def megabytes(self, field: str) -> float:
-        status = Path(f"/proc/{self.process.pid}/status").read_text()
-        return int(re.findall(rf"{field}:\s*(\d+)", status)[0]) / 1024
+def megabytes(agent: Agent, field: str) -> float:
+    status = Path(f"/proc/{agent.process.pid}/status").read_text()
+    return int(re.findall(rf"{field}:\s*(\d+)", status)[0]) / 1024
 
 
 def local_address(number: int) -> str:
@@ -58,28 +40,28 @@ def local_address(number: int) -> str:
 
 
 def start(number: int, folder: Path, host: Host | None) -> Agent:
-    name, path = f"n{number}", folder / f"{number}.sock"
-    command = [BINARY, "agent", f"--name={name}", f"--socket={path}", f"--key-file={folder}/keys", "--log-level=error"]
-    command += [f"--bind={host.address if host else local_address(number)}", f"--data-dir={folder}/{name}"]
-    command += [f"--join={','.join(map(local_address, range(VOTERS)))}"]
-    process = host.start("agent", *command) if host else subprocess.Popen(command, env=ENVIRONMENT)
-    return Agent(name, path, process, host)
+    flags = [f"--key-file={folder}/keys", "--log-level=error", f"--data-dir={folder}/n{number}"]
+    flags += [f"--bind={host.address if host else local_address(number)}"]
+    flags += [f"--join={','.join(map(local_address, range(VOTERS)))}"]
+    agent = Agent(f"n{number}", folder, *flags, host=host)
+    agent.spawn()
+    return agent
 
 
 def await_agreement(agents: list[Agent]) -> None:
     """Waits until every agent has a view in which all are up, and sees all as alive."""
 
     def is_complete() -> bool:
-        return sum(one["verdict"] == "up" for one in agents[0].get("/v1/members").get("members", [])) == len(agents)
+        return sum(one["verdict"] == "up" for one in agents[0].api.get("/v1/members")["members"]) == len(agents)
 
     def agrees(agent: Agent) -> bool:
-        status = agent.get("/v1/status")
+        status = agent.api.get("/v1/status")
         return bool(status["view"] >= view and status["members"]["alive"] == len(agents))
 
-    wait_for("a view with all members", is_complete, 600, 1)
-    view = agents[0].get("/v1/status")["view"]
+    eventually(is_complete, "a view with all members", 600, 1)
+    view = agents[0].api.get("/v1/status")["view"]
     for agent in agents:
-        wait_for(f"the view on {agent.name}", lambda: agrees(agent), 300, 0.2)
+        eventually(lambda: agrees(agent), f"the view on {agent.name}", 300, 0.2)
 
 
 class Verdicts:
@@ -89,7 +71,11 @@ class Verdicts:
         self.selector = selectors.DefaultSelector()
         self.reported: dict[str, set[str]] = {agent.name: set() for agent in agents}
         for agent in agents:
-            stream = agent.send("/v1/events?types=member-dead")
+            # The selector needs a stream without buffering or chunks.
+            stream = socket.socket(socket.AF_UNIX)
+            stream.settimeout(60)
+            stream.connect(agent.socket)
+            stream.sendall(b"GET /v1/events?types=member-dead HTTP/1.0\r\n\r\n")
             stream.recv(4096)
             self.selector.register(stream, selectors.EVENT_READ, (agent.name, bytearray()))
 
@@ -127,9 +113,9 @@ def measure(folder: Path, members: int, failures: int, settle: float) -> None:
     output_of(*"ip route add local 10.78.0.0/16 dev lo".split())
     hosts = [Host(number + 1, folder) for number in range(failures)]
     for host in hosts:
-        host.run("ip", "route", "add", "default", "via", f"{SUBNET}.254")
+        host.run("ip", "route", "add", "default", "via", GATEWAY)
     (folder / "keys").touch(0o600)
-    (folder / "keys").write_text(output_of(BINARY, "keys", "generate"))
+    (folder / "keys").write_text(new_key())
     places = [*[None] * (members - failures), *hosts]
     agents = [start(number, folder, None) for number in range(VOTERS)]
     await_agreement(agents)
@@ -138,21 +124,21 @@ def measure(folder: Path, members: int, failures: int, settle: float) -> None:
     await_agreement(agents)
     rows = [["Time until every member has all others in its view", duration(time.monotonic() - began)]]
     log(f"formed after {rows[0][1]}")
-    coordinator = agents[int(agents[0].get("/v1/coordinator")["name"][1:])]
-    rows += [["The coordinator's CPU time until then", duration(coordinator.cpu_seconds())]]
+    coordinator = agents[int(agents[0].coordinator()[1:])]
+    rows += [["The coordinator's CPU time until then", duration(cpu_seconds(coordinator))]]
 
     verdicts = Verdicts(agents)
     pause(settle)
-    before = [agent.cpu_seconds() for agent in agents]
+    before = [cpu_seconds(agent) for agent in agents]
     pause(settle)
-    used = {agent.name: (agent.cpu_seconds() - earlier) * 1000 / settle for agent, earlier in zip(agents, before)}
-    memory = {agent.name: agent.megabytes("VmRSS") for agent in agents}
+    used = {agent.name: (cpu_seconds(agent) - earlier) * 1000 / settle for agent, earlier in zip(agents, before)}
+    memory = {agent.name: megabytes(agent, "VmRSS") for agent in agents}
     for name, unit, values in ("Idle CPU time", "ms/s", used), ("Resident memory", "MB", memory):
         both = f"{values[coordinator.name]:.1f} {unit}, {statistics.median(values.values()):.1f} {unit}"
         rows += [[f"{name}: the coordinator, the median member", both]]
-    rows += [["The coordinator's peak memory", f"{coordinator.megabytes('VmHWM'):.1f} MB"]]
+    rows += [["The coordinator's peak memory", f"{megabytes(coordinator, 'VmHWM'):.1f} MB"]]
 
-    voters = {one["name"] for one in coordinator.get("/v1/members")["members"] if one["voter"]}
+    voters = {one["name"] for one in coordinator.api.get("/v1/members")["members"] if one["voter"]}
     killed = [agent for agent in agents if agent.name not in voters and not agent.host][:failures]
     cut_off = agents[-failures:]
     for name, victims in ("A process is killed", killed), ("A host is cut off", cut_off):

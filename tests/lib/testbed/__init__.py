@@ -1,1 +1,1 @@
-"""Hosts in network namespaces, and reports, for the tests that are written in Python."""
+"""The harness of all tests and benchmarks in Python: agents, hosts in network namespaces, faults and waiting."""

@@ -1,43 +1,20 @@
 """Hosts as network namespaces on one bridge. The test itself is attached to the bridge too."""
 
+from __future__ import annotations
+
 import contextlib
 import itertools
 import os
-import signal
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from .report import Failure, wait_for
+from .processes import ENVIRONMENT, Process, kill_group, output_of
+from .wait import eventually
 
 SUBNET = "10.77.0"
-Process = subprocess.Popen[bytes]
-
-# The caller's settings must not redirect an agent or a client.
-FOREIGN = ("MUSTER_", "CONSUL_", "TRAEFIK_", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY")
-ENVIRONMENT = {key: value for key, value in os.environ.items() if not key.upper().startswith(FOREIGN)}
-
-
-def output_of(*command: str | Path) -> str:
-    text = " ".join(map(str, command))
-    try:
-        done = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, timeout=30)
-    except subprocess.TimeoutExpired:
-        raise Failure(f"`{text}` timed out") from None
-    if done.returncode != 0:
-        raise Failure(f"`{text}` exited with status {done.returncode}: {done.stderr.strip()}")
-    return done.stdout
-
-
-def terminate(process: Process) -> None:
-    process.terminate()
-    wait_for(f"the exit of {process.args!r}", lambda: process.poll() is not None, interval=0.01)
-
-
-def kill_group(process: Process) -> None:
-    """Kills a process that `Host.start` started, and its children."""
-    if process.poll() is None:
-        os.killpg(process.pid, signal.SIGKILL)
+#: The address of the test itself.
+GATEWAY = f"{SUBNET}.254"
 
 
 class Host:
@@ -48,12 +25,12 @@ class Host:
         self.processes: list[Process] = []
         self.holder = subprocess.Popen(["unshare", "--net", "sleep", "infinity"])
         namespace, own = f"/proc/{self.holder.pid}/ns/net", os.readlink("/proc/self/ns/net")
-        wait_for("a network namespace", lambda: os.readlink(namespace) != own, interval=0.005)
+        eventually(lambda: os.readlink(namespace) != own, "a network namespace", interval=0.005)
         self.enter = ["nsenter", f"--net={namespace}"]
         # The same MAC address in every cluster keeps the bridge's ARP cache valid.
         peer = f"peer name eth0 address 02:00:00:00:00:{number:02x} netns {self.holder.pid}"
         output_of(*f"ip link add name {self.name} type veth {peer}".split())
-        output_of(*f"ip link set dev {self.name} master switch up".split())
+        self.connect()
         self.run("sh", "-ec", f"ip link set lo up; ip address add {self.address}/24 dev eth0; ip link set eth0 up")
 
     def run(self, *command: str | Path) -> str:
@@ -81,9 +58,15 @@ class Host:
         path.chmod(0o600)
         return path
 
+    def connect(self) -> None:
+        output_of("ip", "link", "set", "dev", self.name, "master", "switch", "up")
+
+    def disconnect(self) -> None:
+        output_of("ip", "link", "set", "dev", self.name, "nomaster")
+
     def switch_off(self) -> None:
         """Disconnects the host before its processes die, so that no other host sees a connection close."""
-        output_of("ip", "link", "set", "dev", self.name, "nomaster")
+        self.disconnect()
         for process in self.processes:
             kill_group(process)
 
@@ -101,7 +84,7 @@ class Network:
         self.serial = itertools.count(1)
         output_of(*"ip link set lo up".split())
         output_of(*"ip link add name switch address 02:00:00:00:00:fe type bridge".split())
-        output_of(*f"ip address add {SUBNET}.254/24 dev switch".split())
+        output_of(*f"ip address add {GATEWAY}/24 dev switch".split())
         output_of(*"ip link set dev switch up".split())
 
     @contextlib.contextmanager

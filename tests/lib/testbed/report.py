@@ -1,8 +1,8 @@
-"""Checks, waiting, and output. Tables go to standard output, and progress to standard error."""
+"""Checks and output. Tables go to standard output, and progress to standard error."""
 
 import sys
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 
 STARTED = time.monotonic()
 failures: list[str] = []
@@ -22,21 +22,6 @@ def check(condition: object, message: str) -> bool:
         failures.append(message)
         log(f"FAILED: {message}")
     return bool(condition)
-
-
-def wait_for(what: str, condition: Callable[[], object], timeout: float = 30, interval: float = 0.05) -> float:
-    """Returns the seconds until the condition held. A network error counts as not yet."""
-    started = time.monotonic()
-    while True:
-        detail = ""
-        try:
-            if condition():
-                return time.monotonic() - started
-        except OSError as error:
-            detail = f": {error}"
-        if time.monotonic() - started > timeout:
-            raise Failure(f"timed out after {timeout:g} s waiting for {what}{detail}")
-        time.sleep(interval)
 
 
 def duration(seconds: float) -> str:

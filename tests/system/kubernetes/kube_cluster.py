@@ -5,6 +5,7 @@ The control plane runs next to the caller, which must be process 1 of new PID, m
 kernel kills every process when the caller exits.
 """
 
+import functools
 import hashlib
 import io
 import json
@@ -14,21 +15,21 @@ import secrets
 import shutil
 import signal
 import subprocess
-import sys
 import tarfile
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
-T = TypeVar("T")
+from testbed.network import GATEWAY, SUBNET, Host, Network
+from testbed.processes import output_of
+from testbed.report import Failure
+from testbed.wait import eventually
 
 PROGRAMS = "etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kubectl helm coredns containerd ctr runc"
 HELPERS = "busybox dig ip iptables nsenter openssl unshare"
 CNI_PLUGINS = Path("/usr/lib/cni")
 CGROUPS = Path("/sys/fs/cgroup")
 CONTROLLERS = ["blkio", "cpu", "cpuacct", "cpuset", "devices", "freezer", "memory", "pids", "systemd"]
-GATEWAY = "10.200.0.1"
 VOLUMES_PER_NODE = 12
 
 # The kubelet insists on these values, which are global. It is shown files that contain them instead.
@@ -41,29 +42,8 @@ SYSCTLS = {
     "kernel/keys/root_maxbytes": 25000000,
 }
 
-
-class Failure(Exception):
-    """A command failed, or an expectation was not met."""
-
-
-def run(*command: str | Path, text: str | None = None) -> str:
-    done = subprocess.run(command, input=text or "", capture_output=True, text=True)
-    if done.returncode != 0:
-        raise Failure(f"{' '.join(map(str, command))} exited with {done.returncode}:\n{done.stdout}{done.stderr}")
-    return done.stdout
-
-
-def wait_for(what: str, condition: Callable[[], T | None], seconds: float = 180) -> T:
-    """Polls until the condition returns a true value. A `Failure` counts as false."""
-    deadline, error = time.monotonic() + seconds, ""
-    while time.monotonic() < deadline:
-        try:
-            if value := condition():
-                return value
-        except Failure as failure:
-            error = f": {failure}"
-        time.sleep(0.5)
-    raise Failure(f"timed out after {seconds} s waiting for {what}{error}")
+# Kubernetes is slow, and kubectl fails until a resource exists.
+converge = functools.partial(eventually, timeout=180, interval=0.5, retry_on=Failure)
 
 
 def processes() -> Iterator[Path]:
@@ -98,7 +78,7 @@ def isolate(command: list[str]) -> int:
         signal.signal(number, lambda *_: child.kill())
     status = child.wait()
     for group in groups.values():
-        wait_for(f"the removal of {group}", lambda: not run("find", group, "-depth", "-type", "d", "-delete"))
+        converge(lambda: not output_of("find", group, "-depth", "-type", "d", "-delete"), f"the removal of {group}")
     return status
 
 
@@ -131,15 +111,15 @@ class Cluster:
     def __init__(self, directory: Path, muster: Path) -> None:
         self.directory, self.muster = directory, muster
         self.kubeconfig = directory / "kubeconfig"
-        self.nodes: dict[int, subprocess.Popen[bytes]] = {}
+        self.nodes: dict[int, Host] = {}
 
-    def kubectl(self, *arguments: str | Path, text: str | None = None) -> str:
-        cache = self.directory / "cache"
-        return run("kubectl", "--kubeconfig", self.kubeconfig, "--cache-dir", cache, *arguments, text=text)
+    def kubectl(self, *arguments: str | Path, text: str = "") -> str:
+        command = ["kubectl", f"--kubeconfig={self.kubeconfig}", f"--cache-dir={self.directory}/cache"]
+        return output_of(*command, *arguments, stdin=text, timeout=None)
 
     def helm(self, *arguments: str | Path) -> str:
         homes = [f"HELM_{name}_HOME={self.directory}/helm" for name in ["CACHE", "CONFIG", "DATA"]]
-        return run("env", *homes, "helm", "--kubeconfig", self.kubeconfig, *arguments)
+        return output_of("env", *homes, "helm", "--kubeconfig", self.kubeconfig, *arguments, timeout=None)
 
     def apply(self, *resources: dict[str, Any]) -> None:
         self.kubectl("apply", "-f", "-", text=json.dumps({"apiVersion": "v1", "kind": "List", "items": resources}))
@@ -147,10 +127,9 @@ class Cluster:
     def start(self, nodes: int) -> None:
         if os.getpid() != 1:
             raise Failure("the cluster must be started through `isolate`")
-        run("mount", "-t", "tmpfs", "tmpfs", "/run")
-        run("mount", "--bind", self._write("resolv.conf", f"nameserver {GATEWAY}\n"), "/etc/resolv.conf")
-        run("ip", "-batch", "-", text="link set lo up\nlink add nodes up type bridge\n")
-        run("ip", "address", "add", f"{GATEWAY}/24", "dev", "nodes")
+        output_of("mount", "-t", "tmpfs", "tmpfs", "/run")
+        output_of("mount", "--bind", self._write("resolv.conf", f"nameserver {GATEWAY}\n"), "/etc/resolv.conf")
+        Network(self.directory)
         self._write_images()
         self._start_control_plane()
         self.add_nodes(*range(1, nodes + 1))
@@ -181,7 +160,7 @@ class Cluster:
     def _start_control_plane(self) -> None:
         key, certificate, server = self.directory / "key", self.directory / "certificate", f"https://{GATEWAY}:6443"
         request = f"req -x509 -nodes -newkey rsa:2048 -subj /CN=test -addext subjectAltName=IP:{GATEWAY}"
-        run("openssl", *request.split(), "-keyout", key, "-out", certificate)
+        output_of("openssl", *request.split(), "-keyout", key, "-out", certificate)
         token = secrets.token_hex()
         self._write(
             "kubeconfig",
@@ -206,7 +185,7 @@ class Cluster:
             service_cluster_ip_range="10.202.0.0/24",
             kubelet_preferred_address_types="InternalIP",
         )
-        wait_for("the API server", lambda: self.kubectl("get", "--raw", "/readyz"))
+        converge(lambda: self.kubectl("get", "--raw", "/readyz"), "the API server")
         client = {"kubeconfig": self.kubeconfig, "leader_elect": "false", "secure_port": 0}
         self._daemon("kube-scheduler", **client)
         self._daemon("kube-controller-manager", **client, flex_volume_plugin_dir=self.directory / "plugins")
@@ -218,19 +197,16 @@ class Cluster:
         for number in numbers:
             self._start_node(number)
         names = [f"node/node{number}" for number in numbers]
-        wait_for("the nodes", lambda: self.kubectl("wait", "--for=condition=Ready", *names))
+        converge(lambda: self.kubectl("wait", "--for=condition=Ready", *names), "the nodes")
 
     def _start_node(self, number: int) -> None:
-        name, address, pods = f"node{number}", f"10.200.0.{10 + number}", f"10.201.{number}.0/24"
+        host = self.nodes[number] = Host(number, self.directory)
+        name, pods = f"node{number}", f"10.201.{number}.0/24"
         home = self.directory / name
-        run("ip", "netns", "add", name)
-        run("ip", "link", "add", name, "up", "master", "nodes", "type", "veth", "peer", "eth0", "netns", name)
-        run("ip", "route", "add", pods, "via", address)
-        network = ["link set lo up", "link set eth0 up", f"address add {address}/24 dev eth0"]
-        others = [other for other in range(10) if other != number]
-        network += [f"route add 10.201.{other}.0/24 via 10.200.0.{10 + other}" for other in others]
-        run("ip", "-netns", name, "-batch", "-", text="\n".join(network) + "\n")
-        ipam = {"type": "host-local", "subnet": pods, "routes": [{"dst": "10.200.0.0/15"}]}
+        output_of("ip", "route", "add", pods, "via", host.address)
+        for other in set(range(1, 10)) - {number}:
+            host.run("ip", "route", "add", f"10.201.{other}.0/24", "via", f"{SUBNET}.{other}")
+        ipam = {"type": "host-local", "subnet": pods, "routes": [{"dst": "10.201.0.0/16"}, {"dst": f"{SUBNET}.0/24"}]}
         bridge = {"type": "bridge", "isGateway": True, "ipam": ipam}
         self._write(f"{name}/cni/pods.conflist", {"cniVersion": "0.4.0", "name": "pods", "plugins": [bridge]})
         containerd = self._write(
@@ -282,16 +258,17 @@ class Cluster:
             f"containerd --config {containerd} &",
             "until ctr version >/dev/null 2>&1; do sleep 0.2; done",
             *(f"ctr --namespace k8s.io images import {self.directory}/{image}.tar" for image in ["muster", "busybox"]),
-            f"exec kubelet --config {kubelet} --kubeconfig {self.kubeconfig} --node-ip {address}",
+            f"exec kubelet --config {kubelet} --kubeconfig {self.kubeconfig} --node-ip {host.address}",
         ]
-        enter = ["nsenter", f"--net=/run/netns/{name}", "unshare", "--mount", "--uts"]
-        self.nodes[number] = self._spawn(name, *enter, "sh", "-ec", "\n".join(script))
+        host.start("kubelet", "unshare", "--mount", "--uts", "sh", "-ec", "\n".join(script))
 
     def remove_node(self, number: int) -> None:
         """Drains a node, and shuts it down as an init system does: first TERM, then the network goes away."""
         name = f"node{number}"
         self.kubectl("drain", name, "--ignore-daemonsets", "--delete-emptydir-data")
-        self.nodes.pop(number).kill()
+        host = self.nodes.pop(number)
+        (kubelet,) = host.processes
+        kubelet.kill()
 
         def agents() -> list[int]:
             here = [process for process in processes() if f":/{name}/" in read(process / "cgroup")]
@@ -299,8 +276,8 @@ class Cluster:
 
         for pid in agents():
             os.kill(pid, signal.SIGTERM)
-        wait_for(f"the agents on {name} to exit", lambda: not agents())
-        run("ip", "link", "delete", name)
+        converge(lambda: not agents(), f"the agents on {name} to exit")
+        host.disconnect()
         self.kubectl("delete", "node", name)
         self.kubectl("delete", "pods", "--all-namespaces", "--force", f"--field-selector=spec.nodeName={name}")
 
@@ -334,7 +311,3 @@ def read(path: Path) -> str:
 
 def command_of(process: Path) -> list[str]:
     return read(process / "cmdline").split("\0")[:-1]
-
-
-def log(message: str) -> None:
-    print(time.strftime("%H:%M:%S"), message, file=sys.stderr, flush=True)

@@ -1,7 +1,5 @@
 """Watches the agents and lock holders of a cluster from outside, through /proc, so the manifests need no changes."""
 
-import json
-import socket
 import threading
 import time
 from dataclasses import dataclass, field
@@ -9,6 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from kube_cluster import command_of, processes, read
+from testbed.http import Server
+from testbed.wait import Unavailable
 
 HOLDER_INTERVAL = 0.02
 STATUS_INTERVAL = 0.25
@@ -41,13 +41,8 @@ def environment_of(process: Path) -> dict[str, str]:
 def get(pid: int, target: str) -> Any:
     """The response of the agent with this process ID, or None."""
     try:
-        with socket.socket(socket.AF_UNIX) as connection:
-            connection.settimeout(2)
-            connection.connect(f"/proc/{pid}/root/run/muster/muster.sock")
-            connection.sendall(f"GET {target} HTTP/1.1\r\nHost: muster\r\nConnection: close\r\n\r\n".encode())
-            head, _, body = connection.makefile("rb").read().partition(b"\r\n\r\n")
-        return json.loads(body) if head.startswith(b"HTTP/1.1 200") else None
-    except (OSError, ValueError):
+        return Server(f"/proc/{pid}/root/run/muster/muster.sock", timeout=2).get(target)
+    except Unavailable:
         return None
 
 

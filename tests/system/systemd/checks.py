@@ -1,23 +1,25 @@
 """The parts of tests/system/systemd/run. The machine is h1, in a cluster with two other voters."""
 
-import json
 import os
 import re
 import shutil
 import sys
 import tempfile
-import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 
 from machine import Machine, machine_on
-from testbed.network import Host, Network, Process, output_of, terminate
-from testbed.report import Failure, log, wait_for
+from testbed.agent import Agent, new_key
+from testbed.http import Server
+from testbed.network import Host, Network
+from testbed.processes import Process, terminate
+from testbed.report import Failure, log
+from testbed.wait import eventually
 
 HERE = Path(__file__).parent
 MANUAL = (HERE.parents[2] / "docs/systemd.md").read_text()
 PACKAGES = Path(os.environ["MUSTER_PACKAGES"])
-MUSTER = PACKAGES / "muster"
+MUSTER = str(PACKAGES / "muster")
 
 
 def expect(found: object, wanted: object, what: str) -> None:
@@ -30,19 +32,18 @@ class Site:
 
     def __init__(self, machine: Machine, others: list[Host]) -> None:
         self.machine, self.other = machine, others[0]
-        keys = self.other.folder / "keys"
-        output_of(MUSTER, "keys", "generate", keys)
-        for host in others:
-            place = ["--socket", host.folder / "sock", "--data-dir", host.folder / "data", "--key-file", keys]
-            network = ["--bind", f"{host.address}:7946", "--http", f"{host.address}:7980", "--join", self.other.address]
-            host.start("agent", MUSTER, "agent", "--name", host.name, *place, *network)
+        key = new_key()
+        agents = [Agent.on(host, key, others[:1], f"--http={host.address}:7980", binary=MUSTER) for host in others]
+        for agent in agents:
+            agent.spawn()
+        self.agent = agents[0]
         shutil.copy(next(PACKAGES.glob("muster_*.deb")), machine.root / "root/muster.deb")
         machine.run("dpkg --install /root/muster.deb")
         machine.until("muster status --quiet")
         settings = f'bind = "{machine.host.address}:7946"\njoin = ["{self.other.address}"]\n'
         settings += 'key_file = "/var/lib/muster/keys"\n' + re.findall(r"```toml\n(.*?)```", MANUAL, re.S)[0]
         machine.write("/etc/muster/muster.toml", settings)
-        machine.write("/root/keys", keys.read_text())
+        machine.write("/root/keys", key)
         machine.run("install -o muster -g muster -m 600 /root/keys /var/lib/muster/keys && systemctl restart muster")
         machine.until("muster status --output json | grep -E '\"fault_tolerance\": ?1'")
         machine.run("useradd --system web && useradd --system scheduler && install -d -m 777 /var/log/daemons")
@@ -57,19 +58,19 @@ class Site:
             self.machine.write(os.path.join("/etc/systemd/system", path), text)
         self.machine.run("systemctl daemon-reload")
 
-    def ask(self, path: str) -> dict:
-        return json.load(urllib.request.urlopen(f"http://{self.other.address}:7980{path}"))
-
     def holder(self, lock: str) -> str | None:
-        return (self.ask(f"/v1/locks/{lock}").get("holder") or {}).get("member")
+        return (self.agent.api.get(f"/v1/locks/{lock}").get("holder") or {}).get("member")
 
     def until_serving(self) -> None:
-        wait_for("the endpoint", lambda: self.ask("/v1/services/web")["endpoints"])
-        # A new cluster answers 503 instead of the empty list that a stopping server expects.
-        wait_for("an empty answer", lambda: self.ask("/v1/services/web?tag=none")["endpoints"] == [])
+        eventually(lambda: self.agent.api.get("/v1/services/web")["endpoints"], "the endpoint")
+        self.until_synchronized()
+
+    def until_synchronized(self) -> None:
+        """A new cluster answers 503 instead of the empty list that a stopping server expects."""
+        eventually(lambda: self.agent.api.get("/v1/services/web?tag=none")["endpoints"] == [], "an empty answer")
 
     def compete(self, lock: str) -> Process:
-        return self.other.start(lock, MUSTER, "lock", "--socket", self.other.folder / "sock", lock, "--", "sleep", "inf")
+        return self.other.start(lock, *self.agent.command("lock", lock, "--", "sleep", "inf"))
 
     def events(self, daemon: str) -> list[str]:
         file = self.machine.root / "var/log/daemons" / daemon
@@ -84,7 +85,7 @@ def units(site: Site) -> None:
     """The units of the manual start, reload, restart and stop, and outlast a restart of the agent."""
     machine = site.machine
     rival = site.compete("scheduler")
-    wait_for("the rival's lock", lambda: site.holder("scheduler") == "h2")
+    eventually(lambda: site.holder("scheduler") == "h2", "the rival's lock")
     machine.run("systemctl start web scheduler")
     expect(site.events("web-server"), ["ready"], "the server's log")
     expect(machine.run(f"cat /proc/{machine.show('web', 'MainPID')}/comm"), "muster", "the main process")
@@ -106,9 +107,8 @@ def units(site: Site) -> None:
 
 def ledgers(site: Site) -> None:
     """The group of the manual deletes the ledger of another member only when its writer is gone."""
-    muster: list[str | Path] = [MUSTER, "--socket", site.other.folder / "sock"]
     script = f"echo jobs | {MUSTER} ledger put work && exec sleep inf"
-    writer = site.other.start("writer", *muster, "attach", "--name", "work", "--", "sh", "-c", script)
+    writer = site.other.start("writer", *site.agent.command("attach", "--name", "work", "--", "sh", "-c", script))
     as_app = "setpriv --reuid web --regid muster --clear-groups muster ledger"
     site.machine.until(f"{as_app} get h2 work")
     site.machine.run(f"{as_app} done h2 work 2>&1 | grep allow_groups")
@@ -120,6 +120,7 @@ def ledgers(site: Site) -> None:
 def wrappers(site: Site) -> None:
     """Each wrapper works in a unit that is otherwise unchanged, and has systemd's defaults."""
     machine = site.machine
+    site.until_synchronized()
     prefixes = {
         "attach": "muster attach --name app --",
         "lock": "muster lock app --",
@@ -134,7 +135,7 @@ def wrappers(site: Site) -> None:
         unit = service(prefix, name, "WatchdogSec=2s\nProtectSystem=strict\nReadWritePaths=/var/log/daemons")
         site.install({f"{name}.service": unit, f"{name}.socket": "[Socket]\nListenStream=8081\n"})
         machine.run(f"systemctl start {name}.socket")
-        page = urllib.request.urlopen(f"http://{machine.host.address}:8081", timeout=60).read().decode()
+        page = Server(machine.host.address, 8081, timeout=60).request("GET", "/").text
         expect(page, name, "the answer on the activated socket")
         # The unit outlives the period of its watchdog.
         pinged = f"systemctl show --value --property=WatchdogTimestampMonotonic {name}"
@@ -162,7 +163,7 @@ def wrappers(site: Site) -> None:
     site.stop("keeper")
 
     rival = site.compete("app")
-    wait_for("the rival's lock", lambda: site.holder("app") == "h2")
+    eventually(lambda: site.holder("app") == "h2", "the rival's lock")
     site.install({"standby.service": service(prefixes["lock"], "standby", "TimeoutStartSec=3s\nWatchdogSec=2s")})
     machine.run("systemctl start standby")
     pinged = "systemctl show --value --property=WatchdogTimestampMonotonic standby"
@@ -193,7 +194,7 @@ def reboot(site: Site) -> None:
         machine.shut_down()
         expect(site.events("web-server")[-1], "stopping with 0 listed", "the server's last line")
         expect(site.events("scheduler")[-1], "cleaned up under the lock of h1", "the leader's last line")
-        wait_for("the rival's lock", lambda: site.holder("scheduler") == "h2")
+        eventually(lambda: site.holder("scheduler") == "h2", "the rival's lock")
         machine.boot()
         machine.until("systemctl status scheduler | grep 'which is held on h2'")
         terminate(rival)
@@ -206,7 +207,7 @@ def package(site: Site) -> None:
     machine.run("systemctl start web scheduler")
     site.until_serving()
     machine.until("grep ready /var/log/daemons/scheduler")
-    token, agent = site.ask("/v1/locks/scheduler")["token"], machine.show("muster", "MainPID")
+    token, agent = site.agent.api.get("/v1/locks/scheduler")["token"], machine.show("muster", "MainPID")
     machine.run(
         "cd /tmp && dpkg-deb --raw-extract /root/muster.deb next && sed -i 's/^Version: /&1:/' next/DEBIAN/control\n"
         "dpkg-deb -Znone --build next next.deb && dpkg --install next.deb"
@@ -214,7 +215,7 @@ def package(site: Site) -> None:
     expect(machine.show("muster", "MainPID") in (agent, "0"), False, "whether the old agent or none runs")
     machine.until("muster status --quiet && muster members --app web | grep h1")
     site.until_serving()
-    expect(site.ask("/v1/locks/scheduler")["token"], token, "the leader's token")
+    expect(site.agent.api.get("/v1/locks/scheduler")["token"], token, "the leader's token")
     expect(site.events("web-server") + site.events("scheduler"), ["ready", "ready"], "the daemons' logs")
     site.stop("scheduler")
     site.stop("web")

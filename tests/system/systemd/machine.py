@@ -7,8 +7,10 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from testbed.network import Host, Process, output_of
-from testbed.report import Failure, wait_for
+from testbed.network import Host
+from testbed.processes import Process, output_of
+from testbed.report import Failure
+from testbed.wait import eventually
 
 # Runs as process 1 of the new namespaces. Nothing in the machine can change the kernel's settings, clock or modules.
 FIRMWARE = """
@@ -73,13 +75,13 @@ class Machine:
             self.init = children.read_text().strip()
             return Path(f"/proc/{self.init}/comm").read_text() == "systemd\n"
 
-        wait_for("systemd", runs_systemd)
+        eventually(runs_systemd, "systemd", retry_on=OSError)
         self.until("systemctl is-active multi-user.target")
 
     def shut_down(self) -> None:
         """Does what `reboot` does, up to the point at which the machine would start again."""
         self.run("systemctl start --no-block --job-mode=replace-irreversibly reboot.target")
-        wait_for("the shutdown", lambda: self.power and self.power.poll() is not None, timeout=60)
+        eventually(lambda: self.power and self.power.poll() is not None, "the shutdown", timeout=60)
         self.switch_off()
 
     def switch_off(self) -> None:
@@ -87,7 +89,7 @@ class Machine:
             self.power.kill()
             self.power.wait()
         if self.cgroup.exists():
-            wait_for("an empty cgroup", lambda: "populated 0" in (self.cgroup / "cgroup.events").read_text())
+            eventually(lambda: "populated 0" in (self.cgroup / "cgroup.events").read_text(), "an empty cgroup")
             for folder, _, _ in os.walk(self.cgroup, topdown=False):
                 os.rmdir(folder)
 
@@ -103,7 +105,7 @@ class Machine:
         return done.stdout.strip()
 
     def until(self, commands: str) -> None:
-        wait_for(f"`{commands}`", lambda: self.attempt(commands).returncode == 0, timeout=60)
+        eventually(lambda: self.attempt(commands).returncode == 0, f"`{commands}`", timeout=60)
 
     def show(self, unit: str, name: str) -> str:
         return self.run(f"systemctl show --value --property={name} {unit}")

@@ -9,8 +9,9 @@ import time
 from pathlib import Path
 
 from testbed.network import Host, Network
-from testbed.report import Failure, log, wait_for
+from testbed.report import Failure, log
 from testbed.schedule import pause
+from testbed.wait import eventually
 
 from . import checks, report
 from .cluster import RESOURCES, Cluster, Machine
@@ -29,21 +30,21 @@ def await_progress(scene: Scene) -> None:
         return checks.missing_progress(scene.history.read(), since, ports, RESOURCES)
 
     try:
-        wait_for("progress", lambda: not missing(), RECOVERY, 1)
+        eventually(lambda: not missing(), "progress", RECOVERY, 1)
     except Failure:
         raise Failure(f"{RECOVERY} s after the last fault, these are missing: {'; '.join(missing())}") from None
 
 
 def run(scene: Scene, names: list[str], seconds: float) -> None:
     """Injects each fault once, in the order that the seed gives, and then starts over."""
-    wait_for("a cluster of five voters", scene.cluster.is_whole, RECOVERY, 0.2)
+    eventually(scene.cluster.is_whole, "a cluster of five voters", RECOVERY, 0.2)
     end, deck = time.monotonic() + seconds, list[str]()
     was_removed: set[Machine] = set()
     while time.monotonic() < end:
         deck = deck or scene.dice.sample(names, len(names))
         log(name := deck.pop())
         inject(name, scene, was_removed)
-        wait_for(f"a whole cluster after {name}", scene.cluster.is_whole, RECOVERY, 0.2)
+        eventually(scene.cluster.is_whole, f"a whole cluster after {name}", RECOVERY, 0.2)
         pause(scene.dice.uniform(0, 3))
     await_progress(scene)
 

@@ -2,7 +2,6 @@
 
 import contextlib
 import itertools
-import json
 import os
 import shutil
 import signal
@@ -11,8 +10,11 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from testbed.network import Host, Process, kill_group, output_of
-from testbed.report import Failure, wait_for
+from testbed.agent import Agent, new_key
+from testbed.http import Server
+from testbed.network import Host
+from testbed.processes import Process, kill_group, output_of
+from testbed.wait import Unavailable
 
 from .history import Recorder, Sabotage
 
@@ -23,13 +25,14 @@ PORTS = itertools.count(10_000)
 
 
 class Machine:
+    agent: Agent
+
     def __init__(self, host: Host, cluster: "Cluster") -> None:
         self.host, self.cluster, self.name = host, cluster, host.name
-        self.socket, self.disk = host.folder / "muster.sock", host.folder / "disk"
+        self.disk = host.folder / "disk"
         self.record = Recorder(cluster.history, host.name)
         self.sabotage = Sabotage(cluster.history, host.name)
         self.programs: list[Process] = []
-        self.agent: Process | None = None
         self.port = 0
         image = host.folder / "disk.img"
         self.disk.mkdir()
@@ -38,28 +41,21 @@ class Machine:
         image.unlink()
 
     def start_agent(self, binary: str | None = None, has_seeds: bool = True) -> None:
-        flags = [f"--name={self.name}", f"--bind={self.host.address}", f"--data-dir={self.disk}/muster"]
-        flags += [f"--key-file={self.host.write('keys', self.cluster.key)}", f"--socket={self.socket}"]
-        flags += [f"--join={self.cluster.seeds}"] * has_seeds
-        self.agent = self.host.start("agent", binary or self.cluster.binary, "agent", *flags)
-
-    def signal_agent(self, number: int) -> None:
-        assert self.agent is not None
-        self.agent.send_signal(number)
+        seeds, binary = self.cluster.hosts if has_seeds else [], binary or self.cluster.binary
+        self.agent = Agent.on(self.host, self.cluster.key, seeds, f"--data-dir={self.disk}/muster", binary=binary)
+        self.agent.spawn()
 
     def stop_agent(self, number: int) -> None:
-        agent, self.agent = self.agent, None
-        assert agent is not None
-        if agent.poll() is not None:
-            self.record("crash", trace=f"the agent exited by itself with status {agent.returncode}")
-        agent.send_signal(number)
-        wait_for(f"the exit of the agent of {self.name}", lambda: agent.poll() is not None, 60, 0.01)
+        if (status := self.agent.process.poll()) is not None:
+            self.record("crash", trace=f"the agent exited by itself with status {status}")
+        self.agent.stop(number)
 
     def start_programs(self) -> None:
         self.port, known = next(PORTS), [str(self.cluster.history), self.name]
         job = [sys.executable, "-S", str(HERE / "job.py"), *known]
-        forever = ["sh", "-c", 'while :; do "$@"; sleep 0.2; done', "sh", self.cluster.binary, f"--socket={self.socket}"]
-        arguments = [*known, str(self.socket), str(self.port)]
+        forever = ["sh", "-c", 'while :; do "$@"; sleep 0.2; done', "sh", self.cluster.binary]
+        forever.append(f"--socket={self.agent.socket}")
+        arguments = [*known, self.agent.socket, str(self.port)]
         self.programs = [
             self.host.start("program", sys.executable, HERE / "program.py", *arguments, *self.cluster.names),
             self.host.start("go", os.environ["MUSTER_GO_WORKLOAD"], *arguments),
@@ -78,29 +74,23 @@ class Machine:
             program.wait()
         self.record("ended", port=self.port)
 
-    def connect(self, is_connected: bool) -> None:
-        output_of("ip", "link", "set", "dev", self.name, *(["master", "switch"] if is_connected else ["nomaster"]))
-
     def power_off(self) -> None:
-        self.connect(False)
+        self.host.disconnect()
         self.kill_programs()
         self.stop_agent(signal.SIGKILL)
 
     def power_on(self) -> None:
-        self.connect(True)
+        self.host.connect()
         self.start_agent()
         self.start_programs()
 
     def wipe_disk(self) -> None:
         shutil.rmtree(self.disk / "muster")
 
-    def command(self, *words: str) -> str:
-        return output_of(self.cluster.binary, f"--socket={self.socket}", *words)
-
     def status(self) -> dict[str, Any]:
         """Empty if the agent does not answer."""
-        with contextlib.suppress(Failure):
-            status: dict[str, Any] = json.loads(output_of("curl", "-fsm2", "--unix-socket", self.socket, "muster/v1/status"))
+        with contextlib.suppress(Unavailable):
+            status: dict[str, Any] = Server(self.agent.socket, timeout=2).get("/v1/status")
             return status
         return {}
 
@@ -108,8 +98,8 @@ class Machine:
 class Cluster:
     def __init__(self, hosts: list[Host], history: Path, binary: str) -> None:
         self.history, self.binary = history, binary
-        self.key = output_of(binary, "keys", "generate")
-        self.seeds, self.names = ",".join(host.address for host in hosts), [host.name for host in hosts]
+        self.key = new_key()
+        self.hosts, self.names = hosts, [host.name for host in hosts]
         self.machines = [Machine(host, self) for host in hosts]
         for machine in self.machines:
             machine.power_on()

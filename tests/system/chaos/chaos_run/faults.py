@@ -1,16 +1,18 @@
 """The faults. Each begins in a whole cluster, lasts for a while, and ends its cause."""
 
-import contextlib
 import random
 import signal
 import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 
-from testbed.network import output_of
-from testbed.report import Failure, wait_for
+from testbed.faults import packet_loss, partition
+from testbed.network import Host
+from testbed.processes import output_of
+from testbed.report import Failure
 from testbed.schedule import pause
+from testbed.wait import eventually
 
 from .checks import having
 from .cluster import RESOURCES, Cluster, Machine
@@ -37,8 +39,12 @@ class Scene:
     def await_lock(self, machine: Machine) -> None:
         """Waits until a program of this host has used a lock."""
         known = len(self.history.read())
-        writes = lambda: having("write", self.history.read()[known:])  # noqa: E731
-        wait_for(f"a lock on {machine.name}", lambda: any(one["host"] == machine.name and "lock" in one["resource"] for one in writes()), 60, 0.2)
+
+        def has_written() -> bool:
+            writes = having("write", self.history.read()[known:])
+            return any(one["host"] == machine.name and "lock" in one["resource"] for one in writes)
+
+        eventually(has_written, f"a lock on {machine.name}", 60, 0.2)
 
 
 @dataclass
@@ -76,7 +82,7 @@ def suspend(agent: bool, programs: bool) -> Callable[[Scene, Victims], None]:
         for number in signal.SIGSTOP, signal.SIGCONT:
             for victim in victims:
                 if agent:
-                    victim.signal_agent(number)
+                    victim.agent.process.send_signal(number)
                 if programs:
                     victim.signal_programs(number)
             if number == signal.SIGSTOP:
@@ -99,7 +105,7 @@ def sabotage(hangs: bool) -> Callable[[Scene, Victims], None]:
             return {one["resource"] for one in writes if one["host"] in others} >= set(RESOURCES)
 
         try:
-            wait_for("other hosts to take over the work", is_taken_over, 90, 0.2)
+            eventually(is_taken_over, "other hosts to take over the work", 90, 0.2)
         finally:
             for file in files:
                 file.unlink()
@@ -120,26 +126,14 @@ def power_cycle(wipes: bool) -> Callable[[Scene, Victims], None]:
     return run
 
 
-@contextlib.contextmanager
-def dropping(*matches: str) -> Iterator[None]:
-    """The switch drops the packets that match."""
-    rules = "".join(f"{match} drop; " for match in matches)
-    output_of("nft", f"table bridge chaos {{ chain pass {{ type filter hook forward priority 0; {rules}}}; }}")
-    try:
-        yield
-    finally:
-        output_of("nft", "delete table bridge chaos")
+def hosts(machines: Victims) -> list[Host]:
+    return [machine.host for machine in machines]
 
 
-def ports(machines: Victims) -> str:
-    return "{ " + ", ".join(machine.name for machine in machines) + " }"
-
-
-def partition(both_ways: bool) -> Callable[[Scene, Victims], None]:
+def split(both_ways: bool) -> Callable[[Scene, Victims], None]:
     def run(scene: Scene, victims: Victims) -> None:
-        sides = scene.dice.sample([ports(victims), ports(scene.others(victims))], 2)
-        directions = [sides, sides[::-1]] if both_ways else [sides]
-        with dropping(*(f"iifname {source} oifname {target}" for source, target in directions)):
+        sources, targets = scene.dice.sample([hosts(victims), hosts(scene.others(victims))], 2)
+        with partition(sources, targets, both_ways):
             pause(scene.dice.uniform(3, 10))
 
     return run
@@ -147,14 +141,13 @@ def partition(both_ways: bool) -> Callable[[Scene, Victims], None]:
 
 def short_outages(scene: Scene, victims: Victims) -> None:
     for _ in range(3):
-        with dropping(f"iifname {ports(victims)}", f"oifname {ports(victims)}"):
+        with packet_loss(hosts(victims), 100):
             pause(scene.dice.uniform(0.2, 1.8))
         pause(scene.dice.uniform(0.5, 2))
 
 
 def lose_packets(scene: Scene, victims: Victims) -> None:
-    some = f"numgen random mod 100 < {scene.dice.choice([10, 30, 60])}"
-    with dropping(f"iifname {ports(victims)} {some}", f"oifname {ports(victims)} {some}"):
+    with packet_loss(hosts(victims), scene.dice.choice([10, 30, 60])):
         pause(6)
 
 
@@ -182,8 +175,8 @@ def reinstall_alone(scene: Scene, victims: Victims) -> None:
     victim.start_agent(has_seeds=False)
     victim.start_programs()
     scene.await_lock(victim)
-    victim.connect(True)
-    wait_for("the merge", scene.cluster.is_whole, 120, 0.2)
+    victim.host.connect()
+    eventually(scene.cluster.is_whole, "the merge", 120, 0.2)
     # Its holders may use their leases to the end.
     pause(5)
 
@@ -205,12 +198,10 @@ def recover_twice(scene: Scene, victims: Victims) -> None:
 
 def recover(scene: Scene, survivor: Machine) -> None:
     def is_accepted() -> bool:
-        with contextlib.suppress(Failure):
-            survivor.command("recover", f"--survivors={survivor.name}", "--yes")
-            return True
-        return False
+        output_of(*survivor.agent.command("recover", f"--survivors={survivor.name}", "--yes"))
+        return True
 
-    wait_for(f"the recovery of {survivor.name}", is_accepted, 90, 0.5)
+    eventually(is_accepted, f"the recovery of {survivor.name}", 90, 0.5, retry_on=Failure)
     scene.await_lock(survivor)
 
 
@@ -220,10 +211,10 @@ def downgrade(scene: Scene, victims: Victims) -> None:
         for victim in victims:
             victim.stop_agent(signal.SIGTERM)
             victim.start_agent(binary)
-            wait_for(f"the return of {victim.name}", scene.cluster.is_whole, 90, 0.2)
+            eventually(scene.cluster.is_whole, f"the return of {victim.name}", 90, 0.2)
         if binary:
             restart_agents(signal.SIGKILL)(scene, scene.others(victims)[:1])
-            wait_for("the mixed cluster", scene.cluster.is_whole, 90, 0.2)
+            eventually(scene.cluster.is_whole, "the mixed cluster", 90, 0.2)
 
 
 FAULTS = {
@@ -237,8 +228,8 @@ FAULTS = {
     "fail-work": Fault(sabotage(hangs=False)),
     "power-off": Fault(power_cycle(wipes=False)),
     "lose-disk": Fault(power_cycle(wipes=True)),
-    "partition": Fault(partition(both_ways=True), removes=True),
-    "one-way-partition": Fault(partition(both_ways=False), removes=True),
+    "partition": Fault(split(both_ways=True), removes=True),
+    "one-way-partition": Fault(split(both_ways=False), removes=True),
     "short-outages": Fault(short_outages, most=5),
     "packet-loss": Fault(lose_packets, removes=True),
     "stall-disk": Fault(stall_disks, most=5),
@@ -267,7 +258,7 @@ def inject(name: str, scene: Scene, was_removed: set[Machine]) -> None:
             for victim in (victim for victim in victims if victim in was_removed):
                 victim.stop_agent(signal.SIGTERM)
                 victim.start_agent()
-                wait_for(f"the return of {victim.name}", scene.cluster.is_whole, 90, 0.2)
+                eventually(scene.cluster.is_whole, f"the return of {victim.name}", 90, 0.2)
             was_removed.update(victims)
         fault.run(scene, victims)
     finally:

@@ -5,16 +5,18 @@ import itertools
 import json
 import os
 import shlex
+import time
 from collections.abc import Callable
 from typing import Any
 
+from testbed.http import Server
 from testbed.network import Host, Network
-from testbed.report import Failure, check, duration, log, table, wait_for
+from testbed.report import Failure, check, duration, log, table
+from testbed.wait import eventually
 
 from .clusters import DATACENTER, Endpoint, Muster
 from .dig import dig
 from .manual import code_block
-from .queries import request
 
 # Less than Traefik's refresh interval of 15 s, so that only `watch` can meet it.
 PROMPTLY = 5
@@ -55,8 +57,10 @@ class Clients:
         self.tags = [value for flag, value in itertools.pairwise(words) if flag == "--tag"]
 
     def expect(self, what: str, observe: Callable[[], object], wanted: object, timeout: float = PROMPTLY) -> None:
+        started = time.monotonic()
         try:
-            result = f"ok, after {duration(wait_for(what, lambda: observe() == wanted, timeout, 0.02))}"
+            eventually(lambda: observe() == wanted, what, timeout)
+            result = f"ok, after {duration(time.monotonic() - started)}"
         except Failure as failure:
             result = "FAILED"
             check(False, f"clients: {failure}: expected {wanted!r}, found {observe()!r}")
@@ -77,7 +81,7 @@ class Clients:
 
     def routed(self, site: str = SITE) -> set[str | int]:
         """The backends that respond through Traefik, and the statuses of failed requests."""
-        responses = [request(self.host.address, 80, "/", host=site) for _ in range(8)]
+        responses = [Server(self.host.address, 80).request("GET", "/", Host=site) for _ in range(8)]
         return {response.text if response.status == 200 else response.status for response in responses}
 
     def last_list(self, watch: str, describe: Callable[[Any], str]) -> set[str] | None:
@@ -98,7 +102,7 @@ class Clients:
 
     def scraped(self) -> set[str]:
         """The members of Prometheus' targets, which include those that are drained."""
-        response = request(self.host.address, 9090, "/api/v1/targets")
+        response = Server(self.host.address, 9090).request("GET", "/api/v1/targets")
         targets = response.json()["data"]["activeTargets"] if response.status == 200 else []
         return {target["labels"]["member"] for target in targets}
 
@@ -135,7 +139,7 @@ class Clients:
         self.expect_checks("all-checks", "every member and endpoint", checks, 30)
         self.expect_checks("db-checks", "one service", {f"{third.name} service:db passing"})
         for status, state in [(500, "critical"), (200, "passing")]:
-            request(third.address, database.port, f"/status/{status}", "PUT")
+            Server(third.address, database.port).request("PUT", f"/status/{status}")
             self.expect_checks("db-checks", f"a check becomes {state}", {f"{third.name} service:db {state}"})
 
         configuration = self.host.write("traefik.yaml", code_block("consulCatalog:"))
@@ -155,13 +159,13 @@ class Clients:
         added = Endpoint(second, "web-2", port=8081, tags=self.tags)
         cluster.start_backend(added)
         self.expect_backends("a new backend is added", [one, added])
-        second.run(*cluster.command(second, "drain", "--app=web"))
+        second.run(*cluster.members[second].command("drain", "--app=web"))
         self.expect_backends("a drained backend leaves", [added])
-        second.run(*cluster.command(second, "drain", "--app=web", "--off"))
+        second.run(*cluster.members[second].command("drain", "--app=web", "--off"))
         self.expect_backends("it returns after the drain", [one, added])
 
         # Until `restart_grace` after its start, the cluster refuses to return an empty list.
-        wait_for("an empty list", lambda: cluster.get(self.host, "health/service/unknown") == [])
+        eventually(lambda: cluster.get(self.host, "health/service/unknown") == [], "an empty list")
         cluster.kill_backend(one)
         cluster.kill_backend(added)
         self.expect_backends("the last backend leaves", [])
@@ -187,11 +191,11 @@ class Clients:
         many = {f"192.0.2.{number}" for number in range(1, 31)}
         large = [{"name": f"large-{n}", "service": "large", "address": address} for n, address in enumerate(many)]
         cluster.register(second, [{"port": 8080, "check": "none", **one} for one in [{"name": "web"}, *large]])
-        wait_for("an empty list", lambda: cluster.get(first, "health/service/unknown") == [])
-        wait_for("the endpoints", lambda: len(cluster.get(first, "health/service/large?passing")) == len(many))
+        eventually(lambda: cluster.get(first, "health/service/unknown") == [], "an empty list")
+        eventually(lambda: len(cluster.get(first, "health/service/large?passing")) == len(many), "the endpoints")
         settings = resolver.write("unbound.conf", UNBOUND.format(resolver=resolver.address, agent=first.address))
         resolver.start("unbound", "unbound", "-d", "-c", settings)
-        wait_for("unbound", lambda: dig(resolver.address, 53, "localhost A").status == "NOERROR")
+        eventually(lambda: dig(resolver.address, 53, "localhost A").status == "NOERROR", "unbound")
 
         def resolved(query: str) -> list[str] | str:
             """The addresses, or the ports of SRV records, or the error."""

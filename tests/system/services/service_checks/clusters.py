@@ -1,9 +1,7 @@
 """A Muster cluster and a Consul cluster with the same interface. Both encrypt their gossip."""
 
-import base64
 import json
 import os
-import secrets
 import signal
 import sys
 from abc import ABC, abstractmethod
@@ -11,13 +9,16 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from testbed.network import Host, Process, terminate
-from testbed.report import Failure, wait_for
+from testbed.agent import Agent, new_key
+from testbed.http import Server
+from testbed.network import Host
+from testbed.processes import Process, terminate
+from testbed.report import Failure
 from testbed.schedule import pause
+from testbed.wait import eventually
 
-from .queries import CONSUL_PORT, DNS_PORT, MUSTER_PORT, request, resolve
+from .queries import CONSUL_PORT, DNS_PORT, MUSTER_PORT, resolve
 
-MUSTER = os.environ.get("MUSTER_BIN", "muster")
 DATACENTER = "dc1"
 DRAIN_SECONDS = 2
 FILLER_PORT = 9000
@@ -57,7 +58,7 @@ class Cluster(ABC):
         """Starts an agent on each host, with `fillers` services named `filler-N` that have a TCP check."""
         self.hosts = hosts
         self.seeds = hosts[: 3 if len(hosts) >= 5 else 1]
-        self.key = base64.b64encode(secrets.token_bytes(32)).decode()
+        self.key = new_key()
         self.fillers = [f"filler-{number}" for number in range(fillers)]
         self.agents: dict[Host, Process] = {}
         self.backends: dict[str, Process] = {}
@@ -66,7 +67,7 @@ class Cluster(ABC):
                 host.start("filler", *Endpoint(host, "filler", port=FILLER_PORT).command())
             self.start_agent(host)
         self.await_members()
-        wait_for(f"the endpoints of {self.title}", lambda: all(map(self.is_everywhere, self.fillers)))
+        eventually(lambda: all(map(self.is_everywhere, self.fillers)), f"the endpoints of {self.title}")
 
     @abstractmethod
     def start_agent(self, host: Host) -> None: ...
@@ -97,11 +98,11 @@ class Cluster(ABC):
         self.await_members()
 
     def await_members(self) -> None:
-        wait_for(f"all members of {self.title}", lambda: all(map(self.is_complete, self.hosts)), 60, 0.1)
+        eventually(lambda: all(map(self.is_complete, self.hosts)), f"all members of {self.title}", 60, 0.1)
 
     def get(self, host: Host, route: str) -> Any:
         """Reads a route of Consul's API."""
-        return request(host.address, CONSUL_PORT, f"/v1/{route}").json()
+        return Server(host.address, CONSUL_PORT).get(f"/v1/{route}")
 
     def is_everywhere(self, service: str) -> bool:
         return len(self.get(self.hosts[0], f"health/service/{service}?passing")) == len(self.hosts)
@@ -110,41 +111,37 @@ class Cluster(ABC):
         return endpoint.host.address in resolve(observer.address, f"{endpoint.service}.service.{self.domain}")
 
     def await_listed(self, endpoints: list[Endpoint], observer: Host) -> None:
-        wait_for(f"the backends in {self.title}'s DNS", lambda: all(self.is_listed(e, observer) for e in endpoints))
+        eventually(lambda: all(self.is_listed(e, observer) for e in endpoints), f"the backends in {self.title}'s DNS")
 
 
 class Muster(Cluster):
     title, domain = "Muster", "muster"
     dns_port = DNS_PORT
 
-    def command(self, host: Host, subcommand: str, *arguments: str) -> list[str]:
-        return [MUSTER, subcommand, f"--socket={host.folder}/muster.sock", *arguments]
+    def __init__(self, hosts: list[Host], fillers: int = 0) -> None:
+        self.members: dict[Host, Agent] = {}
+        super().__init__(hosts, fillers)
 
     def start_agent(self, host: Host) -> None:
         services = (f'[[service]]\nname = "{name}"\nport = {FILLER_PORT}\n' for name in self.fillers)
         flags = [
             f"--config={host.write('muster.toml', ''.join(services))}",
             f"--cluster={DATACENTER}",
-            f"--name={host.name}",
-            f"--bind={host.address}",
             f"--tag=rack={host.name}",
-            f"--key-file={host.write('keys', self.key)}",
-            f"--data-dir={host.folder}/data",
             f"--http=0.0.0.0:{MUSTER_PORT}",
             f"--dns=0.0.0.0:{self.dns_port}",
             f"--consul-http=0.0.0.0:{CONSUL_PORT}",
-            *(f"--join={seed.address}" for seed in self.seeds),
         ]
-        self.agents[host] = host.start("agent", *self.command(host, "agent", *flags))
+        agent = self.members[host] = Agent.on(host, self.key, self.seeds, *flags)
+        agent.spawn()
+        self.agents[host] = agent.process
 
     def is_complete(self, host: Host) -> bool:
-        members = request(host.address, MUSTER_PORT, "/v1/members?state=alive").json()["members"]
-        up = [member for member in members if member["verdict"] == "up"]
-        return len(up) == len(self.hosts) and bool(request(host.address, MUSTER_PORT, "/v1/coordinator").json())
+        return self.members[host].sees(len(self.hosts))
 
     def start_backend(self, endpoint: Endpoint) -> None:
         if endpoint.name in self.backends:
-            wait_for("the exit of `muster attach`", lambda: self.backends[endpoint.name].poll() is not None)
+            eventually(lambda: self.backends[endpoint.name].poll() is not None, "the exit of `muster attach`")
         flags = [
             f"--name={endpoint.app}",
             f"--service={endpoint.service}",
@@ -155,14 +152,14 @@ class Muster(Cluster):
             *(f"--tag={tag}" for tag in endpoint.tags),
             *(f"--meta={key}={value}" for key, value in endpoint.meta.items()),
         ]
-        command = self.command(endpoint.host, "attach", *flags, "--", *endpoint.command())
+        command = self.members[endpoint.host].command("attach", *flags, "--", *endpoint.command())
         self.backends[endpoint.name] = endpoint.host.start(endpoint.app, *command)
 
     def register(self, host: Host, services: list[dict[str, Any]]) -> None:
         with (host.folder / "muster.toml").open("a") as file:
             for service in services:
                 file.write("[[service]]\n" + "".join(f"{key} = {toml(value)}\n" for key, value in service.items()))
-        host.run(*self.command(host, "reload"))
+        host.run(*self.members[host].command("reload"))
 
     def drain_and_restart(self, endpoint: Endpoint) -> None:
         terminate(self.backends[endpoint.name])
@@ -215,7 +212,8 @@ class Consul(Cluster):
         return len(passing) == len(self.hosts) and len(self.get(host, "status/peers")) == len(self.seeds)
 
     def put(self, host: Host, route: str, body: object = None) -> None:
-        response = request(host.address, CONSUL_PORT, f"/v1/agent/service/{route}", "PUT", body)
+        text = None if body is None else json.dumps(body)
+        response = Server(host.address, CONSUL_PORT).request("PUT", f"/v1/agent/service/{route}", text)
         if response.status != 200:
             raise Failure(f"Consul refused {route}: {response.text}")
 
@@ -249,7 +247,8 @@ class Consul(Cluster):
         pause(DRAIN_SECONDS)
         terminate(self.backends[endpoint.name])
         self.start_backend(endpoint)
-        wait_for("the restarted backend", lambda: request(endpoint.host.address, endpoint.port, "/").status == 200)
+        backend = Server(endpoint.host.address, endpoint.port)
+        eventually(lambda: backend.request("GET", "/").status == 200, "the restarted backend")
         self.put(endpoint.host, f"maintenance/{endpoint.app}?enable=false")
 
     def backend_pid(self, endpoint: Endpoint) -> int:

@@ -3,7 +3,6 @@
 import json
 import math
 import random
-import re
 import sys
 import time
 from dataclasses import dataclass, field
@@ -12,11 +11,12 @@ from statistics import median
 from typing import Any
 
 from testbed.network import Host, Network
-from testbed.report import check, duration, log, table, wait_for
+from testbed.report import check, duration, log, table
 from testbed.schedule import pause
+from testbed.wait import eventually
 
 from .clusters import Muster
-from .queries import DNS_PORT, MUSTER_PORT, request
+from .queries import DNS_PORT
 
 # An agent needs a few seconds after its start to establish its monitoring connections.
 SETTLE = 3
@@ -52,13 +52,7 @@ def time_to_verdict(observer: Host, victim: Host, since: float) -> float:
     def verdicts() -> list[float]:
         return [at for at, member in events(observer, "member-dead") if member["name"] == victim.name and at >= since]
 
-    wait_for(f"the verdict on {victim.name}", verdicts, 60)
-    return verdicts()[0] - since
-
-
-def responses(hosts: list[Host], metric: str) -> float:
-    text = "".join(request(host.address, MUSTER_PORT, "/metrics").text for host in hosts)
-    return sum(map(float, re.findall(rf"^{metric}\S* (\S+)$", text, re.MULTILINE)))
+    return eventually(verdicts, f"the verdict on {victim.name}", 60)[0] - since
 
 
 def start_flood(source: Host, targets: list[Host]) -> None:
@@ -74,9 +68,13 @@ def measure(hosts: list[Host], is_flooded: bool, samples: Samples) -> None:
     *survivors, unplugged, crashed = members
     cluster = Muster(members, fillers=20)
     for host in survivors:
-        host.start("events", *cluster.command(host, "watch", "--output=json"))
+        host.start("events", *cluster.members[host].command("watch", "--output=json"))
     metrics = {"muster_dns_queries_total": samples.dns_rates, "muster_consul_responses_total": samples.http_rates}
-    before = {metric: responses(survivors, metric) for metric in metrics}
+
+    def responses(metric: str) -> float:
+        return sum(sum(cluster.members[host].samples(metric)) for host in survivors)
+
+    before = {metric: responses(metric) for metric in metrics}
     started = time.time()
     if is_flooded:
         start_flood(source, members)
@@ -97,7 +95,7 @@ def measure(hosts: list[Host], is_flooded: bool, samples: Samples) -> None:
     seconds = time.time() - started
     samples.seconds += seconds
     for metric, rates in metrics.items():
-        rates.append((responses(survivors, metric) - before[metric]) / seconds / len(survivors))
+        rates.append((responses(metric) - before[metric]) / seconds / len(survivors))
     if is_flooded:
         is_running = all(process.poll() is None for process in source.processes)
         check(is_running, f"speed: the flood ended early; see {source.folder}")

@@ -3,8 +3,9 @@
 import re
 from dataclasses import dataclass
 
-from testbed.network import output_of
+from testbed.processes import output_of
 from testbed.report import Failure
+from testbed.wait import Unavailable
 
 
 @dataclass(frozen=True, order=True)
@@ -38,7 +39,7 @@ def dig(server: str, port: int, query: str) -> Reply:
     try:
         text = output_of("dig", *options.split(), *query.split())
     except Failure as failure:
-        raise OSError(failure) from None
+        raise Unavailable(failure) from None
     header = re.search(r"status: (\w+),.*?;; flags:([\w ]*);.*MSG SIZE +rcvd: (\d+)", text, re.DOTALL)
     if not header or re.search("malformed|extra bytes|mismatch|bad packet", text):
         raise Failure(f"invalid reply to `{query}`: {text}")

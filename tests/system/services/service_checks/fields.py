@@ -3,13 +3,15 @@
 import json
 from typing import Any
 
+from testbed.http import Server
 from testbed.network import Network
-from testbed.report import Failure, check, wait_for
+from testbed.report import Failure, check
+from testbed.wait import eventually
 
 from . import intended
 from .clusters import DATACENTER, SYSTEMS, Cluster, Endpoint, Muster
 from .differences import report
-from .queries import CONSUL_PORT, request
+from .queries import CONSUL_PORT
 
 # The `Status` of a member in Serf.
 FAILED = 4
@@ -104,7 +106,7 @@ ROUTES_WITH_DEAD_HOST = [
 
 
 def fetch(cluster: Cluster, route: str) -> dict[str, Any]:
-    response = request(cluster.hosts[1].address, CONSUL_PORT, f"/v1/{route}")
+    response = Server(cluster.hosts[1].address, CONSUL_PORT).request("GET", f"/v1/{route}")
     # Consul chooses between these by the length of the body.
     framing = ("Content-Length", "Transfer-Encoding")
     headers = {name: "" if name == "Date" else v for name, v in response.headers.items() if name not in framing}
@@ -140,11 +142,11 @@ def collect(cluster: Cluster) -> dict[str, Any]:
         return sorted(one["Status"] for one in cluster.get(second, "health/state/any") if one["ServiceID"])
 
     # Muster lists a warning endpoint only if it has passed before.
-    wait_for(f"the results of {cluster.title}'s checks", lambda: states() == ["critical", *["passing"] * 5])
-    request(second.address, busy.port, "/status/429", "PUT")
-    wait_for(f"a warning in {cluster.title}", lambda: states() == ["critical", *["passing"] * 4, "warning"])
+    eventually(lambda: states() == ["critical", *["passing"] * 5], f"the results of {cluster.title}'s checks")
+    Server(second.address, busy.port).request("PUT", "/status/429")
+    eventually(lambda: states() == ["critical", *["passing"] * 4, "warning"], f"a warning in {cluster.title}")
     # A new Muster cluster refuses to return an empty list until `restart_grace` has passed.
-    wait_for("an empty list", lambda: cluster.get(second, "health/service/unknown") == [])
+    eventually(lambda: cluster.get(second, "health/service/unknown") == [], "an empty list")
     documents = {route: fetch(cluster, route) for route in ROUTES}
     leader, peers = documents["status/leader"]["body"], documents["status/peers"]["body"]
     check(leader in peers, f"fields: {cluster.title}'s leader {leader} is not among its peers {peers}")
@@ -157,7 +159,7 @@ def collect(cluster: Cluster) -> dict[str, Any]:
 
     third.switch_off()
     try:
-        wait_for(f"{cluster.title} to report the dead host", is_reported_dead, 30, 0.2)
+        eventually(is_reported_dead, f"{cluster.title} to report the dead host", 30, 0.2)
     except Failure as failure:
         check(False, f"fields: {failure}")
     return documents | {f"{route} (h3 is dead)": fetch(cluster, route) for route in ROUTES_WITH_DEAD_HOST}

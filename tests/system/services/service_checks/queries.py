@@ -1,39 +1,12 @@
-"""Minimal HTTP and DNS clients, fast enough to poll every few milliseconds."""
+"""The agents' ports, and a minimal DNS client that is fast enough to poll every few milliseconds."""
 
-import http.client
-import json
 import socket
 import struct
-from dataclasses import dataclass
-from typing import Any
+
+from testbed.wait import Unavailable
 
 DNS_PORT, CONSUL_PORT, MUSTER_PORT = 8600, 8500, 7980
 NOERROR, NXDOMAIN = 0, 3
-
-
-@dataclass(frozen=True)
-class Response:
-    status: int
-    # The names are spelled as the server sent them.
-    headers: dict[str, str]
-    text: str
-
-    def json(self) -> Any:
-        if self.status != 200:
-            raise OSError(f"status {self.status}: {self.text.strip()}")
-        return json.loads(self.text)
-
-
-def request(address: str, port: int, path: str, method: str = "GET", body: object = None, host: str = "") -> Response:
-    connection = http.client.HTTPConnection(address, port, timeout=10)
-    try:
-        connection.request(method, path, None if body is None else json.dumps(body), {"Host": host} if host else {})
-        response = connection.getresponse()
-        return Response(response.status, dict(response.getheaders()), response.read().decode())
-    except http.client.HTTPException as error:
-        raise OSError(f"invalid response to {path}: {error!r}") from error
-    finally:
-        connection.close()
 
 
 def dns_query(name: str) -> bytes:
@@ -43,16 +16,19 @@ def dns_query(name: str) -> bytes:
 
 
 def resolve(server: str, name: str) -> set[str]:
-    """The addresses of a name. A timeout or SERVFAIL raises OSError, so that it never counts as an empty list."""
+    """The addresses of a name. A timeout or SERVFAIL raises Unavailable, so that it never counts as an empty list."""
     query = dns_query(name)
     with socket.socket(type=socket.SOCK_DGRAM) as client:
         client.settimeout(1)
-        client.connect((server, DNS_PORT))
-        client.send(query)
-        message = client.recv(4096)
+        try:
+            client.connect((server, DNS_PORT))
+            client.send(query)
+            message = client.recv(4096)
+        except OSError as error:
+            raise Unavailable(f"no DNS response from {server}: {error}") from error
     _, flags, _, answers = struct.unpack_from("!4H", message)
     if flags & 15 not in (NOERROR, NXDOMAIN):
-        raise OSError(f"DNS response code {flags & 15}")
+        raise Unavailable(f"DNS response code {flags & 15}")
     addresses, offset = set(), len(query)
     for _ in range(answers):
         # A name ends with an empty label, or with a compression pointer of two bytes.

@@ -4,7 +4,8 @@ import json
 from typing import Any
 
 from testbed.network import Network
-from testbed.report import check, wait_for
+from testbed.report import check
+from testbed.wait import eventually
 
 from . import intended
 from .clusters import DATACENTER, SYSTEMS, Cluster, Muster
@@ -145,7 +146,7 @@ def collect(cluster: Cluster) -> dict[str, Any]:
     cluster.register(second, [{"name": "web", "port": 8081, "check": "none"}, {"name": "failing", "port": 8082}])
     for service, count in {"web": 2, "db": 1, "six": 1, "large": len(LARGE), "failing": 1, "unknown": 0}.items():
         route = f"health/service/{service}" + ("" if service == "failing" else "?passing")
-        wait_for(f"{service} in {cluster.title}", lambda: len(cluster.get(second, route)) == count, interval=0.2)
+        eventually(lambda: len(cluster.get(second, route)) == count, f"{service} in {cluster.title}", interval=0.2)
     documents = {query: describe(cluster, ask(cluster, query)) for query in QUERIES}
     for kind in RECORD_SIZES:
         for transport in TRANSPORTS:

@@ -7,11 +7,14 @@ import tempfile
 from abc import ABC, abstractmethod
 from pathlib import Path
 
-from testbed.network import Host, Network, Process, terminate
-from testbed.report import Failure, check, table, wait_for
+from testbed import http
+from testbed.network import Host, Network
+from testbed.processes import Process, terminate
+from testbed.report import Failure, check, table
+from testbed.wait import Unavailable, eventually
 
 from .clusters import Muster
-from .queries import MUSTER_PORT, request
+from .queries import MUSTER_PORT
 
 # MariaDB blocks a host after 100 connections without a handshake.
 CHECKS = 120
@@ -42,17 +45,21 @@ class Server(ABC):
         try:
             return self.host.run(*command)
         except Failure as failure:
-            raise OSError(failure) from None
+            raise Unavailable(failure) from None
 
     def log(self) -> list[str]:
         return self.host.log(self.name).read_text().splitlines()
 
+    @property
+    def api(self) -> http.Server:
+        return http.Server(self.host.address, MUSTER_PORT)
+
     def health(self, service: str = "") -> list[str]:
-        response = request(self.host.address, MUSTER_PORT, f"/v1/services/{service or self.name}?all=true")
+        response = self.api.request("GET", f"/v1/services/{service or self.name}?all=true")
         return [endpoint["health"] for endpoint in response.json()["endpoints"]]
 
     def checks(self, result: str) -> int:
-        metrics = request(self.host.address, MUSTER_PORT, "/metrics").text
+        metrics = self.api.request("GET", "/metrics").text
         found = re.search(rf'^muster_checks_total{{result="{result}"}} (\d+)', metrics, re.MULTILINE)
         if not found:
             raise Failure(f"the agent has no metric of {result} checks")
@@ -104,7 +111,7 @@ class PostgreSql(Server):
     def stop(self) -> None:
         """A fast shutdown, which does not wait for sessions."""
         self.process.send_signal(signal.SIGINT)
-        wait_for("the exit of PostgreSQL", lambda: self.process.poll() is not None)
+        eventually(lambda: self.process.poll() is not None, "the exit of PostgreSQL")
 
 
 class Redis(Server):
@@ -138,14 +145,14 @@ class Nginx(Server):
 
 def check_unnoticed(server: Server, counters: dict[str, int], lines: int) -> list[object]:
     """Compares the server with its counters and the length of its log before the first check."""
-    wait_for(f"{CHECKS} checks of {server.name}", lambda: server.checks("passing") >= CHECKS, 60, 0.5)
+    eventually(lambda: server.checks("passing") >= CHECKS, f"{CHECKS} checks of {server.name}", 60, 0.5)
     check(server.health() == ["passing"], f"servers: {server.name} is {server.health()}")
     check(server.checks("failing") == 0, f"servers: a check of {server.name} failed")
     logged = server.log()[lines:]
     check(not logged, f"servers: {server.name} logged {len(logged)} lines, such as {logged[:1]}")
     try:
         growth = {name: value - counters[name] for name, value in server.counters().items()}
-    except OSError as error:
+    except Unavailable as error:
         check(False, f"servers: {server.name} refuses its client: {error}")
         return [server.name, server.checks("passing"), len(logged), "", "FAILED"]
     growth[server.connections] -= 1
@@ -157,12 +164,12 @@ def check_pg_isready(cluster: Muster, server: PostgreSql) -> None:
     """During a smart shutdown, PostgreSQL keeps its port open and rejects connections. `pg_isready` exits with 1."""
     host, command = server.host, f"pg_isready -q -h {server.host.address} || exit 2"
     cluster.register(host, [{"name": "ready", "port": server.port, "check": {"exec": command}}])
-    wait_for(f"`{command}` to pass", lambda: server.health("ready") == ["passing"])
+    eventually(lambda: server.health("ready") == ["passing"], f"`{command}` to pass")
     host.start("session", *server.psql("SELECT pg_sleep(600)"))
     sleepers = server.psql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'")
-    wait_for("a session that delays the shutdown", lambda: server.client(*sleepers).strip() == "1")
+    eventually(lambda: server.client(*sleepers).strip() == "1", "a session that delays the shutdown")
     server.process.terminate()
-    wait_for(f"`{command}` to fail", lambda: server.health("ready") == ["failing"])
+    eventually(lambda: server.health("ready") == ["failing"], f"`{command}` to fail")
     status = host.run("sh", "-c", f"pg_isready -q -h {host.address}; echo $?").strip()
     check(status == "1", f"servers: `pg_isready` exited with status {status} during the shutdown, not 1")
 
@@ -176,7 +183,7 @@ def run(network: Network) -> None:
         servers = [postgres, MariaDb(hosts[1], data), Redis(hosts[2], data), Nginx(hosts[3], data)]
         cluster = Muster(hosts)
         for server in servers:
-            wait_for(f"a connection to {server.name}", server.counters, 60, 0.2)
+            eventually(server.counters, f"a connection to {server.name}", 60, 0.2)
         before = [(server, server.counters(), len(server.log())) for server in servers]
         for server in servers:
             cluster.register(server.host, [{"name": server.name, "port": server.port, "check": {"interval": "100ms"}}])
@@ -186,4 +193,4 @@ def run(network: Network) -> None:
         check_pg_isready(cluster, postgres)
         for server in servers:
             server.stop()
-            wait_for(f"the check of the stopped {server.name} to fail", lambda: server.health() == ["failing"], 5)
+            eventually(lambda: server.health() == ["failing"], f"the check of the stopped {server.name} to fail", 5)

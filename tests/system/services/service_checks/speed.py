@@ -9,9 +9,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
 
-from testbed.network import Host, Network, Process, output_of
-from testbed.report import Failure, check, duration, log, table, wait_for
+from testbed.network import Host, Network
+from testbed.processes import Process, output_of
+from testbed.report import Failure, check, duration, log, table
 from testbed.schedule import pause
+from testbed.wait import eventually
 
 from . import detection
 from .clusters import SYSTEMS, Cluster, Endpoint, Muster
@@ -66,7 +68,9 @@ def queries_per_second(cluster: Cluster, host: Host) -> float:
 
 def time_to_unlist(cluster: Cluster, endpoint: Endpoint, observer: Host) -> float:
     what = f"{endpoint.name} to leave {cluster.title}'s DNS"
-    return wait_for(what, lambda: not cluster.is_listed(endpoint, observer), 60, POLL)
+    started = time.monotonic()
+    eventually(lambda: not cluster.is_listed(endpoint, observer), what, 60, POLL)
+    return time.monotonic() - started
 
 
 def stop_agent(cluster: Cluster, endpoint: Endpoint, observer: Host) -> float | None:
@@ -77,7 +81,7 @@ def stop_agent(cluster: Cluster, endpoint: Endpoint, observer: Host) -> float | 
         if not cluster.is_listed(endpoint, observer):
             unlisted = time.monotonic() - started
         time.sleep(POLL)
-    wait_for("the agent's exit", lambda: agent.poll() is not None)
+    eventually(lambda: agent.poll() is not None, "the agent's exit")
     return unlisted
 
 

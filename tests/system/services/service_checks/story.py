@@ -3,14 +3,15 @@
 import re
 from collections.abc import Callable
 
+from testbed.http import Server
 from testbed.network import Network
-from testbed.report import check, duration, log, table, wait_for
+from testbed.report import check, duration, log, table
 from testbed.schedule import pause
+from testbed.wait import eventually
 
 from .clusters import DRAIN_SECONDS, SYSTEMS, Cluster, Endpoint, Muster
 from .load import RATE, TIMEOUT, Load, Tally
 from .manual import code_block
-from .queries import request
 
 # How long the load runs before and after each disruption.
 MARGIN = 1
@@ -36,14 +37,14 @@ class Story:
     def await_routed(self) -> None:
         names = {endpoint.name for endpoint in self.endpoints}
         for host in (self.proxy, self.strict_proxy):
-            wait_for(
+            eventually(
+                lambda: {Server(host.address, 80).request("GET", "/").text for _ in range(12)} == names,
                 f"HAProxy on {host.name} to use all of {self.cluster.title}'s backends",
-                lambda: {request(host.address, 80, "/").text for _ in range(12)} == names,
                 interval=0.2,
             )
 
     def await_unlisted(self, endpoint: Endpoint) -> None:
-        wait_for(f"{endpoint.name} to be unlisted", lambda: not self.cluster.is_listed(endpoint, self.proxy), 60)
+        eventually(lambda: not self.cluster.is_listed(endpoint, self.proxy), f"{endpoint.name} to be unlisted", 60)
 
     def restart_backends(self) -> None:
         for endpoint in self.endpoints:

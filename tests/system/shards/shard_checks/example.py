@@ -12,11 +12,14 @@ from pathlib import Path
 from typing import Any
 
 import muster
-from testbed.network import Host, Network, Process, terminate
+from testbed.faults import cut_off
+from testbed.network import Host, Network
+from testbed.processes import Process, terminate
 from testbed.report import Failure, log, table
+from testbed.wait import eventually
 
 from . import postgres
-from .agents import Agents, disconnect, reconnect, wait_until
+from .agents import PATIENCE, Agents
 
 EXAMPLE = Path(__file__).resolve().parents[4] / "bindings/python/examples/ordered_queues"
 GROUP, QUEUES, HOSTS = "queues", 64, 4
@@ -35,7 +38,7 @@ class Consumer:
 class Scenario:
     def __init__(self, agents: Agents, db: Any, url: str, batch: int) -> None:
         self.agents, self.db, self.url, self.batch = agents, db, url, batch
-        self.hosts = agents.hosts
+        self.hosts = list(agents)
         self.names = (f"w{number}" for number in itertools.count(1))
         self.consumers: list[Consumer] = []
         self.sent: list[list[str]] = [[] for _ in range(QUEUES)]
@@ -58,30 +61,30 @@ class Scenario:
         query = "SELECT array(SELECT DISTINCT worker FROM applied WHERE id > %s)"
         before = self.value("SELECT coalesce(max(id), 0) FROM applied")
         names = {consumer.name for consumer in consumers}
-        wait_until(f"a commit of each of {names}", lambda: names <= set(self.value(query, before)))
+        eventually(lambda: names <= set(self.value(query, before)), f"a commit of each of {names}", PATIENCE, 0.05)
 
     def await_takeover(self, consumers: list[Consumer], observer: Host) -> None:
         """Waits until other consumers have claimed all queues of these in the database."""
         names = {consumer.name for consumer in consumers}
 
         def is_done() -> bool:
-            shards = self.agents.client(observer).shards(GROUP)
+            shards = muster.Client(self.agents[observer].socket).shards(GROUP)
             claimed = self.value("SELECT array(SELECT token FROM offsets ORDER BY queue)")
             return all(one.worker not in names and one.token == claimed[one.number] for one in shards)
 
-        wait_until(f"the takeover from {names}", is_done)
+        eventually(is_done, f"the takeover from {names}", PATIENCE, 0.05, retry_on=muster.MusterError)
 
     def await_rest(self) -> None:
         def is_even() -> bool:
             for consumer in self.consumers:
                 if consumer.process.poll() is not None:
                     raise Failure(f"{consumer.name} exited with status {consumer.process.returncode}")
-            shards = self.agents.client(self.hosts[0]).shards(GROUP)
+            shards = muster.Client(self.agents[self.hosts[0]].socket).shards(GROUP)
             owned = Counter(one.worker for one in shards if one.state is muster.ShardState.OWNED)
             counts = [owned[consumer.name] for consumer in self.consumers]
             return sum(counts) == QUEUES and max(counts) - min(counts) <= 1
 
-        wait_until("an even table", is_even)
+        eventually(is_even, "an even table", PATIENCE, 0.05, retry_on=muster.MusterError)
 
     def on(self, host: Host) -> list[Consumer]:
         return [consumer for consumer in self.consumers if consumer.host is host]
@@ -91,7 +94,7 @@ class Scenario:
 
     def add_worker(self) -> None:
         name, host = next(self.names), min(self.hosts, key=lambda host: len(self.on(host)))
-        flags = [f"--database={self.url}", f"--socket={self.agents.socket(host)}"]
+        flags = [f"--database={self.url}", f"--socket={self.agents[host].socket}"]
         flags += [f"--batch={self.batch}", f"--delay={DELAY}"]
         process = host.start(name, sys.executable, EXAMPLE / "consumer.py", name, *flags)
         self.consumers.append(Consumer(name, host, process))
@@ -104,9 +107,8 @@ class Scenario:
 
     def cut_off_host(self) -> None:
         host = random.choice(self.consumers).host
-        disconnect(host)
-        self.await_takeover(self.on(host), self.other_than(host))
-        reconnect(host)
+        with cut_off(host):
+            self.await_takeover(self.on(host), self.other_than(host))
         self.agents.await_members()
 
     def restart_agents(self) -> None:
@@ -114,18 +116,18 @@ class Scenario:
             self.agents.restart(host)
 
     def kill_coordinator(self) -> None:
-        host = self.agents.coordinator(self.hosts[0])
-        self.agents.processes[host].kill()
+        name = self.agents[self.hosts[0]].coordinator()
+        host = next(host for host in self.hosts if host.name == name)
+        self.agents[host].kill()
         self.await_takeover(self.on(host), self.other_than(host))
-        self.agents.start(host)
-        self.agents.await_members()
+        self.agents.restart(host)
 
     def kill_worker(self) -> None:
         self.consumers.pop(random.randrange(len(self.consumers))).process.kill()
 
     def finish(self) -> None:
         total = sum(map(len, self.sent))
-        wait_until("the last message", lambda: self.value("SELECT sum(position) FROM offsets") == total)
+        eventually(lambda: self.value("SELECT sum(position) FROM offsets") == total, "the last message", PATIENCE, 0.05)
         for consumer in self.consumers:
             terminate(consumer.process)
             if consumer.process.returncode != 0:

@@ -6,8 +6,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from testbed.network import Host, Process, terminate
-from testbed.report import wait_for
+from testbed.network import Host
+from testbed.processes import Process, terminate
+from testbed.wait import eventually
 
 from .agents import PATIENCE
 from .systems import System
@@ -83,7 +84,7 @@ class Fleet:
             is_even = sum(counts) == len(self.owners()) == SHARDS and max(counts) - min(counts) <= 1
             return is_even and time.monotonic() - changed >= QUIET
 
-        wait_for(f"an even table in {self.system.title}", is_at_rest, PATIENCE, 0.1)
+        eventually(is_at_rest, f"an even table in {self.system.title}", PATIENCE, 0.1)
 
     def since(self, start: float, action: str) -> list[Record]:
         return [record for record in self.records if record.time >= start and record.action == action]

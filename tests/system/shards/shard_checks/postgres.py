@@ -7,7 +7,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from testbed.network import output_of
+from testbed.processes import output_of
 from testbed.report import Failure
 
 

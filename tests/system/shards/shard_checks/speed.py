@@ -7,10 +7,10 @@ import time
 from collections.abc import Iterator
 from statistics import median, median_high
 
-from testbed.schedule import pause
-
-from testbed.network import Host, Network, output_of
+from testbed.network import Host, Network
+from testbed.processes import output_of
 from testbed.report import duration, log, table
+from testbed.schedule import pause
 
 from .fleet import SHARDS, Fleet
 from .systems import DEPLOY_BOUNDARY, GRACE, SESSION_TIMEOUT, TIME_BOUNDARY, Muster, System, ZooKeeper

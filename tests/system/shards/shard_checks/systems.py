@@ -3,10 +3,11 @@
 import socket
 from abc import ABC, abstractmethod
 
-from testbed.network import Host, Process, terminate
-from testbed.report import wait_for
+from testbed.network import Host
+from testbed.processes import Process, terminate
+from testbed.wait import eventually
 
-from .agents import PATIENCE, Agents, reconnect
+from .agents import PATIENCE, Agents
 
 # As long as the lease of a Muster worker, in seconds.
 SESSION_TIMEOUT = 3
@@ -35,7 +36,7 @@ class System(ABC):
         """Restarts the host's agent or server gracefully, and waits until it has rejoined."""
 
     def switch_on(self, host: Host) -> None:
-        reconnect(host)
+        host.connect()
 
     def is_leader(self, host: Host) -> bool:
         return False
@@ -48,18 +49,17 @@ class Muster(System):
         self.servers, self.agents = hosts, Agents(hosts)
 
     def arguments(self, host: Host, with_grace: bool) -> list[object]:
-        return [self.agents.socket(host), GRACE if with_grace else 0]
+        return [self.agents[host].socket, GRACE if with_grace else 0]
 
     def restart(self, host: Host) -> None:
         self.agents.restart(host)
 
     def switch_on(self, host: Host) -> None:
-        reconnect(host)
-        self.agents.start(host)
-        self.agents.await_members()
+        host.connect()
+        self.agents.restart(host)
 
     def is_leader(self, host: Host) -> bool:
-        return self.agents.coordinator(host) is host
+        return self.agents[host].coordinator() == host.name
 
 
 class ZooKeeper(System):
@@ -96,7 +96,7 @@ class ZooKeeper(System):
             return b"Mode: " in connection.makefile("rb").read()
 
     def await_servers(self) -> None:
-        wait_for("the ZooKeeper servers", lambda: all(map(self.is_serving, self.servers)), PATIENCE, 0.1)
+        eventually(lambda: all(map(self.is_serving, self.servers)), "the ZooKeeper servers", PATIENCE, 0.1, OSError)
 
     def arguments(self, host: Host, with_grace: bool) -> list[object]:
         addresses = ",".join(f"{server.address}:2181" for server in self.servers)
