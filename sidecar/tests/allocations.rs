@@ -2,26 +2,22 @@
 //! counters are global to the process.
 
 use std::alloc::System;
-use std::ffi::OsString;
 use std::fs::{self, DirEntry};
-use std::io::{Read, Write};
+use std::io::Read;
 use std::net::{TcpListener, UdpSocket};
-use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Stdio;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::{Args as _, FromArgMatches as _};
 use muster_sidecar::daemon;
 use muster_sidecar::settings::{Flags, Settings};
+use muster_tests::{Agent, TestDir, wait_for, wait_for_metrics};
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 
 #[global_allocator]
 static COUNTING: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
-
-/// A generous timeout, even for a busy machine.
-const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Long enough for each member to ping every other member several times, and short enough to fit
 /// between two polls of the key file, which do allocate.
@@ -29,42 +25,6 @@ const QUIET: Duration = Duration::from_secs(3);
 
 /// On a busy machine, short timeouts cause suspicions, which do allocate.
 const PATIENT: [&str; 4] = ["--probe-timeout-min", "5s", "--probe-timeout-max", "5s"];
-
-/// Another member, in a separate process.
-struct Peer(Child);
-
-impl Drop for Peer {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-fn program() -> OsString {
-    std::env::var_os("CARGO_BIN_EXE_muster").expect("Cargo sets this variable")
-}
-
-fn start_peer(name: &str, addresses: &[&str], folder: &Path) -> Peer {
-    let mut command = Command::new(program());
-    command.args(["agent", "--preset", "local", "--name", name]);
-    command.args(PATIENT);
-    command.arg("--key-file").arg(folder.join("keys"));
-    command
-        .args(addresses)
-        .arg("--socket")
-        .arg(folder.join(name));
-    let child = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn();
-    Peer(child.expect("the built program can be run"))
-}
-
-fn make_key(file: &Path) {
-    let mut command = Command::new(program());
-    let status = command.args(["keys", "generate"]).arg(file).status();
-    assert!(
-        status.is_ok_and(|status| status.success()),
-        "the key is generated"
-    );
-}
 
 /// Waits until the agent is ready, and the cluster has no change left to make.
 fn wait_until_settled(socket: &Path) {
@@ -75,24 +35,7 @@ fn wait_until_settled(socket: &Path) {
         r#"muster_links{state="opening"} 0"#,
         r#"muster_links{state="down"} 0"#,
     ];
-    let start = Instant::now();
-    loop {
-        let page = metrics(socket).unwrap_or_default();
-        let is_missing = |line: &&str| !page.lines().any(|there| there == format!("{line}.0"));
-        let Some(missing) = wanted.into_iter().find(is_missing) else {
-            return;
-        };
-        assert!(start.elapsed() < DEADLINE, "no {missing} in:\n{page}");
-        thread::sleep(Duration::from_millis(20));
-    }
-}
-
-fn metrics(socket: &Path) -> Option<String> {
-    let mut stream = UnixStream::connect(socket).ok()?;
-    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").ok()?;
-    let mut text = String::new();
-    stream.read_to_string(&mut text).ok()?;
-    Some(text)
+    wait_for_metrics(socket, &wanted);
 }
 
 /// Waits until the thread that polls the key file has finished its next poll.
@@ -106,11 +49,10 @@ fn wait_for_poll() {
         let count = status.lines().find(|line| line.starts_with("voluntary_"));
         count.expect("a count of context switches").to_owned()
     };
-    let (start, before) = (Instant::now(), sleeps());
-    while sleeps() == before {
-        assert!(start.elapsed() < DEADLINE, "the key file is not polled");
-        thread::sleep(Duration::from_millis(20));
-    }
+    let before = sleeps();
+    wait_for("a poll of the key file", sleeps, || {
+        (sleeps() != before).then_some(())
+    });
 }
 
 fn run_agent(arguments: Vec<String>) {
@@ -134,12 +76,12 @@ fn free_addrs() -> [String; 2] {
 /// time in the allocator, and its heap must not grow.
 #[test]
 fn a_quiet_member_allocates_nothing() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
+    let folder = TestDir::new();
     let [addr, own_addr] = free_addrs();
     let socket = folder.path().join("own");
     let path = socket.display().to_string();
     let keys = folder.path().join("keys");
-    make_key(&keys);
+    muster_tests::keys::write(&keys);
     // Non-voting, because a voter allocates for its periodic consensus messages.
     let own = ["--preset", "local", "--name", "own", "--non-voting"];
     let own = own.into_iter().chain(PATIENT).map(str::to_owned);
@@ -160,7 +102,14 @@ fn a_quiet_member_allocates_nothing() {
         ("b", &others),
         ("c", &others),
     ]
-    .map(|(name, addresses)| start_peer(name, addresses, folder.path()));
+    .map(|(name, addresses)| {
+        Agent::start_custom(&folder, name, |command| {
+            command.args(["--preset", "local"]).args(PATIENT);
+            command.args(addresses).arg("--key-file").arg(&keys);
+            // Collecting the log would allocate in this process.
+            command.stdout(Stdio::null())
+        })
+    });
     wait_until_settled(&socket);
     // The streams of the join close after 10 idle seconds, and linger for 5. That is over after
     // four polls, which are 5 s apart.

@@ -1,71 +1,18 @@
-//! Raw access to the test network: sockets in a host's namespace, and packet captures.
+//! Captures the packets of a host.
 
-use std::fs::{self, File};
+use std::fs;
 use std::net::IpAddr;
-use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::thread;
 use std::time::Duration;
 
-use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use rustix::process::Signal;
 
-use crate::network::Network;
-use crate::wait;
-
-impl Network {
-    /// Runs `act` in a host's namespace. See [`inside`].
-    pub fn inside<T: Send>(&self, host: usize, act: impl FnOnce() -> T + Send) -> T {
-        inside(self.namespace(host), act)
-    }
-
-    /// The bytes that a host has sent and received, including headers.
-    pub fn traffic(&self, host: usize) -> (u64, u64) {
-        let count = |what: &str| {
-            let path = format!("/sys/class/net/eth0/statistics/{what}_bytes");
-            let arguments = ["netns", "exec", self.namespace(host), "cat", &path];
-            let output = Command::new("ip").args(arguments).output();
-            let output = output.expect("`ip` has worked before").stdout;
-            let text = String::from_utf8_lossy(&output).into_owned();
-            text.trim().parse().expect("it is a number")
-        };
-        (count("tx"), count("rx"))
-    }
-}
-
-/// Runs `act` in a named network namespace. Sockets that it opens stay in that namespace.
-pub fn inside<T: Send>(namespace: &str, act: impl FnOnce() -> T + Send) -> T {
-    // `ip netns` keeps its namespaces there.
-    within(&Path::new("/var/run/netns").join(namespace), act)
-}
-
-/// Like [`inside`], for a namespace given by its path.
-pub fn within<T: Send>(namespace: &Path, act: impl FnOnce() -> T + Send) -> T {
-    let enter = || {
-        let namespace = File::open(namespace).expect("there is such a namespace");
-        let kind = Some(LinkNameSpaceType::Network);
-        move_into_link_name_space(namespace.as_fd(), kind).expect("root can enter any namespace");
-        act()
-    };
-    // Use a temporary thread, so that the caller's namespace is unchanged.
-    thread::scope(|scope| scope.spawn(enter).join()).expect("the closure does not panic")
-}
-
-/// Raises this process's limit on open files to the hard limit.
-pub fn raise_file_limit() {
-    let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit {
-        current: limit.maximum,
-        ..limit
-    };
-    setrlimit(Resource::Nofile, raised).expect("any process can raise its soft limit");
-}
+use crate::{Network, Running, switch, wait};
 
 /// A `tcpdump` capture of a host's traffic. It stops on drop.
 #[derive(Debug)]
 pub struct Capture {
-    process: Child,
+    process: Running,
     file: PathBuf,
 }
 
@@ -79,16 +26,10 @@ impl Capture {
     /// Starts capturing, and returns once `tcpdump` is ready.
     pub fn begin(network: &Network, host: usize, folder: &Path) -> Capture {
         let file = folder.join(format!("{host}.pcap"));
-        let mut command = Command::new("ip");
-        command
-            .args(["netns", "exec", network.switch(), "tcpdump"])
-            .args(["-i", &Network::cable(host), "-Z", "root"])
-            .args(["--immediate-mode", "-U", "-w"])
-            .arg(&file)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null());
-        let process = command.spawn().expect("`ip` has worked before");
+        let mut command = network.hub().command();
+        command.args(["tcpdump", "-i", &switch::port(host), "-Z", "root"]);
+        command.args(["--immediate-mode", "-U", "-w"]).arg(&file);
+        let process = Running::start(&mut command);
         let capture = Capture { process, file };
         let begun = wait::until(Duration::from_secs(30), || {
             let length = capture.bytes().len();
@@ -101,25 +42,13 @@ impl Capture {
 
     /// Stops capturing, and returns the capture file's contents.
     pub fn end(mut self) -> Vec<u8> {
-        self.stop();
+        self.process.signal(Signal::INT);
+        self.process.wait();
         self.bytes()
     }
 
     fn bytes(&self) -> Vec<u8> {
         fs::read(&self.file).unwrap_or_default()
-    }
-
-    fn stop(&mut self) {
-        let pid = i32::try_from(self.process.id())
-            .ok()
-            .and_then(Pid::from_raw);
-        if let Some(pid) = pid
-            && matches!(self.process.try_wait(), Ok(None))
-        {
-            // It may have just exited.
-            let _ = kill_process(pid, Signal::INT);
-        }
-        let _ = self.process.wait();
     }
 
     /// The datagrams sent to this address so far.
@@ -149,10 +78,4 @@ fn datagram_to(packet: &[u8], to: IpAddr) -> Option<Vec<u8>> {
     let is_to = *ip.get(16..20)? == to.octets();
     let head = usize::from(ip[0] & 0x0f) * 4 + UDP_HEAD;
     (is_ipv4 && is_udp && is_to).then(|| ip.get(head..).map(<[u8]>::to_vec))?
-}
-
-impl Drop for Capture {
-    fn drop(&mut self) {
-        self.stop();
-    }
 }

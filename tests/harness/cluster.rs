@@ -6,12 +6,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tempfile::TempDir;
-
 use crate::host::Host;
 use crate::log::Mark;
 use crate::network::Network;
-use crate::{cleanup, keys, wait};
+use crate::{TestDir, keys, wait};
 
 /// The port on which every agent listens.
 pub const PORT: u16 = 7946;
@@ -92,15 +90,13 @@ pub struct Cluster {
     // Fields are dropped in order: the processes must go before their network and files.
     hosts: Vec<Host>,
     network: Network,
-    folder: TempDir,
+    folder: TestDir,
 }
 
 impl Cluster {
     /// Creates the hosts without starting any agent.
     pub fn new(options: Options) -> Cluster {
-        let prefix = cleanup::owned("run-");
-        let folder = tempfile::Builder::new().prefix(&prefix).tempdir();
-        let folder = folder.expect("the temporary folder can be written");
+        let folder = TestDir::new();
         for number in 1..=options.hosts {
             let file = key_file(folder.path(), number);
             let etc = file.parent().expect("it has a parent");
@@ -108,13 +104,7 @@ impl Cluster {
             keys::write(&file);
         }
         let network = Network::new(options.hosts);
-        let host = |number| {
-            Host::new(
-                format!("n{number}"),
-                network.namespace(number),
-                folder.path(),
-            )
-        };
+        let host = |number| Host::new(format!("n{number}"), network.namespace(number), &folder);
         let hosts = (1..=options.hosts).map(host).collect();
         Cluster {
             options,

@@ -4,6 +4,8 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::compile;
+
 /// A disk that a test can fill and free. See `full_disk.c`.
 #[derive(Debug)]
 pub(crate) struct Disk {
@@ -15,14 +17,12 @@ impl Disk {
     /// Panics without a C compiler.
     pub(crate) fn new(folder: &Path) -> Disk {
         fs::create_dir_all(folder).expect("the test's folder can be written");
-        let source = folder.join("full_disk.c");
-        fs::write(&source, include_str!("full_disk.c")).expect("the test's folder can be written");
         let library = folder.join("full_disk.so");
-        let mut compiler = Command::new("cc");
-        compiler.args(["-shared", "-fPIC", "-Wall", "-Werror", "-o"]);
-        compiler.args([&library, &source]).arg("-ldl");
-        let status = compiler.status().expect("`cc` is installed");
-        assert!(status.success(), "{compiler:?}: {status}");
+        compile(
+            include_str!("full_disk.c"),
+            &["-shared", "-fPIC", "-ldl"],
+            &library,
+        );
         Disk {
             library,
             mark: folder.join("full"),

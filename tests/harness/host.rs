@@ -3,19 +3,21 @@
 use std::fs::{self, OpenOptions};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
+use std::sync::Arc;
 use std::time::Duration;
 
-use rustix::process::{
-    Pid, Resource, Rlimit, Signal, WaitId, WaitIdOptions, getrlimit, kill_process, prlimit, waitid,
-};
+use rustix::process::{Resource, Rlimit, Signal, getrlimit, prlimit};
 use serde_json::Value;
 
+use crate::command::isolate;
 use crate::disk::Disk;
 use crate::http::PendingRequest;
 use crate::log::{Line, Log, Mark};
 use crate::view::{CoordinatorView, View};
-use crate::{binary, http, wait};
+use crate::{
+    Agent, Namespace, Running, TestDir, attempt, http, muster, muster_binary, output, processes,
+};
 
 /// How a process terminated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +49,7 @@ pub struct Release {
 impl Release {
     /// The binary under test.
     pub fn current() -> Release {
-        Release::built(binary::muster_binary())
+        Release::built(muster_binary())
     }
 
     /// The binary under test, restricted to an earlier protocol version.
@@ -71,25 +73,28 @@ impl Release {
 #[derive(Debug)]
 pub struct Host {
     name: String,
-    namespace: String,
+    agent: Option<Agent>,
+    namespace: Arc<Namespace>,
+    dir: TestDir,
     socket: PathBuf,
     data: PathBuf,
     log: Log,
     disk: Option<Disk>,
     release: Release,
-    process: Option<Child>,
 }
 
 impl Host {
-    pub(crate) fn new(name: String, namespace: &str, folder: &Path) -> Host {
+    pub(crate) fn new(name: String, namespace: Arc<Namespace>, dir: &TestDir) -> Host {
+        let folder = dir.path();
         Host {
             socket: folder.join(format!("{name}.sock")),
             data: folder.join(format!("{name}.data")),
             log: Log::new(folder.join(format!("{name}.log"))),
-            namespace: namespace.to_owned(),
+            namespace,
+            dir: dir.clone(),
             disk: None,
             release: Release::current(),
-            process: None,
+            agent: None,
             name,
         }
     }
@@ -127,12 +132,12 @@ impl Host {
 
     /// Whether an agent was started, and not yet reaped by [`Host::kill`] or [`Host::wait_exit`].
     pub fn is_running(&self) -> bool {
-        self.process.is_some()
+        self.agent.is_some()
     }
 
     /// Starts `muster agent` with these arguments, in this host's namespace.
     pub fn start(&mut self, arguments: &[String]) {
-        assert!(self.process.is_none(), "{} is already running", self.name);
+        assert!(self.agent.is_none(), "{} is already running", self.name);
         let mut file = OpenOptions::new();
         let file = file.create(true).append(true).open(self.log.path());
         let file = file.expect("the test's folder can be written");
@@ -140,14 +145,7 @@ impl Host {
         let mut command = self.inside();
         command
             .arg("agent")
-            // `ip netns exec` execs the agent, so this process is its parent.
-            .arg(format!("--exit-with-parent={}", std::process::id()))
-            .arg("--socket")
-            .arg(&self.socket)
             .args(arguments)
-            // Disable the default data directory, so that only `--data-dir` persists state.
-            .env("STATE_DIRECTORY", "/dev/null")
-            .stdin(Stdio::null())
             .stdout(file)
             .stderr(copy);
         if let Some(protocol) = self.release.protocol {
@@ -156,33 +154,33 @@ impl Host {
         if let Some(disk) = &self.disk {
             disk.give(&mut command);
         }
-        self.process = Some(command.spawn().expect("`ip` of iproute2 is installed"));
+        self.agent = Some(Agent::spawn(command, &self.dir, self.socket.clone()));
     }
 
     /// Kills the agent with SIGKILL.
     pub fn kill(&mut self) {
-        self.signal(Signal::KILL);
-        self.reap();
+        let mut agent = self.agent.take().expect("an agent was started");
+        agent.running.kill();
     }
 
     /// Asks the agent to leave, with SIGTERM.
     pub fn terminate(&self) {
-        self.signal(Signal::TERM);
+        self.process().signal(Signal::TERM);
     }
 
     /// Makes the agent reload its settings and keys, with SIGHUP.
     pub fn reload(&self) {
-        self.signal(Signal::HUP);
+        self.process().signal(Signal::HUP);
     }
 
     /// Pauses the agent with SIGSTOP.
     pub fn pause(&self) {
-        self.signal(Signal::STOP);
+        self.process().signal(Signal::STOP);
     }
 
     /// Resumes a paused agent.
     pub fn resume(&self) {
-        self.signal(Signal::CONT);
+        self.process().signal(Signal::CONT);
     }
 
     /// Waits for the agent to exit.
@@ -190,17 +188,9 @@ impl Host {
     /// # Errors
     /// It is still running after the timeout.
     pub fn wait_exit(&mut self, timeout: Duration) -> Result<Exit, String> {
-        let name = self.name.clone();
-        let process = self.process.as_mut().expect("an agent was started");
-        let mut status = None;
-        wait::until(timeout, || {
-            status = process.try_wait().map_err(|error| error.to_string())?;
-            status
-                .map(|_| ())
-                .ok_or_else(|| format!("{name} is still running"))
-        })?;
-        self.process = None;
-        let status = status.expect("the wait ended with a status");
+        let agent = self.agent.as_mut().expect("an agent was started");
+        let status = agent.running.wait_within(timeout)?;
+        self.agent = None;
         Ok(match (status.code(), status.signal()) {
             (Some(code), _) => Exit::Code(code),
             (None, signal) => Exit::Signal(signal.unwrap_or(0)),
@@ -209,11 +199,7 @@ impl Host {
 
     /// Whether the agent has exited but was not yet reaped.
     pub(crate) fn has_exited(&self) -> bool {
-        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-        let status = |process: &Child| waitid(WaitId::Pid(pid(process)), options);
-        self.process
-            .as_ref()
-            .is_some_and(|process| !matches!(status(process), Ok(None)))
+        self.is_running() && self.process().has_exited()
     }
 
     /// The agent's member list.
@@ -243,54 +229,36 @@ impl Host {
     /// Runs a `muster` command against this host's agent, and returns its standard output.
     ///
     /// # Errors
-    /// The command's standard error, if it fails.
+    /// The command's output, if it fails.
     pub fn muster(&self, arguments: &[&str]) -> Result<String, String> {
-        let mut command = Command::new(binary::muster_binary());
-        let command = command.args(arguments).arg("--socket").arg(&self.socket);
-        let output = command.stdin(Stdio::null()).output();
-        let output = output.expect("the binary under test can be run");
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        if output.status.success() {
-            Ok(text(&output.stdout))
-        } else {
-            Err(text(&output.stderr))
-        }
+        attempt(muster(arguments).arg("--socket").arg(&self.socket))
     }
 
     /// Runs a `muster` command in this host's namespace. Returns its exit status and output.
     pub fn muster_inside(&self, arguments: &[&str]) -> (Option<i32>, String) {
         let mut command = self.inside();
         command.args(arguments).arg("--socket").arg(&self.socket);
-        let output = command.stdin(Stdio::null()).output();
-        let output = output.expect("`ip` of iproute2 is installed");
+        let output = output(&mut command);
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         (output.status.code(), text)
     }
 
     /// A `muster` command in this host's namespace, without inherited settings.
     fn inside(&self) -> Command {
-        let mut command = Command::new("ip");
-        command
-            .args(["netns", "exec", &self.namespace])
-            .arg(&self.release.program);
-        for (variable, _) in std::env::vars_os() {
-            let name = variable.to_string_lossy();
-            if name.starts_with("MUSTER_") && name != "MUSTER_BIN" {
-                command.env_remove(&variable);
-            }
-        }
+        let mut command = self.namespace.command();
+        isolate(&mut command).arg(&self.release.program);
         command
     }
 
     /// Sets the running agent's limit on open files.
     pub fn limit_files(&self, limit: u64) {
-        let process = self.process.as_ref().expect("an agent was started");
         let limit = Rlimit {
             current: Some(limit),
             // Keep the hard limit, which the agent inherited from this process.
             ..getrlimit(Resource::Nofile)
         };
-        let set = prlimit(Some(pid(process)), Resource::Nofile, limit);
+        let pid = processes::id(self.process().pid());
+        let set = prlimit(Some(pid), Resource::Nofile, limit);
         set.expect("the limits of a child can be lowered");
     }
 
@@ -307,12 +275,7 @@ impl Host {
     /// # Errors
     /// The request fails, or the status is not 2xx.
     pub fn request(&self, method: &str, path: &str) -> Result<String, String> {
-        let (status, body) = http::request(&self.socket, method, path)?;
-        if (200..300).contains(&status) {
-            Ok(body)
-        } else {
-            Err(format!("{status}: {body}"))
-        }
+        http::body(&self.socket, method, path)
     }
 
     /// Sends a GET request, and parses the response as JSON.
@@ -320,8 +283,7 @@ impl Host {
     /// # Errors
     /// The request fails, or the response is malformed.
     pub fn get<T: serde::de::DeserializeOwned>(&self, path: &str) -> Result<T, String> {
-        let body = self.request("GET", path)?;
-        serde_json::from_str(&body).map_err(|error| format!("{path}: {error}: {body}"))
+        http::get(&self.socket, path)
     }
 
     /// The current end of the log.
@@ -353,8 +315,7 @@ impl Host {
 
     /// The agent's current resource usage.
     pub fn footprint(&self) -> Footprint {
-        let process = self.process.as_ref().expect("an agent was started");
-        let folder = PathBuf::from(format!("/proc/{}", process.id()));
+        let folder = PathBuf::from(format!("/proc/{}", self.process().pid()));
         let status = fs::read_to_string(folder.join("status")).expect("the agent is running");
         let resident = status
             .lines()
@@ -371,8 +332,7 @@ impl Host {
 
     /// The agent's CPU time (proc(5): fields 14 and 15 of `stat`).
     pub fn processor_time(&self) -> Duration {
-        let process = self.process.as_ref().expect("an agent was started");
-        let stat = fs::read_to_string(format!("/proc/{}/stat", process.id()));
+        let stat = fs::read_to_string(format!("/proc/{}/stat", self.process().pid()));
         let stat = stat.expect("the agent is running");
         let after_name = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
         let fields = after_name.split_whitespace().skip(11).take(2);
@@ -381,30 +341,7 @@ impl Host {
         Duration::from_millis(10 * ticks)
     }
 
-    fn signal(&self, signal: Signal) {
-        let process = self.process.as_ref().expect("an agent was started");
-        kill_process(pid(process), signal)
-            .expect("a child that was not waited for can be signalled");
+    fn process(&self) -> &Running {
+        &self.agent.as_ref().expect("an agent was started").running
     }
-
-    fn reap(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            process.wait().expect("a child can be waited for once");
-        }
-    }
-}
-
-impl Drop for Host {
-    fn drop(&mut self) {
-        if let Some(process) = self.process.as_mut() {
-            // It may have exited already.
-            let _ = process.kill();
-            self.reap();
-        }
-    }
-}
-
-fn pid(process: &Child) -> Pid {
-    let pid = i32::try_from(process.id()).ok().and_then(Pid::from_raw);
-    pid.expect("a process id is a positive i32")
 }

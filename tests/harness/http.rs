@@ -5,7 +5,10 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
+
 use crate::view::{CoordinatorView, View};
+use crate::wait_for;
 
 /// Far longer than a live agent needs. It keeps a paused agent from hanging the test.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -18,16 +21,26 @@ pub(crate) fn request(socket: &Path, method: &str, path: &str) -> Result<(u16, S
     send(socket, method, path)?.answer()
 }
 
+/// Like [`request`], but a status other than 2xx is an error.
+pub(crate) fn body(socket: &Path, method: &str, path: &str) -> Result<String, String> {
+    match request(socket, method, path)? {
+        (200..300, body) => Ok(body),
+        (status, body) => Err(format!("{status}: {body}")),
+    }
+}
+
+/// Sends a GET request, and parses the response as JSON.
+pub(crate) fn get<T: DeserializeOwned>(socket: &Path, path: &str) -> Result<T, String> {
+    let body = body(socket, "GET", path)?;
+    serde_json::from_str(&body).map_err(|error| format!("{path}: {error}: {body}"))
+}
+
 /// Fetches a member list from a socket, for threads that cannot borrow the host.
 ///
 /// # Errors
 /// The request fails, or the response is malformed.
 pub fn members_at(socket: &Path, path: &str) -> Result<View, String> {
-    let (status, body) = request(socket, "GET", path)?;
-    if status != 200 {
-        return Err(format!("{status}: {body}"));
-    }
-    serde_json::from_str(&body).map_err(|error| format!("{path}: {error}: {body}"))
+    get(socket, path)
 }
 
 /// Fetches the coordinator's epoch from a socket, for threads that cannot borrow the host.
@@ -35,13 +48,17 @@ pub fn members_at(socket: &Path, path: &str) -> Result<View, String> {
 /// # Errors
 /// The request fails, or there is no coordinator.
 pub fn epoch_at(socket: &Path) -> Result<u64, String> {
-    let (status, body) = request(socket, "GET", "/v1/coordinator")?;
-    let answer: CoordinatorView = serde_json::from_str(&body).map_err(|_| body)?;
-    if status == 200 {
-        Ok(answer.epoch)
-    } else {
-        Err(status.to_string())
-    }
+    get(socket, "/v1/coordinator").map(|coordinator: CoordinatorView| coordinator.epoch)
+}
+
+/// Waits until the agent's metrics have all of these samples, each with a whole number.
+pub fn wait_for_metrics(socket: &Path, lines: &[&str]) {
+    let metrics = || body(socket, "GET", "/metrics").unwrap_or_else(|error| error);
+    wait_for(&lines.join(", "), metrics, || {
+        let page = metrics();
+        let is_there = |wanted: &&str| page.lines().any(|line| line == format!("{wanted}.0"));
+        lines.iter().all(is_there).then_some(())
+    });
 }
 
 /// Sends a request without waiting for the response. A paused agent reads it when it resumes.

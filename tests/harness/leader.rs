@@ -2,12 +2,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 
-use crate::{Host, binary};
+use crate::{Host, Running, muster};
 
 /// The record of all leaders, in a shared directory. Each leader holds a `flock` there while it
 /// runs, so the kernel detects any overlap.
@@ -37,7 +36,7 @@ impl Term {
 
 /// `muster lock` on one host. It is killed on drop, which also terminates its command.
 #[derive(Debug)]
-pub struct Candidate(Child);
+pub struct Candidate(Running);
 
 impl Leaders {
     /// Creates an empty record.
@@ -52,14 +51,10 @@ impl Leaders {
         let script = "exec 9>>alone; flock -n 9 || echo $MUSTER_TOKEN >>two
             echo \"$0 $MUSTER_TOKEN $(date +%s.%N)\" >>led
             while :; do sleep 0.05 9>&-; done";
-        let lock = Command::new(binary::muster_binary())
-            .args(["lock", "leader", "--socket"])
-            .arg(host.socket())
-            .args(["--", "sh", "-c", script, host.name()])
-            .current_dir(&self.folder)
-            .stdin(Stdio::null())
-            .spawn();
-        Candidate(lock.expect("the binary under test can be run"))
+        let mut lock = muster(&["lock", "leader", "--socket"]);
+        lock.arg(host.socket()).current_dir(&self.folder);
+        lock.args(["--", "sh", "-c", script, host.name()]);
+        Candidate(Running::spawn(&mut lock))
     }
 
     /// All terms so far, in order.
@@ -97,14 +92,13 @@ impl Leaders {
 impl Candidate {
     /// Sends a signal to `muster lock` itself.
     pub fn signal(&self, signal: Signal) {
-        let process = i32::try_from(self.0.id()).ok().and_then(Pid::from_raw);
-        kill_process(process.expect("it has a process id"), signal).expect("it runs");
+        self.0.signal(signal);
     }
 }
 
 impl Drop for Candidate {
     fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        // Spare the guard, which must keep the lock until it has terminated the command.
+        self.0.kill();
     }
 }

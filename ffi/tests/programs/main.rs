@@ -1,11 +1,9 @@
-//! Tests C and C++ programs against an installed libmuster and real agents. They are built with gcc
-//! and clang, with warnings as errors, and run under AddressSanitizer and valgrind.
+//! Tests C programs against the libmuster that is installed in `MUSTER_PREFIX`, and real agents.
 //!
-//! Run them with `tests/run ffi`, which installs the library and sets `MUSTER_PREFIX`.
-//! `tests/run valgrind` also sets `MUSTER_VALGRIND`.
+//! Outside the module `system`, they need only `cc`. `MUSTER_SANITIZE` builds them with gcc and
+//! AddressSanitizer instead. `MUSTER_VALGRIND` selects valgrind, clang and the static library.
 
-mod install;
-mod sidecar;
+mod system;
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -13,13 +11,13 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 use std::{env, fs};
 
-use tempfile::TempDir;
-
-use sidecar::Sidecar;
+use muster_tests::{Agent, TestDir, stdout};
 
 /// How a program is built and run.
 #[derive(Clone, Copy, Debug)]
 enum Variant {
+    /// Built with `cc`, without pkg-config.
+    Plain,
     GccSanitized,
     ClangSanitized,
     /// Built with clang, and run under valgrind.
@@ -29,10 +27,18 @@ enum Variant {
 }
 
 /// The other compiler and the static library are part of the release checks.
-fn variants() -> &'static [Variant] {
+fn variants() -> Vec<Variant> {
     match env::var_os("MUSTER_VALGRIND") {
-        Some(_) => &[Variant::Valgrind, Variant::ClangSanitized, Variant::Static],
-        None => &[Variant::GccSanitized],
+        Some(_) => vec![Variant::Valgrind, Variant::ClangSanitized, Variant::Static],
+        None => vec![usual_variant()],
+    }
+}
+
+/// The variant of the programs that are built only once.
+fn usual_variant() -> Variant {
+    match env::var_os("MUSTER_SANITIZE").or_else(|| env::var_os("MUSTER_VALGRIND")) {
+        Some(_) => Variant::GccSanitized,
+        None => Variant::Plain,
     }
 }
 
@@ -48,25 +54,10 @@ fn sources() -> PathBuf {
     fs::canonicalize("tests/programs/c").expect("tests run in their crate's directory")
 }
 
-/// Runs a command that must succeed, and returns its standard output.
-fn run(command: &mut Command) -> String {
-    let output = command.output();
-    let output = output.unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    assert!(
-        output.status.success(),
-        "{command:?} failed with {}:\n{}{}",
-        output.status,
-        text(&output.stdout),
-        text(&output.stderr)
-    );
-    text(&output.stdout)
-}
-
 fn pkg_config(arguments: &[&str]) -> Vec<String> {
     let mut command = Command::new("pkg-config");
     command.env("PKG_CONFIG_PATH", prefix().join("lib/pkgconfig"));
-    let words = run(command.args(arguments).arg("muster"));
+    let words = stdout(command.args(arguments).arg("muster"));
     words.split_whitespace().map(str::to_owned).collect()
 }
 
@@ -76,6 +67,8 @@ fn build(source: &Path, variant: Variant, folder: &Path) -> PathBuf {
     let program = folder.join(name);
     let is_cpp = source.extension().is_some_and(|is| is == "cpp");
     let compiler = match (variant, is_cpp) {
+        (Variant::Plain, false) => "cc",
+        (Variant::Plain, true) => "c++",
         (Variant::GccSanitized | Variant::Static, false) => "gcc",
         (Variant::GccSanitized | Variant::Static, true) => "g++",
         (Variant::ClangSanitized | Variant::Valgrind, false) => "clang",
@@ -85,19 +78,21 @@ fn build(source: &Path, variant: Variant, folder: &Path) -> PathBuf {
     command.arg(if is_cpp { "-std=c++17" } else { "-std=c11" });
     command.args(WARNINGS).args(["-g", "-O1", "-pthread"]);
     command.arg(source).arg("-o").arg(&program);
-    command.args(pkg_config(&["--cflags"]));
     if matches!(variant, Variant::GccSanitized | Variant::ClangSanitized) {
         command.args(["-fsanitize=address", "-fno-omit-frame-pointer"]);
     }
     if matches!(variant, Variant::Static) {
         command.arg(prefix().join("lib/libmuster.a"));
-        let private = pkg_config(&["--libs", "--static"]);
+        let private = pkg_config(&["--cflags", "--libs", "--static"]);
         command.args(private.iter().filter(|flag| *flag != "-lmuster"));
+    } else if matches!(variant, Variant::Plain) {
+        command.arg("-I").arg(prefix().join("include"));
+        command.arg("-L").arg(prefix().join("lib")).arg("-lmuster");
     } else {
-        command.args(pkg_config(&["--libs"]));
-        command.arg(format!("-Wl,-rpath,{}/lib", prefix().display()));
+        command.args(pkg_config(&["--cflags", "--libs"]));
     }
-    run(&mut command);
+    command.arg(format!("-Wl,-rpath,{}/lib", prefix().display()));
+    stdout(&mut command);
     program
 }
 
@@ -116,7 +111,9 @@ fn command(program: &Path, variant: Variant) -> Command {
             command.arg("--track-fds=no").arg(program);
             command
         }
-        Variant::GccSanitized | Variant::ClangSanitized | Variant::Static => Command::new(program),
+        Variant::Plain | Variant::GccSanitized | Variant::ClangSanitized | Variant::Static => {
+            Command::new(program)
+        }
     };
     command.env("ASAN_OPTIONS", "detect_leaks=1");
     command
@@ -124,19 +121,19 @@ fn command(program: &Path, variant: Variant) -> Command {
 
 /// Builds and runs a test program in each configuration, each time against a new agent.
 fn run_with_agent(source: &str, settings: &[&str]) {
-    for &variant in variants() {
-        let folder = TempDir::new().expect("write temporary files");
-        let sidecar = Sidecar::start(folder.path(), settings);
+    for variant in variants() {
+        let folder = TestDir::new();
+        let agent = Agent::start_with(&folder, "n1", settings);
         let program = build(&sources().join(source), variant, folder.path());
-        run(command(&program, variant).arg(&sidecar.socket));
+        stdout(command(&program, variant).arg(&agent.socket));
     }
 }
 
 fn run_without_agent(source: &str) {
-    for &variant in variants() {
-        let folder = TempDir::new().expect("write temporary files");
+    for variant in variants() {
+        let folder = TestDir::new();
         let program = build(&sources().join(source), variant, folder.path());
-        run(command(&program, variant).arg(folder.path()));
+        stdout(command(&program, variant).arg(folder.path()));
     }
 }
 
@@ -181,11 +178,6 @@ fn forked_children_do_not_keep_the_apps_inboxes_and_locks_of_a_killed_worker() {
 }
 
 #[test]
-fn cpp_wrappers_free_handles_and_throw() {
-    run_with_agent("owners.cpp", &[]);
-}
-
-#[test]
 fn embedded_agents_leave_die_and_ignore_signals() {
     run_without_agent("agent.c");
 }
@@ -197,18 +189,18 @@ fn missing_or_faulty_agents_cause_clear_errors() {
 
 #[test]
 fn an_event_stream_survives_agent_restarts() {
-    for &variant in variants() {
-        let folder = TempDir::new().expect("write temporary files");
-        let mut sidecar = Sidecar::start(folder.path(), &[]);
+    for variant in variants() {
+        let folder = TestDir::new();
+        let mut agent = Agent::start(&folder, "n1");
         let program = build(&sources().join("restart.c"), variant, folder.path());
         let mut command = command(&program, variant);
-        let command = command.arg(&sidecar.socket).stdout(Stdio::piped());
+        let command = command.arg(&agent.socket).stdout(Stdio::piped());
         let mut child = command.spawn().expect("run the program");
         let output = child.stdout.take().expect("stdout is piped");
         for line in BufReader::new(output).lines() {
             if line.expect("read a line") == "watching" {
-                sidecar.kill();
-                sidecar = Sidecar::start(folder.path(), &[]);
+                agent.running.kill();
+                agent = Agent::start(&folder, "n1");
             }
         }
         assert!(
@@ -221,10 +213,9 @@ fn an_event_stream_survives_agent_restarts() {
 #[test]
 fn the_c_examples_join_watch_and_leave() {
     let examples = Path::new("../bindings/c/examples");
-    let folder = TempDir::new().expect("write temporary files");
-    let other = TempDir::new().expect("write temporary files");
-    let (variant, first) = (Variant::GccSanitized, Sidecar::start(folder.path(), &[]));
-    let second = Sidecar::start(other.path(), &["--name=n2", "--expect=2"]);
+    let folder = TestDir::new();
+    let (variant, first) = (usual_variant(), Agent::start(&folder, "n1"));
+    let second = Agent::start_with(&folder, "n2", &["--expect=2"]);
     let program = |name: &str| build(&examples.join(name), variant, folder.path());
     let (join, watch, leave) = (program("join.c"), program("watch.c"), program("leave.c"));
     let mut watch_command = command(&watch, variant);
@@ -239,11 +230,13 @@ fn the_c_examples_join_watch_and_leave() {
         assert!(found, "watch never printed {wanted:?}");
     };
     await_line("n1 is alive");
-    run(command(&join, variant)
-        .arg(first.address())
-        .arg(&second.socket));
+    stdout(
+        command(&join, variant)
+            .arg(first.status_field("addr"))
+            .arg(&second.socket),
+    );
     await_line("member-up n2");
-    run(command(&leave, variant).arg(&second.socket));
+    stdout(command(&leave, variant).arg(&second.socket));
     await_line("member-left n2");
     watching.kill().expect("kill the process");
     watching.wait().expect("wait for the process");
@@ -257,29 +250,23 @@ fn the_c_examples_join_watch_and_leave() {
 
 #[test]
 fn the_c_example_calls_all_members() {
-    let folder = TempDir::new().expect("write temporary files");
-    let (variant, sidecar) = (
-        Variant::GccSanitized,
-        Sidecar::start(folder.path(), &["--name=n1"]),
-    );
+    let folder = TestDir::new();
+    let (variant, agent) = (usual_variant(), Agent::start(&folder, "n1"));
     let program = build(
         Path::new("../bindings/c/examples/call.c"),
         variant,
         folder.path(),
     );
     let mut command = command(&program, variant);
-    let printed = run(command.args(["@all", "kill", "4711"]).arg(&sidecar.socket));
+    let printed = stdout(command.args(["@all", "kill", "4711"]).arg(&agent.socket));
     assert!(printed.contains("\"reason\":\"no-consumer\""), "{printed}");
 }
 
 #[test]
 fn the_c_example_takes_over_a_ledger() {
-    let folder = TempDir::new().expect("write temporary files");
-    let (variant, sidecar) = (
-        Variant::GccSanitized,
-        Sidecar::start(folder.path(), &["--name=n1"]),
-    );
-    let client = muster_client::Client::at(&sidecar.socket);
+    let folder = TestDir::new();
+    let (variant, agent) = (usual_variant(), Agent::start(&folder, "n1"));
+    let client = agent.client();
     client
         .coordinator(Some(Duration::from_secs(20)))
         .expect("the agent elects itself");
@@ -289,7 +276,7 @@ fn the_c_example_takes_over_a_ledger() {
     let source = Path::new("../bindings/c/examples/takeover.c");
     let program = build(source, variant, folder.path());
     let mut command = command(&program, variant);
-    let printed = run(command.args(["n1", "web"]).arg(&sidecar.socket));
+    let printed = stdout(command.args(["n1", "web"]).arg(&agent.socket));
     assert_eq!(printed, "jobs 4711\0");
     let again = command.output().expect("run the program");
     assert!(String::from_utf8_lossy(&again.stderr).contains("no ledger"));
@@ -297,17 +284,17 @@ fn the_c_example_takes_over_a_ledger() {
 
 #[test]
 fn the_c_example_holds_a_lock_until_it_is_revoked() {
-    let folder = TempDir::new().expect("write temporary files");
-    let (variant, sidecar) = (Variant::GccSanitized, Sidecar::start(folder.path(), &[]));
+    let folder = TestDir::new();
+    let (variant, agent) = (usual_variant(), Agent::start(&folder, "n1"));
     let source = Path::new("../bindings/c/examples/lock.c");
     let program = build(source, variant, folder.path());
     let mut command = command(&program, variant);
-    let holder = command.arg("a").arg(&sidecar.socket).stdout(Stdio::piped());
+    let holder = command.arg("a").arg(&agent.socket).stdout(Stdio::piped());
     let mut holder = holder.spawn().expect("run the program");
     let output = holder.stdout.take().expect("stdout is piped");
     let mut lines = BufReader::new(output).lines().map_while(Result::ok);
     let held = lines.next().expect("the example acquires the lock");
-    let client = muster_client::Client::at(&sidecar.socket);
+    let client = agent.client();
     let token = client.held_lock("a").expect("look up the lock").token;
     let token = token.expect("the lock has a holder");
     assert_eq!(held, format!("held with token {token}"));
@@ -320,13 +307,13 @@ fn the_c_example_holds_a_lock_until_it_is_revoked() {
 
 #[test]
 fn the_c_example_shares_its_shards_and_leaves() {
-    let folder = TempDir::new().expect("write temporary files");
-    let (variant, sidecar) = (Variant::GccSanitized, Sidecar::start(folder.path(), &[]));
+    let folder = TestDir::new();
+    let (variant, agent) = (usual_variant(), Agent::start(&folder, "n1"));
     let source = Path::new("../bindings/c/examples/shard.c");
     let program = build(source, variant, folder.path());
     let start = || {
         let mut command = command(&program, variant);
-        command.args(["orders", "2"]).arg(&sidecar.socket);
+        command.args(["orders", "2"]).arg(&agent.socket);
         let worker = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut worker = worker.expect("run the program");
         let output = worker.stdout.take().expect("stdout is piped");
@@ -344,7 +331,7 @@ fn the_c_example_shares_its_shards_and_leaves() {
     let moved = started.split(' ').nth(1).and_then(|word| word.parse().ok());
     let moved = moved.expect("the line names a shard");
     assert_eq!(first_line(), format!("shard {moved} stopped"));
-    let table = muster_client::Client::at(&sidecar.socket).shard("orders", moved);
+    let table = agent.client().shard("orders", moved);
     let token = table.expect("read the table").shards[0].token;
     let token = token.expect("the shard has an owner");
     assert_eq!(started, format!("shard {moved} started with token {token}"));
@@ -364,11 +351,11 @@ fn the_readme_example_compiles_and_runs() {
         .nth(1)
         .expect("the README has a C example");
     let example = example.split("```").next().expect("the code block ends");
-    let folder = TempDir::new().expect("write temporary files");
+    let folder = TestDir::new();
     let source = folder.path().join("readme.c");
     fs::write(&source, example).expect("write temporary files");
-    let program = build(&source, Variant::GccSanitized, folder.path());
-    let mut command = command(&program, Variant::GccSanitized);
+    let program = build(&source, usual_variant(), folder.path());
+    let mut command = command(&program, usual_variant());
     let output = command.env("MUSTER_SOCKET", "/nowhere").output();
     let printed = String::from_utf8_lossy(&output.expect("run the program").stderr).into_owned();
     assert!(
@@ -380,9 +367,11 @@ fn the_readme_example_compiles_and_runs() {
 #[test]
 fn the_shared_library_exports_only_its_versioned_symbols() {
     let library = prefix().join("lib/libmuster.so");
-    let names = run(Command::new("nm")
-        .args(["-D", "--defined-only"])
-        .arg(&library));
+    let names = stdout(
+        Command::new("nm")
+            .args(["-D", "--defined-only"])
+            .arg(&library),
+    );
     let script = include_str!("../../muster.map");
     let mut shown: Vec<&str> = names
         .lines()
@@ -401,60 +390,8 @@ fn the_shared_library_exports_only_its_versioned_symbols() {
     }
     wanted.sort_unstable();
     assert_eq!(shown, wanted);
-    let head = run(Command::new("readelf").arg("-d").arg(&library));
+    let head = stdout(Command::new("readelf").arg("-d").arg(&library));
     assert!(head.contains("Library soname: [libmuster.so.0]"), "{head}");
     // The agent's threads, and handles that are freed late, need the library after `dlclose`.
     assert!(head.contains("NODELETE"), "{head}");
-}
-
-#[test]
-fn the_headers_compile_without_warnings() {
-    let folder = TempDir::new().expect("write temporary files");
-    for (compiler, language, standard, header) in [
-        ("gcc", "c", "c11", "muster.h"),
-        ("clang", "c", "c11", "muster.h"),
-        ("g++", "c++", "c++17", "muster.h"),
-        ("g++", "c++", "c++17", "muster.hpp"),
-        ("clang++", "c++", "c++17", "muster.hpp"),
-    ] {
-        let file = folder.path().join("only");
-        fs::write(&file, format!("#include <{header}>\n")).expect("write temporary files");
-        let mut command = Command::new(compiler);
-        command
-            .args(WARNINGS)
-            .args(["-Wshadow", "-fsyntax-only", "-x", language]);
-        if compiler == "g++" {
-            command.arg("-Weffc++");
-        }
-        run(command
-            .arg(format!("-std={standard}"))
-            .args(pkg_config(&["--cflags"]))
-            .arg(file));
-    }
-}
-
-#[test]
-fn cmake_finds_the_library() {
-    let folder = TempDir::new().expect("write temporary files");
-    let list = "cmake_minimum_required(VERSION 3.16)\nproject(sample C)\n\
-                find_package(muster 0.1 REQUIRED)\nadd_executable(shared watch.c)\n\
-                target_link_libraries(shared muster::muster)\nadd_executable(static watch.c)\n\
-                target_link_libraries(static muster::muster_static)\n";
-    fs::write(folder.path().join("CMakeLists.txt"), list).expect("write temporary files");
-    let watch = Path::new("../bindings/c/examples/watch.c");
-    fs::copy(watch, folder.path().join("watch.c")).expect("write temporary files");
-    let out = folder.path().join("out");
-    let found = format!("-DCMAKE_PREFIX_PATH={}", prefix().display());
-    run(Command::new("cmake")
-        .arg("-S")
-        .arg(folder.path())
-        .arg("-B")
-        .arg(&out)
-        .arg(found));
-    run(Command::new("cmake").arg("--build").arg(&out));
-    for program in ["shared", "static"] {
-        let refused = Command::new(out.join(program)).arg("/nowhere").output();
-        let refused = refused.expect("run the program");
-        assert!(String::from_utf8_lossy(&refused.stderr).contains("no such file"));
-    }
 }

@@ -3,36 +3,28 @@
 use std::path::Path;
 use std::process::Command;
 
+use muster_tests::{Agent, Running, TestDir, muster, output, signal, stdout, wait_for};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::harness::{Agent, Running, TestDir, muster, output, signal, stdout, wait_for};
+/// The apps of this member.
+fn apps(agent: &Agent) -> Value {
+    let text = stdout(&mut agent.ask(&["members", "--output", "json"]));
+    let members: Value = serde_json::from_str(&text).expect("valid JSON");
+    members["members"][0]["apps"].clone()
+}
 
-impl Agent {
-    /// A `muster attach` command for this agent.
-    fn attach(&self, arguments: &[&str]) -> Command {
-        attach(&self.socket, arguments)
-    }
+/// Waits until `holds` is true for an app.
+fn wait_for_app(agent: &Agent, app: &str, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
+    wait_for(
+        what,
+        || apps(agent).to_string(),
+        || Some(apps(agent)[app].clone()).filter(&holds),
+    )
+}
 
-    /// The apps of this member.
-    fn apps(&self) -> Value {
-        let text = stdout(&mut self.ask(&["members", "--output", "json"]));
-        let members: Value = serde_json::from_str(&text).expect("valid JSON");
-        members["members"][0]["apps"].clone()
-    }
-
-    /// Waits until `holds` is true for an app.
-    fn wait_for_app(&self, app: &str, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
-        wait_for(
-            what,
-            || self.apps().to_string(),
-            || Some(self.apps()[app].clone()).filter(&holds),
-        )
-    }
-
-    fn wait_until_up(&self, app: &str) -> Value {
-        self.wait_for_app(app, "an app that is up", |app| app["state"] == "up")
-    }
+fn wait_until_up(agent: &Agent, app: &str) -> Value {
+    wait_for_app(agent, app, "an app that is up", |app| app["state"] == "up")
 }
 
 fn attach(socket: &Path, arguments: &[&str]) -> Command {
@@ -49,7 +41,10 @@ const RUN_FOREVER: &str = "echo runs; while kill -0 $PPID 2>/dev/null; do sleep 
 fn exit_status_is_reported_and_returned() {
     let dir = TestDir::new();
     let agent = Agent::start(&dir, "n1");
-    let ended = output(&mut agent.attach(&["--name", "web", "--", "sh", "-c", "exit 3"]));
+    let ended = output(&mut attach(
+        &agent.socket,
+        &["--name", "web", "--", "sh", "-c", "exit 3"],
+    ));
     assert_eq!(ended.status.code(), Some(3), "{ended:?}");
     assert_eq!(
         (ended.stdout.len(), ended.stderr.len()),
@@ -57,14 +52,17 @@ fn exit_status_is_reported_and_returned() {
         "{ended:?}"
     );
     // The exit is reported before `muster attach` returns.
-    let web = &agent.apps()["web"];
+    let web = &apps(&agent)["web"];
     assert_eq!(
         (&web["ended"], &web["status"]),
         (&"exited".into(), &3.into())
     );
-    let ended = output(&mut agent.attach(&["--", "sh", "-c", "kill -KILL $$"]));
+    let ended = output(&mut attach(
+        &agent.socket,
+        &["--", "sh", "-c", "kill -KILL $$"],
+    ));
     assert_eq!(ended.status.code(), Some(128 + 9));
-    let sh = &agent.apps()["sh"];
+    let sh = &apps(&agent)["sh"];
     assert_eq!(
         (&sh["ended"], &sh["signal"]),
         (&"signalled".into(), &"SIGKILL".into())
@@ -81,8 +79,10 @@ fn command_inherits_stdin_and_gets_its_environment() {
     let dir = TestDir::new();
     let agent = Agent::start(&dir, "n1");
     let script = "read line; echo \"$line of $MUSTER_APP at $MUSTER_SOCKET\"";
-    let mut running =
-        Running::start(&mut agent.attach(&["--name", "a b", "--", "sh", "-c", script]));
+    let mut running = Running::start(&mut attach(
+        &agent.socket,
+        &["--name", "a b", "--", "sh", "-c", script],
+    ));
     running.type_line("input");
     assert!(running.wait().success());
     let expected = format!("input of a b at {}", agent.socket.display());
@@ -100,7 +100,7 @@ fn signals_go_to_the_command() {
     ];
     for (sent, word) in number {
         let traps = format!("trap 'exit 7' {word}; {RUN_FOREVER}");
-        let mut running = Running::start(&mut agent.attach(&["--", "sh", "-c", &traps]));
+        let mut running = Running::start(&mut attach(&agent.socket, &["--", "sh", "-c", &traps]));
         running
             .stdout
             .line("the first output", |line| line == "runs");
@@ -120,14 +120,17 @@ fn command_that_cannot_run_exits_as_in_a_shell() {
         (folder.as_str(), 126, "cannot be run"),
         (script.as_str(), 127, "the interpreter \"/no/such/shell\""),
     ] {
-        let ended = output(&mut agent.attach(&["--name", "web", "--", command]));
+        let ended = output(&mut attach(
+            &agent.socket,
+            &["--name", "web", "--", command],
+        ));
         let stderr = String::from_utf8_lossy(&ended.stderr).into_owned();
         assert_eq!(ended.status.code(), Some(code), "{stderr}");
         assert!(stderr.contains(words), "{stderr}");
-        let apps = agent.apps();
+        let apps = apps(&agent);
         assert!(apps["web"].is_null(), "the app was never attached: {apps}");
     }
-    let ended = output(&mut agent.attach(&["--name", "web"]));
+    let ended = output(&mut attach(&agent.socket, &["--name", "web"]));
     assert_eq!(ended.status.code(), Some(2), "a command is required");
 }
 
@@ -136,9 +139,9 @@ fn script_without_a_shebang_runs_as_in_a_shell() {
     let dir = TestDir::new();
     let agent = Agent::start(&dir, "n1");
     let script = dir.script("job", "exit $1\n");
-    let ended = output(&mut agent.attach(&["--", &script, "7"]));
+    let ended = output(&mut attach(&agent.socket, &["--", &script, "7"]));
     assert_eq!(ended.status.code(), Some(7), "{ended:?}");
-    assert_eq!(agent.apps()["job"]["status"], 7);
+    assert_eq!(apps(&agent,)["job"]["status"], 7);
 }
 
 #[test]
@@ -157,17 +160,22 @@ fn missing_agent_fails_unless_wait_is_given() {
     let agent = Agent::start(&dir, "n1");
     assert_eq!(waiting.wait().code(), Some(5));
     assert!(Path::new(&trace).exists());
-    assert_eq!(agent.apps()["sh"]["status"], 5);
+    assert_eq!(apps(&agent,)["sh"]["status"], 5);
 }
 
 #[test]
 fn a_name_that_is_taken_is_an_error_before_the_command_is_started() {
     let dir = TestDir::new();
     let agent = Agent::start(&dir, "n1");
-    let first =
-        Running::start(&mut agent.attach(&["--name", "web", "--", "sh", "-c", RUN_FOREVER]));
+    let first = Running::start(&mut attach(
+        &agent.socket,
+        &["--name", "web", "--", "sh", "-c", RUN_FOREVER],
+    ));
     first.stdout.line("the first output", |line| line == "runs");
-    let ended = output(&mut agent.attach(&["--name", "web", "--", "sh", "-c", "echo started"]));
+    let ended = output(&mut attach(
+        &agent.socket,
+        &["--name", "web", "--", "sh", "-c", "echo started"],
+    ));
     let stderr = String::from_utf8_lossy(&ended.stderr).into_owned();
     assert_eq!(
         (ended.status.code(), ended.stdout.len()),
@@ -175,10 +183,10 @@ fn a_name_that_is_taken_is_an_error_before_the_command_is_started() {
         "{stderr}"
     );
     assert!(stderr.contains("\"web\" is already attached"), "{stderr}");
-    agent.wait_until_up("web");
+    wait_until_up(&agent, "web");
     // The wrapper is killed, so it cannot report how the command ended.
     signal(first.pid(), Signal::KILL);
-    agent.wait_for_app("web", "a lost app", |app| app["ended"] == "lost");
+    wait_for_app(&agent, "web", "a lost app", |app| app["ended"] == "lost");
 }
 
 #[test]
@@ -186,8 +194,10 @@ fn the_command_outlives_its_agent_and_is_attached_again() {
     let dir = TestDir::new();
     let agent = Agent::start(&dir, "n1");
     let script = format!("trap 'exit 9' TERM; {RUN_FOREVER}");
-    let mut running =
-        Running::start(&mut agent.attach(&["--name", "web", "--", "sh", "-c", &script]));
+    let mut running = Running::start(&mut attach(
+        &agent.socket,
+        &["--name", "web", "--", "sh", "-c", &script],
+    ));
     running
         .stdout
         .line("the first output", |line| line == "runs");
@@ -200,7 +210,7 @@ fn the_command_outlives_its_agent_and_is_attached_again() {
     running.stderr.line("the reattach message", |line| {
         line.contains("attached again") && !line.contains("dropped")
     });
-    agent.wait_until_up("web");
+    wait_until_up(&agent, "web");
     let words = running.stderr.get();
     assert_eq!(
         words.lines().count(),
@@ -209,7 +219,7 @@ fn the_command_outlives_its_agent_and_is_attached_again() {
     );
     signal(running.pid(), Signal::TERM);
     assert_eq!(running.wait().code(), Some(9));
-    assert_eq!(agent.apps()["web"]["status"], 9);
+    assert_eq!(apps(&agent,)["web"]["status"], 9);
 }
 
 #[test]
@@ -217,7 +227,7 @@ fn exit_status_is_returned_after_the_agent_is_gone() {
     let dir = TestDir::new();
     let agent = Agent::start(&dir, "n1");
     let script = format!("trap 'exit 9' TERM; {RUN_FOREVER}");
-    let mut running = Running::start(&mut agent.attach(&["--", "sh", "-c", &script]));
+    let mut running = Running::start(&mut attach(&agent.socket, &["--", "sh", "-c", &script]));
     running
         .stdout
         .line("the first output", |line| line == "runs");
@@ -237,7 +247,7 @@ fn the_member_leaves_with_its_app() {
     let dir = TestDir::new();
     let mut agent = Agent::start(&dir, "n1");
     let arguments = ["--leave-on-exit", "--", "sh", "-c", "exit 4"];
-    let ended = output(&mut agent.attach(&arguments));
+    let ended = output(&mut attach(&agent.socket, &arguments));
     assert_eq!(ended.status.code(), Some(4), "{ended:?}");
     assert!(agent.running.wait().success(), "it left");
     let log = agent.running.stdout.complete();
@@ -255,12 +265,15 @@ fn member_is_in_the_cluster_only_while_its_required_app_runs() {
     let stderr = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert!(stderr.contains("muster attach --name web"), "{stderr}");
     // Another app does not satisfy the requirement.
-    let other = output(&mut agent.attach(&["--name", "db", "--", "true"]));
+    let other = output(&mut attach(&agent.socket, &["--name", "db", "--", "true"]));
     assert!(other.status.success(), "{other:?}");
     let log = agent.running.stdout.clone();
     assert!(!log.get().contains("member-up"), "{}", log.get());
     let script = format!("trap 'exit 3' TERM; {RUN_FOREVER}");
-    let mut web = Running::start(&mut agent.attach(&["--name", "web", "--", "sh", "-c", &script]));
+    let mut web = Running::start(&mut attach(
+        &agent.socket,
+        &["--name", "web", "--", "sh", "-c", &script],
+    ));
     log.line("a member", |line| line.contains("member-up"));
     let status = stdout(&mut agent.ask(&["status"]));
     assert!(!status.contains("for the app"), "{status}");

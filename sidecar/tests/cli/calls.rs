@@ -4,10 +4,9 @@ use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixListener;
 use std::process::{Command, Output, Stdio};
 
+use muster_tests::{Agent, DEADLINE, Running, TestDir, muster, output, signal, wait_for};
 use rustix::process::Signal;
 use serde_json::{Value, json};
-
-use crate::harness::{Agent, DEADLINE, Running, TestDir, muster, output, signal, stdout, wait_for};
 
 /// Two members. The consumers run on `callee`.
 struct Pair {
@@ -20,10 +19,7 @@ impl Pair {
     fn start() -> Pair {
         let dir = TestDir::new();
         let callee = Agent::start(&dir, "n1");
-        let status: Value =
-            serde_json::from_str(&stdout(&mut callee.ask(&["status", "--output", "json"])))
-                .expect("valid JSON");
-        let seed = status["addr"].as_str().expect("an address").to_owned();
+        let seed = callee.status_field("addr");
         let caller = Agent::start_with(&dir, "n2", &["--join", &seed]);
         let pair = Pair {
             callee,

@@ -3,14 +3,14 @@
 use std::fs;
 use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::net::TcpListener;
-use std::process::Command;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
+use muster_tests::{Agent, TestDir, signal, stdout, wait_for};
 use rustix::process::Signal;
 
-use crate::harness::{Agent, Running, TestDir, signal, stdout, wait_for};
+use crate::check_cases::{assert_judged, services};
 use crate::services::backend;
 
 /// Answers without waiting for the request, and passes that on. Returns its port.
@@ -31,45 +31,6 @@ fn server(address: &str, response: String) -> (u16, Receiver<String>) {
         }
     });
     (port, requests)
-}
-
-/// The settings for services named `s0`, `s1` and so on, each with a port and a check.
-fn services(dir: &TestDir, checks: &[(u16, String)]) -> String {
-    let table = |(n, (port, check))| {
-        format!("[[service]]\nname = 's{n}'\nport = {port}\ncheck = {{ {check} }}\n")
-    };
-    dir.script(
-        "muster.toml",
-        &checks
-            .iter()
-            .cloned()
-            .enumerate()
-            .map(table)
-            .collect::<String>(),
-    )
-}
-
-/// Starts an agent with these checks, and expects each to fail with its note, or to pass.
-fn assert_judged(dir: &TestDir, cases: &[(u16, String, Option<&str>)]) {
-    let checks: Vec<_> = cases
-        .iter()
-        .map(|(port, check, _)| (*port, check.clone()))
-        .collect();
-    let agent = Agent::start_with(dir, "n1", &["--config", &services(dir, &checks)]);
-    let state = |(n, (.., note)): (usize, &(u16, String, Option<&str>))| {
-        format!("s{n} {}", note.map_or("passing", |_| "check-failed"))
-    };
-    let states: Vec<String> = cases.iter().enumerate().map(state).collect();
-    for (endpoint, (_, check, note)) in agent
-        .wait_for_endpoints(&states.join(", "))
-        .iter()
-        .zip(cases)
-    {
-        assert!(
-            endpoint.note.starts_with(note.unwrap_or_default()),
-            "{check}: {endpoint:?}"
-        );
-    }
 }
 
 #[test]
@@ -124,81 +85,6 @@ fn a_request_has_the_host_of_its_url_and_reaches_either_loopback_address() {
             "{request}"
         );
     }
-}
-
-#[test]
-fn an_https_check_accepts_only_the_certificates_that_it_is_told_to() {
-    let dir = TestDir::new();
-    let openssl = |line: &str| {
-        let mut command = Command::new("openssl");
-        command.args(line.split(' ')).current_dir(dir.path());
-        command
-    };
-    let new = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
-    stdout(&mut openssl(&format!(
-        "{new} -subj /CN=own -keyout own.key -out own.pem"
-    )));
-    stdout(&mut openssl(&format!(
-        "{new} -subj /CN=db -keyout db.key -out db.pem -CA own.pem -CAkey own.key \
-         -addext subjectAltName=DNS:db.example -addext basicConstraints=CA:FALSE"
-    )));
-    let serve = |name: &str| {
-        let line = format!("s_server -www -accept 127.0.0.1:0 -cert {name}.pem -key {name}.key");
-        let server = Running::start(&mut openssl(&line));
-        let line = server
-            .stdout
-            .line("its address", |line| line.starts_with("ACCEPT"));
-        let port = line
-            .rsplit(':')
-            .next()
-            .and_then(|port| port.parse::<u16>().ok());
-        (port.expect("a port"), server)
-    };
-    let ((own, _own), (db, _db)) = (serve("own"), serve("db"));
-    let ca = format!("ca_file = '{}'", dir.join("own.pem"));
-    let check = |more: &str| format!("http = 'https:/', timeout = '1m', {more}");
-    let untrusted = Some("the certificate is not trusted");
-    let cases = [
-        (own, check("insecure = true"), None),
-        (own, check(&ca), None),
-        (
-            own,
-            check(&format!("ca_file = '{}'", dir.join("db.pem"))),
-            untrusted,
-        ),
-        (
-            db,
-            check(&format!("{ca}, headers = {{ Host = 'db.example:1' }}")),
-            None,
-        ),
-        (db, check(&ca), untrusted),
-        // The note depends on whether this machine has any certificates.
-        (db, check("headers = { Host = 'db.example' }"), Some("")),
-        (
-            db,
-            check("ca_file = '/missing'"),
-            Some("cannot read the CA file"),
-        ),
-    ];
-    assert_judged(&dir, &cases);
-
-    let agent = Agent::start(&dir, "n2");
-    let mut attach = agent.ask(&[
-        "attach",
-        "--name=db",
-        "--port",
-        &db.to_string(),
-        "--check=https:/",
-    ]);
-    attach.args([
-        "--check-header=Host: db.example",
-        "--check-ca",
-        &dir.join("own.pem"),
-        "--",
-        "cat",
-    ]);
-    let _attached = Running::start(&mut attach);
-    agent.wait_for_endpoints("db passing");
 }
 
 #[test]

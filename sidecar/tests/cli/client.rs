@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use muster_client::shapes::{App, Ended, Event};
 use muster_client::{AsyncClient, Client, Error, Events, StreamData};
+use muster_tests::{Agent, TestDir, muster, signal, stdout};
 use rustix::process::Signal;
-
-use crate::harness::{Agent, TestDir, muster, signal, stdout};
 
 /// A generous timeout, even for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);

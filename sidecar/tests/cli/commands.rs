@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 
-use crate::harness::{Agent, TestDir, muster, output, stdout, wait_for};
+use muster_tests::{Agent, TestDir, muster, output, stdout, wait_for};
 
 #[test]
 fn without_an_agent_every_command_names_the_socket() {
@@ -228,7 +228,7 @@ fn two_agents_join_show_each_other_and_leave() {
     let status: serde_json::Value = serde_json::from_str(&status).expect("valid JSON");
     let seed = status["addr"].as_str().expect("an address").to_owned();
     stdout(&mut two.ask(&["join", &seed]));
-    crate::harness::wait_for("two members", String::new, || {
+    muster_tests::wait_for("two members", String::new, || {
         stdout(&mut one.ask(&["members", "--state", "alive"]))
             .contains("n2")
             .then_some(())
@@ -238,7 +238,7 @@ fn two_agents_join_show_each_other_and_leave() {
     assert!(stdout(&mut one.ask(&["status"])).contains("2: 2 alive"));
     stdout(&mut two.ask(&["leave"]));
     assert!(two.running.wait().success());
-    crate::harness::wait_for("a member that left", String::new, || {
+    muster_tests::wait_for("a member that left", String::new, || {
         stdout(&mut one.ask(&["members", "--state", "left"]))
             .contains("n2")
             .then_some(())

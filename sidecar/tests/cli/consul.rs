@@ -5,9 +5,8 @@ use std::net::TcpStream;
 use std::thread;
 
 use muster_client::Request;
+use muster_tests::{Agent, TestDir, stdout, wait_for};
 use serde_json::{Value, json};
-
-use crate::harness::{Agent, TestDir, stdout, wait_for};
 
 const LISTEN: [&str; 2] = ["--consul-http", "127.0.0.1:0"];
 
@@ -83,7 +82,7 @@ fn consuls_api_has_an_index_per_service_and_refuses_what_it_cannot_answer() {
     thread::scope(|scope| {
         let changed = scope.spawn(|| statuses(&format!("index={index}&wait=1m")));
         agent
-            .service_client()
+            .client()
             .drain(Some("b"), true)
             .expect("it is a service");
         assert_eq!(changed.join().expect("no panic"), ["passing", "critical"]);
@@ -131,10 +130,7 @@ fn a_dead_member_is_critical_until_an_operator_removes_it() {
     let targets = |query: &str| {
         let path = format!("/v1/sd/prometheus?{query}");
         let request = Request::new("GET", &path);
-        let response = first
-            .service_client()
-            .request(&request)
-            .expect("a response");
+        let response = first.client().request(&request).expect("a response");
         String::from_utf8_lossy(response.body())
             .matches("\"n2\"")
             .count()

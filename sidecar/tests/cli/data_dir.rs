@@ -3,9 +3,8 @@
 use std::fs;
 use std::process::Output;
 
+use muster_tests::{Agent, TestDir, muster, output, signal, stdout};
 use rustix::process::Signal;
-
-use crate::harness::{Agent, TestDir, muster, output, signal, stdout};
 
 /// Runs an agent that must fail to start on the directory `data`, and returns its error.
 fn refused(dir: &TestDir, cluster: &str, name: &str, more: &[&str]) -> (Output, String) {

@@ -1,13 +1,12 @@
 //! Tests of `muster dev` without a terminal.
 
+use muster_tests::{Running, TestDir, muster, output, signal, stdout, wait_for};
 use rustix::process::Signal;
-
-use crate::harness::{Running, TestDir, muster, output, signal, stdout, wait_for};
 
 /// A local cluster with its own `TMPDIR`.
 struct Dev {
-    dir: TestDir,
     running: Running,
+    dir: TestDir,
     members: usize,
 }
 

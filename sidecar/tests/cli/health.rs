@@ -3,10 +3,11 @@
 use std::os::unix::net::UnixDatagram;
 use std::process::Command;
 
+use muster_tests::{
+    Agent, Running, TestDir, muster, muster_binary, output, signal, stdout, wait_for,
+};
 use rustix::process::Signal;
 use serde_json::Value;
-
-use crate::harness::{Agent, Running, TestDir, muster, output, program, signal, stdout, wait_for};
 
 /// Prints `runs`, and `stops` on TERM.
 const SERVER: &str = "trap 'echo stops; exit 0' TERM; echo runs; while :; do sleep 0.05; done";
@@ -21,12 +22,7 @@ impl Pair {
     fn new() -> Pair {
         let dir = TestDir::new();
         let first = Agent::start(&dir, "n1");
-        let status: Value = json(&mut first.ask(&["status", "--output", "json"]));
-        let second = Agent::start_with(
-            &dir,
-            "n2",
-            &["--join", status["addr"].as_str().expect("an address")],
-        );
+        let second = Agent::start_with(&dir, "n2", &["--join", &first.status_field("addr")]);
         let agents = [first, second];
         Pair { agents, dir }
     }
@@ -36,6 +32,8 @@ impl Pair {
         let mut command = muster(&[]);
         command.args(line.split(' ').map(|word| word.replace('_', " ")));
         command.env("MUSTER_SOCKET", &self.agents[at].socket);
+        // A killed wrapper leaves its notification socket behind.
+        command.env("TMPDIR", self.dir.path());
         command.current_dir(self.dir.path());
         command
     }
@@ -172,6 +170,7 @@ fn a_command_that_is_stopping_is_not_checked() {
 #[test]
 fn the_watchdog_works_inside_a_unit_that_has_one_of_its_own() {
     let pair = Pair::new();
+    crate::tool::install(&pair.dir);
     let manager = UnixDatagram::bind(pair.dir.join("manager")).unwrap();
     manager
         .set_read_timeout(Some(std::time::Duration::from_secs(60)))
@@ -184,14 +183,17 @@ fn the_watchdog_works_inside_a_unit_that_has_one_of_its_own() {
         }
     };
     let mut other = pair.leader(1, "");
-    let script = "echo $WATCHDOG_USEC ${WATCHDOG_PID-unset}; systemd-notify --ready --status=serving; \
-        while [ ! -e hang ]; do systemd-notify WATCHDOG=1; done; exec sleep 600";
+    let script = "echo $WATCHDOG_USEC ${WATCHDOG_PID-unset}; \
+        ./tool notify READY=1; ./tool notify STATUS=serving; \
+        while [ ! -e hang ]; do ./tool notify WATCHDOG=1; done; exec sleep 600";
     let mut unit = Command::new("sh");
     unit.args([
         "-c",
         "WATCHDOG_PID=$$ exec \"$0\" lock db --watchdog 3s -- sh -c \"$1\"",
     ]);
-    unit.arg(program()).arg(script).current_dir(pair.dir.path());
+    unit.arg(muster_binary())
+        .arg(script)
+        .current_dir(pair.dir.path());
     unit.env("MUSTER_SOCKET", &pair.agents[0].socket)
         .env("WATCHDOG_USEC", "200000");
     let mut unit = Running::start(unit.env("NOTIFY_SOCKET", pair.dir.join("manager")));
@@ -237,15 +239,20 @@ fn an_app_under_a_lock_is_unlisted_when_the_lock_is_lost() {
     let pair = Pair::new();
     let attach = format!(
         "{} attach --name db --port 5432 --check none -- sleep 600",
-        program().display()
+        muster_binary().display()
     );
     // The app escapes from the guard, as one that runs as another user would.
-    let first = pair.wrap(0, "lock db", "env >variables; echo runs; exec sleep 600");
+    let first = pair.wrap(
+        0,
+        "lock db",
+        "export -p >variables; echo runs; exec sleep 600",
+    );
     prints(&first, "runs");
-    let _app = Running::start(Command::new("sh").current_dir(pair.dir.path()).args([
-        "-c",
-        &format!("exec env $(grep ^MUSTER_ variables) {attach}"),
-    ]));
+    let _app = Running::start(
+        Command::new("sh")
+            .current_dir(pair.dir.path())
+            .args(["-c", &format!(". ./variables; exec {attach}")]),
+    );
     pair.lists(&["n1"]);
     stdout(&mut pair.muster(0, "locks --take db"));
     pair.lists(&[]);
@@ -313,6 +320,7 @@ fn drained_locks_move_away_and_stay_away_over_a_restart() {
 #[test]
 fn shards_leave_a_worker_on_which_they_fail_or_hang() {
     let pair = Pair::new();
+    crate::tool::install(&pair.dir);
     for (group, options, script, why) in [
         ("exits", "", "exit 3", "the command exited with status 3"),
         (
@@ -324,7 +332,7 @@ fn shards_leave_a_worker_on_which_they_fail_or_hang() {
         (
             "hangs",
             " --watchdog 300ms",
-            "systemd-notify --ready; exec sleep 600",
+            "./tool notify READY=1; exec sleep 600",
             "no WATCHDOG=1 for 300ms",
         ),
     ] {

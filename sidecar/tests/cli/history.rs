@@ -4,9 +4,8 @@ use std::fs;
 
 use muster_client::shapes::History;
 use muster_client::{Client, WantedLock};
+use muster_tests::{Agent, TestDir, output, signal, stdout, wait_for, wait_for_metrics};
 use rustix::process::Signal;
-
-use crate::harness::{Agent, TestDir, output, signal, stdout, wait_for};
 
 fn client(agent: &Agent) -> Client {
     Client::at(&agent.socket)
@@ -19,7 +18,7 @@ fn start(dir: &TestDir, name: &str, seed: Option<&Agent>, more: &[&str]) -> Agen
     let join = seed.iter().flat_map(|seed| ["--join", seed]);
     let arguments: Vec<&str> = ["--data-dir", &data].into_iter().chain(join).collect();
     let agent = Agent::start_with(dir, name, &[&arguments, more].concat());
-    agent.wait_for_metrics(&["muster_ready 1"]);
+    wait_for_metrics(&agent.socket, &["muster_ready 1"]);
     agent
 }
 
@@ -119,7 +118,7 @@ fn moves_of_a_lock_are_recorded_unwatched_and_are_not_events() {
     let voter = start(&dir, "n1", None, &[]);
     let seed = client(&voter).status().unwrap().addr.to_string();
     let other = Agent::start_with(&dir, "n2", &["--non-voting", "--join", &seed]);
-    other.wait_for_metrics(&["muster_ready 1"]);
+    wait_for_metrics(&other.socket, &["muster_ready 1"]);
     acquire_and_release(&other, "db");
     let began = wait_for_incident(&other, "lock db acquired by n2");
     assert!(!voter.running.stdout.get().contains("lock-held"));

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::fs;
 
+use muster_tests::{Agent, TestDir, muster, stdout, wait_for, wait_for_metrics};
 use serde_json::Value;
-
-use crate::harness::{Agent, TestDir, muster, stdout, wait_for};
 
 /// How often each thread has gone to sleep, by name, except the thread of the event loop.
 fn sleeps(agent: &Agent) -> BTreeMap<String, u64> {
@@ -45,7 +44,10 @@ fn other_threads_sleep_from_one_poll_of_the_key_file_to_the_next() {
     let agent = Agent::start_with(&dir, "n2", &[&flags[..], &["--join", &addr]].concat());
 
     for member in [&seed, &agent] {
-        member.wait_for_metrics(&["muster_ready 1", r#"muster_links{state="up"} 2"#]);
+        wait_for_metrics(
+            &member.socket,
+            &["muster_ready 1", r#"muster_links{state="up"} 2"#],
+        );
     }
     let state = || format!("{:?}", sleeps(&agent));
     let after_poll = |number: u64| {

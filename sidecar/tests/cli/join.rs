@@ -2,19 +2,8 @@
 
 use std::net::TcpListener;
 
+use muster_tests::{Agent, Running, TestDir, muster, output, stdout, wait_for};
 use serde_json::Value;
-
-use crate::harness::{Agent, Running, TestDir, muster, output, stdout, wait_for};
-
-fn status(agent: &Agent) -> Value {
-    let text = stdout(&mut agent.ask(&["status", "--output", "json"]));
-    serde_json::from_str(&text).expect("JSON")
-}
-
-fn address(agent: &Agent) -> String {
-    let status = status(agent);
-    status["addr"].as_str().expect("an address").to_owned()
-}
 
 /// An address on which nothing listens, with a loopback IP that no other test uses.
 fn unused_address(ip: &str) -> String {
@@ -33,14 +22,8 @@ fn failure(agent: &Agent, seeds: &[&str], timeout: &str) -> String {
 /// Starts a cluster of two and waits until both are in its view.
 fn pair(dir: &TestDir, first: &str, second: &str) -> [Agent; 2] {
     let first = Agent::start(dir, first);
-    let second = Agent::start_with(dir, second, &["--join", &address(&first)]);
-    let is_ready = || {
-        output(&mut second.ask(&["status", "--quiet"]))
-            .status
-            .success()
-    };
-    let log = || second.running.stdout.get();
-    wait_for("a cluster of two", log, || is_ready().then_some(()));
+    let second = Agent::start_with(dir, second, &["--join", &first.status_field("addr")]);
+    second.wait_until_ready();
     [first, second]
 }
 
@@ -57,13 +40,18 @@ fn a_failed_join_names_the_cause_for_each_seed() {
     let other_key = Agent::start_with(&dir, "rekeyed", &["--key-file", &keys[1]]);
     for (agent, seed, cause) in [
         (&plain, unused_address("127.77.0.2"), "refuses connections"),
-        (&plain, "nowhere.invalid:1".to_owned(), "does not resolve"),
-        (&plain, address(&other_cluster), "another cluster"),
-        (&encrypted, address(&other_key), "key"),
+        // The resolver rejects an empty label without asking a name server.
+        (&plain, "nowhere..invalid:1".to_owned(), "does not resolve"),
+        (
+            &plain,
+            other_cluster.status_field("addr"),
+            "another cluster",
+        ),
+        (&encrypted, other_key.status_field("addr"), "key"),
     ] {
         // The agent keeps the seed and its last error, so the second command need not wait for one.
         failure(agent, &[&seed], "1ms");
-        let seeds = || status(agent)["seeds"].clone();
+        let seeds = || agent.status()["seeds"].clone();
         let has_failed = |known: &Value| known["seed"] == seed && known["last_error"].is_string();
         wait_for(
             "a failed attempt",
@@ -72,7 +60,7 @@ fn a_failed_join_names_the_cause_for_each_seed() {
         );
         assert_cause(&failure(agent, &[&seed], "1ms"), &seed, cause);
     }
-    let own = address(&plain);
+    let own = plain.status_field("addr");
     assert_cause(&failure(&plain, &[&own], "2s"), &own, "this member itself");
 }
 
@@ -89,7 +77,7 @@ fn a_seed_that_never_answers_fails_the_join() {
     let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let seed = silent.local_addr().expect("it is bound").to_string();
     // Neither the existing membership nor the agent's own address counts as success.
-    let error = failure(&agent, &[&address(&agent), &seed], "500ms");
+    let error = failure(&agent, &[&agent.status_field("addr"), &seed], "500ms");
     assert!(error.contains("not joined after 500ms"), "{error}");
     assert!(error.contains(&format!("{seed}: no answer")), "{error}");
 }
@@ -102,11 +90,7 @@ fn one_working_seed_is_enough_and_may_start_late() {
     let mut join = Running::start(&mut agent.ask(&["join", "--timeout", "1m", &dead, &late]));
     let failed = |line: &str| line.contains("seed-failed") && line.contains(&late);
     agent.running.stdout.line("a failed attempt", failed);
-    let socket = dir.join("n2.sock");
-    let flags = [
-        "agent", "--name", "n2", "--bind", &late, "--socket", &socket,
-    ];
-    let _seed = Running::start(&mut muster(&flags));
+    let _seed = Agent::start_with(&dir, "n2", &["--bind", &late]);
     assert!(join.wait().success(), "{}", join.stderr.get());
     let expected = format!("Joined through {late};");
     join.stdout.line("success", |line| line.contains(&expected));
@@ -119,7 +103,7 @@ fn one_working_seed_is_enough_and_may_start_late() {
 fn clusters_that_cannot_merge_fail_the_join() {
     let dir = TestDir::new();
     let (ours, theirs) = (pair(&dir, "a1", "a2"), pair(&dir, "b1", "b2"));
-    let error = failure(&ours[1], &[&address(&theirs[0])], "1m");
+    let error = failure(&ours[1], &[&theirs[0].status_field("addr")], "1m");
     assert!(error.contains("cannot merge"), "{error}");
 }
 
@@ -128,6 +112,6 @@ fn a_duplicate_member_name_fails_the_join() {
     let (dir, elsewhere) = (TestDir::new(), TestDir::new());
     let cluster = pair(&dir, "n1", "n2");
     let duplicate = Agent::start(&elsewhere, "n1");
-    let error = failure(&duplicate, &[&address(&cluster[1])], "1m");
+    let error = failure(&duplicate, &[&cluster[1].status_field("addr")], "1m");
     assert!(error.contains("name"), "{error}");
 }

@@ -5,11 +5,10 @@ use std::io::Write as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::process::{Command, Output, Stdio};
 
+use muster_tests::{Agent, Running, TestDir, muster, output, signal, stdout, wait_for};
 use serde_json::Value;
 
 use rustix::process::Signal;
-
-use crate::harness::{Agent, Running, TestDir, muster, output, signal, stdout, wait_for};
 
 const SECRET: &str = "q83vASNFZ4mrze8BI0VniavN7wEjRWeJq83vASNFZ4k=";
 

@@ -7,9 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
+use muster_tests::{Agent, TestDir, signal, stdout, wait_for};
 use rustix::process::Signal;
-
-use crate::harness::{Agent, TestDir, signal, stdout, wait_for};
 
 /// The number of connections to the agent, which stand in for its links.
 const STREAMS: usize = 8;

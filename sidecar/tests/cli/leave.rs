@@ -1,14 +1,7 @@
 //! Leaving the cluster on a signal.
 
+use muster_tests::{Agent, TestDir, signal, wait_for};
 use rustix::process::Signal;
-use serde_json::Value;
-
-use crate::harness::{Agent, TestDir, signal, stdout, wait_for};
-
-fn status(agent: &Agent) -> Value {
-    let text = stdout(&mut agent.ask(&["status", "--output", "json"]));
-    serde_json::from_str(&text).expect("valid JSON")
-}
 
 /// Without the setting the stopped voter would keep its slot for a second, and the two would be a
 /// majority.
@@ -16,7 +9,7 @@ fn status(agent: &Agent) -> Value {
 fn with_leave_on_terminate_another_voter_may_fail_as_soon_as_one_has_stopped() {
     let dir = TestDir::new();
     let first = Agent::start_with(&dir, "n1", &["--leave-on-terminate"]);
-    let seed = status(&first)["addr"].clone();
+    let seed = first.status()["addr"].clone();
     let flags = [
         "--leave-on-terminate",
         "--join",
@@ -25,13 +18,13 @@ fn with_leave_on_terminate_another_voter_may_fail_as_soon_as_one_has_stopped() {
     let others = ["n2", "n3", "n4"].map(|name| Agent::start_with(&dir, name, &flags));
     let mut agents: Vec<Agent> = [first].into_iter().chain(others).collect();
     let is_settled = |agent: &Agent| {
-        let status = status(agent);
+        let status = agent.status();
         status["fault_tolerance"] == 1 && status["members"]["alive"] == 4
     };
     wait_for("three voters and a spare", String::new, || {
         agents.iter().all(is_settled).then_some(())
     });
-    agents.sort_by_cached_key(|agent| status(agent)["role"] == "voter");
+    agents.sort_by_cached_key(|agent| agent.status()["role"] == "voter");
 
     let mut stopped = agents.pop().expect("a voter");
     let mut killed = agents.pop().expect("another voter");
@@ -42,7 +35,7 @@ fn with_leave_on_terminate_another_voter_may_fail_as_soon_as_one_has_stopped() {
     let survivor = &agents[0];
     wait_for(
         "a verdict on the killed voter",
-        || status(survivor).to_string(),
-        || (status(survivor)["members"]["dead"] == 1).then_some(()),
+        || survivor.status().to_string(),
+        || (survivor.status()["members"]["dead"] == 1).then_some(()),
     );
 }

@@ -3,9 +3,8 @@
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
 
+use muster_tests::{Agent, TestDir, output, stdout, wait_for};
 use serde_json::Value;
-
-use crate::harness::{Agent, TestDir, output, stdout, wait_for};
 
 fn ledger(agent: &Agent, arguments: &[&str]) -> Command {
     let mut command = agent.ask(&["ledger"]);
@@ -33,9 +32,7 @@ fn stderr(output: &Output) -> String {
 fn ledger_of_a_killed_member_is_taken_over() {
     let dir = TestDir::new();
     let mut agents = vec![Agent::start(&dir, "n1")];
-    let status = stdout(&mut agents[0].ask(&["status", "--output", "json"]));
-    let status: Value = serde_json::from_str(&status).expect("valid JSON");
-    let seed = status["addr"].as_str().expect("an address").to_owned();
+    let seed = agents[0].status_field("addr");
     for name in ["n2", "n3", "n4"] {
         agents.push(Agent::start_with(&dir, name, &["--join", &seed]));
     }

@@ -7,23 +7,19 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
+use muster_tests::{Agent, Running, SHORT_TOLERANCE, TestDir, muster, output, signal, stdout};
 use rustix::process::Signal;
 use rustix::time::{ClockId, clock_gettime};
 use serde_json::json;
 
-use crate::harness::{Agent, Running, TestDir, muster, output, signal, stdout};
-use crate::terminal::Terminal;
-
 /// A script that prints `runs`, and loops until it gets a signal or its parent exits.
 const RUN_FOREVER: &str = "echo runs; while kill -0 $PPID 2>/dev/null; do sleep 0.05; done";
 
-impl Agent {
-    /// A `muster lock web` command for this agent.
-    fn lock(&self, arguments: &[&str]) -> Command {
-        let mut command = muster(&["lock", "web"]);
-        command.env("MUSTER_SOCKET", &self.socket).args(arguments);
-        command
-    }
+/// A `muster lock web` command for this agent.
+fn lock(agent: &Agent, arguments: &[&str]) -> Command {
+    let mut command = muster(&["lock", "web"]);
+    command.env("MUSTER_SOCKET", &agent.socket).args(arguments);
+    command
 }
 
 #[test]
@@ -31,13 +27,13 @@ fn exit_status_is_the_commands_and_a_released_lock_is_not_lost() {
     let dir = TestDir::new();
     let agent = Agent::start(&dir, "n1");
     let script = "echo $MUSTER_LOCK $(test $MUSTER_TOKEN -gt 0 && echo token); exit 3";
-    let ended = output(&mut agent.lock(&["--", "sh", "-c", script]));
+    let ended = output(&mut lock(&agent, &["--", "sh", "-c", script]));
     assert_eq!(ended.status.code(), Some(3), "{ended:?}");
     assert_eq!(ended.stdout, b"web token\n", "{ended:?}");
     assert_eq!(ended.stderr, b"", "{ended:?}");
 
     let traps = format!("trap 'exit 7' TERM; {RUN_FOREVER}");
-    let mut running = Running::start(&mut agent.lock(&["--", "sh", "-c", &traps]));
+    let mut running = Running::start(&mut lock(&agent, &["--", "sh", "-c", &traps]));
     running
         .stdout
         .line("the first output", |line| line == "runs");
@@ -51,11 +47,11 @@ fn exit_status_is_the_commands_and_a_released_lock_is_not_lost() {
 fn timeout_names_the_holder() {
     let dir = TestDir::new();
     let agent = Agent::start(&dir, "n1");
-    let mut holder = Running::start(&mut agent.lock(&["--", "sh", "-c", RUN_FOREVER]));
+    let mut holder = Running::start(&mut lock(&agent, &["--", "sh", "-c", RUN_FOREVER]));
     holder
         .stdout
         .line("the first output", |line| line == "runs");
-    let late = output(&mut agent.lock(&["--timeout", "0s", "--", "true"]));
+    let late = output(&mut lock(&agent, &["--timeout", "0s", "--", "true"]));
     assert_eq!(late.status.code(), Some(124), "{late:?}");
     let why = String::from_utf8_lossy(&late.stderr);
     assert!(
@@ -65,7 +61,7 @@ fn timeout_names_the_holder() {
     let listed = stdout(&mut agent.ask(&["locks"]));
     assert!(listed.contains("web") && listed.contains("n1"), "{listed}");
     holder.kill();
-    let next = output(&mut agent.lock(&["--timeout", "10s", "--", "true"]));
+    let next = output(&mut lock(&agent, &["--timeout", "10s", "--", "true"]));
     assert_eq!(next.status.code(), Some(0), "{next:?}");
 }
 
@@ -73,7 +69,7 @@ fn timeout_names_the_holder() {
 fn missing_command_or_agent_takes_no_lock() {
     let dir = TestDir::new();
     let agent = Agent::start(&dir, "n1");
-    let none = output(&mut agent.lock(&["--", "no-such-command-here"]));
+    let none = output(&mut lock(&agent, &["--", "no-such-command-here"]));
     assert_eq!(none.status.code(), Some(127), "{none:?}");
     let nowhere = output(
         muster(&["lock", "web", "--timeout", "0s", "--", "true"])
@@ -106,9 +102,11 @@ fn all_descendants_are_terminated_with_the_lock() {
     let dir = TestDir::new();
     let agent = Agent::start(&dir, "n1");
     let starts = "
-        setsid sh -c 'echo daemon $$; exec sleep 600' &
+        ./tool setsid sh -c 'echo daemon $$; exec sleep 600' &
         timeout 600 sh -c 'echo slow $$; exec sleep 600'";
-    let mut first = Running::start(&mut agent.lock(&["--", "sh", "-c", starts]));
+    crate::tool::install(&dir);
+    let mut first = lock(&agent, &["--", "sh", "-c", starts]);
+    let mut first = Running::start(first.current_dir(dir.path()));
     let started = ["daemon ", "slow "].map(|name| {
         let printed = first.stdout.line("its pid", |line| line.starts_with(name));
         printed.trim_start_matches(name).to_owned()
@@ -117,7 +115,7 @@ fn all_descendants_are_terminated_with_the_lock() {
     let [daemon, slow] = started;
     // A zombie stays in /proc until it is reaped, but has no `exe`.
     let check = format!("test -e /proc/{daemon}/exe -o -e /proc/{slow}/exe || echo alone");
-    let next = output(&mut agent.lock(&["--", "sh", "-c", &check]));
+    let next = output(&mut lock(&agent, &["--", "sh", "-c", &check]));
     let printed = String::from_utf8_lossy(&next.stdout);
     assert_eq!(printed, "alone\n", "{next:?}");
     assert!(!first.wait().success());
@@ -127,15 +125,15 @@ fn all_descendants_are_terminated_with_the_lock() {
 #[test]
 fn waiter_paused_during_its_turn_queues_again() {
     let dir = TestDir::new();
-    let agent = Agent::start(&dir, "n1");
+    let agent = Agent::start_with(&dir, "n1", &[SHORT_TOLERANCE]);
     let start = |script: &str| {
-        let running = Running::start(&mut agent.lock(&["--", "sh", "-c", script]));
+        let running = Running::start(&mut lock(&agent, &["--", "sh", "-c", script]));
         running
             .stderr
             .line("the first output", |line| line.contains("waiting for web"));
         running
     };
-    let mut first = Running::start(&mut agent.lock(&["--", "sh", "-c", RUN_FOREVER]));
+    let mut first = Running::start(&mut lock(&agent, &["--", "sh", "-c", RUN_FOREVER]));
     first.stdout.line("the first output", |line| line == "runs");
     let mut stopped = start("echo $MUSTER_TOKEN");
     let mut third = start(&format!("echo $MUSTER_TOKEN; {RUN_FOREVER}"));
@@ -210,33 +208,6 @@ fn command_does_not_start_after_its_lease_has_expired() {
     let (_dir, socket) = fake_agent(leases);
     let mut command = muster(&["lock", "web", "--", "sh", "-c", "echo $MUSTER_TOKEN"]);
     assert_eq!(stdout(command.env("MUSTER_SOCKET", &socket)), "8\n");
-}
-
-/// The wrapper runs under a shell with job control, as in an interactive session.
-#[test]
-fn ctrl_z_suspends_and_resumes_wrapper_and_command_together() {
-    let dir = TestDir::new();
-    let agent = Agent::start(&dir, "n1");
-    let mut terminal = Terminal::open();
-    let prompt = "echo runs; read -r line; echo read $line; exit 3";
-    let typed = agent.lock(&["--", "sh", "-c", prompt]);
-    let program = typed.get_program().to_str().expect("a path in UTF-8");
-    let script = format!(
-        "set -m; {program} lock web -- sh -c '{prompt}'; echo stopped: $?; fg; echo ended: $?"
-    );
-    let mut shell = Command::new("setsid");
-    shell.args(["--ctty", "--wait", "bash", "-c", &script]);
-    shell.env("MUSTER_SOCKET", &agent.socket);
-    shell.stdin(terminal.end());
-    shell.stdout(terminal.end()).stderr(terminal.end());
-    let mut shell = shell.spawn().expect("util-linux and bash are installed");
-    terminal.wait_until_drawn("runs");
-    terminal.type_keys("\x1a");
-    terminal.wait_until_drawn("stopped: 148");
-    terminal.type_keys("on\n");
-    terminal.wait_until_drawn("read on");
-    terminal.wait_until_drawn("ended: 3");
-    assert!(shell.wait().expect("it is our child").success());
 }
 
 /// Such a command often ends while its endpoint is being attached.

@@ -1,15 +1,16 @@
 //! End-to-end tests of the `muster` binary: its commands, their output and their errors.
+//!
+//! They need only `cc`, `sh` and coreutils. Tests that need more belong in `../system`.
 
-mod access;
 mod attach;
 mod calls;
+mod check_cases;
 mod checks;
 mod client;
 mod commands;
 mod consul;
 mod data_dir;
 mod dev;
-mod harness;
 mod health;
 mod history;
 mod idle;
@@ -21,17 +22,15 @@ mod ledgers;
 mod locks;
 mod many_locks;
 mod old_kernel;
-mod processes;
 mod release_0_1;
 mod reload;
 mod rtt;
 mod screen;
+mod seccomp;
 mod services;
 mod settings;
 mod shard_runner;
 mod shards;
 mod simulate;
-mod supervisor;
-mod terminal;
-mod unit;
+mod tool;
 mod watch;

@@ -1,16 +1,12 @@
 //! The documented numbers of locks and waiters, on one agent.
 
 use muster_client::{Client, LockLines, WantedLock};
-use rustix::process::{Resource, getrlimit, setrlimit};
-
-use crate::harness::{Agent, TestDir};
+use muster_tests::{Agent, DEADLINE, TestDir, raise_file_limit};
 
 const MANY: usize = 1000;
 
 fn client(dir: &TestDir) -> (Agent, Client) {
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    setrlimit(Resource::Nofile, limit).expect("the soft limit can be raised");
+    raise_file_limit();
     let agent = Agent::start(dir, "n1");
     let client = Client::at(&agent.socket);
     (agent, client)
@@ -33,7 +29,6 @@ fn a_thousand_clients_wait_for_one_lock_and_get_it_in_order() {
     };
     let waiters: Vec<LockLines> = (0..=MANY).map(request).collect();
     assert!(client.members(&[]).is_ok(), "short requests are served");
-    // The first lease may have run out unread, so the lock goes down the queue until it is read.
     let tokens = waiters.into_iter().map(|mut lines| next_token(&mut lines));
     assert!(tokens.collect::<Vec<u64>>().is_sorted_by(|a, b| a < b));
 }
@@ -43,20 +38,25 @@ fn one_host_holds_a_thousand_locks() {
     let dir = TestDir::new();
     let (_agent, client) = client(&dir);
     let wanted = |number| WantedLock::new(format!("tenant-{number}"));
-    let (lost, first_lost) = std::sync::mpsc::channel();
+    let (renewed, renewals) = std::sync::mpsc::channel();
     for number in 0..MANY {
         let mut lines = client.lock(&wanted(number)).expect("it may hold it");
         next_token(&mut lines);
-        let lost = lost.clone();
+        let renewed = renewed.clone();
         std::thread::spawn(move || {
-            let _ = lost.send(lines.find(|line| !line.as_ref().is_ok_and(|is| is.state == "held")));
+            let mut expiries = lines.map_while(|line| line.ok()?.until);
+            let first = expiries.next();
+            let _ = renewed.send(expiries.any(|until| Some(until) > first));
+            // The lock is held for as long as its lines are read.
+            expiries.for_each(drop);
         });
+    }
+    for _ in 0..MANY {
+        assert_eq!(renewals.recv_timeout(DEADLINE), Ok(true), "all are renewed");
     }
     let held = client.locks().expect("short requests are served").locks;
     assert_eq!(
         held.iter().filter(|lock| lock.state == "held").count(),
         MANY
     );
-    let ended = first_lost.recv_timeout(std::time::Duration::from_secs(4));
-    assert!(ended.is_err(), "all are renewed past one lease: {ended:?}");
 }

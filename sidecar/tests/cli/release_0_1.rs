@@ -7,8 +7,7 @@ use std::time::Duration;
 use muster_sidecar::api::model;
 use muster_sidecar::cli::client::{Client, ClientError, EventStream};
 use muster_sidecar::cli::sse::{Message, Parser};
-
-use crate::harness::{Agent, TestDir};
+use muster_tests::{Agent, TestDir};
 
 /// A generous timeout, even for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);

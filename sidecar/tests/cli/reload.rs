@@ -3,9 +3,8 @@
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 
+use muster_tests::{Agent, Running, TestDir, muster, output, stdout, wait_for};
 use serde_json::Value;
-
-use crate::harness::{Agent, Running, TestDir, muster, output, stdout, wait_for};
 
 const FIRST: &str = "q83vASNFZ4mrze8BI0VniavN7wEjRWeJq83vASNFZ4k=\n";
 const SECOND: &str = "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=\n";

@@ -3,9 +3,8 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
+use muster_tests::{Agent, Running, TestDir, muster, output, stdout, wait_for, wait_for_metrics};
 use serde_json::Value;
-
-use crate::harness::{Agent, Running, TestDir, muster, output, stdout, wait_for};
 
 fn json(agent: &Agent, arguments: &[&str]) -> Value {
     let text = stdout(agent.ask(arguments).args(["--output", "json"]));
@@ -44,7 +43,7 @@ fn two_members_measure_each_other() {
     let dir = TestDir::new();
     let [first, second] = two_zones(&dir);
     for agent in [&first, &second] {
-        agent.wait_for_metrics(&["muster_ready 1", "muster_buddies 1"]);
+        wait_for_metrics(&agent.socket, &["muster_ready 1", "muster_buddies 1"]);
     }
     let rtt = json(&first, &["rtt"]);
     assert!(rtt["members"][0]["rtt_us"][1].is_u64(), "{rtt}");

@@ -1,16 +1,12 @@
 //! Tests of `muster dev` on a terminal.
 
-use std::process::Child;
-
+use muster_tests::{Running, Terminal, TestDir, muster, signal, wait_for};
 use rustix::process::Signal;
-
-use crate::harness::{TestDir, muster, signal, wait_for};
-use crate::terminal::Terminal;
 
 /// A local cluster on a terminal.
 struct OnTerminal {
+    dev: Running,
     dir: TestDir,
-    dev: Child,
     terminal: Terminal,
 }
 
@@ -26,7 +22,7 @@ impl OnTerminal {
         command.stdout(terminal.end()).stderr(terminal.end());
         OnTerminal {
             dir,
-            dev: command.spawn().expect("the built program can be started"),
+            dev: Running::spawn(&mut command),
             terminal,
         }
     }
@@ -46,13 +42,6 @@ impl OnTerminal {
 /// Leaves the alternate screen (xterm's private mode 1049).
 const LEAVE: &str = "\x1b[?1049l";
 
-impl Drop for OnTerminal {
-    fn drop(&mut self) {
-        let _ = self.dev.kill();
-        let _ = self.dev.wait();
-    }
-}
-
 #[test]
 fn typed_commands_work_and_quit_restores_the_terminal() {
     let mut dev = OnTerminal::start();
@@ -63,7 +52,7 @@ fn typed_commands_work_and_quit_restores_the_terminal() {
     dev.terminal.wait_until_drawn("killed (9)");
     dev.terminal.wait_until_drawn("after its exit: n1 ");
     dev.terminal.type_keys("quit\r");
-    assert!(dev.dev.wait().expect("it is our child").success());
+    assert!(dev.dev.wait().success());
     dev.wait_until_restored();
     dev.terminal.wait_until_drawn("Stopped 2 agents");
 }
@@ -72,8 +61,8 @@ fn typed_commands_work_and_quit_restores_the_terminal() {
 fn terminal_is_restored_after_a_kill() {
     let mut dev = OnTerminal::start();
     dev.terminal.wait_until_drawn("2 of 2");
-    signal(dev.dev.id(), Signal::KILL);
-    assert!(!dev.dev.wait().expect("it is our child").success());
+    signal(dev.dev.pid(), Signal::KILL);
+    assert!(!dev.dev.wait().success());
     dev.wait_until_restored();
 }
 

@@ -11,70 +11,17 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use muster_client::shapes::{Endpoint, Registration};
-use muster_client::{Attached, Client, Request};
+use muster_client::Request;
+use muster_tests::{Agent, Running, TestDir, muster, signal, stdout, wait_for};
 use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::consul::consul;
-use crate::harness::{Agent, Running, TestDir, muster, output, signal, stdout, wait_for};
 
 /// Runs until it gets a signal or its parent exits.
 const RUN_FOREVER: &str = "echo $$; while kill -0 $PPID 2>/dev/null; do sleep 0.05; done";
 
 const NO_GRACE: [&str; 2] = ["--restart-grace", "0s"];
-
-impl Agent {
-    pub(crate) fn service_client(&self) -> Client {
-        Client::at(&self.socket)
-    }
-
-    pub(crate) fn status_field(&self, field: &str) -> String {
-        let status = stdout(&mut self.ask(&["status", "--output", "json"]));
-        let status: Value = serde_json::from_str(&status).expect("valid JSON");
-        status[field].as_str().expect("a string").to_owned()
-    }
-
-    /// Waits until the endpoints of all services read as expected: `APP REASON` for each.
-    pub(crate) fn wait_for_endpoints(&self, expected: &str) -> Vec<Endpoint> {
-        let all = || {
-            let all = self.service_client().services(&[("all", "true")]).ok()?;
-            Some(Vec::from_iter(
-                all.services
-                    .into_iter()
-                    .flat_map(|service| service.endpoints),
-            ))
-        };
-        let is_expected = |all: &Vec<Endpoint>| {
-            let text = all
-                .iter()
-                .map(|one| format!("{} {}", one.app, &*one.reason));
-            text.collect::<Vec<_>>().join(", ") == expected
-        };
-        wait_for(
-            expected,
-            || format!("{:#?}", all()),
-            || all().filter(is_expected),
-        )
-    }
-
-    pub(crate) fn register(&self, app: &str, service: &str, tags: &[&str]) -> Attached {
-        let mut registration = Registration::new(80);
-        registration.service = Some(service.to_owned());
-        registration.tags = tags.iter().map(|tag| (*tag).to_owned()).collect();
-        registration.check = "none".parse().ok();
-        self.service_client()
-            .attach_service(app, &registration)
-            .expect("a valid service")
-    }
-
-    /// The standard error of a command that must fail.
-    pub(crate) fn refusal(&self, arguments: &[&str]) -> String {
-        let refused = output(muster(arguments).env("MUSTER_SOCKET", &self.socket));
-        assert!(!refused.status.success(), "{refused:?}");
-        String::from_utf8_lossy(&refused.stderr).into_owned()
-    }
-}
 
 /// An HTTP server that answers with the stored status, or never if that is 0.
 pub(crate) fn backend() -> (String, Arc<AtomicU16>) {
@@ -129,7 +76,7 @@ fn another_member_lists_an_endpoint_while_its_check_passes_and_its_process_runs(
         assert!(endpoints[0].note.starts_with(note), "{endpoints:?}");
         assert_eq!(
             first
-                .service_client()
+                .client()
                 .service("web", &[])
                 .expect("a list")
                 .endpoints
@@ -181,7 +128,7 @@ fn endpoints_stay_listed_while_their_agent_restarts_and_a_drained_member_stays_d
     let wait_until_retained_is = |expected| {
         let retained = || {
             let web = first
-                .service_client()
+                .client()
                 .service("web", &[("tag", "v1")])
                 .expect("a list");
             assert_eq!(web.endpoints.len(), 1, "it stays listed");
@@ -195,7 +142,7 @@ fn endpoints_stay_listed_while_their_agent_restarts_and_a_drained_member_stays_d
         // Without a link, a killed agent looks like a host that is cut off. Each agent opens one.
         let metrics = || {
             let request = Request::new("GET", "/metrics");
-            let response = first.service_client().request(&request).expect("metrics");
+            let response = first.client().request(&request).expect("metrics");
             String::from_utf8_lossy(response.body()).into_owned()
         };
         let is_linked = || metrics().contains(r#"muster_links{state="up"} 2"#);
@@ -275,7 +222,7 @@ fn a_reload_returns_only_when_all_services_are_registered() {
     let agent = Agent::start_with(&dir, "n1", &["--config", &config]);
     let table = |n| format!("[[service]]\nname = 's{n}'\nport = 80\ncheck = 'none'\n");
     dir.script("muster.toml", &(0..64).map(table).collect::<String>());
-    let client = agent.service_client();
+    let client = agent.client();
     client.reload().expect("valid settings");
     assert_eq!(client.apps().expect("a list").apps.len(), 64);
 }
@@ -407,11 +354,7 @@ fn a_client_cannot_register_commands_files_remote_checks_or_too_much() {
     for (body, hint) in bodies {
         let request =
             Request::new("POST", "/v1/apps/web").with_body("application/json", body.as_bytes());
-        let refusal = agent
-            .service_client()
-            .hold(&request)
-            .expect_err(body)
-            .to_string();
+        let refusal = agent.client().hold(&request).expect_err(body).to_string();
         assert!(refusal.contains(hint), "{refusal}");
     }
     let _all: Vec<_> = (0..64)
@@ -428,7 +371,7 @@ fn a_client_cannot_register_commands_files_remote_checks_or_too_much() {
 fn a_key_keeps_its_endpoint_when_another_one_goes_and_a_wait_ends_with_a_change() {
     let dir = TestDir::new();
     let agent = Agent::start_with(&dir, "n1", &NO_GRACE);
-    let client = agent.service_client();
+    let client = agent.client();
     let mut attached = ["a", "b", "c"].map(|app| Some(agent.register(app, "cache", &[])));
     agent.wait_for_endpoints("a passing, b passing, c passing");
     let homes = || -> BTreeMap<u32, String> {

@@ -4,10 +4,9 @@ use std::fs;
 use std::net::TcpListener;
 
 use muster_sidecar::settings::{Settings, TABLE};
+use muster_tests::{Agent, TestDir, muster, output, signal, stdout, wait_for};
 use rustix::process::Signal;
 use serde_json::{Value, json};
-
-use crate::harness::{Agent, Running, TestDir, muster, output, signal, stdout, wait_for};
 
 /// A value other than the default for each setting that is not a plain number or duration.
 const FILE: &str = r#"
@@ -151,12 +150,10 @@ fn doctor_tells_loopback_seeds_with_the_same_port_apart() {
     drop(free);
     let seeds = [1, 2, 3].map(|host| format!("127.77.1.{host}:{port}"));
     let start = |name: &str, bind: &str| {
-        let mut command = muster(&["agent", "--name", name, "--bind", bind]);
-        command.args(["--socket", &dir.join(name), "--join", &seeds.join(",")]);
-        Running::start(&mut command)
+        Agent::start_with(&dir, name, &["--bind", bind, "--join", &seeds.join(",")])
     };
     let _agents = [start("n1", &seeds[0]), start("n2", &seeds[1])];
-    let socket = dir.join("n1");
+    let socket = dir.join("n1.sock");
     let doctor = || findings(&mut muster(&["doctor", "--socket", &socket]), "seeds");
     let found = wait_for(
         "one working and one failed seed",

@@ -10,9 +10,8 @@ use muster_client::shapes::{Called, SHARD_EVENT_TYPES};
 use muster_client::{
     Call, Client, Error, LeaveHandle, News, OwnedShard, ShardRunner, Waited, WantedShards, shard_of,
 };
+use muster_tests::{Agent, DEADLINE, SHORT_TOLERANCE, TestDir, signal, wait_for};
 use rustix::process::Signal;
-
-use crate::harness::{Agent, TestDir, signal, wait_for};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -46,9 +45,9 @@ impl Worker {
 }
 
 impl Group {
-    fn new(count: u32, lease: &str) -> Group {
+    fn new(count: u32, flags: &[&str]) -> Group {
         let dir = TestDir::new();
-        let agent = Group::start_agent(&dir, lease);
+        let agent = Group::start_agent(&dir, flags);
         Group {
             client: Client::at(&agent.socket),
             agent,
@@ -58,9 +57,9 @@ impl Group {
         }
     }
 
-    fn start_agent(dir: &TestDir, lease: &str) -> Agent {
+    fn start_agent(dir: &TestDir, flags: &[&str]) -> Agent {
         let data = dir.join("data");
-        Agent::start_with(dir, "n1", &["--lease", lease, "--data-dir", &data])
+        Agent::start_with(dir, "n1", &[&["--data-dir", &data], flags].concat())
     }
 
     /// The duration of a worker's lease, which is longer than the coordinator's.
@@ -161,7 +160,7 @@ fn idle(shard: &OwnedShard) {
 
 #[test]
 fn workers_share_a_group_and_calls_reach_the_owner() {
-    let group = Group::new(8, "10s");
+    let group = Group::new(8, &[]);
     let mut events = group.client.watch(None, &SHARD_EVENT_TYPES).unwrap();
     let first = group.start("a", idle);
     group.wait_for(&[("a", 8)]);
@@ -206,7 +205,7 @@ fn workers_share_a_group_and_calls_reach_the_owner() {
 
 #[test]
 fn slow_work_keeps_the_lease_and_delays_the_release() {
-    let group = Group::new(2, "3s");
+    let group = Group::new(2, &[SHORT_TOLERANCE]);
     let lease = group.lease();
     let may_end = Arc::new(AtomicBool::new(false));
     let ends = may_end.clone();
@@ -235,7 +234,7 @@ fn slow_work_keeps_the_lease_and_delays_the_release() {
 
 #[test]
 fn a_running_call_delays_the_release() {
-    let group = Group::new(1, "10s");
+    let group = Group::new(1, &[]);
     let (sender, progress) = mpsc::sync_channel(0);
     let (started, work) = mpsc::channel();
     let runner = group.runner("a").on_call("slow", move |shard, _| {
@@ -267,7 +266,7 @@ fn a_running_call_delays_the_release() {
 
 #[test]
 fn an_agent_restart_moves_nothing() {
-    let mut group = Group::new(4, "10s");
+    let mut group = Group::new(4, &[]);
     let first = group.start("a", idle);
     group.wait_for(&[("a", 4)]);
     let second = group.start("b", idle);
@@ -275,7 +274,7 @@ fn an_agent_restart_moves_nothing() {
     for how in [Signal::KILL, Signal::TERM] {
         signal(group.agent.running.pid(), how);
         group.agent.running.wait();
-        group.agent = Group::start_agent(&group.dir, "10s");
+        group.agent = Group::start_agent(&group.dir, &[]);
         let table = || group.client.shard_table("orders");
         wait_for(
             "the claims",
@@ -295,16 +294,14 @@ fn an_agent_restart_moves_nothing() {
 
 #[test]
 fn work_stops_before_the_lease_ends_while_the_agent_is_frozen() {
-    let group = Group::new(2, "6s");
-    let lease = group.lease();
+    // The lease outlasts every wait below, so work that stops at all has stopped in time.
+    let group = Group::new(2, &[SHORT_TOLERANCE, "--termination-grace=5m"]);
+    assert!(group.lease() > 2 * DEADLINE);
     let worker = group.start("a", idle);
     group.wait_for(&[("a", 2)]);
-    let frozen = Instant::now();
     signal(group.agent.running.pid(), Signal::STOP);
     group.wait_for(&[("a", 0)]);
-    let took = frozen.elapsed();
     signal(group.agent.running.pid(), Signal::CONT);
-    assert!(took < lease * 9 / 10, "{took:?} of {lease:?}");
     assert_eq!(group.wait_for(&[("a", 2)]).starts, 4, "it joins again");
     group.assert_calls_reach_the_owners();
     worker.leave();
@@ -312,7 +309,7 @@ fn work_stops_before_the_lease_ends_while_the_agent_is_frozen() {
 
 #[test]
 fn work_that_returns_or_panics_is_restarted_with_backoff() {
-    let group = Group::new(1, "10s");
+    let group = Group::new(1, &[]);
     let (sender, starts) = mpsc::channel();
     let panics = AtomicBool::new(false);
     let worker = spawn(group.runner("a"), move |shard| {
@@ -333,7 +330,7 @@ fn work_that_returns_or_panics_is_restarted_with_backoff() {
 
 #[test]
 fn invalid_requests_fail_without_disturbing_a_worker() {
-    let group = Group::new(2, "10s");
+    let group = Group::new(2, &[]);
     let worker = group.start("a", idle);
     let before = group.wait_for(&[("a", 2)]).running;
     let word = |result: Result<(), Error>| match result {
@@ -381,7 +378,7 @@ fn invalid_requests_fail_without_disturbing_a_worker() {
 
 #[test]
 fn a_worker_works_again_although_the_work_of_a_revoked_shard_hangs() {
-    let group = Group::new(2, "3s");
+    let group = Group::new(2, &[SHORT_TOLERANCE]);
     let wanted = WantedShards::new("orders", 2).with_release_timeout(Duration::from_millis(100));
     let runner = ShardRunner::new(&group.client, wanted).expect("it has descriptors");
     let (started, starts) = mpsc::channel();
@@ -406,7 +403,7 @@ fn a_worker_works_again_although_the_work_of_a_revoked_shard_hangs() {
 
 #[test]
 fn shards_leave_work_that_fails_panics_or_stalls() {
-    let group = Group::new(3, "1s");
+    let group = Group::new(3, &[SHORT_TOLERANCE]);
     let (thaw, thawed) = mpsc::channel::<()>();
     let thawed = Mutex::new(thawed);
     let broken = spawn(group.runner("broken"), move |shard| match shard.number() {

@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Output};
 
+use muster_tests::{
+    Agent, Running, SHORT_TOLERANCE, TestDir, family, is_alive, muster, muster_binary, named,
+    output, parent, signal, signal_group, stdout, wait_for, wait_for_metrics,
+};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::harness::{Agent, Running, TestDir, muster, output, program, signal, stdout, wait_for};
-use crate::processes::{family, is_alive, named, parent, signal_group};
-
 /// Prints `start SHARD TOKEN PID`. Prints `OVERLAP` first if any process of an earlier command of
 /// the shard is still running, because all of them inherit the file lock.
-const START: &str = "exec 9>$MUSTER_SHARD_GROUP.$MUSTER_SHARD; flock -n 9 || echo OVERLAP; \
-    echo start $MUSTER_SHARD $MUSTER_TOKEN $$";
+const START: &str = "exec 9>$MUSTER_SHARD_GROUP.$MUSTER_SHARD; \
+    ./tool flock 9 || echo OVERLAP; echo start $MUSTER_SHARD $MUSTER_TOKEN $$";
 
 /// A command that exits on TERM.
 fn obedient() -> String {
@@ -22,7 +23,7 @@ fn obedient() -> String {
 
 /// A command that ignores TERM, with a child in another session that does too.
 fn stubborn() -> String {
-    format!("trap '' TERM; {START}; setsid sleep 600 & wait")
+    format!("trap '' TERM; {START}; ./tool setsid sleep 600 & wait")
 }
 
 struct Host {
@@ -32,15 +33,19 @@ struct Host {
 
 impl Host {
     fn new() -> Host {
+        Host::with(&[])
+    }
+
+    fn with(flags: &[&str]) -> Host {
         let dir = TestDir::new();
-        let agent = Host::start_agent(&dir);
+        crate::tool::install(&dir);
+        let agent = Host::start_agent(&dir, flags);
         Host { agent, dir }
     }
 
-    /// The longer lease lets shards survive a restart on a busy machine too.
-    fn start_agent(dir: &TestDir) -> Agent {
+    fn start_agent(dir: &TestDir, flags: &[&str]) -> Agent {
         let data = dir.join("data");
-        Agent::start_with(dir, "n1", &["--data-dir", &data, "--lease", "3s"])
+        Agent::start_with(dir, "n1", &[&["--data-dir", &data], flags].concat())
     }
 
     /// `muster` with the words of `line`.
@@ -160,7 +165,7 @@ fn watch_prints_shard_events_as_text_and_json() {
     let text = watch("--types shard-owned");
     let json = watch("--types shard-free --output json");
     // The agent produces these events only once a stream has asked for them.
-    host.agent.wait_for_metrics(&["muster_subscribers 2"]);
+    wait_for_metrics(&host.agent.socket, &["muster_subscribers 2"]);
     let worker = host.worker("jobs --count 3 --worker a", &obedient());
     started(&worker, 3);
     let line = text.stdout.complete();
@@ -243,7 +248,7 @@ fn a_command_that_exits_is_restarted_with_back_off_and_after_a_failure_with_a_ne
 
 #[test]
 fn no_descendant_outlives_the_lease_whatever_happens_to_the_wrapper() {
-    let host = Host::new();
+    let host = Host::with(&[SHORT_TOLERANCE]);
     // The guard of shard 0 finishes first. That must not release shard 1.
     let script = format!(
         "case $MUSTER_SHARD in 0) {};; *) {};; esac",
@@ -286,12 +291,12 @@ fn a_guard_that_fails_affects_only_its_own_shard() {
 
 #[test]
 fn shards_survive_a_restart_of_the_agent_and_are_acquired_again_after_an_outage() {
-    let mut host = Host::new();
+    let mut host = Host::with(&[SHORT_TOLERANCE]);
     let worker = host.worker("jobs --count 3", &stubborn());
     let before = started(&worker, 3);
     let restart = |host: &mut Host| {
         host.agent.running.wait();
-        host.agent = Host::start_agent(&host.dir);
+        host.agent = Host::start_agent(&host.dir, &[SHORT_TOLERANCE]);
     };
     for stop in [Signal::TERM, Signal::KILL] {
         signal(host.agent.running.pid(), stop);
@@ -374,7 +379,7 @@ fn bad_input_gets_a_clear_error_and_disturbs_no_worker() {
 #[test]
 fn a_call_reaches_the_command_of_its_shard() {
     let host = Host::new();
-    let muster = program().into_string().expect("a path in UTF-8");
+    let muster = muster_binary().display().to_string();
     let script = |name| {
         format!(
             "{START}; {muster} answer plain --no-shard -- echo member & \
@@ -403,7 +408,10 @@ fn hundreds_of_commands_run_although_the_limit_on_open_files_is_low() {
     let host = Host::new();
     let mut shell = Command::new("sh");
     shell.args(["-c", "ulimit -Sn 128; exec \"$@\"", "sh"]);
-    shell.arg(program()).arg("--socket").arg(&host.agent.socket);
+    shell
+        .arg(muster_binary())
+        .arg("--socket")
+        .arg(&host.agent.socket);
     shell.args(["shard", "jobs", "--count", "256", "--", "sh", "-c"]);
     shell.arg("echo start $MUSTER_SHARD $(ulimit -n) $$; exec sleep 600");
     let mut worker = Running::start(&mut shell);

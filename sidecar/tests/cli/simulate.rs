@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Output, Stdio};
 
-use crate::harness::{TestDir, muster, output, stdout};
+use muster_tests::{TestDir, muster, output, stdout};
 
 /// A scenario that must violate `healing`: a permanent partition, and almost no time to recover.
 const HOPELESS: &str = "\

@@ -3,9 +3,8 @@
 use std::io::{Read, Write};
 use std::os::unix::net::UnixListener;
 
+use muster_tests::{Agent, Running, TestDir, muster, signal, stdout, wait_for_metrics};
 use rustix::process::Signal;
-
-use crate::harness::{Agent, Running, TestDir, muster, signal, stdout};
 
 #[test]
 fn events_are_printed_as_text_or_json() {
@@ -40,7 +39,7 @@ fn without_a_cursor_only_new_events_are_shown() {
     stdout(&mut agent.ask(&["tag", "set", "before=1"]));
     let arguments = ["watch", "--types", "member-updated", "--output", "json"];
     let watch = Running::start(&mut agent.ask(&arguments));
-    agent.wait_for_metrics(&["muster_subscribers 1"]);
+    wait_for_metrics(&agent.socket, &["muster_subscribers 1"]);
     stdout(&mut agent.ask(&["tag", "set", "after=1"]));
     watch
         .stdout
@@ -75,7 +74,7 @@ fn waits_for_an_agent_and_exits_after_count_events() {
         .stderr
         .line("the message", |line| line == "muster: waiting for an agent");
     let agent = Agent::start(&dir, "n1");
-    agent.wait_for_metrics(&["muster_subscribers 1"]);
+    wait_for_metrics(&agent.socket, &["muster_subscribers 1"]);
     for tag in ["number=1", "number=2", "number=3"] {
         stdout(&mut agent.ask(&["tag", "set", tag]));
     }
@@ -152,8 +151,9 @@ fn a_command_runs_for_each_event_in_order() {
     for number in 0..5 {
         stdout(&mut agent.ask(&["tag", "set", &format!("number={number}")]));
     }
-    let command = "echo $MUSTER_EVENT_TYPE $MUSTER_MEMBER_NAME $MUSTER_MEMBER_ADDR \
-                   $MUSTER_CURSOR $(sed 's/.*\"number\":\"\\(.\\)\".*/number \\1/'); exit 3";
+    let command = r#"event=$(cat); rest=${event##*'"number":"'}
+        echo $MUSTER_EVENT_TYPE $MUSTER_MEMBER_NAME $MUSTER_MEMBER_ADDR \
+        $MUSTER_CURSOR number ${rest%%'"'*}; exit 3"#;
     let watch = Running::start(&mut agent.ask(&["watch", "--since", &cursor, "--exec", command]));
     watch
         .stdout

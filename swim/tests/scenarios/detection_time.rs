@@ -33,7 +33,7 @@ fn non_voters(cluster: &mut Cluster, count: usize) -> Vec<Pid> {
 }
 
 fn median(what: &str, runs: u64, run: impl Fn(u64) -> Duration) -> Duration {
-    let mut times: Vec<Duration> = seeds(0..runs).into_iter().map(run).collect();
+    let mut times: Vec<Duration> = all_seeds(0..runs).into_iter().map(run).collect();
     times.sort();
     println!("{what}: {times:.2?}");
     times[times.len() / 2]
@@ -123,7 +123,7 @@ fn each_preset_rides_out_its_documented_outage() {
     ];
     for (name, config, outage) in presets {
         let removes = |outage| {
-            let mut seeds = seeds(0..80).into_iter();
+            let mut seeds = all_seeds(0..80).into_iter();
             seeds.any(|seed| is_removed_by(ms(outage), seed, &config))
         };
         assert!(!removes(outage), "{name} rides out {outage} ms");

@@ -33,7 +33,7 @@ fn gap(seed: u64, proxied: bool) -> Duration {
 /// Its kernel closes its links and refuses new ones, so nobody waits for its lease to expire.
 #[test]
 fn a_lease_ends_with_the_process_that_held_it() {
-    let mut took: Vec<Duration> = seeds(0..20)
+    let mut took: Vec<Duration> = all_seeds(0..20)
         .into_iter()
         .map(|seed| gap(seed, false))
         .collect();
@@ -45,7 +45,7 @@ fn a_lease_ends_with_the_process_that_held_it() {
 /// A proxy can close links just as a dead process's kernel does, so that proves nothing.
 #[test]
 fn behind_a_proxy_a_lease_runs_out_as_usual() {
-    let mut took: Vec<Duration> = seeds(0..20)
+    let mut took: Vec<Duration> = all_seeds(0..20)
         .into_iter()
         .map(|seed| gap(seed, true))
         .collect();

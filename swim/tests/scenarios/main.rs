@@ -1,12 +1,12 @@
 //! Whole clusters in virtual time. Each file is a theme, each test a behaviour.
 //!
-//! `MUSTER_SIM_SEED=7` runs one seed only (`7..900` many), `MUSTER_SIM_TRACE=1000` prints the last
-//! lines of the trace of a test that fails.
+//! A test runs two of its seeds by default, and all of them with `MUSTER_SIM_FULL=1`.
+//! `MUSTER_SIM_SEED=7` selects one seed, and `7..900` a range. `MUSTER_SIM_TRACE=1000` prints the
+//! last lines of the trace of a test that fails.
 
 #![allow(clippy::disallowed_macros, reason = "tests print what they measure")]
 
 mod apps;
-#[cfg(feature = "fuzz")]
 mod bytes;
 mod calls;
 mod cost;

@@ -17,8 +17,26 @@ pub(crate) const fn secs(count: u64) -> Duration {
 
 pub(crate) const HOUR: Duration = secs(3600);
 
-/// The seeds to run: `range`, unless `MUSTER_SIM_SEED` overrides it.
+/// The first two of `cases`, or all of them with `MUSTER_SIM_FULL=1`.
+pub(crate) fn sample<T>(cases: impl IntoIterator<Item = T>) -> Vec<T> {
+    let count = match setting::<u8>("MUSTER_SIM_FULL") {
+        Some(1) => usize::MAX,
+        _ => 2,
+    };
+    cases.into_iter().take(count).collect()
+}
+
+/// The seeds to run: a [`sample`] of `range`, unless `MUSTER_SIM_SEED` overrides it.
 pub(crate) fn seeds(range: Range<u64>) -> Vec<u64> {
+    requested_seeds().unwrap_or_else(|| sample(range))
+}
+
+/// Like [`seeds`], for a test of a statistic, which needs the whole range.
+pub(crate) fn all_seeds(range: Range<u64>) -> Vec<u64> {
+    requested_seeds().unwrap_or_else(|| range.collect())
+}
+
+fn requested_seeds() -> Option<Vec<u64>> {
     let asked = setting::<String>("MUSTER_SIM_SEED").map(|asked| {
         let (first, end) = asked.split_once("..").unwrap_or((&asked, ""));
         let first = first
@@ -26,7 +44,7 @@ pub(crate) fn seeds(range: Range<u64>) -> Vec<u64> {
             .expect("MUSTER_SIM_SEED is SEED or FIRST..END");
         first..end.parse().unwrap_or(first + 1)
     });
-    asked.unwrap_or(range).collect()
+    asked.map(Iterator::collect)
 }
 
 pub(crate) fn options() -> Options {

@@ -596,7 +596,7 @@ fn swarm(range: std::ops::Range<u64>) {
 
 #[test]
 fn regression_seeds_pass() {
-    for (seed, found) in REGRESSIONS {
+    for (seed, found) in sample(REGRESSIONS) {
         println!("seed {seed}: {found}");
         run(*seed);
     }

@@ -6,7 +6,6 @@ mod nats;
 mod round_trips;
 
 use std::io;
-use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,10 +13,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use muster_benches::rows::Options;
-use muster_benches::servers::{Members, Server, at, free_ports, show, timed};
+use muster_benches::servers::{at, free_ports, show, start_members, timed};
 use muster_client::shapes::Called;
 use muster_client::{Call, Client, Error};
-use tempfile::TempDir;
+use muster_tests::Running;
 
 const TOPIC: &str = "bench";
 
@@ -87,13 +86,12 @@ fn all(options: &Options) -> io::Result<()> {
         "", "ms median", "ms 99 %", "ms most"
     );
     let ours = {
-        let folder = TempDir::new()?;
-        let crowd = Members::start(folder.path(), members)?;
+        let crowd = start_members(members);
         for number in 0..members {
-            let callee = crowd.client(number)?;
+            let callee = crowd[number].client();
             thread::spawn(move || answer(&callee));
         }
-        let caller = crowd.client(0)?;
+        let caller = crowd[0].client();
         timed(times, || call(&caller, "@all", b"4711"))?
     };
     show("muster", &ours);
@@ -121,7 +119,7 @@ fn serf(members: usize, times: usize) -> io::Result<(Vec<Duration>, usize)> {
         command.arg(format!("-rpc-addr=127.0.0.1:{}", ports[members + number]));
         command.arg("-event-handler=query:bench=echo done");
         command.arg(format!("-retry-join=127.0.0.1:{}", ports[0]));
-        agents.push(Server::start(&mut command)?);
+        agents.push(Running::start_silent(&mut command)?);
     }
     let mut fewest = members;
     let taken = timed(times, || {
@@ -152,8 +150,7 @@ fn deaths(options: &Options) -> io::Result<()> {
     for busy in [false, true] {
         let (mut known, mut rates) = (Vec::new(), Vec::new());
         for _ in 0..times {
-            let folder = TempDir::new()?;
-            let (after, rate) = death(folder.path(), busy)?;
+            let (after, rate) = death(busy)?;
             known.push(after);
             rates.push(rate);
         }
@@ -174,11 +171,11 @@ fn deaths(options: &Options) -> io::Result<()> {
 }
 
 /// Kills the last member. Returns the time until all others know, and the preceding call rate.
-fn death(folder: &Path, busy: bool) -> io::Result<(Duration, u64)> {
-    let mut members = Members::start(folder, MEMBERS)?;
+fn death(busy: bool) -> io::Result<(Duration, u64)> {
+    let mut members = start_members(MEMBERS);
     let done = Arc::new(AtomicU64::new(0));
     for number in (0..MEMBERS).filter(|_| busy) {
-        let (callee, caller) = (members.client(number)?, members.client(number)?);
+        let (callee, caller) = (members[number].client(), members[number].client());
         let (done, to) = (Arc::clone(&done), format!("n{}", (number + 1) % MEMBERS));
         thread::spawn(move || answer(&callee));
         // The thread exits with its agent, or when the directory is removed.
@@ -192,7 +189,7 @@ fn death(folder: &Path, busy: bool) -> io::Result<(Duration, u64)> {
     }
     let warm = Instant::now();
     let watches = (0..MEMBERS - 1).map(|number| {
-        let watch = members.client(number)?.watch(None, &["member-dead"]);
+        let watch = members[number].client().watch(None, &["member-dead"]);
         watch.map_err(io::Error::other)
     });
     let watches = watches.collect::<io::Result<Vec<_>>>()?;
@@ -201,7 +198,7 @@ fn death(folder: &Path, busy: bool) -> io::Result<(Duration, u64)> {
     }
     let rate = done.load(Ordering::Relaxed) / warm.elapsed().as_secs().max(1);
     let killed = Instant::now();
-    drop(members.0.pop());
+    members[MEMBERS - 1].running.kill();
     for mut watch in watches {
         watch
             .next()

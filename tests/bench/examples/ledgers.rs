@@ -6,7 +6,8 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use muster_benches::rows::Options;
-use muster_benches::servers::{Members, Server, at, connected, free_ports, show, timed, until};
+use muster_benches::servers::{at, connected, free_ports, show, start_members, timed};
+use muster_tests::{DEADLINE, Running, wait};
 use tempfile::TempDir;
 
 /// The size of the ledger.
@@ -47,9 +48,8 @@ fn measure() -> io::Result<()> {
 }
 
 fn muster(times: usize) -> io::Result<Vec<Duration>> {
-    let folder = TempDir::new()?;
-    let members = Members::start(folder.path(), 2)?;
-    let writer = members.client(0)?;
+    let members = start_members(2);
+    let writer = members[0].client();
     let body = [b'x'; BYTES];
     timed(times, || {
         let written = writer.write_ledger("bench", &body, 1, None);
@@ -71,10 +71,10 @@ fn redis(times: usize) -> io::Result<Vec<Duration>> {
         command.args(["--save", "", "--appendonly", "no"]);
         command
     };
-    let _primary = Server::start(&mut server(ports[0]))?;
+    let _primary = Running::start_silent(&mut server(ports[0]))?;
     let mut second = server(ports[1]);
     second.args(["--replicaof", "127.0.0.1", &ports[0].to_string()]);
-    let _replica = Server::start(&mut second)?;
+    let _replica = Running::start_silent(&mut second)?;
     let mut client = BufReader::new(connected(ports[0])?);
     let set = format!("SET bench {}\r\nWAIT 1 1000\r\n", "x".repeat(BYTES));
     let mut write = || {
@@ -84,7 +84,7 @@ fn redis(times: usize) -> io::Result<Vec<Duration>> {
             other => Err(io::Error::other(format!("{other:?}"))),
         }
     };
-    until(&mut write)?;
+    wait::retry(DEADLINE, &mut write)?;
     timed(times, write)
 }
 

@@ -7,8 +7,9 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use muster_benches::rows::Options;
-use muster_benches::servers::{Members, Server, at, connected, free_ports, show, timed};
+use muster_benches::servers::{at, connected, free_ports, show, start_members, timed};
 use muster_client::WantedLock;
+use muster_tests::Running;
 use tempfile::TempDir;
 
 /// The number of members, and of etcd servers.
@@ -49,9 +50,8 @@ fn measure() -> io::Result<()> {
 }
 
 fn muster(times: usize) -> io::Result<Vec<Duration>> {
-    let folder = TempDir::new()?;
-    let members = Members::start(folder.path(), SERVERS)?;
-    let client = members.client(SERVERS - 1)?;
+    let members = start_members(SERVERS);
+    let client = members[SERVERS - 1].client();
     let wanted = WantedLock::new("bench");
     timed(times, || {
         let lines = client.lock(&wanted).map_err(io::Error::other)?;
@@ -83,11 +83,9 @@ fn etcd(times: usize) -> io::Result<Vec<Duration>> {
             .arg(format!("--advertise-client-urls={client}"))
             .arg("--data-dir")
             .arg(folder.path().join(format!("s{number}")));
-        Server::start(&mut command)
+        Running::start_silent(&mut command)
     };
-    let _servers = (0..SERVERS)
-        .map(server)
-        .collect::<io::Result<Vec<Server>>>()?;
+    let _servers = (0..SERVERS).map(server).collect::<io::Result<Vec<_>>>()?;
     let mut client = BufReader::new(connected(ports[SERVERS - 1])?);
     let mut lease = String::new();
     timed(times, || {

@@ -27,17 +27,25 @@ pub(crate) fn replace(cluster: &mut Cluster, number: usize, release: &Release) {
     cluster.wait_all_agree();
 }
 
+fn status(cluster: &Cluster, at: usize) -> Result<serde_json::Value, String> {
+    let status = cluster.host(at).muster(&["status", "--output", "json"])?;
+    serde_json::from_str(&status).map_err(|error| error.to_string())
+}
+
 /// The members that block newer features, according to a member of the current release.
 fn held_back_by(cluster: &Cluster, at: usize) -> Result<Vec<String>, String> {
-    let status = cluster.host(at).muster(&["status", "--output", "json"])?;
-    let status: serde_json::Value = serde_json::from_str(&status).map_err(|e| e.to_string())?;
+    let status = status(cluster, at)?;
     let names = status["held_back_by"].as_array().into_iter().flatten();
     Ok(names
         .map(|name| name.as_str().unwrap_or_default().to_owned())
         .collect())
 }
 
-fn wait_held_back_by(cluster: &Cluster, at: usize, wanted: &[&str]) {
+/// Waits until the `older` members are reported, unless their release has the same protocol.
+fn wait_held_back_by(cluster: &Cluster, at: usize, older: &[usize]) {
+    let protocol = |at| status(cluster, at).expect("it runs")["protocol"].as_u64();
+    let behind = older.iter().filter(|old| protocol(**old) < protocol(at));
+    let wanted: Vec<String> = behind.map(|old| format!("n{old}")).collect();
     cluster.wait(
         TIMEOUT,
         "the members that block newer features are reported",
@@ -87,7 +95,7 @@ pub(crate) fn one_by_one(old: &Release, new: &Release) {
         replace(&mut cluster, number, new);
         if number == 3 {
             // With three members upgraded, an old one crashes.
-            wait_held_back_by(&cluster, 1, &["n4", "n5"]);
+            wait_held_back_by(&cluster, 1, &[4, 5]);
             cluster.host_mut(5).kill();
             cluster.wait(TIMEOUT, "the others have removed it", |cluster| {
                 cluster.others_agree(&[5], "dead")
@@ -107,7 +115,7 @@ pub(crate) fn one_by_one(old: &Release, new: &Release) {
     }
     wait_held_back_by(&cluster, 1, &[]);
     replace(&mut cluster, 2, old);
-    wait_held_back_by(&cluster, 1, &["n2"]);
+    wait_held_back_by(&cluster, 1, &[2]);
     nobody_died(&cluster, &marks, &[5]);
 }
 

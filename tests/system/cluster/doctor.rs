@@ -133,7 +133,10 @@ fn network_and_host_faults_are_reported_until_they_are_fixed() {
 #[test]
 fn foreign_seeds_unresolved_seeds_and_a_missing_agent_are_reported() {
     let mut cluster = Cluster::new(Options::of(3).with(&["--plaintext", "send"]));
-    cluster.network().set_hosts_file(3, "127.0.0.1 localhost\n");
+    cluster
+        .network()
+        .namespace(3)
+        .set_hosts_file("127.0.0.1 localhost\n");
     for number in [1, 2] {
         let seed = cluster.address(1, false).to_string();
         cluster.start_with(number, &format!("n{number}"), false, &[seed]);

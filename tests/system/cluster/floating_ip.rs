@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use muster_tests::{Cluster, Cut, Options, muster_binary};
+use muster_tests::{Cluster, Cut, Options, Running, muster_binary, signal, signal_group, stdout};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use crate::TIMEOUT;
@@ -13,24 +13,13 @@ const ADDRESS: &str = "10.77.0.100";
 /// The candidates are the other hosts.
 const CLIENT: usize = 5;
 
-struct Candidate(Child);
-
-impl Drop for Candidate {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 fn ip(cluster: &Cluster, host: usize, words: &str) -> String {
-    let mut command = Command::new("ip");
-    let command = command.args(["-n", cluster.network().namespace(host)]);
-    let output = command.args(words.split(' ')).output().expect("iproute2");
-    String::from_utf8_lossy(&output.stdout).into_owned()
+    let mut command = cluster.network().command(host);
+    stdout(command.arg("ip").args(words.split(' ')))
 }
 
 /// Runs the command line of the manual, in a process group of its own.
-fn candidate(cluster: &Cluster, host: usize) -> Candidate {
+fn candidate(cluster: &Cluster, host: usize) -> Running {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let manual = std::fs::read_to_string(root.join("docs/locks.md")).expect("the manual");
     let line = manual
@@ -38,15 +27,8 @@ fn candidate(cluster: &Cluster, host: usize) -> Candidate {
         .find(|line| line.starts_with("muster lock vip"));
     let line = line.expect("the recipe").replace("10.0.0.100", ADDRESS);
     let line = line.replacen("muster", "exec \"$0\"", 1);
-    let mut command = Command::new("ip");
-    command.args([
-        "netns",
-        "exec",
-        cluster.network().namespace(host),
-        "sh",
-        "-c",
-        &line,
-    ]);
+    let mut command = cluster.network().command(host);
+    command.args(["sh", "-c", &line]);
     command
         .arg(muster_binary())
         .env("MUSTER_SOCKET", cluster.host(host).socket());
@@ -54,7 +36,7 @@ fn candidate(cluster: &Cluster, host: usize) -> Candidate {
     let command = command
         .current_dir(root.join("bindings/shell"))
         .stdin(Stdio::null());
-    Candidate(command.spawn().expect("iproute2"))
+    Running::spawn(command)
 }
 
 /// Waits until another host has the address and the client knows that. No two hosts ever have it.
@@ -89,15 +71,15 @@ fn the_address_is_on_one_host_after_a_kill_a_hang_and_a_partition() {
         CLIENT,
         &format!("neighbour add {ADDRESS} lladdr 02:00:00:00:00:99 dev eth0 nud stale"),
     );
-    let candidates: Vec<Candidate> = (1..CLIENT).map(|host| candidate(&cluster, host)).collect();
-    let wrapper = |host: usize| Pid::from_child(&candidates[host - 1].0);
+    let candidates: Vec<Running> = (1..CLIENT).map(|host| candidate(&cluster, host)).collect();
+    let wrapper = |host: usize| candidates[host - 1].pid();
 
     let first = next_owner(&cluster, 0);
-    kill_process_group(wrapper(first), Signal::KILL).expect("it runs");
+    signal_group(wrapper(first), Signal::KILL);
 
     let second = next_owner(&cluster, first);
-    kill_process_group(wrapper(second), Signal::STOP).expect("it runs");
-    kill_process(wrapper(second), Signal::CONT).expect("it runs");
+    signal_group(wrapper(second), Signal::STOP);
+    signal(wrapper(second), Signal::CONT);
 
     let third = next_owner(&cluster, second);
     cluster

@@ -45,7 +45,7 @@ fn a_seed_may_be_a_name_that_resolves_only_later() {
     cluster.start_with(1, "n1", false, &[]);
     for number in 2..=30 {
         let known = if number <= 15 { &resolving } else { nowhere };
-        cluster.network().set_hosts_file(number, known);
+        cluster.network().namespace(number).set_hosts_file(known);
         let seed = format!("seed.muster.test:{}", first.port());
         cluster.start_with(number, &format!("n{number}"), false, &[seed]);
     }
@@ -73,7 +73,10 @@ fn a_seed_may_be_a_name_that_resolves_only_later() {
         Ok(())
     });
     for number in 16..=30 {
-        cluster.network().set_hosts_file(number, &resolving);
+        cluster
+            .network()
+            .namespace(number)
+            .set_hosts_file(&resolving);
     }
     cluster.wait_all_see_all();
     cluster.wait_all_agree();

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use muster_swim::fuzz::{Liar, Person};
 use muster_swim::members::{Incarnation, Name};
 use muster_swim::{Instance, Key, Keyring, Lineage, View, limits};
-use muster_tests::{Capture, Cluster, Network, Options, inside, raise_file_limit};
+use muster_tests::{Capture, Cluster, Network, Options, raise_file_limit, within};
 use tempfile::TempDir;
 
 use crate::TIMEOUT;
@@ -286,10 +286,10 @@ fn a_thousand_half_open_connections_do_not_block_a_join() {
     let usual = join(&mut cluster, 4);
     let before = cluster.host(1).footprint();
     let over = AtomicBool::new(false);
-    let attacker = cluster.network().namespace(ATTACKER).to_owned();
+    let attacker = cluster.network().namespace(ATTACKER).path();
     thread::scope(|scope| {
         let _stop = StopOnDrop { over: &over };
-        scope.spawn(|| inside(&attacker, || hold_connections(seed, &over)));
+        scope.spawn(|| within(&attacker, || hold_connections(seed, &over)));
         cluster.wait(
             TIMEOUT,
             "unauthenticated connections fill all slots",

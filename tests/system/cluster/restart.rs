@@ -26,12 +26,10 @@ fn a_restart_without_a_data_directory_replaces_the_old_instance_immediately() {
     restarted(&options, false);
 }
 
-/// A readmission would take at least this long.
-const STABLE: Duration = Duration::from_secs(5);
-
 /// Kills a voter and restarts it immediately.
 fn restarted(options: &Options, elsewhere: bool) {
-    let mut cluster = Cluster::formed(options.clone());
+    // A readmission would outlast the waits below.
+    let mut cluster = Cluster::formed(options.clone().with(&["--readmission=10m"]));
     let voters = cluster.wait_voters(5);
     let decides = cluster.coordinator();
     let mut others = voters.into_iter().filter(|&voter| voter != decides);
@@ -39,7 +37,6 @@ fn restarted(options: &Options, elsewhere: bool) {
     let name = cluster.host(victim).name().to_owned();
     let old = instance(&cluster, decides, &name).expect("it votes");
     let marks = cluster.marks();
-    let began = SystemTime::now();
     cluster.host_mut(victim).kill();
     cluster.start_as(victim, &name, elsewhere);
     let address = cluster.address(victim, elsewhere).to_string();
@@ -75,13 +72,10 @@ fn restarted(options: &Options, elsewhere: bool) {
                 .collect()
         };
         let (ups, deaths): (Vec<_>, Vec<_>) = (instances("member-up"), instances("member-dead"));
-        let came = of("member-up").first().and_then(|line| line.time());
-        let came = came.and_then(|time| time.duration_since(began).ok());
         let once = ups == [Some(new)] && deaths == [Some(old)];
-        let at_once = came.is_some_and(|came| came < STABLE);
-        if number != victim && !(once && at_once) {
+        if number != victim && !once {
             cluster.fail(&format!(
-                "n{number} logged member-dead for {deaths:?} and member-up for {ups:?} after {came:?}; the \
+                "n{number} logged member-dead for {deaths:?} and member-up for {ups:?}; the \
                  instances were {old} and {new}"
             ));
         }

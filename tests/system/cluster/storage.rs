@@ -25,7 +25,7 @@ fn the_history_survives_restarting_all_members_at_new_addresses() {
             before
         });
         for number in 1..=5 {
-            cluster.network().set_hosts_file(number, &known);
+            cluster.network().namespace(number).set_hosts_file(&known);
             cluster.start_with(
                 number,
                 &format!("n{number}"),

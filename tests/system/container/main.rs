@@ -183,10 +183,8 @@ fn one_is_cut_off_and_comes_back(docker: &Docker) {
 }
 
 fn one_is_stopped(docker: &Docker) {
-    let start = Instant::now();
+    // An agent that does not leave is killed, and so has another exit status.
     docker.docker(&["stop", "--time", "20", &docker.name("muster3")]);
-    let took = start.elapsed();
-    assert!(took < Duration::from_secs(15), "leaving took {took:?}");
     let state = docker.inspect("container", "muster3");
     assert_eq!(state["State"]["ExitCode"], 0, "{}", state["State"]);
     wait_event(docker, 1, "member-left", "muster3", 1);

@@ -2,12 +2,11 @@
 
 use std::process::Command;
 
-use muster_tests::wait;
+use muster_tests::{Agent, wait};
 use rustix::process::Signal;
 
-use crate::agent::Agent;
 use crate::prometheus::{Prometheus, RULES};
-use crate::{TIMEOUT, root, succeed};
+use crate::{TIMEOUT, agents, root, succeed};
 
 #[test]
 fn the_alerts_pass_the_promtool_checks_and_tests() {
@@ -37,7 +36,7 @@ fn wait_fired(prometheus: &Prometheus, alert: &str) {
 
 #[test]
 fn a_death_and_a_lost_quorum_fire_alerts() {
-    let agents = Agent::start_three(["n1", "n2", "n3"]);
+    let agents = agents::three();
     let prometheus = Prometheus::start(&agents);
     let calm = wait::until(TIMEOUT, || {
         let voters = prometheus.query("min(muster_voters) == 3 and count(muster_voters) == 3")?;
@@ -46,19 +45,19 @@ fn a_death_and_a_lost_quorum_fire_alerts() {
             .ok_or("not all vote".to_owned())
     });
     calm.unwrap_or_else(|why| panic!("{why}\n{}", prometheus.log()));
-    agents[2].signal(Signal::KILL);
+    agents[2].running.signal(Signal::KILL);
     wait_fired(&prometheus, "MusterDead");
-    agents[1].signal(Signal::KILL);
+    agents[1].running.signal(Signal::KILL);
     wait_fired(&prometheus, "MusterQuorumLost");
 }
 
 #[test]
 fn a_crashed_app_starts_the_alert_for_its_service_and_a_finished_one_does_not() {
-    let agents = [Agent::start()];
+    let agents = [agents::monitored("n1", &[])];
     let prometheus = Prometheus::start(&agents);
     for (name, status) in [("finished", 0), ("crashed", 3)] {
         let mut attach = Command::new(muster_tests::muster_binary());
-        attach.arg("attach").arg("--socket").arg(agents[0].socket());
+        attach.arg("attach").arg("--socket").arg(&agents[0].socket);
         attach.args(["--name", name, "--port", "80", "--check", "none"]);
         let ended = attach.args(["--", "sh", "-c", &format!("exit {status}")]);
         assert_eq!(ended.status().expect("it starts").code(), Some(status));

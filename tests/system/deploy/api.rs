@@ -7,10 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
 
-use muster_tests::muster_binary;
+use muster_tests::{Agent, Namespace, TestDir, muster, muster_binary};
 
-use crate::agent::Agent;
-use crate::{TIMEOUT, python, root, succeed};
+use crate::{TIMEOUT, agents, python, root, succeed};
 
 /// Endless streams, and the operation that stops the agent. The sidecar's own tests check these
 /// against the description.
@@ -89,28 +88,28 @@ fn join(outer: TcpStream, socket: &Path) -> io::Result<()> {
 
 #[test]
 fn the_socket_conforms_to_the_openapi_description() {
-    let folder = tempfile::tempdir().expect("the temporary folder can be written");
-    let keys = folder.path().join("keys");
-    let mut generate = Command::new(muster_binary());
-    succeed(generate.args(["keys", "generate"]).arg(&keys));
-    let agent = Agent::start_with(|command| {
-        command.arg("--key-file").arg(&keys);
-    });
-    let addr = bridge(agent.socket());
+    // Schemathesis generates seed addresses, which the agent resolves and contacts.
+    let network = Namespace::create();
+    network.enter();
+    let folder = TestDir::new();
+    let keys = folder.join("keys");
+    succeed(&mut muster(&["keys", "generate", &keys]));
+    let agent = agents::monitored("n1", &["--key-file", &keys]);
+    let addr = bridge(agent.socket.clone());
     let mut command = schemathesis(&format!("http://{addr}"));
-    let report = succeed(command.current_dir(agent.folder.path()));
+    let report = succeed(command.current_dir(agent.dir.path()));
     assert!(tried(&report) > 500, "{report}");
     println!("{} cases on the socket", tried(&report));
-    succeed(&mut agent.command(&["status"]));
+    succeed(&mut agent.ask(&["status"]));
 }
 
 #[test]
 fn the_tcp_address_conforms_to_the_openapi_description() {
-    let agent = Agent::start();
-    let mut command = schemathesis(&format!("http://{}", agent.http));
-    let report = succeed(command.current_dir(agent.folder.path()));
+    let agent = agents::monitored("n1", &[]);
+    let mut command = schemathesis(&format!("http://{}", agent.status_field("http")));
+    let report = succeed(command.current_dir(agent.dir.path()));
     assert!(tried(&report) > 500, "{report}");
     println!("{} cases on the TCP address", tried(&report));
-    let status = succeed(&mut agent.command(&["tag", "list"]));
+    let status = succeed(&mut agent.ask(&["tag", "list"]));
     assert!(status.contains("n1 has no tags"), "set over TCP: {status}");
 }

@@ -12,11 +12,11 @@ use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use muster_tests::{Agent, Running, attempt};
 use serde_json::Value;
 
 use crate::TIMEOUT;
-use crate::agent::Agent;
-use crate::site::{Backend, Running, Site, attempt, documented, wait_for};
+use crate::site::{Backend, Site, documented, wait_for};
 
 /// How long a request of the load is in progress.
 const UPLOAD: Duration = Duration::from_millis(100);
@@ -53,8 +53,7 @@ fn complete(request: io::Result<TcpStream>, rest: &str) -> Result<(String, Strin
 
 struct Haproxy {
     socket: PathBuf,
-    log: PathBuf,
-    _process: Running,
+    process: Running,
 }
 
 impl Haproxy {
@@ -62,19 +61,13 @@ impl Haproxy {
         let socket = site.path("stats.sock");
         let global = format!("global\n    stats socket {}\n", socket.display());
         let settings = site.write("haproxy.cfg", &(global + &documented("HAProxy")));
-        let log = site.path("haproxy.log");
-        let stderr = File::create(&log).expect("a log can be written");
         let mut haproxy = Command::new("haproxy");
-        let _process = Running::start(haproxy.args(["-db", "-f"]).arg(settings).stderr(stderr));
-        Haproxy {
-            socket,
-            log,
-            _process,
-        }
+        let process = Running::start(haproxy.args(["-db", "-f"]).arg(settings));
+        Haproxy { socket, process }
     }
 
     fn log(&self) -> String {
-        fs::read_to_string(&self.log).unwrap_or_default()
+        self.process.stderr.get()
     }
 
     /// The addresses of the servers that are in use.
@@ -148,7 +141,7 @@ impl Load {
 
 /// The members on which `web` is attached, as an agent sees them.
 fn attached(agent: &Agent) -> Result<BTreeSet<String>, String> {
-    let text = attempt(&mut agent.command(&["members", "--app", "web", "--output", "json"]))?;
+    let text = attempt(&mut agent.ask(&["members", "--app", "web", "--output", "json"]))?;
     let list: Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
     let members = list["members"].as_array().ok_or(text)?;
     let names = members.iter().filter_map(|member| member["name"].as_str());

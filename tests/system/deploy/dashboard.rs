@@ -2,12 +2,11 @@
 
 use std::fs;
 
-use muster_tests::wait;
+use muster_tests::{Agent, wait};
 use serde_json::Value;
 
-use crate::agent::Agent;
 use crate::prometheus::Prometheus;
-use crate::{TIMEOUT, root};
+use crate::{TIMEOUT, agents, root};
 
 /// The panel title and expression of each query.
 fn queries() -> Vec<(String, String)> {
@@ -32,7 +31,7 @@ fn queries() -> Vec<(String, String)> {
 
 #[test]
 fn every_panel_of_the_dashboard_shows_something() {
-    let agents = Agent::start_three(["n1", "n2", "n3"]);
+    let agents = agents::three();
     let prometheus = Prometheus::start(&agents);
     let queries = queries();
     assert!(queries.len() > 10, "{queries:?}");

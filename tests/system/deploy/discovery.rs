@@ -5,9 +5,10 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
+use muster_tests::Agent;
 use serde_json::Value;
 
-use crate::agent::Agent;
+use crate::agents;
 use crate::prometheus::Prometheus;
 use crate::site::{Site, documented};
 
@@ -26,7 +27,7 @@ fn prometheus_follows_a_service_through_http_sd() {
     let site = Site::start();
     let prometheus = Prometheus::start_with(&documented("Prometheus"));
     let show = |addr: SocketAddr| {
-        let member = if addr.ip() == Agent::host(1) { 2 } else { 3 };
+        let member = if addr.ip() == agents::host(1) { 2 } else { 3 };
         format!(r#""n{member}" "{addr}""#)
     };
     site.assert_follows([8081, 8082], show, || targets(&prometheus));

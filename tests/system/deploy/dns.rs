@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use muster_tests::wait;
+use muster_tests::{Running, attempt, wait};
 
 use crate::TIMEOUT;
-use crate::site::{Running, Site, attempt, documented, wait_for};
+use crate::site::{Site, documented, wait_for};
 
 const WEB: &str = "web.service.muster";
 

@@ -4,23 +4,25 @@ use std::fs;
 use std::net::TcpListener;
 use std::process::Command;
 
-use muster_tests::{muster_binary, wait};
+use muster_tests::{Agent, muster_binary, wait};
 
 use crate::TIMEOUT;
-use crate::agent::Agent;
+use crate::agents;
 
 /// The HTTP status that `curl` gets with these arguments.
 fn status(agent: &Agent, path: &str, more: &[&str]) -> String {
     let mut curl = Command::new("curl");
     curl.args(["--silent", "--output", "/dev/null", "--max-time", "10"]);
     curl.args(["--write-out", "%{http_code}"]).args(more);
-    let output = curl.arg(format!("http://{}{path}", agent.http)).output();
+    let output = curl
+        .arg(format!("http://{}{path}", agent.status_field("http")))
+        .output();
     String::from_utf8_lossy(&output.expect("curl is installed").stdout).into_owned()
 }
 
 #[test]
 fn tcp_allows_reads_but_refuses_writes_and_cross_site_requests() {
-    let agent = Agent::start();
+    let agent = agents::monitored("n1", &[]);
     for path in ["/v1/status", "/metrics", "/healthz", "/readyz"] {
         assert_eq!(status(&agent, path, &[]), "200", "{path}");
         let rebound = status(&agent, path, &["--header", "Host: evil.example"]);
@@ -35,38 +37,13 @@ fn tcp_allows_reads_but_refuses_writes_and_cross_site_requests() {
 
 #[test]
 fn a_non_loopback_address_logs_a_warning() {
-    let loopback = Agent::start();
-    assert!(!loopback.log().contains("http-open-to-network"));
-    let folder = tempfile::tempdir().expect("the temporary folder can be written");
-    let log = fs::File::create(folder.path().join("log")).expect("a log can be written");
-    let mut agent = Command::new(muster_binary())
-        .args([
-            "agent",
-            "--name",
-            "n1",
-            "--bind",
-            "127.0.0.1:0",
-            "--http",
-            "0.0.0.0:0",
-        ])
-        .arg("--socket")
-        .arg(folder.path().join("s"))
-        .stdout(log)
-        .spawn()
-        .expect("the binary can be started");
-    let reported = wait::until(TIMEOUT, || {
-        let log = fs::read_to_string(folder.path().join("log")).unwrap_or_default();
-        let line = log
-            .lines()
-            .find(|line| line.contains(" http-open-to-network "));
-        match line {
-            Some(line) if line.contains(" WARN ") => Ok(()),
-            _ => Err(log),
-        }
-    });
-    let _ = agent.kill();
-    let _ = agent.wait();
-    reported.expect("the log warns of it");
+    let loopback = agents::monitored("n1", &[]);
+    let log = &loopback.running.stdout;
+    log.line("the formation", |line| line.contains(" member-up "));
+    assert!(!log.get().contains("http-open-to-network"));
+    let open = Agent::start_with(&loopback.dir, "n2", &["--http", "0.0.0.0:0"]);
+    let is_warning = |line: &str| line.contains(" WARN http-open-to-network ");
+    open.running.stdout.line("the warning", is_warning);
 }
 
 #[test]

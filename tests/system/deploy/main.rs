@@ -1,10 +1,10 @@
 //! Tests real agents with the tools that operators use: Prometheus, HAProxy, nginx, DNS
 //! resolvers, Schemathesis, systemd and a manifest validator.
 //!
-//! `tests/run agent` installs these, and sets `MUSTER_PYTHON` to the directory of the Python
+//! `tests/run servers` installs these, and sets `MUSTER_PYTHON` to the directory of the Python
 //! programs.
 
-mod agent;
+mod agents;
 mod alerts;
 mod api;
 mod balancers;
@@ -34,7 +34,7 @@ fn root() -> PathBuf {
 /// A program of a Python package.
 fn python(program: &str) -> Command {
     let folder = std::env::var_os("MUSTER_PYTHON");
-    let folder = folder.expect("MUSTER_PYTHON names the programs of Python: `tests/run agent`");
+    let folder = folder.expect("MUSTER_PYTHON names the programs of Python: `tests/run servers`");
     Command::new(Path::new(&folder).join(program))
 }
 
@@ -46,7 +46,7 @@ fn succeed(command: &mut Command) -> String {
         stderr,
     } = command
         .output()
-        .unwrap_or_else(|error| panic!("{command:?}: {error}; `tests/run agent` installs it"));
+        .unwrap_or_else(|error| panic!("{command:?}: {error}; `tests/run servers` installs it"));
     let text = [stdout, stderr].map(|part| String::from_utf8_lossy(&part).into_owned());
     assert!(
         status.success(),

@@ -204,7 +204,7 @@ fn render(arguments: &[&str]) -> String {
 
 fn refusal(arguments: &[&str]) -> String {
     let output = template(arguments).output();
-    let output = output.expect("`tests/run agent` installs Helm");
+    let output = output.expect("`tests/run servers` installs Helm");
     assert!(!output.status.success(), "{arguments:?} was accepted");
     String::from_utf8_lossy(&output.stderr).into_owned()
 }

@@ -5,18 +5,17 @@ use std::io::Write;
 use std::os::unix::net::UnixStream;
 use std::process::{Command, Stdio};
 
-use muster_tests::wait;
+use muster_tests::{Agent, wait};
 
-use crate::agent::Agent;
 use crate::prometheus::Prometheus;
-use crate::{TIMEOUT, root, succeed};
+use crate::{TIMEOUT, agents, root, succeed};
 
 #[test]
 fn promtool_finds_nothing_to_complain_about() {
-    let agent = Agent::start();
+    let agent = agents::monitored("n1", &[]);
     let mut curl = Command::new("curl");
     curl.args(["--silent", "--show-error", "--fail", "--max-time", "10"]);
-    let page = succeed(curl.arg(format!("http://{}/metrics", agent.http)));
+    let page = succeed(curl.arg(format!("http://{}/metrics", agent.status_field("http"))));
     let mut promtool = Command::new("promtool");
     let mut judge = promtool
         .args(["check", "metrics"])
@@ -24,7 +23,7 @@ fn promtool_finds_nothing_to_complain_about() {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("promtool is installed: `tests/run agent`");
+        .expect("promtool is installed: `tests/run servers`");
     let mut stdin = judge.stdin.take().expect("standard input is a pipe");
     stdin.write_all(page.as_bytes()).expect("it reads");
     drop(stdin);
@@ -48,9 +47,9 @@ fn documented() -> Vec<String> {
 
 #[test]
 fn prometheus_scrapes_every_metric_of_the_page() {
-    let agents = [Agent::start()];
+    let agents = [agents::monitored("n1", &[])];
     // The metrics of a shard group exist only while there is one.
-    let mut worker = UnixStream::connect(agents[0].socket()).expect("the agent listens");
+    let mut worker = UnixStream::connect(&agents[0].socket).expect("the agent listens");
     let join = b"POST /v1/shards/orders?count=1 HTTP/1.1\r\nHost: muster\r\n\r\n";
     worker.write_all(join).expect("the agent reads");
     // A worker stays in its group for as long as it reads.

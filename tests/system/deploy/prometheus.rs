@@ -4,10 +4,10 @@ use std::fs::{self, File};
 use std::net::{SocketAddr, TcpListener};
 use std::process::{Child, Command, Stdio};
 
+use muster_tests::{Agent, Running};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::agent::Agent;
 use crate::root;
 
 /// The alerts.
@@ -15,15 +15,18 @@ pub(crate) const RULES: &str = "sidecar/deploy/prometheus/muster.rules.yaml";
 
 /// A Prometheus server, which is killed on drop.
 pub(crate) struct Prometheus {
-    process: Child,
-    folder: TempDir,
+    process: Running,
+    _folder: TempDir,
     addr: SocketAddr,
 }
 
 impl Prometheus {
     /// Scrapes these agents every second, as `job="muster"`.
     pub(crate) fn start(agents: &[Agent]) -> Prometheus {
-        let targets: Vec<String> = agents.iter().map(|agent| agent.http.to_string()).collect();
+        let targets: Vec<String> = agents
+            .iter()
+            .map(|agent| agent.status_field("http"))
+            .collect();
         let settings = format!(
             "global: {{ scrape_interval: 1s, evaluation_interval: 1s }}\n\
              rule_files: [{:?}]\n\
@@ -40,21 +43,16 @@ impl Prometheus {
         let free = TcpListener::bind("127.0.0.1:0").expect("a port is free");
         let addr = free.local_addr().expect("it is bound");
         drop(free);
-        let log = File::create(folder.path().join("log")).expect("a log can be written");
         let mut command = Command::new("prometheus");
         command
             .arg("--config.file")
             .arg(folder.path().join("prometheus.yml"))
             .arg("--storage.tsdb.path")
             .arg(folder.path().join("tsdb"))
-            .arg(format!("--web.listen-address={addr}"))
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log);
-        let process = command.spawn();
+            .arg(format!("--web.listen-address={addr}"));
         Prometheus {
-            process: process.expect("it is installed: `tests/run agent`"),
-            folder,
+            process: Running::start(&mut command),
+            _folder: folder,
             addr,
         }
     }
@@ -69,7 +67,7 @@ impl Prometheus {
         let output = curl
             .arg(format!("http://{}/api/v1/{path}", self.addr))
             .output();
-        let output = output.expect("curl is installed: `tests/run agent`");
+        let output = output.expect("curl is installed: `tests/run servers`");
         let answer: Value = serde_json::from_slice(&output.stdout)
             .map_err(|_| String::from_utf8_lossy(&output.stderr).into_owned())?;
         match answer["status"].as_str() {
@@ -86,13 +84,6 @@ impl Prometheus {
     }
 
     pub(crate) fn log(&self) -> String {
-        fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
-    }
-}
-
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        self.process.log()
     }
 }

@@ -10,13 +10,12 @@ use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-use muster_tests::wait;
+use muster_tests::{Agent, Namespace, Running, TestDir, children, signal, wait};
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tempfile::TempDir;
 
-use crate::agent::Agent;
-use crate::{TIMEOUT, root, succeed};
+use crate::{TIMEOUT, agents, root, succeed};
 
 /// The first code block under a heading of docs/services.md.
 pub(crate) fn documented(heading: &str) -> String {
@@ -31,30 +30,39 @@ pub(crate) fn documented(heading: &str) -> String {
 /// Three agents. The first is on the clients' host, and has the page's listeners.
 pub(crate) struct Site {
     pub(crate) agents: [Agent; 3],
-    folder: TempDir,
+    _network: Namespace,
+    folder: TestDir,
 }
 
 impl Site {
     /// Moves this thread to a new network namespace, and starts the agents there.
     pub(crate) fn start() -> Site {
-        enter_new_network();
-        let folder = tempfile::tempdir().expect("the temporary folder can be written");
+        let network = Namespace::create();
+        network.enter();
+        let folder = TestDir::new();
         let (settings, services) = (folder.path().join("muster.toml"), folder.path().join("web"));
         fs::write(&settings, documented("Configuring clients")).expect("it can be written");
         fs::create_dir(&services).expect("the folder can be written");
         let agents = [0, 1, 2].map(|number| {
-            Agent::start_named(&format!("n{}", number + 1), |command| {
-                command.arg("--bind").arg(Agent::host(number).to_string());
+            let name = format!("n{}", number + 1);
+            let agent = Agent::start_custom(&folder, &name, |command| {
+                command.arg("--bind").arg(agents::host(number).to_string());
+                command.args(["--outage-tolerance=30s", "--data-dir", &folder.join(&name)]);
                 if number == 0 {
                     command.arg("--config").arg(&settings);
-                    command.arg("--service-dir").arg(&services);
+                    command.arg("--service-dir").arg(&services)
                 } else {
-                    command.args(["--http", "127.0.0.1:0"]);
-                    command.arg("--join").arg(Agent::host(0).to_string());
+                    command.arg("--join").arg(agents::host(0).to_string())
                 }
-            })
+            });
+            agent.wait_until_ready();
+            agent
         });
-        Site { agents, folder }
+        Site {
+            agents,
+            _network: network,
+            folder,
+        }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -69,8 +77,8 @@ impl Site {
 
     /// Starts an endpoint of `web` on the agent with this index.
     pub(crate) fn serve(&self, number: u8, port: u16, flags: &[&str]) -> Backend {
-        let addr = SocketAddr::from((Agent::host(number), port));
-        let mut attach = self.agents[usize::from(number)].command(&["attach", "--name", "web"]);
+        let addr = SocketAddr::from((agents::host(number), port));
+        let mut attach = self.agents[usize::from(number)].ask(&["attach", "--name", "web"]);
         attach.args(["--port", &port.to_string(), "--check", "http:/healthz"]);
         // One slow check on a loaded machine must not unlist the endpoint.
         attach.args(["--check-timeout", "30s"]).args(flags);
@@ -91,7 +99,7 @@ impl Site {
             SocketAddr::from((address, 8080))
         };
         let added = (1..=count).map(add).collect();
-        succeed(&mut self.agents[0].command(&["reload"]));
+        succeed(&mut self.agents[0].ask(&["reload"]));
         added
     }
 
@@ -126,55 +134,6 @@ pub(crate) fn wait_for(
     assert!(result.is_ok(), "expected {expected:?}: {result:?}");
 }
 
-/// Runs a command that may fail, and returns its standard output.
-pub(crate) fn attempt(command: &mut Command) -> Result<String, String> {
-    let output = command.output();
-    let output = output.unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    if !output.status.success() {
-        return Err(format!("{command:?}: {output:?}"));
-    }
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-}
-
-/// Threads and processes that this thread starts afterwards inherit the namespace.
-fn enter_new_network() {
-    let mut unshare = Command::new("unshare");
-    unshare.args([
-        "--net",
-        "sh",
-        "-c",
-        "ip link set lo up && echo up && read _",
-    ]);
-    let holder = unshare.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-    let mut holder = holder.expect("unshare is installed");
-    let stdout = holder.stdout.take().expect("standard output is a pipe");
-    let line = BufReader::new(stdout).lines().next();
-    assert!(line.is_some(), "no network namespace: `tests/run agent`");
-    let namespace = File::open(format!("/proc/{}/ns/net", holder.id())).expect("it is running");
-    move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))
-        .expect("the namespace can be entered");
-    // This closes its standard input first.
-    holder.wait().expect("it is our child");
-}
-
-/// A process that gets SIGTERM on drop, and then stops its own children.
-pub(crate) struct Running(Child);
-
-impl Running {
-    pub(crate) fn start(command: &mut Command) -> Running {
-        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn();
-        Running(child.unwrap_or_else(|error| panic!("{command:?}: {error}")))
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // It may have exited already.
-        let _ = kill_process(Pid::from_child(&self.0), Signal::TERM);
-        let _ = self.0.wait();
-    }
-}
-
 /// A web server under `muster attach`.
 pub(crate) struct Backend {
     wrapper: Running,
@@ -184,16 +143,15 @@ pub(crate) struct Backend {
 impl Backend {
     /// Sends SIGKILL to the server, which is the only grandchild of the wrapper.
     pub(crate) fn kill(&self) {
-        let children = |process: Pid| -> Vec<Pid> {
-            let pid = process.as_raw_nonzero();
-            let listed = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children"));
-            let listed = listed.expect("the process runs");
-            let pids = listed.split_whitespace();
-            pids.filter_map(|pid| Pid::from_raw(pid.parse().ok()?))
-                .collect()
-        };
-        let wrapper = Pid::from_child(&self.wrapper.0);
-        let server = children(wrapper).into_iter().flat_map(children).next();
-        kill_process(server.expect("the server runs"), Signal::KILL).expect("it runs");
+        let mut servers = children(self.wrapper.pid()).into_iter().flat_map(children);
+        signal(servers.next().expect("the server runs"), Signal::KILL);
+    }
+}
+
+/// Stops the backend gracefully.
+impl Drop for Backend {
+    fn drop(&mut self) {
+        self.wrapper.signal(Signal::TERM);
+        let _ = self.wrapper.wait_within(TIMEOUT);
     }
 }

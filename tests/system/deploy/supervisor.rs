@@ -10,9 +10,9 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
+use muster_tests::{Agent, TestDir};
 use rustix::process::Signal;
 
-use crate::agent::Agent;
 use crate::{TIMEOUT, root, succeed};
 
 /// Reads the notification socket continuously, as systemd does. A full socket blocks the agent.
@@ -41,9 +41,10 @@ fn the_agent_sends_ready_watchdog_and_stopping_notifications() {
         next.expect("the agent sends a notification in time")
     };
     let interval = Duration::from_millis(400);
-    let mut agent = Agent::start_with(|command| {
+    let mut agent = Agent::start_custom(&TestDir::new(), "n1", |command| {
+        command.args(["--preset", "local", "--bind", "127.0.0.1:0"]);
         command.env("NOTIFY_SOCKET", &path);
-        command.env("WATCHDOG_USEC", interval.as_micros().to_string());
+        command.env("WATCHDOG_USEC", interval.as_micros().to_string())
     });
     let mut words = vec![next()];
     while words.iter().filter(|word| *word == "WATCHDOG=1").count() < 3 {
@@ -51,18 +52,18 @@ fn the_agent_sends_ready_watchdog_and_stopping_notifications() {
     }
     assert_eq!(words[0], "READY=1", "{words:?}");
     // A paused agent stops sending watchdog notifications, so systemd would kill it.
-    agent.pause();
+    agent.running.pause();
     // The socket is a queue, so the marker follows all that the agent sent before the pause.
     let marked = UnixDatagram::unbound().and_then(|socket| socket.send_to(b"PAUSED", &path));
     marked.expect("the socket accepts a datagram");
     while next() != "PAUSED" {}
     let late = notifications.recv_timeout(interval * 3).ok();
     assert_eq!(late, None, "a paused agent still notifies");
-    agent.signal(Signal::CONT);
+    agent.running.signal(Signal::CONT);
     assert_eq!(next(), "WATCHDOG=1");
-    agent.signal(Signal::TERM);
+    agent.running.signal(Signal::TERM);
     while next() != "STOPPING=1" {}
-    assert_eq!(agent.wait().code(), Some(0));
+    assert_eq!(agent.running.wait().code(), Some(0));
 }
 
 /// The agent's unit.

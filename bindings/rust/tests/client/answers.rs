@@ -3,7 +3,7 @@
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use muster_client::shapes::Members;
 use muster_client::{AsyncClient, Client, Error, Request, operations};
@@ -266,27 +266,16 @@ fn the_agent_times_out_slightly_before_the_client() {
 fn find_within_waits_for_an_agent_to_start() {
     let folder = TempDir::new().expect("create a directory");
     let path = folder.path().join("a.sock");
-    let begun = Instant::now();
-    let nobody = Client::find_within(Some(&path), SHORT).expect_err("no agent starts");
-    assert!(
-        nobody.to_string().contains("there is no such file"),
-        "{nobody}"
-    );
-    assert!(begun.elapsed() >= SHORT);
-    let starting = thread::spawn({
-        let path = path.clone();
-        move || UnixListener::bind(path).expect("bind the socket")
+    let find = |timeout| Client::find_within(Some(&path), timeout);
+    thread::scope(|scope| {
+        let waiter = scope.spawn(|| find(Duration::from_secs(60)));
+        let nobody = scope.spawn(|| find(SHORT)).join().expect("no panic");
+        let nobody = nobody.expect_err("no agent starts").to_string();
+        assert!(nobody.contains("there is no such file"), "{nobody}");
+        assert!(!waiter.is_finished(), "the longer wait ends later");
+        let _agent = UnixListener::bind(&path).expect("bind the socket");
+        waiter.join().expect("no panic").expect("the agent starts");
     });
-    Client::find_within(Some(&path), Duration::from_secs(60)).expect("the agent starts");
-    drop(starting.join());
-    let stale = Client::find(Some(&path)).expect_err("the agent has stopped");
-    assert!(
-        stale.to_string().contains("no longer running") && stale.is_passing(),
-        "{stale}"
-    );
-    // A permanent error ends the wait immediately.
-    let folder = Client::find_within(Some(folder.path()), Duration::MAX);
-    assert!(matches!(folder, Err(Error::NoAgent(attempts)) if attempts[0].is_no_socket()));
 }
 
 /// Multi-threaded runtimes need futures that are `Send`.

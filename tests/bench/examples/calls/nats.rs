@@ -5,12 +5,13 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
-use muster_benches::servers::{Server, TIMEOUT, connected, free_ports, until};
+use muster_benches::servers::{TIMEOUT, connected, free_ports};
+use muster_tests::{DEADLINE, Running, wait};
 
 use super::TOPIC;
 
 /// Starts a cluster of two servers, and returns them with their client ports.
-pub(crate) fn servers() -> io::Result<([Server; 2], [u16; 2])> {
+pub(crate) fn servers() -> io::Result<([Running; 2], [u16; 2])> {
     let ports = free_ports(4)?;
     let server = |number: usize| {
         let mut command = Command::new("nats-server");
@@ -21,7 +22,7 @@ pub(crate) fn servers() -> io::Result<([Server; 2], [u16; 2])> {
             &format!("nats://127.0.0.1:{}", ports[2 + number]),
         ]);
         command.args(["--routes", &format!("nats://127.0.0.1:{}", ports[2])]);
-        Server::start(&mut command)
+        Running::start_silent(&mut command)
     };
     Ok(([server(0)?, server(1)?], [ports[0], ports[1]]))
 }
@@ -43,7 +44,7 @@ pub(crate) fn caller(port: u16, number: usize) -> io::Result<impl FnMut() -> io:
     let request = format!("PUB {TOPIC} inbox{number} 4\r\n4711\r\n");
     // A request is lost until the server knows a consumer, so only the first ones time out early.
     asks.set_timeout(Duration::from_millis(500))?;
-    until(|| asks.request(&request))?;
+    wait::retry(DEADLINE, || asks.request(&request))?;
     asks.set_timeout(TIMEOUT)?;
     Ok(move || asks.request(&request))
 }

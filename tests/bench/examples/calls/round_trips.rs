@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 use std::{env, io, thread};
 
 use muster_benches::rows::Options;
-use muster_benches::servers::{Members, Server, at, timed, until};
-use tempfile::TempDir;
+use muster_benches::servers::{at, start_members, timed};
+use muster_tests::{Agent, DEADLINE, Running, wait};
 
 use super::{answer, call_one, nats};
 
@@ -51,12 +51,12 @@ pub(crate) fn compare(options: &Options) -> io::Result<()> {
     for _ in 0..amount.turns {
         let pair = Pair::start()?;
         pair.add_consumers(1)?;
-        let client = pair.members.client(0)?;
+        let client = pair.members[0].client();
         rust[0].extend(timed(amount.calls, || call_one(&client, "n1", b"4711"))?);
         rust[1].extend(timed(amount.calls, nats::caller(pair.ports[0], CALLERS)?)?);
         pair.add_consumers(CONSUMERS - 1)?;
         rates[0] += rate(amount.time, |_| {
-            let client = pair.members.client(0)?;
+            let client = pair.members[0].client();
             Ok(move || call_one(&client, "n1", b"4711"))
         })?;
         rates[1] += rate(amount.time, |number| nats::caller(pair.ports[0], number))?;
@@ -88,29 +88,26 @@ pub(crate) fn compare(options: &Options) -> io::Result<()> {
 
 /// Two agents and two NATS servers.
 struct Pair {
-    members: Members,
+    members: Vec<Agent>,
     ports: [u16; 2],
-    _servers: [Server; 2],
-    _folder: TempDir,
+    _servers: [Running; 2],
 }
 
 impl Pair {
     fn start() -> io::Result<Pair> {
-        let folder = TempDir::new()?;
         let missing = |error| io::Error::other(format!("cannot start nats-server: {error}"));
         let (servers, ports) = nats::servers().map_err(missing)?;
         Ok(Pair {
-            members: Members::start(folder.path(), 2)?,
+            members: start_members(2),
             ports,
             _servers: servers,
-            _folder: folder,
         })
     }
 
     /// Starts consumers in both systems. They exit with their servers.
     fn add_consumers(&self, count: usize) -> io::Result<()> {
         for _ in 0..count {
-            let (client, port) = (self.members.client(1)?, self.ports[1]);
+            let (client, port) = (self.members[1].client(), self.ports[1]);
             thread::spawn(move || answer(&client));
             thread::spawn(move || nats::answer(port));
         }
@@ -125,7 +122,8 @@ where
 {
     let ready = Barrier::new(CALLERS);
     let run = |number| {
-        let caller = connect(number).and_then(|mut call| until(&mut call).map(|()| call));
+        let caller =
+            connect(number).and_then(|mut call| wait::retry(DEADLINE, &mut call).map(|()| call));
         ready.wait();
         let (mut call, begun, mut count) = (caller?, Instant::now(), 0_u32);
         while begun.elapsed() < time {
@@ -166,7 +164,7 @@ fn compare_program(
             command.arg(address).env("MUSTER_LIBRARY", &library);
             command
         };
-        let _consumer = Server::start(&mut command("answer", &consumer))?;
+        let _consumer = Running::start_silent(&mut command("answer", &consumer))?;
         let mut calling = command("call", &caller);
         calling
             .arg(amount.calls.to_string())
@@ -185,7 +183,7 @@ fn compare_program(
     let mut ours = vec![Vec::new(); clients.len()];
     let mut theirs = minimal.unwrap_or_default().to_vec();
     let pair = Pair::start()?;
-    let sockets = [0, 1].map(|number| pair.members.0[number].1.clone());
+    let sockets = [0, 1].map(|number| pair.members[number].socket.clone());
     let ports = pair.ports.map(|port| PathBuf::from(port.to_string()));
     for _ in 0..amount.turns {
         for ((client, _), times) in clients.iter().zip(&mut ours) {

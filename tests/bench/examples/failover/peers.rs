@@ -105,15 +105,12 @@ impl Servers {
         let words = self.peer.server(number, &folder);
         let mut command = self.inside(number, &words);
         let silent = command.stdout(Stdio::null()).stderr(Stdio::null());
-        self.running[number - 1] = Some(silent.spawn().expect("`ip` of iproute2 is installed"));
+        self.running[number - 1] = Some(silent.spawn().expect("util-linux is installed"));
     }
 
     /// A command on a host.
     fn inside(&self, number: usize, words: &[String]) -> Command {
-        let mut command = Command::new("ip");
-        command.args(["netns", "exec", self.network.namespace(number)]);
-        // Kill it when this program exits for any reason.
-        command.args(["setpriv", "--pdeathsig", "KILL", "--"]);
+        let mut command = self.network.command(number);
         command.args(words).stdin(Stdio::null());
         command
     }
@@ -136,7 +133,7 @@ impl Servers {
         let lock = format!("{kind}-{lock}");
         let mut command = self.inside(number, &[python, script, kind.to_owned(), address, lock]);
         let started = command.stdout(Stdio::piped()).spawn();
-        let mut process = started.expect("`ip` of iproute2 is installed");
+        let mut process = started.expect("util-linux is installed");
         let output = process.stdout.take().expect("it is a pipe");
         let (sender, since) = channel();
         thread::spawn(move || {
@@ -169,7 +166,7 @@ impl Servers {
         let others = SERVERS.into_iter().filter(|number| *number != old);
         let askers = others.map(|number| {
             let started = self.asker(number, false).stdout(Stdio::piped()).spawn();
-            let mut asker = started.expect("`ip` of iproute2 is installed");
+            let mut asker = started.expect("util-linux is installed");
             let (output, sender) = (asker.stdout.take().expect("it is a pipe"), sender.clone());
             let mut lines = BufReader::new(output).lines().map_while(Result::ok);
             lines.next().expect("it prints a line when it is ready");

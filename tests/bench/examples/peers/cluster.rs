@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use muster_tests::{Loopback, wait};
+use muster_tests::{Network, wait};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
@@ -52,7 +52,7 @@ pub(crate) struct Cluster {
     members: Vec<Member>,
     /// The servers of etcd or ZooKeeper, whose clients are the members.
     servers: Vec<Child>,
-    pub(crate) network: Loopback,
+    pub(crate) network: Network,
     folder: TempDir,
     started: Instant,
 }
@@ -61,8 +61,8 @@ impl Cluster {
     /// Starts all members at once.
     pub(crate) fn start(peer: Peer, size: usize) -> Cluster {
         let servers = stores::servers(peer.program);
-        let network = Loopback::new(size + servers);
-        let folder = network.folder();
+        let network = Network::loopback(size + servers);
+        let folder = TempDir::new().expect("the temporary folder can be written");
         let servers = stores::start(peer.program, &network, size, folder.path());
         let started = Instant::now();
         let members = (1..=size).map(|number| {
@@ -78,7 +78,7 @@ impl Cluster {
                 .stdout(log)
                 .stderr(problems.expect("the run's folder can be written"))
                 .spawn()
-                .expect("`ip` of iproute2 is installed");
+                .expect("util-linux is installed");
             let observed = observe(peer, process.stdout.take(), socket(folder.path(), number));
             Member {
                 number,

@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use muster_tests::{Loopback, muster_binary};
+use muster_tests::{Network, loopback, muster_binary};
 use serde_json::Value;
 
 use crate::stores;
@@ -149,15 +149,15 @@ impl Peer {
     /// The command that starts a member. The first member is the seed.
     pub(crate) fn command(
         self,
-        network: &Loopback,
+        network: &Network,
         member: usize,
         members: usize,
         folder: &Path,
     ) -> Command {
         let mut command = network.command(member);
         let name = format!("n{member}");
-        let bind = format!("{}:7946", Loopback::address(member));
-        let seed = format!("{}:7946", Loopback::address(1));
+        let bind = format!("{}:7946", loopback::address(member));
+        let seed = format!("{}:7946", loopback::address(1));
         match self.program {
             Program::Muster => {
                 command.arg(muster_binary()).arg("agent");
@@ -168,22 +168,22 @@ impl Peer {
                     .arg(folder.join(format!("{name}.data")));
                 let keys = folder.join(format!("{name}.keys"));
                 muster_tests::keys::write(&keys);
-                let owner = Some(Loopback::user(member));
+                let owner = Some(loopback::user(member));
                 std::os::unix::fs::chown(&keys, owner, None).expect("root can change the owner");
                 command.arg("--key-file").arg(keys);
             }
             Program::Serf => {
-                let rpc = format!("{}:7373", Loopback::address(member));
+                let rpc = format!("{}:7373", loopback::address(member));
                 command.args(["serf", "agent", "-node", &name, "-bind", &bind]);
                 command.args(["-rpc-addr", &rpc]);
                 // The default retry interval of 30 s would dominate the startup time.
                 command.args(["-retry-join", &seed, "-retry-interval", "1s"]);
             }
             Program::Consul => {
-                let own = Loopback::address(member).to_string();
+                let own = loopback::address(member).to_string();
                 command.args(["consul", "agent", "-node", &name, "-bind", &own]);
                 command.args(["-client", &own, "-encrypt", CONSUL_KEY]);
-                command.args(["-retry-join", &Loopback::address(1).to_string()]);
+                command.args(["-retry-join", &loopback::address(1).to_string()]);
                 command.args(["-retry-interval", "1s", "-disable-host-node-id"]);
                 command.args(["-hcl", "disable_update_check = true", "-data-dir"]);
                 command.arg(folder.join(format!("{name}.data")));
@@ -192,7 +192,7 @@ impl Peer {
                 }
             }
             Program::Etcd | Program::Zookeeper => {
-                let server = Loopback::address(members + 1 + member % stores::SERVERS);
+                let server = loopback::address(members + 1 + member % stores::SERVERS);
                 command.arg(variable("STORE_PYTHON").expect("tests/bench/peers sets it"));
                 command.args(["-c", STORE_CLIENT, self.name, &name, &server.to_string()]);
             }
@@ -210,8 +210,8 @@ impl Peer {
     }
 
     /// A command that makes a member exchange its full state with the seed, if there is one.
-    pub(crate) fn rejoin(self, network: &Loopback, member: usize) -> Option<Command> {
-        let own = Loopback::address(member);
+    pub(crate) fn rejoin(self, network: &Network, member: usize) -> Option<Command> {
+        let own = loopback::address(member);
         let (program, api) = match self.program {
             Program::Serf => ("serf", format!("-rpc-addr={own}:7373")),
             Program::Consul => ("consul", format!("-http-addr={own}:8500")),
@@ -222,7 +222,7 @@ impl Peer {
             | Program::Foca => return None,
         };
         let mut command = network.command(member);
-        command.args([program, "join", &api, &Loopback::address(1).to_string()]);
+        command.args([program, "join", &api, &loopback::address(1).to_string()]);
         Some(command)
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use muster_tests::{Cut, Loopback, wait};
+use muster_tests::{Cut, loopback, wait};
 use rustix::process::Signal;
 
 use crate::batch::Batch;
@@ -234,7 +234,9 @@ impl Row {
             }
             Row::Outgoing => {
                 let start = Instant::now();
-                cluster.network.lose_outgoing(80, &sick);
+                cluster
+                    .network
+                    .impose(&[Cut::OutgoingLoss(sick.clone(), 80)]);
                 pass(spans.fault);
                 let [well, ill] = deaths(cluster, start, size, &sick);
                 let lacking = cluster.lacking(start, &sick);
@@ -278,7 +280,7 @@ fn quiet(
         }
         Program::Serf => Ok(requests::of_serf_at(
             cluster.process_id(size),
-            Loopback::address(size),
+            loopback::address(size),
             spans.requests,
             size,
         )),

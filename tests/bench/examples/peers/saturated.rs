@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZero;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use muster_tests::muster_binary;
+use muster_tests::{Running, muster_binary};
 use serde_json::Value;
 
 use crate::cluster::Cluster;
@@ -31,17 +31,6 @@ const COUNTED: [(Figure, &str); 4] = [
     (Figure::SaturatedCoordinator, "changes of coordinator"),
     (Figure::SaturatedLock, "lost locks"),
 ];
-
-/// A child process that is killed when dropped.
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // It may have exited already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 /// Counts incidents. Every member reports the same incident, so only the first report counts.
 #[derive(Default)]
@@ -110,7 +99,7 @@ pub(crate) fn run(
     };
     let mut holder = hold_lock(cluster, size);
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
-    let busy: Vec<Process> = (0..cores * BUSY_PER_CORE).map(|_| spin(cluster)).collect();
+    let busy: Vec<Running> = (0..cores * BUSY_PER_CORE).map(|_| spin(cluster)).collect();
     let (start, mut next_progress) = (Instant::now(), PROGRESS);
     let print = |text: &str| eprintln!("  {:7.1} s: {text}", start.elapsed().as_secs_f64());
     print(&format!("{} busy processes on {cores} cores", busy.len()));
@@ -120,7 +109,7 @@ pub(crate) fn run(
         {
             print(&format!("n{member} reports {event}"));
         }
-        if let Ok(Some(status)) = holder.0.try_wait() {
+        if let Ok(status) = holder.wait_within(Duration::ZERO) {
             print(&format!("lost the lock: `muster lock` ended with {status}"));
             incidents.add(Figure::SaturatedLock);
             holder = hold_lock(cluster, size);
@@ -154,7 +143,7 @@ fn follow_all(cluster: &Cluster, size: usize) -> Receiver<(usize, Value)> {
 }
 
 /// Runs `muster lock` on a member. It exits when it loses the lock.
-fn hold_lock(cluster: &Cluster, member: usize) -> Process {
+fn hold_lock(cluster: &Cluster, member: usize) -> Running {
     let mut command = cluster.network.command(member);
     command.arg(muster_binary()).args(["lock", "endurance"]);
     command
@@ -164,15 +153,15 @@ fn hold_lock(cluster: &Cluster, member: usize) -> Process {
     command
         .args(["--", "sh", "-c", script])
         .stdin(Stdio::null());
-    Process(command.spawn().expect("`ip` of iproute2 is installed"))
+    Running::spawn(&mut command)
 }
 
 /// Starts a busy process. It has the agents' priority and session. With autogroup scheduling, a
 /// process in another session would compete with all agents together, and hardly delay any.
-fn spin(cluster: &Cluster) -> Process {
+fn spin(cluster: &Cluster) -> Running {
     let mut command = cluster.network.command(1);
     command.args(["sh", "-c", "while :; do :; done"]);
-    Process(command.spawn().expect("`ip` of iproute2 is installed"))
+    Running::spawn(&mut command)
 }
 
 #[cfg(test)]

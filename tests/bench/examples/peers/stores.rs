@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Child, Stdio};
 
-use muster_tests::Loopback;
+use muster_tests::{Network, loopback};
 
 use crate::peer::Program;
 
@@ -24,12 +24,12 @@ pub(crate) fn servers(program: Program) -> usize {
 /// Starts the program's servers, if any. Their addresses follow those of the members.
 pub(crate) fn start(
     program: Program,
-    network: &Loopback,
+    network: &Network,
     members: usize,
     folder: &Path,
 ) -> Vec<Child> {
     let numbers = 1..=servers(program);
-    let address = |number| Loopback::address(members + number).into();
+    let address = |number| loopback::address(members + number).into();
     let addresses: Vec<_> = numbers.clone().map(address).collect();
     let server = |number: usize| {
         let folder = folder.join(format!("s{number}"));
@@ -41,7 +41,7 @@ pub(crate) fn start(
         let mut command = network.command(members + number);
         command.args(words).stdin(Stdio::null());
         let silent = command.stdout(Stdio::null()).stderr(Stdio::null());
-        silent.spawn().expect("`ip` of iproute2 is installed")
+        silent.spawn().expect("util-linux is installed")
     };
     numbers.map(server).collect()
 }

@@ -10,7 +10,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use muster_tests::{Network, muster_binary, wait};
+use muster_tests::{Network, Running, attempt, muster_binary, signal_group, wait};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::{NamedTempFile, TempDir};
 
@@ -23,7 +23,7 @@ pub(super) struct Hosts {
     /// Dropping it kills all processes on the hosts.
     pub(super) network: Network,
     /// The processes that keep the hosts' namespaces alive.
-    holders: Vec<Child>,
+    holders: Vec<Running>,
     clone: TempDir,
 }
 
@@ -50,7 +50,7 @@ impl Hosts {
     pub(super) fn in_clone(&self, commands: &str) {
         let mut shell = self.command("sh");
         let shell = shell.args(["-ec", commands]).current_dir(self.clone.path());
-        finish(shell).unwrap_or_else(|message| panic!("{commands}\n{message}"));
+        attempt(shell).unwrap_or_else(|message| panic!("{commands}\n{message}"));
     }
 
     /// Runs commands on a host, and returns their standard output.
@@ -58,7 +58,7 @@ impl Hosts {
     /// # Errors
     /// All their output, if one fails.
     pub(super) fn run(&self, host: &str, commands: &str) -> Result<String, String> {
-        finish(&mut self.ssh(host, commands))
+        attempt(&mut self.ssh(host, commands))
     }
 
     /// Starts commands on a host that run until they are interrupted.
@@ -71,7 +71,7 @@ impl Hosts {
             .stdout(one.expect("a file descriptor is available"))
             .stderr(other.expect("a file descriptor is available"));
         // Use a separate process group, as a terminal does.
-        let process = ssh.process_group(0).spawn().expect("there is a shell");
+        let process = Running::spawn(ssh.process_group(0));
         Terminal { process, output }
     }
 
@@ -87,9 +87,10 @@ impl Hosts {
         let mut command = Command::new(program);
         command
             .env("PATH", format!("{}:{path}", file("bin").display()))
+            .stdin(Stdio::null())
             .env("MUSTER_BIN", muster_binary());
         for (name, holder) in NAMES.iter().zip(&self.holders) {
-            command.env(name, holder.id().to_string());
+            command.env(name, holder.pid().to_string());
         }
         command
     }
@@ -103,45 +104,29 @@ fn file(name: &str) -> PathBuf {
 
 /// Sets up a host in a network namespace. As on a fresh Debian, its own name resolves to a loopback
 /// address.
-fn hold(network: &Network, number: usize) -> Child {
+fn hold(network: &Network, number: usize) -> Running {
     let own = NAMES[number - 1];
     let mut names = format!("127.0.0.1 localhost\n127.0.1.1 {own}\n");
     for (index, name) in NAMES.iter().enumerate().filter(|(_, name)| **name != own) {
         names += &format!("{} {name}\n", Network::ipv4(index + 1, false));
     }
-    network.set_hosts_file(number, &names);
-    let mut command = Command::new("ip");
+    network.namespace(number).set_hosts_file(&names);
+    let mut command = network.command(number);
     command
-        .args(["netns", "exec", network.namespace(number)])
         .args(["unshare", "--mount", "--uts"])
         .arg(file("host"))
         .arg(own)
         .arg(file("bin/systemctl"))
         .stdin(Stdio::null())
         .stdout(Stdio::piped());
-    let mut holder = command.spawn().expect("`ip` has worked before");
-    let mut message = String::new();
-    let output = holder.stdout.take().expect("standard output is a pipe");
-    let read = BufReader::new(output).read_line(&mut message);
-    read.expect("a pipe can be read");
-    assert_eq!(message, "up\n", "{own} was not set up");
+    let holder = Running::spawn(&mut command);
+    holder.stdout.line(own, |line| line == "up");
     holder
-}
-
-fn finish(command: &mut Command) -> Result<String, String> {
-    let output = command.stdin(Stdio::null()).output();
-    let output = output.expect("there is a shell");
-    let printed = String::from_utf8_lossy(&output.stdout).into_owned();
-    if output.status.success() {
-        Ok(printed)
-    } else {
-        Err(printed + &String::from_utf8_lossy(&output.stderr))
-    }
 }
 
 /// Commands that are still running.
 pub(super) struct Terminal {
-    process: Child,
+    process: Running,
     output: NamedTempFile,
 }
 
@@ -153,12 +138,8 @@ impl Terminal {
 
     /// Ctrl-C.
     pub(super) fn interrupt(mut self) {
-        let group = Pid::from_child(&self.process);
-        kill_process_group(group, Signal::INT).expect("they run");
-        let ended = wait::until(TIMEOUT, || match self.process.try_wait() {
-            Ok(Some(_)) => Ok(()),
-            _ => Err(self.shown()),
-        });
-        ended.expect("they end");
+        signal_group(self.process.pid(), Signal::INT);
+        let ended = self.process.wait_within(TIMEOUT);
+        assert!(ended.is_ok(), "{}", self.shown());
     }
 }

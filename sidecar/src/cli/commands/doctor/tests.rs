@@ -44,7 +44,8 @@ fn healthy_buddies_share_one_finding() {
 fn settings_are_checked_without_an_agent() {
     let folder = tempfile::TempDir::new().expect("a temporary directory");
     let file = folder.path().join("muster.toml");
-    let text = "bind = \"127.0.0.1:7946\"\njoin = [\"nowhere.invalid:1\", \"127.0.0.1:7946\"]\n";
+    // The resolver rejects an empty label without asking a name server.
+    let text = "bind = \"127.0.0.1:7946\"\njoin = [\"nowhere..invalid:1\", \"127.0.0.1:7946\"]\n";
     std::fs::write(&file, text).expect("the test owns the file");
     let socket = folder.path().join("s.sock");
     let found = without_agent(Some(&socket), Server::Gone, Some(file.clone()));

@@ -93,7 +93,8 @@ fn names_are_looked_up() {
         "127.0.0.1:7946",
         "127.0.0.2:7946",
         "127.0.0.1:7947",
-        "nowhere.invalid:1",
+        // The resolver rejects an empty label without asking a name server.
+        "nowhere..invalid:1",
     ];
     let found = check(&seeds.map(seed), &own);
     let grades: Vec<(Grade, bool)> = found

@@ -5,9 +5,8 @@
 use std::fs;
 use std::process::Command;
 
+use muster_tests::stdout;
 use tempfile::TempDir;
-
-use crate::run;
 
 /// Builds a small stand-in for the library, and makes the loader search `searched/lib`.
 const BEFORE: &str = r#"
@@ -32,14 +31,16 @@ const AFTER: &str = r#"
 fn install(command: &str) -> String {
     let folder = TempDir::new().expect("write temporary files");
     let script = fs::canonicalize("install").expect("tests run in their crate's directory");
-    run(Command::new("unshare")
-        .args(["--mount", "--map-root-user", "bash", "-ec"])
-        .arg([BEFORE, command, AFTER].concat())
-        .current_dir(folder.path())
-        .env("INSTALL", script)
-        .env("CC", "gcc")
-        .env_remove("DESTDIR")
-        .env_remove("LD_LIBRARY_PATH"))
+    stdout(
+        Command::new("unshare")
+            .args(["--mount", "--map-root-user", "bash", "-ec"])
+            .arg([BEFORE, command, AFTER].concat())
+            .current_dir(folder.path())
+            .env("INSTALL", script)
+            .env("CC", "gcc")
+            .env_remove("DESTDIR")
+            .env_remove("LD_LIBRARY_PATH"),
+    )
 }
 
 #[test]

@@ -5,11 +5,11 @@ use std::fs;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, Stdio};
 
+use muster_tests::{
+    Agent, Running, SHORT_TOLERANCE, Terminal, TestDir, family, is_alive, kill_family, muster,
+    muster_binary, named, output, signal, signal_group, stdout, wait_for,
+};
 use rustix::process::{Pid, Signal, getsid};
-
-use crate::harness::{Agent, Running, TestDir, muster, output, program, signal, stdout, wait_for};
-use crate::processes::{family, is_alive, named, signal_group};
-use crate::terminal::Terminal;
 
 /// Prints each signal that it receives, and exits when its input ends. The wakeup descriptor gets
 /// one byte per delivery.
@@ -32,13 +32,17 @@ struct Host {
 
 impl Host {
     fn new() -> Host {
+        Host::with(&[])
+    }
+
+    fn with(flags: &[&str]) -> Host {
         let dir = TestDir::new();
-        let agent = Agent::start(&dir, "n1");
+        let agent = Agent::start_with(&dir, "n1", flags);
         Host { agent, dir }
     }
 
     fn wrapper(&self, name: &str) -> String {
-        let muster = program().into_string().expect("a path in UTF-8");
+        let muster = muster_binary().display().to_string();
         let socket = self.agent.socket.display();
         match name {
             "flock" => format!("flock {}", self.dir.join("flock")),
@@ -81,14 +85,14 @@ impl Host {
     }
 
     /// Runs a script in a shell with job control, on a terminal.
-    fn at_terminal(&self, script: &str) -> (Terminal, std::process::Child) {
+    fn at_terminal(&self, script: &str) -> (Terminal, Running) {
         let terminal = Terminal::open();
         let mut shell = Command::new("setsid");
         shell.args(["--ctty", "--wait", "env", "--default-signal", "bash", "-c"]);
         shell.arg(format!("set -m; {script}"));
         shell.current_dir(self.dir.path()).stdin(terminal.end());
-        let shell = shell.stdout(terminal.end()).stderr(terminal.end()).spawn();
-        (terminal, shell.expect("util-linux and bash are installed"))
+        shell.stdout(terminal.end()).stderr(terminal.end());
+        (terminal, Running::spawn(&mut shell))
     }
 }
 
@@ -243,10 +247,7 @@ fn terminals_and_pipes_work_as_under_flock() {
         terminal.type_keys("q\n");
         terminal.wait_until_drawn("step one");
         terminal.type_keys("\x03");
-        assert!(
-            !shell.wait().expect("it is our child").success(),
-            "{wrapper}"
-        );
+        assert!(!shell.wait().success(), "{wrapper}");
         let drawn = terminal.drawn();
         assert!(
             drawn.contains("paged 0") && !drawn.contains("next"),
@@ -255,9 +256,28 @@ fn terminals_and_pipes_work_as_under_flock() {
     }
 }
 
+/// The wrapper runs under a shell with job control, as in an interactive session.
+#[test]
+fn ctrl_z_suspends_and_resumes_wrapper_and_command_together() {
+    let host = Host::new();
+    let (lock, prompt) = (
+        host.wrapper("lock"),
+        "echo runs; read -r line; echo read $line; exit 3",
+    );
+    let script = format!("{lock} sh -c '{prompt}'; echo stopped: $?; fg; echo ended: $?");
+    let (mut terminal, mut shell) = host.at_terminal(&script);
+    terminal.wait_until_drawn("runs");
+    terminal.type_keys("\x1a");
+    terminal.wait_until_drawn("stopped: 148");
+    terminal.type_keys("on\n");
+    terminal.wait_until_drawn("read on");
+    terminal.wait_until_drawn("ended: 3");
+    assert!(shell.wait().success());
+}
+
 #[test]
 fn a_command_that_lost_its_lock_does_not_report_success() {
-    let host = Host::new();
+    let host = Host::with(&[SHORT_TOLERANCE]);
     for (on_term, expected) in [("exit 0", 123), ("exit 7", 7), (":", 137)] {
         let job = format!("trap '{on_term}' TERM; echo runs; while :; do sleep 1 & wait; done");
         let mut running = host.start("lock", &["sh", "-c", &job]);
@@ -285,8 +305,7 @@ os.setsid(); os.closerange(0, 256); os.execve(b"./a) \xff", ["daemon", "600"], {
 fn a_command_keeps_its_lock_and_its_guard_while_the_agent_restarts() {
     let dir = TestDir::new();
     let data = dir.join("data");
-    // The longer lease lets the lock survive a restart on a busy machine too.
-    let flags = ["--data-dir", &data, "--lease", "3s"];
+    let flags = ["--data-dir", &data];
     let start = |dir: &TestDir| Agent::start_with(dir, "n1", &flags);
     let agent = start(&dir);
     let mut host = Host { agent, dir };
@@ -327,7 +346,7 @@ fn no_descendant_outlives_the_lock_whatever_happens_to_the_supervisor() {
             host.revoke();
         }),
     ];
-    let host = Host::new();
+    let host = Host::with(&[SHORT_TOLERANCE]);
     for (fault, inject) in faults {
         let script = format!("{STUBBORN_DAEMON} echo runs; exec sleep 600");
         let running = host.start("lock", &["sh", "-c", &script]);
@@ -368,9 +387,8 @@ fn real_daemons_are_terminated_and_named_unless_they_are_to_be_kept() {
     stdout(&mut host.command("lock job --keep-daemons --", &["sh", "-c", &start]));
     let is_free = output(&mut host.command("lock job --timeout 1s --", &["true"]));
     let kept = daemons().map(is_alive);
-    daemons()
-        .into_iter()
-        .for_each(|pid| signal(pid, Signal::TERM));
+    // On TERM, Redis would try to save to a directory that is gone by then, and keep running.
+    daemons().into_iter().for_each(kill_family);
     assert_eq!((kept, is_free.status.code()), ([true, true], Some(0)));
 }
 
@@ -421,7 +439,7 @@ fn descendants_are_terminated_although_proc_hides_them() {
 
 #[test]
 fn with_min_hold_a_short_job_runs_once() {
-    let host = Host::new();
+    let host = Host::with(&[SHORT_TOLERANCE]);
     let cron = "lock job --min-hold 10min --";
     let mut first = host.start(cron, &["sh", "-c", "echo runs; exit 3"]);
     let is_alone = || (family(first.pid()).len() == 1).then_some(());
@@ -431,15 +449,12 @@ fn with_min_hold_a_short_job_runs_once() {
         (second.status.code(), &*second.stdout),
         (Some(124), &b""[..])
     );
+    let late = output(&mut host.command("lock job --timeout 5s --", &["true"]));
+    assert_eq!(late.status.code(), Some(124), "it is renewed past a lease");
     signal(first.pid(), Signal::TERM);
     assert_eq!(first.wait().code(), Some(3));
 
-    let start = std::time::Instant::now();
-    stdout(&mut host.command("lock job --timeout 30s --min-hold 4s --", &["true"]));
-    assert!(
-        start.elapsed().as_secs() >= 4,
-        "it is renewed past one lease"
-    );
+    stdout(&mut host.command("lock job --timeout 30s --min-hold 100ms --", &["true"]));
 }
 
 /// Runs a command as process 1 of new namespaces.
@@ -494,7 +509,7 @@ fn as_process_1_every_command_reaps_orphans_and_obeys_term_and_int() {
 
 #[test]
 fn a_client_in_a_time_namespace_gets_times_on_its_own_clock() {
-    let host = Host::new();
+    let host = Host::with(&[SHORT_TOLERANCE]);
     let _consumer = Running::start(&mut host.command("answer ping --", &["echo", "pong"]));
     let ping = || {
         output(&mut host.command("call n1 ping", &[]))

@@ -11,18 +11,21 @@ use rustix::fs::{Mode, OFlags};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, OutputModes, Winsize, tcgetattr, tcsetwinsize};
 
-use crate::harness::wait_for;
+use crate::wait_for;
 
 /// A terminal of 80 columns.
-pub(crate) struct Terminal {
+#[derive(Debug)]
+pub struct Terminal {
     keyboard: File,
     terminal: OwnedFd,
     screen: Arc<Mutex<Vec<u8>>>,
 }
 
 impl Terminal {
-    pub(crate) fn open() -> Terminal {
-        let keyboard = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).expect("a terminal");
+    /// Opens a new terminal.
+    pub fn open() -> Terminal {
+        let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+        let keyboard = openpt(flags).expect("a terminal");
         grantpt(&keyboard).expect("the test owns the file");
         unlockpt(&keyboard).expect("the test owns the file");
         let path = ptsname(&keyboard, Vec::new()).expect("it has a name");
@@ -49,21 +52,24 @@ impl Terminal {
     }
 
     /// The slave side, for a program's standard input or output.
-    pub(crate) fn end(&self) -> Stdio {
+    pub fn end(&self) -> Stdio {
         Stdio::from(self.terminal.try_clone().expect("descriptors are left"))
     }
 
-    pub(crate) fn type_keys(&mut self, keys: &str) {
+    /// Sends input.
+    pub fn type_keys(&mut self, keys: &str) {
         self.keyboard
             .write_all(keys.as_bytes())
             .expect("the terminal is open");
     }
 
-    pub(crate) fn drawn(&self) -> String {
+    /// All output so far.
+    pub fn drawn(&self) -> String {
         String::from_utf8_lossy(&self.screen.lock().expect("no holder panics")).into_owned()
     }
 
-    pub(crate) fn wait_until_drawn(&self, text: &str) {
+    /// Waits until the output contains `text`.
+    pub fn wait_until_drawn(&self, text: &str) {
         wait_for(
             text,
             || self.drawn(),
@@ -72,7 +78,7 @@ impl Terminal {
     }
 
     /// Whether the terminal is in its default mode, with line editing, echo and output processing.
-    pub(crate) fn is_as_before(&self) -> bool {
+    pub fn is_as_before(&self) -> bool {
         let modes = tcgetattr(&self.terminal).expect("it is a terminal");
         modes
             .local_modes

@@ -6,9 +6,8 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
+use muster_tests::{Agent, Running, TestDir, muster_binary, output, signal, stdout};
 use rustix::process::Signal;
-
-use crate::harness::{Agent, Running, TestDir, output, program, signal, stdout};
 
 const ATTACH: &str = "attach --name app";
 const LOCK: &str = "lock app";
@@ -39,8 +38,10 @@ impl Host {
     fn wrap(&self, assignments: &str, wrapper: &str, script: &str) -> Command {
         let mut command = Command::new("sh");
         let line = format!("{assignments} exec \"$0\" {wrapper} -- sh -c \"$1\"");
-        command.arg("-c").arg(line).arg(program()).arg(script);
+        command.arg("-c").arg(line).arg(muster_binary()).arg(script);
         command.env("MUSTER_SOCKET", &self.agent.socket);
+        // A killed wrapper leaves its notification socket behind.
+        command.env("TMPDIR", self.dir.path());
         command.current_dir(self.dir.path());
         command
     }

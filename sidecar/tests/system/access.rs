@@ -4,10 +4,11 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
+use muster_tests::{Agent, TestDir, muster_binary, output, signal, stdout, wait_for};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::harness::{Agent, TestDir, output, program, signal, stdout, wait_for};
+use crate::seccomp::on_old_kernel;
 
 const ROOT: u32 = 0;
 const NOBODY: u32 = 4000;
@@ -28,7 +29,7 @@ fn start(dir: &TestDir, name: &str, more: &[&str]) -> Agent {
 fn run_as(user: u32, agent: &Agent, arguments: &str) -> (Option<i32>, String) {
     let mut command = Command::new("setpriv");
     command.args([format!("--reuid={user}"), format!("--regid={user}")]);
-    command.arg("--clear-groups").arg(program());
+    command.arg("--clear-groups").arg(muster_binary());
     command.env("MUSTER_SOCKET", &agent.socket);
     let ended = output(command.args(arguments.split(' ')));
     let text = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
@@ -47,20 +48,15 @@ fn assert_needs_admin(user: u32, agent: &Agent, arguments: &str) {
     assert!(status != Some(0) && text.contains("allow_users"), "{text}");
 }
 
-fn status(agent: &Agent) -> Value {
-    let text = stdout(&mut agent.ask(&["status", "--output", "json"]));
-    serde_json::from_str(&text).expect("valid JSON")
-}
-
 #[test]
 fn a_ledger_without_an_app_belongs_to_its_user_until_it_is_deleted_or_orphaned() {
     let dir = TestDir::new();
     let first = start(&dir, "n1", &[]);
-    let seed = status(&first)["addr"].clone();
+    let seed = first.status()["addr"].clone();
     let mut second = start(&dir, "n2", &["--join", seed.as_str().expect("an address")]);
     let is_member = || run_as(APP, &second, "status --quiet").0 == Some(0);
     wait_for("the join", String::new, || is_member().then_some(()));
-    let instance = status(&second)["instance"].clone();
+    let instance = second.status()["instance"].clone();
     let (put, done) = (
         "ledger put jobs",
         format!("ledger done n2 jobs --instance {instance}"),
@@ -147,4 +143,28 @@ fn doctor_warns_about_an_open_socket_only_without_a_list_of_readers() {
         let (_, text) = run_as(ROOT, &agent, "doctor");
         assert_eq!(text.contains("every user on this host"), warns, "{text}");
     }
+}
+
+#[test]
+fn supplementary_groups_grant_access_on_an_old_kernel() {
+    let dir = TestDir::new();
+    let open = Permissions::from_mode(0o755);
+    fs::set_permissions(dir.path(), open).expect("the test owns the directory");
+    let flags = ["--socket-mode", "0666", "--allow-groups", "4242"];
+    on_old_kernel(nix::libc::ENOSYS, || {
+        let agent = Agent::start_with(&dir, "n1", &flags);
+        for (groups, expected) in [("4242", "tag was set"), ("4243", "tag was refused")] {
+            let mut client = Command::new("setpriv");
+            client.args(["--reuid=4000", "--regid=4000", "--groups", groups, "curl"]);
+            client.args(["--silent", "--fail", "--request", "PUT", "--data", "1"]);
+            client.arg("--unix-socket").arg(&agent.socket);
+            let status = client.arg("http://muster/v1/tags/a").output();
+            let outcome = match status.expect("setpriv is installed").status.code() {
+                Some(0) => "tag was set",
+                Some(22) => "tag was refused",
+                other => panic!("setpriv needs root and curl: exit status {other:?}"),
+            };
+            assert_eq!(outcome, expected, "with group {groups}");
+        }
+    });
 }

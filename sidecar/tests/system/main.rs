@@ -1,0 +1,10 @@
+//! The tests of the `muster` binary that need root or other programs. `tests/run system` runs them.
+
+mod access;
+#[path = "../cli/check_cases.rs"]
+mod check_cases;
+mod https;
+#[path = "../cli/seccomp.rs"]
+mod seccomp;
+mod supervisor;
+mod unit;
