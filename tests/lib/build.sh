@@ -7,9 +7,11 @@ readonly WORKSPACE=(--workspace --all-features --locked)
 # How many tests with real processes run at the same time. They mostly wait.
 readonly WAITING_TESTS=$((3 * $(nproc)))
 
-# Runs Cargo in that configuration.
+# Runs Cargo in that configuration. Only the linters require clippy.
 cargo_of_suite() {
-    RUSTC_WORKSPACE_WRAPPER=$PWD/tests/lib/compile cargo "$@"
+    local wrapper=
+    ! clippy-driver --version >/dev/null 2>&1 || wrapper=$PWD/tests/lib/compile
+    RUSTC_WORKSPACE_WRAPPER=$wrapper cargo "$@"
 }
 
 build_targets() {
@@ -21,18 +23,35 @@ list_tests() {
     cargo_of_suite nextest list --cargo-quiet --cargo-quiet "${WORKSPACE[@]}" "$@" --list-type binaries-only --message-format json
 }
 
-# `--all-targets` omits the tests that have `test = false`. Cargo repeats the warnings of crates that are up to date, so
-# the step `lint` finds all of them.
-step_build() {
+needs_build() { need_rust && need_nextest; }
+
+# `build_tests NAME TARGET...`: builds the targets, and the tests with `test = false` that match NAME. Cargo cannot select
+# both at the same time. It repeats the warnings of crates that are up to date, so the step `lint` finds all of them.
+build_tests() {
     local lists="$TARGET/tests"
-    rm -rf "$lists" && mkdir -p "$lists" && need_nextest && need_packages jq:jq &&
-        build_targets --all-targets && build_targets --test '*' &&
-        list_tests --tests >"$lists/default.json" && list_tests --test '*' >"$lists/named.json" &&
-        jq -s '.[0] * .[1]' "$lists"/{default,named}.json >"$lists/all.json" &&
-        cargo metadata --all-features --locked --format-version 1 >"$lists/packages.json"
+    rm -rf "$lists" && mkdir -p "$lists" && build_targets "${@:2}" && build_targets --test "$1" &&
+        { list_tests --tests && list_tests --test "$1"; } | merge_lists >"$lists/all.json" &&
+        cargo metadata --all-features --locked --format-version 1 --filter-platform "$(rustc --print host-tuple)" >"$lists/packages.json"
 }
 
-# `run_tests FILTER ARGUMENT...`: runs the tests that `step_build` has built. It starts no compiler.
+merge_lists() {
+    python3 -c '
+import json, sys
+first, second = map(json.loads, sys.stdin)
+first["rust-binaries"] |= second["rust-binaries"]
+json.dump(first, sys.stdout)'
+}
+
+# Builds what the unprivileged steps need. `build_all` only adds to it.
+build_basic() {
+    local examples=(bindings/rust/examples/*.rs conformance-driver)
+    examples=("${examples[@]%.rs}") && examples=("${examples[@]##*/}")
+    build_tests programs --lib --bins --tests "${examples[@]/#/--example=}"
+}
+
+build_all() { build_tests '*' --all-targets; }
+
+# `run_tests FILTER ARGUMENT...`: runs the tests that have been built. It starts no compiler.
 run_tests() {
     cargo nextest run --cargo-metadata "$TARGET/tests/packages.json" --binaries-metadata "$TARGET/tests/all.json" -E "$@"
 }

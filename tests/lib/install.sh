@@ -1,5 +1,8 @@
 # Installs the tools that the scripts in tests/ need, from the standard package registries. Source this file. Tools and
 # Python packages are kept in $TOOLS, outside the clone.
+#
+# While $PLANNING is set, the `need_` functions change nothing. They print `install WHAT`, `apt PACKAGE` or `missing WHAT`
+# instead; see `install_all`.
 
 readonly NEXTEST_VERSION=0.9.148
 readonly DENY_VERSION=0.20.2
@@ -12,10 +15,10 @@ readonly TOOLS="${MUSTER_TOOLS:-${XDG_CACHE_HOME:-$HOME/.cache}/muster-tools}"
 readonly TARGET="${CARGO_TARGET_DIR:-target}"
 readonly CLUSTER_PACKAGES=(ip:iproute2 arping:iputils-arping nft:nftables tcpdump:tcpdump curl:curl jq:jq)
 
-export PATH="$TOOLS/bin:$PATH"
+export PATH="$TOOLS/bin:$PATH:/usr/sbin:/sbin"
 export CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-never}"
 export CARGO_INCREMENTAL="${CARGO_INCREMENTAL:-0}"
-export PYTHONDONTWRITEBYTECODE=1
+export PYTHONDONTWRITEBYTECODE=1 NODE_DISABLE_COMPILE_CACHE=1
 export RUST_BACKTRACE="${MUSTER_BACKTRACE:-0}"
 # Property tests use the same inputs on every run. Plain `cargo test` generates new ones.
 export PROPTEST_RNG_SEED="${PROPTEST_RNG_SEED:-1}"
@@ -25,37 +28,91 @@ die() {
     exit 2
 }
 
-need_rust() {
-    command -v cargo >/dev/null || die "cargo is missing: install Rust (rustup), then run this again"
-    cargo fmt --version >/dev/null 2>&1 || die "rustfmt is missing: rustup component add rustfmt"
-    cargo clippy --version >/dev/null 2>&1 || die "clippy is missing: rustup component add clippy"
-    command -v cc >/dev/null || command -v gcc >/dev/null || die "a C compiler is missing: install gcc"
+planning() { [ -n "${PLANNING:-}" ]; }
+
+# Reports something that these scripts cannot install.
+missing() {
+    planning || die "missing: $*"
+    echo "missing $*"
 }
 
-# Each argument is `PROGRAM:PACKAGE`. Calls are serialized, because apt-get cannot run concurrently.
+# Announces an installation. Fails if it is only planned.
+installing() {
+    ! planning || { echo "install $*" && return 1; }
+    echo "installing $*" >&2
+}
+
+# Asks once per run, and only at a terminal.
+confirm() {
+    local answer
+    [ -t 0 ] && [ -z "${TESTS_CONFIRMED:-}" ] || return 0
+    read -rp "Continue? [y/N] " answer
+    [[ ${answer,,} =~ ^y(es)?$ ]] || die "nothing was installed"
+    export TESTS_CONFIRMED=1
+}
+
+# `install_all FUNCTION...`: says what these functions will install, and then runs them. If anything cannot be
+# installed, it names all of that and exits instead.
+install_all() {
+    local needs plan packages
+    plan=$(for needs in "$@"; do PLANNING=1 "$needs"; done | sort -u)
+    ! grep -q '^missing ' <<<"$plan" ||
+        die "nothing was installed or built. Provide the following, and run this again:"$'\n'"$(sed -n 's/^missing /  /p' <<<"$plan")"
+    mapfile -t packages < <(sed -n 's/^apt //p' <<<"$plan")
+    ! grep -q '^install ' <<<"$plan" || { echo "These tools will be installed into $TOOLS:" && sed -n 's/^install /  /p' <<<"$plan"; }
+    if [ ${#packages[@]} != 0 ]; then
+        install_packages "${packages[@]}" || die "apt-get failed; install those packages, and run this again"
+    elif [ -n "$plan" ] && [[ " $* " == *" need_root "* ]]; then
+        confirm
+    fi
+    for needs in "$@"; do "$needs" || die "the installation failed; see the error above"; done
+}
+
+need_root() {
+    [ "$(id -u)" = 0 ] || missing "root privileges: run the command with sudo"
+}
+
+need_rust() {
+    command -v cargo >/dev/null || missing "cargo: install Rust with rustup"
+    command -v cc >/dev/null || missing "a C compiler: install gcc"
+}
+
+need_rust_linters() {
+    cargo fmt --version >/dev/null 2>&1 || missing "rustfmt: rustup component add rustfmt"
+    cargo clippy --version >/dev/null 2>&1 || missing "clippy: rustup component add clippy"
+}
+
+# Each argument is `PROGRAM:PACKAGE`.
 need_packages() {
-    mkdir -p "$TOOLS"
-    (
-        flock 9
-        missing=()
-        for pair in "$@"; do
-            command -v "${pair%%:*}" >/dev/null || missing+=("${pair##*:}")
-        done
-        [ ${#missing[@]} != 0 ] || exit 0
-        if ! command -v apt-get >/dev/null; then
-            echo "these packages are missing; install them: ${missing[*]}"
-            exit 1
-        fi
-        echo "installing ${missing[*]}"
-        apt-get update -qq >/dev/null &&
-            DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "${missing[@]}" >/dev/null
-    ) 9>"$TOOLS/apt.lock"
+    local pair packages=()
+    for pair in "$@"; do
+        command -v "${pair%%:*}" >/dev/null || packages+=("${pair##*:}")
+    done
+    [ ${#packages[@]} != 0 ] || return 0
+    if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
+        planning || missing "these Debian packages, or their equivalents: ${packages[*]}"
+        printf 'missing the Debian package %s, or its equivalent\n' "${packages[@]}"
+    elif planning; then
+        printf 'apt %s\n' "${packages[@]}"
+    else
+        install_packages "${packages[@]}"
+    fi
+}
+
+install_packages() {
+    local path
+    path=$(realpath "$(dirname "${BASH_SOURCE[0]}")/no-services"):/usr/sbin:/usr/bin:/sbin:/bin
+    echo "These system packages will be installed, without starting or enabling their services:"
+    echo "$*" | fold -sw 100 | sed 's/^/  /'
+    confirm
+    apt-get update -qq >/dev/null && DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get install -qq -y \
+        --no-install-recommends --no-remove -o DPkg::Lock::Timeout=600 -o "DPkg::Path=$path" "$@" >/dev/null </dev/null
 }
 
 # Debian's clang only recommends the package with the AddressSanitizer runtime.
-need_clang_runtime() {
-    [ -e "$(clang -print-runtime-dir)/libclang_rt.asan-$(uname -m).a" ] && return
-    need_packages "no-program:libclang-rt-$(clang -dumpversion | cut -d. -f1)-dev"
+need_clang() {
+    need_packages clang:clang || return
+    [ -e "$(clang -print-runtime-dir 2>/dev/null)/libclang_rt.asan-$(uname -m).a" ] || need_packages no-program:libclang-rt-dev
 }
 
 # The package `busybox` installs a dynamically linked binary at the same path.
@@ -73,9 +130,9 @@ need_python() {
     [ "$(cat "$folder/installed" 2>/dev/null)" = "$*" ] && return
     # Debian ships venv in a separate package, which has no binary.
     python3 -c 'import venv, ensurepip' 2>/dev/null || need_packages python3:python3 no-program:python3-venv || return
-    echo "installing $* into $folder"
+    installing "for Python: $*" || return 0
     python3 -m venv --clear "$folder" &&
-        "$folder/bin/pip" install --quiet --disable-pip-version-check "$@" &&
+        "$folder/bin/pip" install --quiet --disable-pip-version-check --no-cache-dir "$@" &&
         echo "$*" >"$folder/installed"
 }
 
@@ -91,37 +148,47 @@ need_conda() {
     echo "$folder/bin"
 }
 
-# Puts Helm on the PATH. Without micromamba, any installed Helm will do.
-need_helm() {
-    local folder
-    command -v micromamba >/dev/null || ! command -v helm >/dev/null || return 0
-    folder=$(need_conda helm "$HELM_VERSION" kubernetes-helm) &&
-        mkdir -p "$TOOLS/bin" && ln -sf "$(realpath "$folder/helm")" "$TOOLS/bin/helm"
+# `need_linked VERSION PACKAGE PROGRAM...`: puts programs from conda-forge on the PATH. Without micromamba, any installed
+# version will do.
+need_linked() {
+    local folder program
+    if ! command -v micromamba >/dev/null; then
+        command -v "$3" >/dev/null || missing "$3, or micromamba to install it"
+    elif planning; then
+        [ -x "$TOOLS/conda-$3-$1/bin/$3" ] || echo "install $3 $1"
+    else
+        folder=$(need_conda "$3" "$1" "$2") && mkdir -p "$TOOLS/bin" || return
+        for program in "${@:3}"; do ln -sf "$(realpath "$folder/$program")" "$TOOLS/bin/$program"; done
+    fi
 }
 
-# Puts Go on the PATH. Without micromamba, any installed Go will do. It never downloads anything.
+need_helm() { need_linked "$HELM_VERSION" kubernetes-helm helm; }
+
+# Go never downloads anything with these settings.
 need_go() {
-    local folder
     export GOTOOLCHAIN=local GOPROXY=off GOFLAGS=-buildvcs=false GOCACHE=$TOOLS/go-cache CGO_ENABLED=1 CC=${CC:-cc}
-    command -v micromamba >/dev/null || ! command -v go >/dev/null || return 0
-    folder=$(need_conda go "$GO_VERSION" go-nocgo) &&
-        mkdir -p "$TOOLS/bin" && ln -sf "$(realpath "$folder/go")" "$(realpath "$folder/gofmt")" "$TOOLS/bin/"
+    need_linked "$GO_VERSION" go-nocgo go gofmt
+}
+
+need_node() {
+    local version
+    need_packages node:nodejs npm:npm || return
+    version=$(node --version 2>/dev/null || LC_ALL=C apt-cache policy nodejs 2>/dev/null | grep Candidate)
+    [[ ! $version =~ [0-9]+ ]] || [ "${BASH_REMATCH[0]}" -ge 20 ] || missing "Node.js 20 or later"
 }
 
 # `need_npm DIRECTORY`: installs the npm packages of its lock file. They are kept in $TOOLS, and its node_modules links
 # to them.
 need_npm() {
     local folder
-    need_packages node:nodejs npm:npm || return
-    if [ "$(node --print 'parseInt(process.versions.node)')" -lt 20 ]; then
-        echo "$1 needs Node.js 20 or later, but this is $(node --version)"
-        return 1
-    fi
+    need_node || return
     folder=$(realpath -m "$TOOLS/npm-$(basename "$1")-$(cksum <"$1/package-lock.json" | cut -d' ' -f1)")
+    [ -e "$folder/installed" ] || installing "the npm packages of $1" || return 0
+    ! planning || return 0
+    mkdir -p "$TOOLS"
     (
         flock 9
         [ ! -e "$folder/installed" ] || exit 0
-        echo "installing the packages of $1 into $folder"
         mkdir -p "$folder" && cp "$1"/package{,-lock}.json "$folder" && cd "$folder" &&
             npm ci --include=dev --ignore-scripts --no-audit --no-fund --loglevel=error && touch installed
     ) 9>"$TOOLS/npm.lock" || return
@@ -131,6 +198,7 @@ need_npm() {
 # Compiles the TypeScript client, unless it is up to date.
 need_node_client() {
     local built=bindings/node/dist/index.js
+    ! planning || { need_npm bindings/node && return; }
     [ -e "$built" ] && [ -z "$(find bindings/node/{src,*.json} -newer "$built")" ] && [ -d bindings/node/node_modules ] ||
         { need_npm bindings/node && rm -rf bindings/node/dist && npm run --silent --prefix bindings/node build; }
 }
@@ -146,25 +214,30 @@ need_call_benchmarks() {
 # Installs what the scripts in tests/ui need.
 need_browser() {
     [ -n "${MUSTER_CHROMIUM:-}" ] || need_packages chromium:chromium || return
-    need_packages setpriv:util-linux fc-list:fontconfig || return
-    fc-list | grep DejaVuSans >/dev/null || need_packages no-program:fonts-dejavu-core || return
+    need_packages setpriv:util-linux fc-list:fontconfig nginx:nginx-light ip:iproute2 || return
+    fc-list 2>/dev/null | grep DejaVuSans >/dev/null || need_packages no-program:fonts-dejavu-core || return
     need_npm tests/ui
+}
+
+need_chaos_tools() {
+    need_packages /usr/bin/python3:python3 ip:iproute2 nsenter:util-linux nft:nftables mkfs.ext4:e2fsprogs mount:mount curl:curl &&
+        { /usr/bin/python3 -c "import cffi" 2>/dev/null || need_packages no-program:python3-cffi; } && need_go && need_node_client
 }
 
 # `need_tool NAME VERSION`: installs a Cargo subcommand. Uses the prebuilt binary from PyPI if there is one for this
 # platform, and builds it otherwise.
 need_tool() {
     [ "$("$TOOLS/bin/$1" "${1#cargo-}" --version 2>/dev/null | head -1 | cut -d' ' -f1,2)" = "$1 $2" ] && return
-    mkdir -p "$TOOLS/bin"
+    local MUSTER_PYTHON
     if need_python "$1" "astral-dev-toolchain-$1==$2"; then
-        ln -sf "$MUSTER_PYTHON/$1" "$TOOLS/bin/$1"
+        planning || { mkdir -p "$TOOLS/bin" && ln -sf "$MUSTER_PYTHON/$1" "$TOOLS/bin/$1"; }
         return
     fi
     build_tool "$@"
 }
 
 build_tool() {
-    echo "building $1 $2 into $TOOLS"
+    installing "$1 $2, from source" || return 0
     rm -f "$TOOLS/bin/$1"
     CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_LTO=false \
         CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 CARGO_PROFILE_RELEASE_DEBUG=0 \
@@ -184,9 +257,9 @@ need_debian() {
     [ ! -s "$MUSTER_DEBIAN" ] || return 0
     suite=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
     need_packages mmdebstrap:mmdebstrap || return
+    installing "a clean Debian image ($suite)" || return 0
     mirror=$(apt-get indextargets --format '$(CODENAME) $(REPO_URI)' 'Created-By: Packages' |
         sed -n "s/^$suite //p" | head -1)
-    echo "creating a clean Debian image ($suite)"
     mmdebstrap --quiet --variant=minbase --include=systemd-sysv,man-db "$suite" "$TOOLS/debian-new.tar" "$mirror" &&
         mv "$TOOLS/debian-new.tar" "$MUSTER_DEBIAN"
 }

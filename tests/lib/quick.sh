@@ -2,6 +2,11 @@
 #
 # Builds are incremental.
 
+readonly QUICK_STEPS=(
+    "quick_lint:check the formatting and clippy's warnings"
+    "quick_tests:run the fast tests that the change affects"
+)
+
 # Prints the uncommitted paths or, if there are none, the paths of the last commit.
 changed_paths() {
     local paths
@@ -28,20 +33,13 @@ changed_tests() {
     echo "$filter"
 }
 
+needs_quick_lint() { need_rust_linters; }
+
 step_quick_lint() {
     run_each lint_format lint_rust
 }
 
 step_quick_tests() {
-    need_packages "${UNIT_PACKAGES[@]}" &&
-        run_tests "($(changed_tests)) and (kind(lib) or binary(/^(cli|corpus|tidy)$/))" --profile quick --test-threads "$WAITING_TESTS"
-}
-
-run_quick() {
-    export CARGO_INCREMENTAL=1
-    run_step build "compile and lint the binaries, the libraries and the tests" && {
-        run_step quick_lint "check the formatting and clippy's warnings"
-        run_step quick_tests "run the fast tests that the change affects"
-    }
-    report
+    run_tests "($(changed_tests)) and (kind(lib) or binary(/^(cli|corpus|tidy)$/)) - $SYSTEM_TESTS" \
+        --profile quick --test-threads "$WAITING_TESTS"
 }

@@ -1,4 +1,4 @@
-# The steps of `tests/run release`, which check what is shipped. Source this after steps.sh.
+# The steps of `tests/run release`, which check what is shipped. Source this after system.sh.
 
 readonly CONTAINER_PACKAGES=(dockerd:docker.io docker:docker.io docker-compose:docker-compose)
 
@@ -13,6 +13,8 @@ readonly RELEASE_STEPS=(
     "bench:run each benchmark once, and the experiments of the papers"
     "peers:short runs of the comparison with other programs and of the failover benchmark"
     "upgrade:mixed clusters with each earlier release"
+    "swarm:2,000 simulated clusters with random faults"
+    "mutations:break each rule of the protocol, and check that a test fails"
 )
 
 # Runs a command with a release profile that builds quickly.
@@ -50,14 +52,18 @@ step_determinism() {
     done
 }
 
+needs_valgrind() { needs_sanitizer && need_packages valgrind:valgrind; }
+
 step_valgrind() {
-    need_packages valgrind:valgrind && build_shipped && MUSTER_VALGRIND=1 test_c_programs "$TARGET/ffi"
+    build_shipped && MUSTER_VALGRIND=1 test_c_programs "$TARGET/ffi"
 }
+
+needs_wheel() { needs_examples && need_python wheel "${TEST_PYTHON[@]}" && need_python twine twine==7.0.0; }
 
 step_wheel() {
     local wheels
     wheels=$(realpath -m "$TARGET/wheels")
-    build_shipped && need_packages "${BINDINGS_PACKAGES[@]}" && need_python twine twine==7.0.0 || return
+    build_shipped && build_go_examples || return
     rm -rf "$wheels" && install_lines Python | sed "s|^pip install|pip wheel --quiet --no-deps --wheel-dir $wheels|" >"$wheels.sh" &&
         # The portable wheel has another linker, so Cargo can reuse nothing for it.
         echo "export CARGO_PROFILE_FFI_OPT_LEVEL=0" >>"$wheels.sh" &&
@@ -67,8 +73,8 @@ step_wheel() {
             quick_release bash -e "$wheels.sh" &&
         "$MUSTER_PYTHON/twine" check --strict "$wheels"/*.whl "$wheels"/anywhere/*manylinux*.whl || return
     need_python wheel "${TEST_PYTHON[@]}" &&
-        install_wheel "$wheels" && run_pytest tests/wheel.py &&
-        install_wheel "$wheels/anywhere" && run_pytest tests/wheel.py tests muster
+        install_wheel "$wheels" && test_python tests/wheel.py &&
+        install_wheel "$wheels/anywhere" && test_python tests/wheel.py tests muster
 }
 
 # Replaces the installed wheel with the one in the given directory.
@@ -107,9 +113,10 @@ step_install() {
         cargo publish --workspace --dry-run --no-verify --allow-dirty --locked
 }
 
+needs_container() { need_root && need_packages "${CONTAINER_PACKAGES[@]}" && need_static_busybox && need_deb && need_debian; }
+
 step_container() {
-    need_root "a Docker daemon" container && need_packages "${CONTAINER_PACKAGES[@]}" && need_static_busybox &&
-        make_packages && run_tests 'binary(container)' --success-output final
+    make_packages && run_tests 'binary(container)' --success-output final
 }
 
 # Builds the packages twice, so that a test can check that they are reproducible. The image gets their binary, because
@@ -118,30 +125,35 @@ make_packages() {
     MUSTER_STATIC=$(realpath -m "$TARGET/$(rustc --print host-tuple)/release/muster")
     MUSTER_PACKAGES=$(realpath -m "$TARGET/dist") MUSTER_PACKAGES_AGAIN=$(realpath -m "$TARGET/dist-again")
     export MUSTER_STATIC MUSTER_PACKAGES MUSTER_PACKAGES_AGAIN
-    need_deb && need_debian || return
     local folder
     for folder in "$MUSTER_PACKAGES" "$MUSTER_PACKAGES_AGAIN"; do
         sidecar/deploy/package --output "$folder" || return
     done
 }
 
-step_systemd() {
-    need_root "a private systemd" systemd && tests/system/systemd/run
-}
+needs_systemd() { need_root && need_packages ip:iproute2 systemd-notify:systemd /bin/kill:procps && need_deb; }
+step_systemd() { tests/system/systemd/run; }
+
+needs_bench() { need_packages nats-server:nats-server && need_go && need_node_client; }
 
 step_bench() {
     export MUSTER_BUILT="$TARGET/debug"
     tests/bench/run --smoke && tests/simulation/experiments/run --reduced --only e4 && run_tests "$EXPERIMENTS"
 }
 
+needs_peers() { needs_cluster && need_packages serf:serf; }
+
 step_peers() {
-    need_root "a network namespace" peers && need_packages "${CLUSTER_PACKAGES[@]}" || return
     export MUSTER_BUILT="$TARGET/debug"
     tests/bench/peers --quick && tests/bench/failover --smoke &&
         tests/bench/outages --members 3 --outages 1 --failures 1 --systems muster &&
         tests/bench/thousand --members 10 --failures 1 --settle 3
 }
 
-step_upgrade() {
-    need_root "a network namespace" upgrade && tests/compat/upgrade
-}
+needs_upgrade() { needs_cluster; }
+step_upgrade() { tests/compat/upgrade; }
+
+needs_swarm() { need_packages jq:jq; }
+step_swarm() { tests/simulation/swarm 0 2000; }
+
+step_mutations() { tests/simulation/mutate; }

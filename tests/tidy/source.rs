@@ -83,7 +83,7 @@ fn has_example(text: &str) -> bool {
     openers.any(|line| !line.ends_with("```text"))
 }
 
-/// The directories whose doc examples the `core` step of `tests/run` runs.
+/// The directories whose doc examples the `doctests` step of `tests/run` runs.
 const WITH_EXAMPLES: [&str; 2] = ["swim/src/", "bindings/rust/src/"];
 
 #[test]

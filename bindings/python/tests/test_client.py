@@ -229,7 +229,7 @@ def test_ctrl_c_ends_a_wait(sidecar: Any, monkeypatch: Any, has_poll: bool) -> N
     "wait",
     [
         "muster.Client(sys.argv[1], wait=LONG)",
-        "muster.Agent(socket=sys.argv[1], bind='0.0.0.0:0', join=['nowhere.invalid:1'], plaintext='send')",
+        "muster.Agent(socket=sys.argv[1], bind='0.0.0.0:0', join=['nowhere..invalid:1'], plaintext='send')",
     ],
     ids=["client", "agent"],
 )

@@ -87,8 +87,8 @@ fn all(options: &Options) -> io::Result<()> {
     );
     let ours = {
         let crowd = start_members(members);
-        for number in 0..members {
-            let callee = crowd[number].client();
+        for member in &crowd {
+            let callee = member.client();
             thread::spawn(move || answer(&callee));
         }
         let caller = crowd[0].client();
