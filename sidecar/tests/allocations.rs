@@ -3,7 +3,6 @@
 
 use std::alloc::System;
 use std::fs::{self, DirEntry};
-use std::io::Read;
 use std::net::{TcpListener, UdpSocket};
 use std::path::Path;
 use std::process::Stdio;

@@ -30,14 +30,14 @@ needs_build() { need_rust && need_nextest; }
 build_tests() {
     local lists="$TARGET/tests"
     rm -rf "$lists" && mkdir -p "$lists" && build_targets "${@:2}" && build_targets --test "$1" &&
-        { list_tests --tests && list_tests --test "$1"; } | merge_lists >"$lists/all.json" &&
+        { list_tests --tests && echo && list_tests --test "$1"; } | merge_lists >"$lists/all.json" &&
         cargo metadata --all-features --locked --format-version 1 --filter-platform "$(rustc --print host-tuple)" >"$lists/packages.json"
 }
 
 merge_lists() {
     python3 -c '
 import json, sys
-first, second = map(json.loads, sys.stdin)
+first, second = map(json.loads, filter(str.strip, sys.stdin))
 first["rust-binaries"] |= second["rust-binaries"]
 json.dump(first, sys.stdout)'
 }
