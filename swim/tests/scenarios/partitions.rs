@@ -380,7 +380,7 @@ fn voters_with_new_addresses_find_each_other_once_dns_is_updated() {
 #[test]
 fn non_voting_members_find_the_restarted_voters() {
     let mut took = Vec::new();
-    for seed in seeds(0..20) {
+    for seed in all_seeds(0..20) {
         let (mut cluster, pids) = agreed_with_three_voters(seed, 6);
         let who = cluster.node(pids[0]).agreement(cluster.clock(pids[0]));
         let votes = |pid: &Pid| who.voters.contains(&cluster.launched(*pid).name);

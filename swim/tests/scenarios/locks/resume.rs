@@ -181,7 +181,7 @@ fn with_a_voter_of_release_0_2_the_lock_is_lost() {
 #[test]
 fn mutual_exclusion_holds_whenever_an_agent_restarts() {
     let mut resumed = 0;
-    for seed in seeds(0..100) {
+    for seed in all_seeds(0..100) {
         let (mut cluster, pids) = agreed(seed, 5);
         let mut programs = Programs::new(seed, 12, false);
         let mut pass = |cluster: &mut Cluster, millis: u64| {
