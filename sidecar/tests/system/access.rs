@@ -6,7 +6,6 @@ use std::process::Command;
 
 use muster_tests::{Agent, TestDir, muster_binary, output, signal, stdout, wait_for};
 use rustix::process::Signal;
-use serde_json::Value;
 
 use crate::seccomp::on_old_kernel;
 

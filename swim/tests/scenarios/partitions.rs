@@ -334,7 +334,7 @@ fn sides_that_forgot_each_other_meet_through_seeds() {
 #[test]
 fn voters_with_new_addresses_find_each_other_once_dns_is_updated() {
     let mut took = Vec::new();
-    for seed in seeds(0..20) {
+    for seed in all_seeds(0..20) {
         let mut cluster = Cluster::new(seed, options());
         let places = |at: [usize; 3]| at.map(|at| Launch::numbered(at).addr);
         cluster.set_name("muster:7946", &places([0, 1, 2]));

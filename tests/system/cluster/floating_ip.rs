@@ -1,10 +1,10 @@
 //! The manual's recipe for a floating IP address.
 
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Stdio;
 
 use muster_tests::{Cluster, Cut, Options, Running, muster_binary, signal, signal_group, stdout};
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use rustix::process::Signal;
 
 use crate::TIMEOUT;
 

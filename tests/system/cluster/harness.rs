@@ -1,8 +1,8 @@
 //! The harness injects faults into both layouts of a network, and removes only what it created.
 
 use std::net::{IpAddr, UdpSocket};
+use std::panic;
 use std::process::Command;
-use std::{fs, panic};
 
 use muster_tests::{Cut, Network, Running, is_alive, loopback, named, stdout, wait_for};
 

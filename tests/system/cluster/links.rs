@@ -18,7 +18,7 @@ fn resetting_every_connection_removes_no_member() {
     let all_broken = || cluster.running().map(broken).sum::<u64>();
     for _ in 0..3 {
         let (ends, before) = (cluster.link_ends(), all_broken());
-        for host in 1..=cluster.network().hosts() {
+        for host in cluster.running_numbers() {
             cluster.network().reset_streams(host, PORT);
         }
         cluster.wait(TIMEOUT, "nearly all links broke, at both ends", |_| {

@@ -1,7 +1,5 @@
 //! Restarts and duplicate names: several instances with one name.
 
-use std::time::{Duration, SystemTime};
-
 use muster_tests::{Cluster, Cut, Exit, Line, Options};
 use serde_json::Value;
 

@@ -7,7 +7,7 @@
 mod docker;
 mod packages;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use docker::Docker;
 use muster_tests::wait;

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use muster_tests::{Agent, wait};
+use muster_tests::wait;
 use rustix::process::Signal;
 
 use crate::prometheus::{Prometheus, RULES};

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
 
-use muster_tests::{Agent, Namespace, TestDir, muster, muster_binary};
+use muster_tests::{Namespace, TestDir, muster};
 
 use crate::{TIMEOUT, agents, python, root, succeed};
 

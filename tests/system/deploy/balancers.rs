@@ -1,7 +1,6 @@
 //! HAProxy and nginx follow a service through DNS, configured as in docs/services.md.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::os::unix::net::UnixStream;

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use muster_tests::{Agent, wait};
+use muster_tests::wait;
 use serde_json::Value;
 
 use crate::prometheus::Prometheus;

@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use muster_tests::Agent;
 use serde_json::Value;
 
 use crate::agents;

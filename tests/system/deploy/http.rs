@@ -1,12 +1,10 @@
 //! The HTTP listener of a real agent.
 
-use std::fs;
 use std::net::TcpListener;
 use std::process::Command;
 
-use muster_tests::{Agent, muster_binary, wait};
+use muster_tests::{Agent, muster_binary};
 
-use crate::TIMEOUT;
 use crate::agents;
 
 /// The HTTP status that `curl` gets with these arguments.

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::os::unix::net::UnixStream;
 use std::process::{Command, Stdio};
 
-use muster_tests::{Agent, wait};
+use muster_tests::wait;
 
 use crate::prometheus::Prometheus;
 use crate::{TIMEOUT, agents, root, succeed};

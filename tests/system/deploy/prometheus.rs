@@ -1,8 +1,8 @@
 //! Debian's `prometheus`, which scrapes agents and evaluates the shipped alerts.
 
-use std::fs::{self, File};
+use std::fs::{self};
 use std::net::{SocketAddr, TcpListener};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use muster_tests::{Agent, Running};
 use serde_json::Value;

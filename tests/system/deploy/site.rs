@@ -3,17 +3,13 @@
 //! Each test has its own network namespace, so the page's addresses and ports work unchanged.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::io::{BufRead, BufReader};
+use std::fs::{self};
+use std::io::BufRead;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::os::fd::AsFd;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
 
 use muster_tests::{Agent, Namespace, Running, TestDir, children, signal, wait};
-use rustix::process::{Pid, Signal, kill_process};
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
-use tempfile::TempDir;
+use rustix::process::Signal;
 
 use crate::{TIMEOUT, agents, root, succeed};
 

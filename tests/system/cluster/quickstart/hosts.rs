@@ -4,14 +4,13 @@
 
 use std::ffi::OsStr;
 use std::fs;
-use std::io::{BufRead, BufReader};
 use std::os::unix::fs::symlink;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
-use muster_tests::{Network, Running, attempt, muster_binary, signal_group, wait};
-use rustix::process::{Pid, Signal, kill_process_group};
+use muster_tests::{Network, Running, attempt, muster_binary, signal_group};
+use rustix::process::Signal;
 use tempfile::{NamedTempFile, TempDir};
 
 use crate::TIMEOUT;
