@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self};
-use std::io::BufRead;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
