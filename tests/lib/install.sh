@@ -203,12 +203,16 @@ need_node_client() {
         { need_npm bindings/node && rm -rf bindings/node/dist && npm run --silent --prefix bindings/node build; }
 }
 
+need_call_peers() {
+    need_packages nats-server:nats-server && need_node_client && need_npm tests/bench/node && need_go &&
+        need_python bench nats-py==2.17.0 cffi==2.1.1
+}
+
 # Installs NATS, and builds the callers that the benchmark of calls compares with it.
 need_call_benchmarks() {
     MUSTER_GO_CALLS=$(realpath -m "$TARGET/go-calls")
-    export MUSTER_GO_CALLS PATH="$PATH:/usr/sbin"
-    need_packages nats-server:nats-server && need_node_client && need_npm tests/bench/node && need_go &&
-        go build -C tests/bench/go -o "$MUSTER_GO_CALLS" && need_python bench nats-py==2.17.0 cffi==2.1.1
+    export MUSTER_GO_CALLS
+    need_call_peers && go build -C tests/bench/go -o "$MUSTER_GO_CALLS"
 }
 
 # Installs what the scripts in tests/ui need.

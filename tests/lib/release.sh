@@ -134,7 +134,7 @@ make_packages() {
 needs_systemd() { need_root && need_packages ip:iproute2 systemd-notify:systemd /bin/kill:procps && need_deb; }
 step_systemd() { tests/system/systemd/run; }
 
-needs_bench() { need_packages nats-server:nats-server && need_go && need_node_client; }
+needs_bench() { need_call_peers; }
 
 step_bench() {
     export MUSTER_BUILT="$TARGET/debug"
