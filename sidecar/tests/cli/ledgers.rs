@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
 
-use muster_tests::{Agent, TestDir, output, stdout, wait_for};
+use muster_tests::{Agent, SHORT_TOLERANCE, TestDir, output, stdout, wait_for};
 use serde_json::Value;
 
 fn ledger(agent: &Agent, arguments: &[&str]) -> Command {
@@ -31,10 +31,15 @@ fn stderr(output: &Output) -> String {
 #[test]
 fn ledger_of_a_killed_member_is_taken_over() {
     let dir = TestDir::new();
-    let mut agents = vec![Agent::start(&dir, "n1")];
+    // A writer that is killed before its links are up is declared dead only after the tolerance.
+    let mut agents = vec![Agent::start_with(&dir, "n1", &[SHORT_TOLERANCE])];
     let seed = agents[0].status_field("addr");
     for name in ["n2", "n3", "n4"] {
-        agents.push(Agent::start_with(&dir, name, &["--join", &seed]));
+        agents.push(Agent::start_with(
+            &dir,
+            name,
+            &["--join", &seed, SHORT_TOLERANCE],
+        ));
     }
     let reader = &agents[0];
     let all_up = ["members", "--output", "json"];
