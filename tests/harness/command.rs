@@ -22,13 +22,13 @@ pub fn muster_binary() -> PathBuf {
         return path;
     }
     let test = env::current_exe().expect("the kernel knows the path of a running program");
-    let beside = test
+    let nearby = test
         .ancestors()
         .skip(1)
         .take(2)
         .map(|folder| folder.join("muster"))
         .find(exists);
-    beside.unwrap_or_else(|| {
+    nearby.unwrap_or_else(|| {
         panic!(
             "no `muster` near {}: build it with `cargo build -p muster-cluster`, or set MUSTER_BIN",
             test.display()
