@@ -44,7 +44,7 @@ pub fn muster(arguments: &[&str]) -> Command {
 }
 
 /// Hides the test's standard input and `MUSTER_*` variables from a command.
-pub(crate) fn isolate(command: &mut Command) -> &mut Command {
+pub fn isolate(command: &mut Command) -> &mut Command {
     for (name, _) in env::vars_os() {
         if name.to_string_lossy().starts_with("MUSTER_") {
             command.env_remove(name);

@@ -35,7 +35,7 @@ pub use agent::{Agent, SHORT_TOLERANCE};
 pub use attached::Attached;
 pub use capture::Capture;
 pub use cluster::{Cluster, Family, Options, PORT};
-pub use command::{attempt, compile, muster, muster_binary, output, stdout};
+pub use command::{attempt, compile, isolate, muster, muster_binary, output, stdout};
 pub use fault::Cut;
 pub use handover::Handover;
 pub use host::{Exit, Footprint, Host, Release};

@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, Output};
 
 use muster_tests::{
-    Agent, Running, SHORT_TOLERANCE, TestDir, family, is_alive, muster, muster_binary, named,
+    Agent, Running, SHORT_TOLERANCE, TestDir, family, is_alive, isolate, muster_binary, named,
     output, parent, signal, signal_group, stdout, wait_for, wait_for_metrics,
 };
 use rustix::process::Signal;
@@ -50,7 +50,9 @@ impl Host {
 
     /// `muster` with the words of `line`.
     fn muster(&self, line: &str) -> Command {
-        let mut command = muster(&line.split(' ').collect::<Vec<_>>());
+        let mut command = Command::new(self.dir.join("tool"));
+        isolate(&mut command).arg("sigint").arg(muster_binary());
+        command.args(line.split(' '));
         command.env("MUSTER_SOCKET", &self.agent.socket);
         command.current_dir(self.dir.path()).process_group(0);
         command

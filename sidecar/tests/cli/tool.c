@@ -3,6 +3,8 @@
 //     tool flock DESCRIPTOR    locks an open file, or fails if it is locked
 //     tool setsid COMMAND...   runs a command in a new session
 //     tool notify MESSAGE      sends a message to $NOTIFY_SOCKET
+//     tool sigint COMMAND...   runs a command with the default action for SIGINT, which background jobs ignore
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,6 +24,7 @@ int main(int count, char **words) {
     if (count < 3) return 2;
     if (strcmp(words[1], "flock") == 0) return flock(atoi(words[2]), LOCK_EX | LOCK_NB) < 0;
     if (strcmp(words[1], "setsid") == 0) return setsid() < 0 || execvp(words[2], words + 2) < 0;
+    if (strcmp(words[1], "sigint") == 0) return signal(SIGINT, SIG_DFL) == SIG_ERR || execvp(words[2], words + 2) < 0;
     if (strcmp(words[1], "notify") == 0) return notify(words[2]);
     return 2;
 }
