@@ -80,7 +80,7 @@ impl Node {
             }
             Effect::ProbeNext => {
                 if let Some(target) = self.membership.next_probe_target(&mut self.shared.rng) {
-                    self.queue(ToDetection::Probe(target));
+                    self.queue(ToDetection::ProbeRandom(target));
                 }
             }
             Effect::CheckDrained => {

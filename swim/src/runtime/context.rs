@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use crate::agreement::{self, NodeState, Replica, SeedHosts, Ticket};
 use crate::base::{Lifecycle, ProtocolSettings, Rng, Role, Seed, StreamId, Time};
-use crate::members::{Name, NameHash, Record, Status, Table};
+use crate::members::{Name, NameHash, Record, RoundTrip, Status, Table};
 use crate::runtime::{
     Action, Answer, Effect, Event, EventKind, Health, MemberInfo, Outgoing, Outputs, Streams,
     Transport,
@@ -78,12 +78,12 @@ impl Shared {
         Shared {
             crypto: Crypto::new(cluster.clone(), seed.0),
             rng: Rng::new(seed.number()),
+            transport: Transport::new(config.slowest_answer()),
             config,
             cluster,
             now,
             stats: Stats::default(),
             rates: RateLimiter::default(),
-            transport: Transport::default(),
             outputs: Outputs::default(),
             counters: Counters::default(),
         }
@@ -324,5 +324,12 @@ impl<Me, Members> Context<'_, Me, Members> {
     /// Opens a stream. `None` if there are too many, or the node has halted.
     pub(crate) fn connect(&mut self, to: SocketAddr, role: Role) -> Option<StreamId> {
         self.streams().connect(to, role)
+    }
+}
+
+impl Context<'_> {
+    pub(crate) fn round_trip(&self, to: &Name) -> RoundTrip {
+        self.members
+            .round_trip_of(to.as_str(), self.config, self.now)
     }
 }

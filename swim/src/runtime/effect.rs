@@ -52,6 +52,8 @@ pub(crate) enum ToMembership {
         silence: ProbeFailure,
     },
     RoundTrip(Name, Duration),
+    /// An answer took this long, which may be due to a pause instead of the link.
+    LateAnswer(Name, Duration),
     Applied(Box<Applied>),
     Adopted(Box<Adopted>),
     /// Report an event about this member.
@@ -83,6 +85,8 @@ pub(crate) enum ToMembership {
 #[derive(Debug)]
 pub(crate) enum ToDetection {
     Probe(Name),
+    /// Probe a member that was chosen at random.
+    ProbeRandom(Name),
     /// Probe an instance for the coordinator. `asker` is `None` if that is this node.
     Witness(Box<WitnessRequest>),
     /// A member has become suspect. `is_silent`: its host does not answer either.
@@ -297,6 +301,8 @@ pub(crate) enum Urgency {
     Change,
     /// It extends a lease. It may be executed repeatedly, and a later one makes it obsolete.
     Renewal,
+    /// It reports held leases to a new coordinator. It may be executed repeatedly, in any order.
+    Claim,
 }
 
 /// The reserved call topic under which the counterparts of one feature talk to each other.

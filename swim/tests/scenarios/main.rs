@@ -17,6 +17,7 @@ mod experiments;
 mod failover;
 mod formation;
 mod gossip;
+mod jobs;
 mod joining;
 mod keys;
 mod kubernetes;

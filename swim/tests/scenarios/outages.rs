@@ -6,11 +6,9 @@ use std::time::Duration;
 use muster_swim::sim::{Cluster, Dice, Launch, Pid};
 use muster_swim::{Config, ProtocolSettings, Role, State};
 
+use crate::jobs::{Jobs, lock_of};
 use crate::support::*;
 use crate::verdicts::{agree, agreed, coordinator};
-use jobs::{Jobs, lock_of};
-
-mod jobs;
 
 fn tolerating(tolerance: Duration) -> ProtocolSettings {
     ProtocolSettings::default().with_outage_tolerance(tolerance)

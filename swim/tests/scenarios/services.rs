@@ -81,7 +81,7 @@ fn all_in(cluster: &Cluster, state: CatalogState) -> bool {
         .all(|at| cluster.node(*at).catalog_state() == state)
 }
 
-fn serve(cluster: &mut Cluster, pid: Pid, app: &str, registration: &Registration) {
+pub(crate) fn serve(cluster: &mut Cluster, pid: Pid, app: &str, registration: &Registration) {
     cluster
         .attach_service(pid, app, registration)
         .expect("within the limits");

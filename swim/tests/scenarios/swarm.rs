@@ -6,6 +6,7 @@
 //! rename a topic.
 
 mod actions;
+mod delays;
 mod draws;
 mod outsiders;
 mod regressions;
@@ -591,7 +592,10 @@ fn run(seed: u64) {
 }
 
 fn swarm(range: std::ops::Range<u64>) {
-    seeds(range).into_iter().for_each(run);
+    for seed in seeds(range) {
+        run(seed);
+        delays::run(seed);
+    }
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Adapts the length of election rounds to slow links.
 
-/// The maximum factor by which a round is lengthened.
-const STRETCH_MAX: u32 = 10;
+use std::time::Duration;
 
 /// An election counts only answers to the current round, so nobody is ever elected if answers take
 /// longer than a round. In that case the rounds are lengthened until someone holds the lease.
@@ -13,22 +12,31 @@ pub(super) struct Pace {
     answers: u64,
     /// Whether an answer to an earlier round arrived during it.
     is_late: bool,
-    stretch: u32,
+    /// The length that the answers have been found to need, and its limit.
+    needed: Duration,
+    longest: Duration,
 }
 
 impl Pace {
-    pub(super) fn new() -> Pace {
+    /// With a round trip of more than half the `lease` setting, no lease could be kept.
+    pub(super) fn new(lease: Duration) -> Pace {
         Pace {
             round: 1,
             answers: 0,
             is_late: false,
-            stretch: 1,
+            needed: Duration::ZERO,
+            longest: lease / 5 * 3,
         }
     }
 
-    /// The factor by which rounds are currently lengthened.
-    pub(super) fn stretch(&self) -> u32 {
-        self.stretch
+    /// The minimum length of a round.
+    pub(super) fn needed(&self) -> Duration {
+        self.needed.min(self.longest)
+    }
+
+    /// Sets the length for a measured round trip to a majority.
+    pub(super) fn allow_for(&mut self, round_trip: Duration) {
+        self.needed = round_trip / 4 * 5;
     }
 
     pub(super) fn on_answer(&mut self, round: u32) {
@@ -41,14 +49,14 @@ impl Pace {
 
     /// Resets the round length, because someone holds the lease.
     pub(super) fn on_lease(&mut self) {
-        self.stretch = 1;
+        self.needed = Duration::ZERO;
     }
 
-    /// Ends a round in a configuration of this many voters.
-    pub(super) fn next_round(&mut self, voters: u64) {
+    /// Ends a round of this length in a configuration of this many voters.
+    pub(super) fn next_round(&mut self, length: Duration, voters: u64) {
         let is_majority = (self.answers + 1) * 2 > voters;
         if self.is_late && !is_majority {
-            self.stretch = (self.stretch * 2).min(STRETCH_MAX);
+            self.needed = length * 2;
         }
         self.round = self.round.wrapping_add(1);
         self.answers = 0;

@@ -26,6 +26,7 @@ use std::time::Duration;
 
 use omnipaxos::ballot_leader_election::Ballot;
 
+use super::distances::Distances;
 use super::lock_leases::LockLeases;
 use crate::base::Time;
 use crate::members::Instance;
@@ -52,6 +53,9 @@ pub(super) struct Leases {
     longest: Duration,
     /// When this voter's own lease expires.
     held_until: Option<Time>,
+    distances: Distances,
+    /// The `lease` setting. A grant that takes longer is of no use.
+    setting: Duration,
     pub(super) lock_leases: LockLeases,
 }
 
@@ -87,8 +91,10 @@ struct Round {
 /// and no majority needs more than three grants from others.
 const TURN: u32 = 3;
 
-/// The number of recent rounds whose grants still count.
-const ROUNDS: usize = 32;
+/// The number of recent rounds whose grants still count. More than the minimum are kept only
+/// while a grant could be of use.
+const ROUNDS_MIN: usize = 32;
+const ROUNDS_MAX: usize = 512;
 
 impl Leases {
     /// `lasts` is the length to grant. `silence` is how long a grant from before a restart may
@@ -110,6 +116,8 @@ impl Leases {
             length: lasts,
             longest: lasts,
             held_until: None,
+            distances: Distances::default(),
+            setting: lasts,
             lock_leases,
         }
     }
@@ -204,12 +212,11 @@ impl Leases {
         }
         let before = self.granted.filter(|granted| granted.ballot == ballot);
         if let Some(before) = before.filter(|before| !held && !before.is_back) {
-            if before.held || now >= before.until {
-                if now < before.until + self.lasts / TURN {
-                    return None;
-                }
-            } else {
+            if now < before.until {
                 return Some(before.until.since(now));
+            }
+            if now < before.until + self.lasts / TURN {
+                return None;
             }
         }
         self.grant_to(ballot, instance, held, now);
@@ -247,12 +254,35 @@ impl Leases {
         last.is_some_and(|round| round.grants & 1 << voter != 0)
     }
 
+    /// How long the last grants of a majority took.
+    pub(super) fn round_trip(&self) -> Duration {
+        self.distances.to_nearest(self.voters / 2)
+    }
+
+    /// How long this leader has been waiting for a majority. It is the first sign of a slow link.
+    pub(super) fn waited(&self, now: Time) -> Duration {
+        let is_open = |round: &&Round| round.grants.count_ones() as usize <= self.voters / 2;
+        let oldest = self.rounds.iter().rev().take_while(is_open).last();
+        oldest.map_or(Duration::ZERO, |round| now.since(round.asked))
+    }
+
+    /// What is left of the grant to this ballot.
+    pub(super) fn remainder(&self, ballot: Ballot, now: Time) -> Option<Duration> {
+        let granted = self.grant(now).filter(|granted| granted.ballot == ballot)?;
+        Some(granted.until.since(now))
+    }
+
     /// Starts a round of requests as the leader, and grants the lease to this voter itself.
     pub(super) fn ask(&mut self, me: u64, ballot: Ballot, now: Time) -> u32 {
         self.last_round = self.last_round.wrapping_add(1);
-        let lock_window = match self.left(now) {
-            Some(_) => self.lock_leases.length_for(self.longest),
-            None => Duration::ZERO,
+        // A successor needs one voter more, in place of this one.
+        let round_trip = self
+            .distances
+            .to_nearest(self.voters / 2 + 1)
+            .max(self.waited(now));
+        let lock_window = match self.left(now).is_some() || self.lock_leases.has_holders(now) {
+            true => self.lock_leases.length_for(self.longest, round_trip),
+            false => Duration::ZERO,
         };
         self.lock_leases.record(Some(lock_window), now);
         self.rounds.push_back(Round {
@@ -263,7 +293,8 @@ impl Leases {
             shortest: self.lasts,
             longest: Duration::ZERO,
         });
-        if self.rounds.len() > ROUNDS {
+        let is_old = now.since(self.rounds[0].asked) > self.setting;
+        if self.rounds.len() > if is_old { ROUNDS_MIN } else { ROUNDS_MAX } {
             self.rounds.pop_front();
         }
         // The instance does not matter: this voter never learns of its own exit.
@@ -278,6 +309,9 @@ impl Leases {
         let Some(round) = self.rounds.iter_mut().find(|known| known.number == round) else {
             return;
         };
+        if round.grants & 1 << from == 0 {
+            self.distances.record(from, now.since(round.asked), now);
+        }
         round.grants |= 1 << from;
         round.shortest = round.shortest.min(lasts);
         round.longest = round.longest.max(lasts);

@@ -58,10 +58,12 @@ impl LeaseLength {
     /// known.
     pub(super) fn on_ask(&mut self, ballot: Ballot, round_trip: Option<Duration>, now: Time) {
         let before = self.heard.replace((ballot, now));
-        let Some((_, at)) = before.filter(|(of, _)| *of == ballot) else {
-            return;
-        };
-        let late = now.since(at).saturating_sub(self.lasts / RENEWALS);
+        let gap = before
+            .filter(|(of, _)| *of == ballot)
+            .map(|(_, at)| now.since(at));
+        let late = gap
+            .unwrap_or_default()
+            .saturating_sub(self.lasts / RENEWALS);
         let round_trips = round_trip.map_or(self.longest, |round_trip| round_trip * ROUND_TRIPS);
         let shortest = shortest_lease(self.longest);
         let needs = (shortest + round_trips + late * DELAYS).min(self.longest);
@@ -70,7 +72,7 @@ impl LeaseLength {
             if late > JITTER {
                 self.stays_until = Some(now + REMEMBERED);
             }
-        } else if self.stays_until.is_none_or(|until| until <= now) {
+        } else if gap.is_some() && self.stays_until.is_none_or(|until| until <= now) {
             self.lasts -= (self.lasts - needs) / DECAY;
         }
     }

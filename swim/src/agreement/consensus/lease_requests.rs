@@ -5,7 +5,7 @@ use std::time::Duration;
 use omnipaxos::ballot_leader_election::Ballot;
 use smallvec::SmallVec;
 
-use super::message::ConsensusMessage;
+use super::message::{ConsensusMessage, Pacing, Trailer};
 use super::{BEHIND, Consensus, RENEWALS, REPEATS, VoterNumber};
 use crate::base::config::shortest_lease;
 use crate::base::{Time, limits};
@@ -18,6 +18,7 @@ impl Consensus {
         (ballot, instance): (Ballot, Instance),
         (round, held): (u32, bool),
         (accepted, decided): (u64, u64),
+        trailer: Trailer,
         now: Time,
     ) {
         let Some(paxos) = &mut self.paxos else {
@@ -33,22 +34,7 @@ impl Consensus {
         drop(state);
         let promised = promised == ballot;
         if promised {
-            let round_trip = self.round_trips[VoterNumber(ballot.pid).place()];
-            self.lease_length.on_ask(ballot, round_trip, now);
-            self.leases.set_grant_length(self.lease_length.lasts());
-        }
-        let granted = promised.then(|| self.leases.on_ask((ballot, instance), held, now));
-        if let Some(lasts) = granted.flatten() {
-            if held {
-                self.pace.on_lease();
-            }
-            let grant = ConsensusMessage::Grant {
-                ballot,
-                round,
-                lasts,
-            };
-            let lock_expiry = self.leases.lock_leases.left(now);
-            self.write_with(ballot.pid, &grant, Some(lock_expiry));
+            self.grant((ballot, instance), (round, held), trailer, now);
         }
         // While an entry is undecided, a message about it may have been lost, even if the logs
         // match.
@@ -57,7 +43,10 @@ impl Consensus {
             return;
         }
         let (since, times) = *self.behind.get_or_insert((now, 1));
-        if now.since(since) >= self.leases.lasts() / BEHIND * times {
+        let own = self.round_trips[VoterNumber(ballot.pid).place()];
+        let round_trip = own.max(trailer.pacing.map(|pacing| pacing.round_trip));
+        let sync = (round_trip.unwrap_or_default() * 3).min(self.settings.lease * 2);
+        if now.since(since) >= sync.max(self.leases.lasts() / BEHIND * times) {
             self.behind = Some((now, (times * 2).min(BEHIND)));
             if let Some(paxos) = &mut self.paxos {
                 paxos.reconnected(ballot.pid);
@@ -65,12 +54,60 @@ impl Consensus {
         }
     }
 
+    /// Answers a request under the promised ballot. A leader that is to be replaced gets only the
+    /// remainder of its grant, with which it keeps renewing the locks.
+    fn grant(
+        &mut self,
+        (ballot, instance): (Ballot, Instance),
+        (round, held): (u32, bool),
+        trailer: Trailer,
+        now: Time,
+    ) {
+        let lasts = if self.survey.is_outpaced(ballot.pid, &self.facts, now) {
+            self.leases.remainder(ballot, now)
+        } else {
+            let to_leader = self.round_trips[VoterNumber(ballot.pid).place()];
+            let to_others = self.survey.least_round_trip(&self.facts, now);
+            let round_trip = to_leader.map(|time| time.max(to_others.unwrap_or_default()));
+            self.lease_length.on_ask(ballot, round_trip, now);
+            self.leases.set_grant_length(self.lease_length.lasts());
+            self.leases.on_ask((ballot, instance), held, now)
+        };
+        match trailer.pacing {
+            Some(pacing) => {
+                self.survey
+                    .on_ask(ballot.pid, pacing, now + lasts.unwrap_or_default(), now)
+            }
+            None => self.survey.stop(),
+        }
+        let Some(lasts) = lasts else {
+            return;
+        };
+        if held {
+            self.pace.on_lease();
+        }
+        self.leases.lock_leases.record(trailer.lock_expiry, now);
+        let trailer = Trailer {
+            lock_expiry: Some(self.leases.lock_leases.left(now)),
+            pacing: None,
+        };
+        self.write_with(
+            ballot.pid,
+            &ConsensusMessage::Grant {
+                ballot,
+                round,
+                lasts,
+            },
+            trailer,
+        );
+    }
+
     /// The lease length by which requests are paced. A candidate may have been granted only the
     /// last microseconds of a lease. At that pace, it would forget each round before its grants.
     pub(super) fn paced_length(&self, now: Time) -> Duration {
         let length = self.leases.length();
         match self.leases.left(now) {
-            Some(_) => length,
+            Some(left) => length.max(left.min(self.leases.round_trip())),
             None => length.max(shortest_lease(self.settings.lease)),
         }
     }
@@ -81,15 +118,26 @@ impl Consensus {
             return;
         };
         self.leases.ask(self.facts.me, ballot, now);
-        let settled = self.ask_silent(ballot, now);
         let length = self.paced_length(now);
+        let round_trip = self.leases.round_trip();
+        // The grants must arrive before the lease ends, however long they take.
+        let renewal = (length / RENEWALS)
+            .saturating_sub(round_trip / 2)
+            .max(length / 8);
         let interval = self.leases.lock_leases.request_interval(now);
-        (self.next_ask, self.repeat) = if settled {
-            let soon = now + length / BEHIND;
-            (now + interval.min(length / RENEWALS), Some((soon, REPEATS)))
+        (self.next_ask, self.repeat) = if self.is_settled(now) {
+            let soon = now + (length / BEHIND).max(round_trip / 4 * 5);
+            (now + interval.min(renewal), Some((soon, REPEATS)))
         } else {
             (now + (length / BEHIND).min(interval / 4), None)
         };
+        self.ask_silent(ballot, now);
+    }
+
+    /// Whether the lease is held and the whole log is decided.
+    fn is_settled(&self, now: Time) -> bool {
+        let state = self.log.lock();
+        self.leases.left(now).is_some() && state.cuts.len() == state.decided()
     }
 
     /// Resends the last request to the voters that have not granted it.
@@ -102,9 +150,8 @@ impl Consensus {
         self.repeat = (times > 1).then_some((now + pause, times - 1));
     }
 
-    /// Sends the last request to every voter that has not granted it. Returns whether the lease is
-    /// held and the whole log is decided.
-    pub(super) fn ask_silent(&mut self, ballot: Ballot, now: Time) -> bool {
+    /// Sends the last request to every voter that has not granted it.
+    fn ask_silent(&mut self, ballot: Ballot, now: Time) {
         let held = self.leases.left(now).is_some();
         let state = self.log.lock();
         let (accepted, decided) = (state.cuts.len(), state.decided());
@@ -116,11 +163,17 @@ impl Consensus {
             accepted: accepted as u64,
             decided: decided as u64,
         };
+        let trailer = Trailer {
+            lock_expiry: Some(self.leases.lock_window()),
+            pacing: Some(Pacing {
+                round_trip: self.leases.round_trip().max(self.leases.waited(now)),
+                next: self.next_ask.since(now),
+            }),
+        };
         let silent: SmallVec<[u64; limits::VOTERS]> = self.silent().collect();
         for voter in silent {
-            self.write_with(voter, &ask, Some(self.leases.lock_window()));
+            self.write_with(voter, &ask, trailer);
         }
-        held && accepted == decided
     }
 
     /// The voters that have not granted the last request.

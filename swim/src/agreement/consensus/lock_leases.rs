@@ -38,38 +38,53 @@ pub(super) struct LockLeases {
     ends: Option<Time>,
     /// When the last lease that was requested from this voter expires.
     in_use_until: Time,
+    /// The longest round trip to a holder, and until when it counts.
+    farthest_holder: (Duration, Time),
 }
 
 impl LockLeases {
     /// The state of a voter that has just started, and so assumes the longest outstanding lease.
-    /// `earlier` is its bound before a restart, or zero.
-    pub(super) fn new(timing: LockTiming, earlier: Duration, now: Time) -> LockLeases {
+    /// `bound` covers its present settings, and those before a restart.
+    pub(super) fn new(timing: LockTiming, bound: Duration, now: Time) -> LockLeases {
         let mut lock_leases = LockLeases {
             timing,
-            bound: timing.longest().max(earlier),
+            bound,
             ceiling: Duration::ZERO,
             lock_expiry: now,
             former: now,
             ends: None,
             in_use_until: now,
+            farthest_holder: (Duration::ZERO, now),
         };
-        lock_leases.record(None, now);
+        lock_leases.record(Some(bound), now);
         lock_leases.former = lock_leases.lock_expiry;
         lock_leases
     }
 
-    /// The length of lock leases for a coordinator lease of this length.
-    pub(super) fn length_for(&self, lease: Duration) -> Duration {
-        self.timing.length_for(lease).min(self.ceiling)
+    /// The length of lock leases for a coordinator lease of this length, and this round trip among
+    /// the voters.
+    pub(super) fn length_for(&self, lease: Duration, round_trip: Duration) -> Duration {
+        let distance = LockTiming::for_distance(round_trip, self.farthest_holder.0);
+        (self.timing.length_for(lease) + distance).min(self.ceiling)
+    }
+
+    /// The length that a sole voter grants.
+    fn length_alone(&self) -> Duration {
+        self.length_for(Duration::ZERO, Duration::ZERO)
+    }
+
+    /// Whether leases that this voter has granted under its current ballot may be in use.
+    pub(super) fn has_holders(&self, now: Time) -> bool {
+        self.ends.is_some() && now < self.in_use_until
     }
 
     /// Records that all lock leases expire within `lock_expiry`. An earlier release sends no value,
-    /// which counts as the maximum.
+    /// which counts as the maximum: no lease exceeds the bound of such a voter.
     ///
     /// A holder allows for the drift of clocks during its lease. The margin here covers the time
     /// before that, from the coordinator's request until it granted the lock.
     pub(super) fn record(&mut self, lock_expiry: Option<Duration>, now: Time) {
-        let lock_expiry = lock_expiry.unwrap_or(self.bound);
+        let lock_expiry = lock_expiry.unwrap_or(self.timing.longest_nearby());
         let margin = lock_expiry.min(self.timing.longest_of_coordinator()) / DRIFT;
         self.lock_expiry = self.lock_expiry.max(now + lock_expiry + margin);
     }
@@ -108,6 +123,7 @@ impl LockLeases {
         self.lock_expiry = self.lock_expiry.max(former.lock_expiry);
         self.former = self.lock_expiry;
         self.in_use_until = former.in_use_until;
+        self.farthest_holder = former.farthest_holder;
     }
 }
 
@@ -117,8 +133,18 @@ impl Consensus {
     pub(crate) fn lock_deadline(&self, now: Time) -> Option<Time> {
         match self.paxos {
             Some(_) => self.leases.lock_leases.ends,
-            None => Some(now + self.leases.lock_leases.length_for(Duration::ZERO)),
+            None => Some(now + self.leases.lock_leases.length_alone()),
         }
+    }
+
+    /// The deadline for renewals by a leader whose own lease has expired. No successor grants its
+    /// locks before then. `None` if a renewal would be shorter than usual.
+    pub(crate) fn renewal_deadline(&self, now: Time) -> Option<Time> {
+        let leases = &self.leases.lock_leases;
+        let is_current = !self.is_over() && self.taken >= self.inherited;
+        leases
+            .ends
+            .filter(|ends| is_current && ends.since(now) >= leases.timing.usual())
     }
 
     /// When the lock leases of earlier coordinators have expired.
@@ -130,7 +156,7 @@ impl Consensus {
     pub(crate) fn set_lock_ceiling(&mut self, ceiling: Duration, now: Time) {
         let leases = &mut self.leases.lock_leases;
         if self.paxos.is_none() && ceiling < leases.ceiling {
-            leases.record(Some(leases.length_for(Duration::ZERO)), now);
+            leases.record(Some(leases.timing.longest_alone().min(leases.ceiling)), now);
         }
         leases.ceiling = ceiling;
     }
@@ -144,11 +170,15 @@ impl Consensus {
         }
     }
 
-    /// Records a request for the lease of a lock or shard. Returns whether the next timeout has
-    /// changed.
-    pub(crate) fn note_lock_use(&mut self, now: Time) -> bool {
+    /// Records a request for the lease of a lock or shard, from a member with this round trip.
+    /// Returns whether the next timeout has changed.
+    pub(crate) fn note_lock_use(&mut self, round_trip: Duration, now: Time) -> bool {
         let leases = &mut self.leases.lock_leases;
         let until = now + leases.timing.usual();
+        let (farthest, counts_until) = leases.farthest_holder;
+        if round_trip >= farthest || now >= counts_until {
+            leases.farthest_holder = (round_trip, until);
+        }
         let is_first = std::mem::replace(&mut leases.in_use_until, until) <= now;
         if is_first {
             self.next_ask = self.next_ask.min(now);

@@ -41,35 +41,55 @@ pub(super) enum ConsensusMessage {
     Outbid { ballot: Ballot, promised: Ballot },
 }
 
+/// What follows a lease request or a grant. Earlier releases ignore the parts that they lack.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Trailer {
+    /// The time until all lock leases have expired.
+    pub(super) lock_expiry: Option<Duration>,
+    /// Only in a request, and only with `lock_expiry`.
+    pub(super) pacing: Option<Pacing>,
+}
+
+/// How the leader's requests fare. Both times are sent in milliseconds.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pacing {
+    /// How long it waits for the grants of a majority.
+    pub(super) round_trip: Duration,
+    /// The longest time until its next request.
+    pub(super) next: Duration,
+}
+
 impl ConsensusMessage {
-    /// Encodes the message. `lock_expiry`, the time until all lock leases have expired, is appended
-    /// after it, where an earlier release ignores it.
-    pub(super) fn write(&self, lock_expiry: Option<Duration>) -> Vec<u8> {
-        let mut bytes = postcard::to_allocvec(self).expect("messages serialize into memory");
-        if let Some(lock_expiry) = lock_expiry {
-            bytes =
-                postcard::to_extend(&lock_expiry, bytes).expect("durations serialize into memory");
-        }
-        bytes
+    pub(super) fn write(&self, trailer: Trailer) -> Vec<u8> {
+        let millis = |time: Duration| u16::try_from(time.as_millis()).unwrap_or(u16::MAX);
+        let bytes = match (trailer.lock_expiry, trailer.pacing) {
+            (None, _) => postcard::to_allocvec(self),
+            (Some(expiry), None) => postcard::to_allocvec(&(self, expiry)),
+            (Some(expiry), Some(Pacing { round_trip, next })) => {
+                postcard::to_allocvec(&(self, expiry, [round_trip, next].map(millis)))
+            }
+        };
+        bytes.expect("messages serialize into memory")
     }
 
-    /// Decodes a message, and the time until all lock leases have expired if that is appended.
-    pub(super) fn read(bytes: &[u8]) -> Result<(ConsensusMessage, Option<Duration>), DropReason> {
+    pub(super) fn read(bytes: &[u8]) -> Result<(ConsensusMessage, Trailer), DropReason> {
         let (message, rest) =
             postcard::take_from_bytes(bytes).map_err(|_| DropReason::Malformed)?;
-        let lock_expiry = postcard::from_bytes(rest).ok();
+        let Ok((lock_expiry, rest)) = postcard::take_from_bytes::<Duration>(rest) else {
+            return Ok((message, Trailer::default()));
+        };
+        let pacing = postcard::from_bytes::<[u16; 2]>(rest).ok().map(|times| {
+            let [round_trip, next] = times.map(|ms| Duration::from_millis(ms.into()));
+            Pacing { round_trip, next }
+        });
+        let lock_expiry = Some(lock_expiry.min(LONGEST_LOCK_LEASE));
         Ok((
             message,
-            lock_expiry.map(|lock_expiry: Duration| lock_expiry.min(LONGEST_LOCK_LEASE)),
+            Trailer {
+                lock_expiry,
+                pacing,
+            },
         ))
-    }
-
-    /// Whether this kind of message carries the time until all lock leases have expired.
-    pub(super) fn carries_lock_expiry(&self) -> bool {
-        matches!(
-            self,
-            ConsensusMessage::Ask { .. } | ConsensusMessage::Grant { .. }
-        )
     }
 }
 

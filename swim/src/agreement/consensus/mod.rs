@@ -5,6 +5,7 @@
 //! module adds saving state before sending (`storage`), validating messages (`message`), and a
 //! lease on top of the ballot (`lease`).
 
+mod distances;
 mod election_pace;
 mod lease;
 mod lease_length;
@@ -15,6 +16,7 @@ mod message;
 mod outputs;
 mod session;
 mod storage;
+mod survey;
 #[cfg(test)]
 mod tests;
 
@@ -38,6 +40,7 @@ use lock_leases::LockLeases;
 use message::{ConsensusMessage, Facts};
 use session::{Order, Session};
 use storage::Log;
+use survey::Survey;
 
 use crate::base::LockTiming;
 pub(crate) use outputs::{Outgoing, Output};
@@ -93,6 +96,7 @@ pub(crate) struct Consensus {
     /// The number of consecutive election rounds without any message.
     unheard: u32,
     pace: Pace,
+    survey: Survey,
     /// Since when this voter's log has lagged the leader's, and the backoff factor for requesting a
     /// sync. A sync that is requested again too soon never completes.
     behind: Option<(Time, u32)>,
@@ -169,9 +173,13 @@ impl Consensus {
         } else {
             Duration::ZERO
         };
-        let earlier = log.lock().lock_bound();
-        let lock_leases = LockLeases::new(settings.locks, earlier, now);
-        log.lock().allow_lock_leases(settings.locks.longest());
+        let locks = settings.locks;
+        let bound = match (count, voters.configuration) {
+            (1, 1) => locks.longest_nearby().max(locks.longest_alone()),
+            _ => locks.longest(),
+        };
+        let lock_leases = LockLeases::new(locks, bound.max(log.lock().lock_bound()), now);
+        log.lock().allow_lock_leases(bound);
         let lengths = (settings.lease, silence);
         let leases = Leases::new(lengths, voters.voters.len(), lock_leases, now);
         let mut consensus = Consensus {
@@ -190,7 +198,8 @@ impl Consensus {
             repeat: None,
             raises_at: None,
             unheard: 0,
-            pace: Pace::new(),
+            pace: Pace::new(settings.lease),
+            survey: Survey::new(settings.lease),
             behind: None,
             saves: VecDeque::new(),
             held: VecDeque::new(),
@@ -213,7 +222,7 @@ impl Consensus {
 
     /// The length of an election round.
     fn tick(&self) -> Duration {
-        self.leases.lasts() / TICKS * self.pace.stretch()
+        (self.leases.lasts() / TICKS).max(self.pace.needed())
     }
 
     fn facts(&self, from: u64) -> Facts {
@@ -250,6 +259,7 @@ impl Consensus {
     /// Handles the exit of a voter's process, which ends any lease that it held.
     pub(crate) fn on_gone(&mut self, voter: VoterNumber, instance: Instance, now: Time) {
         if self.leases.release(voter.0, instance, now) {
+            self.survey.stop();
             self.next_tick = now;
             self.handle_timeout(now);
         }
@@ -275,7 +285,7 @@ impl Consensus {
         if bytes.len() > limits::CONSENSUS_BYTES {
             return Err(DropReason::TooLong);
         }
-        let (message, lock_expiry) = ConsensusMessage::read(bytes)?;
+        let (message, trailer) = ConsensusMessage::read(bytes)?;
         if from.0 == self.facts.me || from.0 > self.facts.voters {
             return Err(DropReason::Malformed);
         }
@@ -298,9 +308,10 @@ impl Consensus {
         if std::mem::take(&mut self.unheard) > UNHEARD {
             self.next_tick = self.next_tick.min(now + self.tick());
         }
-        if message.carries_lock_expiry() {
-            self.leases.lock_leases.record(lock_expiry, now);
+        if self.take_ping_answer(&message, &facts, now) {
+            return Ok(());
         }
+        let is_outpaced = self.survey.is_outpaced(from.0, &facts, now);
         let Some(paxos) = &mut self.paxos else {
             return Ok(());
         };
@@ -309,11 +320,13 @@ impl Consensus {
         }
         match message {
             ConsensusMessage::Log(PaxosMsg::Prepare(prepare)) => {
-                if self.leases.may_promise(prepare.n, paxos.get_promise(), now) {
+                if !is_outpaced && self.leases.may_promise(prepare.n, paxos.get_promise(), now) {
                     paxos.handle_incoming(facts.addressed_log(PaxosMsg::Prepare(prepare)));
                 }
             }
             ConsensusMessage::Log(message) => paxos.handle_incoming(facts.addressed_log(message)),
+            // The others elect a leader as if this one were silent.
+            ConsensusMessage::Beat(HeartbeatMsg::Reply(_)) if is_outpaced => {}
             ConsensusMessage::Beat(beat) => {
                 if let HeartbeatMsg::Reply(reply) = &beat {
                     self.pace.on_answer(reply.round);
@@ -329,13 +342,14 @@ impl Consensus {
                 decided,
             } => {
                 let asker = (ballot, message_id.instance);
-                self.on_ask(asker, (round, held), (accepted, decided), now);
+                self.on_ask(asker, (round, held), (accepted, decided), trailer, now);
             }
             ConsensusMessage::Grant {
                 ballot,
                 round,
                 lasts,
             } => {
+                self.leases.lock_leases.record(trailer.lock_expiry, now);
                 if self.leading == Some(ballot) {
                     let begins = self.leases.left(now).is_none();
                     self.leases.on_grant(from.0, round, lasts, now);
@@ -392,6 +406,7 @@ impl Consensus {
         }
         self.leases.expire(now);
         self.raise(now);
+        self.ping_voters(now);
         if self.may_ask(now) && self.next_ask <= now {
             self.ask(now);
         } else if self.may_ask(now) && self.repeat.is_some_and(|(at, _)| at <= now) {
@@ -399,9 +414,9 @@ impl Consensus {
         }
         if self.may_elect(now) && self.next_tick <= now {
             self.unheard = self.unheard.saturating_add(1);
-            self.pace.next_round(self.facts.voters);
+            self.pace.next_round(self.tick(), self.facts.voters);
             self.next_tick = match self.unheard > UNHEARD {
-                true => now + self.leases.lasts() / TICKS * RARE,
+                true => now + self.tick().max(self.leases.lasts() / TICKS * RARE),
                 false => now + self.tick(),
             };
             if let Some(paxos) = &mut self.paxos {
@@ -416,11 +431,16 @@ impl Consensus {
         if self.is_over() || self.paxos.is_none() {
             return None;
         }
+        let next = self.next_for_leases();
+        Some(self.survey.poll_timeout().map_or(next, |at| at.min(next)))
+    }
+
+    fn next_for_leases(&self) -> Time {
         let silent = self.leases.silent_until();
         let granted = self.leases.granted_until(self.facts.me);
         let elects = self.next_tick.max(silent).max(granted.unwrap_or(silent));
         if self.leading.is_none() {
-            return Some(elects);
+            return elects;
         }
         let repeats = self.repeat.map_or(self.next_ask, |(at, _)| at);
         let asks = self.next_ask.min(repeats);
@@ -428,7 +448,7 @@ impl Consensus {
         // There is no election while this voter holds the lease.
         let ends = self.leases.held_until().unwrap_or(elects);
         let next = asks.min(ends);
-        Some(self.raises_at.map_or(next, |at| next.min(at)))
+        self.raises_at.map_or(next, |at| next.min(at))
     }
 
     fn may_elect(&self, now: Time) -> bool {

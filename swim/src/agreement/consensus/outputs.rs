@@ -1,12 +1,10 @@
 //! The outputs of the consensus. Saves are returned immediately, and anything that depends on them
 //! only once they are durable.
 
-use std::time::Duration;
-
 use omnipaxos::messages::Message;
 use omnipaxos::messages::ballot_leader_election::HeartbeatMsg;
 
-use super::message::ConsensusMessage;
+use super::message::{ConsensusMessage, Trailer};
 use super::{Consensus, VoterNumber};
 use crate::agreement::Write;
 use crate::base::{Time, limits};
@@ -122,17 +120,12 @@ impl Consensus {
     }
 
     pub(super) fn write(&mut self, to: u64, message: &ConsensusMessage) {
-        self.write_with(to, message, None);
+        self.write_with(to, message, Trailer::default());
     }
 
-    /// Queues a message. `lock_expiry` is the time until all lock leases have expired.
-    pub(super) fn write_with(
-        &mut self,
-        to: u64,
-        message: &ConsensusMessage,
-        lock_expiry: Option<Duration>,
-    ) {
-        let bytes = message.write(lock_expiry);
+    /// Queues a message.
+    pub(super) fn write_with(&mut self, to: u64, message: &ConsensusMessage, trailer: Trailer) {
+        let bytes = message.write(trailer);
         if bytes.len() <= limits::CONSENSUS_BYTES {
             self.hold(Output::Send(Outgoing {
                 to: VoterNumber(to),

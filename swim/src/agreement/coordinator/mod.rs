@@ -213,6 +213,17 @@ impl Coordinator {
         })
     }
 
+    /// The time until which this coordinator may renew locks although it cannot decide.
+    pub(crate) fn renewal_deadline(
+        &self,
+        learner: &Learner,
+        voter: &LocalVoter,
+        cx: &NodeState<'_>,
+    ) -> Option<Time> {
+        let deadline = voter.voting()?.consensus.renewal_deadline(cx.now);
+        deadline.filter(|_| learner.is_leader(cx) && !self.has_resigned())
+    }
+
     /// The evidence so far in an open case about a member. Only the coordinator has it.
     pub(crate) fn open_case(&self, name: &str) -> Option<OpenCase> {
         let term = self.term.as_ref()?;

@@ -83,6 +83,7 @@ impl ActiveTerm<'_> {
         health: u8,
         cx: &mut RoleContext<'_>,
     ) {
+        self.adapt_to_round_trips(cx);
         self.term
             .arbitration
             .on_probe_report(subject, instance, by, finding, health, cx.now);
@@ -116,10 +117,21 @@ impl ActiveTerm<'_> {
             voters,
             members,
         };
+        self.adapt_to_round_trips(cx);
         self.term.arbitration.plan_probes(subject, plan, cx.now);
     }
 
+    fn adapt_to_round_trips(&mut self, cx: &RoleContext<'_>) {
+        self.term.arbitration.allow_for(|subject| {
+            let round_trip = cx
+                .members
+                .round_trip_of(subject.as_str(), cx.config, cx.now);
+            round_trip.probe_timeout(cx.config) + round_trip.expected()
+        });
+    }
+
     pub(super) fn run_arbitration(&mut self, cx: &mut RoleContext<'_>) {
+        self.adapt_to_round_trips(cx);
         self.term.arbitration.handle_timeout(cx.now);
         cx.stats.dropped.busy += self.term.arbitration.take_dropped();
         while let Some(order) = self.term.arbitration.poll_order() {

@@ -66,7 +66,7 @@ pub(crate) enum Input {
     /// As the coordinator, commit a new epoch.
     NewEpoch,
     /// As the coordinator, this member has answered a request for the lease of a lock or shard.
-    LeaseRequested,
+    LeaseRequested { round_trip: std::time::Duration },
     /// Until this time, only members that support this protocol version may become voters.
     RequireProtocol(u8, Time),
     /// The answer to [`Output::AskProtocol`], if there was one.
@@ -116,7 +116,7 @@ impl Replica {
             Input::SaveHistory => voter.save_history(learner, cx),
             Input::Sending(to, stream) => voter.on_stream_message_opened(to, stream),
             Input::Sent(stream) => voter.on_stream_message_closed(stream, learner, cx),
-            Input::LeaseRequested => voter.on_lease_requested(cx),
+            Input::LeaseRequested { round_trip } => voter.on_lease_requested(round_trip, cx),
             Input::Saved(ticket, is_stored) => self
                 .change_vote(|voter, learner| voter.handle_saved(ticket, is_stored, learner, cx)),
             Input::NewEpoch => coordinator.begin_epoch(learner, cx),

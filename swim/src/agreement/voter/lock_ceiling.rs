@@ -33,11 +33,11 @@ impl LocalVoter {
     }
 
     /// Handles a request for a lease that this coordinator has answered.
-    pub(crate) fn on_lease_requested(&mut self, cx: &mut RoleContext<'_>) {
+    pub(crate) fn on_lease_requested(&mut self, round_trip: Duration, cx: &mut RoleContext<'_>) {
         if self
             .voting
             .as_mut()
-            .is_some_and(|of| of.consensus.note_lock_use(cx.now))
+            .is_some_and(|of| of.consensus.note_lock_use(round_trip, cx.now))
         {
             cx.schedule_work();
         }

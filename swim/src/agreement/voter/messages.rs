@@ -177,7 +177,7 @@ impl LocalVoter {
         let current = cx.members.get(from);
         let current = current.map(|member| member.statement.record.instance);
         let instances = (message_id.instance, current);
-        let round_trip = cx.members.round_trip_of(from, cx.config).estimate();
+        let round_trip = cx.members.round_trip_of(from, cx.config, cx.now).estimate();
         voting.consensus.note_round_trip(number, round_trip);
         let heard = &mut self.replay_windows[usize::from(message_id.by_stream)];
         let by = NameHash::from(signature.voter().0.to_le_bytes());

@@ -44,6 +44,17 @@ const SHORTEST: Duration = Duration::from_secs(3);
 const SHORTEST_SHORT: Duration = Duration::from_secs(1);
 const SHORT_FACTOR: u32 = 3;
 
+/// The longest round trip at which leases outlast an outage or a failover.
+const DISTANT: Duration = Duration::from_millis(200);
+
+/// The round trips among the voters from the last renewal before a failover to the first after it,
+/// and those between the holder and the coordinator.
+const VOTER_ROUND_TRIPS: u32 = 12;
+const HOLDER_ROUND_TRIPS: u32 = 4;
+
+/// This much of them fits into the usual time to recover.
+const INCLUDED: Duration = Duration::from_millis(100);
+
 /// The intervals that use up a lease while nothing is wrong, and the time to recover.
 #[derive(Clone, Copy, Debug)]
 struct Pace {
@@ -105,9 +116,9 @@ impl LockTiming {
     /// The length of lock leases while the coordinator's lease has this length. A candidate may
     /// block the election for that long, and for a third more.
     pub(crate) fn length_for(self, lease: Duration) -> Duration {
-        let lease = lease.min(self.longest());
+        let lease = lease.min(self.longest_nearby());
         let tolerant = self.over_outage(self.tolerance.max(lease / 3 * 4));
-        over_failover(self.setting, lease).max(tolerant.min(self.longest()))
+        over_failover(self.setting, lease).max(tolerant.min(self.longest_nearby()))
     }
 
     /// The length of lock leases on a calm network.
@@ -123,6 +134,28 @@ impl LockTiming {
 
     /// The maximum length of a lock lease.
     pub(crate) fn longest(self) -> Duration {
+        let distant = self.usual() + LockTiming::for_distance(DISTANT, DISTANT);
+        self.longest_nearby().max(distant)
+    }
+
+    /// The maximum that a sole voter grants.
+    pub(crate) fn longest_alone(self) -> Duration {
+        self.length_for(Duration::ZERO) + LockTiming::for_distance(Duration::ZERO, DISTANT)
+    }
+
+    /// What a lease gets in addition for these round trips among the voters, and to its holder.
+    pub(crate) fn for_distance(voters: Duration, holder: Duration) -> Duration {
+        let recovery =
+            voters.min(DISTANT) * VOTER_ROUND_TRIPS + holder.min(DISTANT) * HOLDER_ROUND_TRIPS;
+        whole_millis(
+            recovery
+                .min(DISTANT * VOTER_ROUND_TRIPS)
+                .saturating_sub(INCLUDED),
+        )
+    }
+
+    /// The maximum without that addition, which releases before 0.5 do not make.
+    pub(crate) fn longest_nearby(self) -> Duration {
         let tolerant = self.over_outage(self.tolerance);
         longest_by_lease(self.setting).max(tolerant)
     }
@@ -245,8 +278,8 @@ mod tests {
     #[test]
     fn the_default_leases_are_within_the_bound_of_earlier_releases() {
         let timing = LockTiming::of(&Config::lan().into());
-        assert_eq!(timing.longest(), timing.longest_by_lease());
-        assert_eq!(timing.longest(), ms(4_410));
+        assert_eq!(timing.longest_nearby(), timing.longest_by_lease());
+        assert_eq!(timing.longest_nearby(), ms(4_410));
         assert_eq!(LockTiming::of(&Config::fast().into()).usual(), ms(1_000));
     }
 }

@@ -12,6 +12,9 @@ const DEFAULT: Duration = Duration::from_secs(2);
 const FAST: Duration = Duration::from_millis(100);
 const WAN: Duration = Duration::from_secs(10);
 
+/// No packet is expected to take longer than this, whatever the tolerance.
+const SLOWEST_ANSWER: Duration = Duration::from_secs(24);
+
 /// All protocol settings: a [`Config`], and how long an outage may be.
 ///
 /// ```
@@ -91,6 +94,20 @@ impl ProtocolSettings {
     /// give a shorter lease. See the example of [`ProtocolSettings::lock_lease`].
     pub fn grace_within(&self, lease: Duration) -> Duration {
         LockTiming::of(self).grace_within(lease)
+    }
+
+    /// The longest that a probe waits for a member that is known to be slow.
+    pub(crate) fn longest_probe(&self) -> Duration {
+        match self.parts.verdicts {
+            true => self.probe_timeout_max.max(self.outage_tolerance),
+            false => self.probe_timeout_max,
+        }
+    }
+
+    /// The longest round trip with which a member takes part as usual, and a small margin. A
+    /// timeout that cannot rely on a measurement allows for it.
+    pub(crate) fn slowest_answer(&self) -> Duration {
+        (self.outage_tolerance / 5 * 4).min(SLOWEST_ANSWER)
     }
 
     /// Returns an error for each setting that is out of range.

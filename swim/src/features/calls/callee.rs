@@ -471,7 +471,7 @@ impl Calls {
         if is_internal {
             self.serve_internal(id, cx);
         } else if is_old {
-            let answered = cx.now + limits::CALL_ASK;
+            let answered = cx.now + limits::CALL_ASK.max(cx.config.slowest_answer());
             self.callee.timers.set(Timer::Expire(id), answered);
         } else {
             self.enqueue(id, cx);

@@ -159,6 +159,11 @@ impl Caller {
         self.open.get(&number).map(|open| (&open.to, &*open.params))
     }
 
+    pub(super) fn is_connected(&self, to: &Name) -> bool {
+        let connection = self.connections.get(to);
+        connection.is_some_and(|of| matches!(of.stage, Stage::Up { .. }))
+    }
+
     /// Allocates the id of a call to this many members.
     fn register(&mut self, members: usize) -> Result<CallId, CallError> {
         if self.open.len() + members > limits::OPEN_CALLS {

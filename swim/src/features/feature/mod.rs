@@ -24,6 +24,9 @@ use crate::wire::CoordinatorRequest;
 #[cfg(test)]
 pub(crate) mod fixture;
 
+/// One each to connect, for the handshake, for the greeting and for the call, and one to spare.
+const CALL_ROUND_TRIPS: u32 = 5;
+
 /// A state machine that the node drives. It keeps the results for its local clients until they are
 /// polled.
 pub(crate) trait Feature: Any + Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
@@ -126,12 +129,21 @@ impl<'a> FeatureContext<'a> {
         self.send_request((to, None), (body, Some(urgency)), timeout)
     }
 
+    /// The time that a call to this member may spend on the network. Timeouts do not include it.
+    pub(crate) fn call_time(&self, to: &Name) -> Duration {
+        self.round_trip(to)
+            .expected()
+            .min(self.config.slowest_answer())
+            * CALL_ROUND_TRIPS
+    }
+
     fn send_request(
         &mut self,
         (to, instance): (&Name, Option<Instance>),
         (body, urgency): (Vec<u8>, Option<Urgency>),
         timeout: Duration,
     ) -> Ticket {
+        let timeout = timeout + self.call_time(to);
         let (ticket, topic, to) = (self.expect_response(), self.topic, to.clone());
         self.emit(ToFeatures::Request(Box::new(Request {
             ticket,

@@ -3,7 +3,7 @@
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use super::{DRIFT_DIVISOR, Requester};
+use super::{DRIFT_DIVISOR, RESPONSE_TIMEOUT, Requester};
 use crate::agreement::{Input as ToReplica, LockLimits};
 use crate::base::{CallOutcome, LockTiming, NotDone, Time};
 use crate::features::feature::FeatureContext;
@@ -74,14 +74,39 @@ impl LeaseContext<'_> {
     }
 
     /// Records that a member has asked this coordinator for a lease, or renewed one.
-    pub(crate) fn note_request(&mut self) {
-        self.emit(ToReplica::LeaseRequested);
+    pub(crate) fn note_request(&mut self, from: &Requester) {
+        let member = self.members.get(from.name.as_str());
+        let round_trip = member
+            .and_then(|of| of.round_trip.estimate())
+            .unwrap_or_default();
+        self.emit(ToReplica::LeaseRequested { round_trip });
+    }
+
+    /// The time that a call to the coordinator may spend on the network.
+    pub(crate) fn time_to_coordinator(&self) -> Duration {
+        self.leader
+            .as_ref()
+            .map_or(Duration::ZERO, |(to, ..)| self.call_time(to))
+    }
+
+    /// The timeout of a request on which a lease depends. Its link may just have become slow.
+    pub(crate) fn lease_timeout(&self) -> Duration {
+        RESPONSE_TIMEOUT.max(self.config.slowest_answer())
+    }
+
+    /// Until when this coordinator may renew leases while its own has expired.
+    pub(super) fn renewal_deadline(&self) -> Option<Time> {
+        let agreed = self.agreed;
+        agreed
+            .coordinator()
+            .renewal_deadline(agreed, agreed.voter(), &self.around())
     }
 
     /// The length of a lease that this coordinator grants now.
     pub(crate) fn lease(&self) -> Duration {
-        let leading = self.leading.as_ref();
-        leading.map_or(Duration::ZERO, |of| of.limits.until.since(self.now))
+        let until = self.leading.as_ref().map(|of| of.limits.until);
+        let until = until.or_else(|| self.renewal_deadline());
+        until.map_or(Duration::ZERO, |until| until.since(self.now))
     }
 
     /// When a lease expires that is renewed now, and of which its holder has `left_ms`. An earlier

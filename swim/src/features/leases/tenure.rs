@@ -52,6 +52,12 @@ impl Tenure {
         newest.is_some_and(|newest| newest > self.epoch) && cx.leading.is_none()
     }
 
+    /// Whether the leases in the table may be renewed, although this member cannot decide now.
+    pub(crate) fn only_renews(&self, cx: &LeaseContext<'_>) -> bool {
+        let is_current = self.epoch == cx.agreed.epoch() && !self.is_handed_over;
+        cx.leading.is_none() && is_current && cx.renewal_deadline().is_some()
+    }
+
     /// Whether a holder may still report a lease from an earlier coordinator.
     pub(crate) fn accepts_claims(&self, now: Time) -> bool {
         now < self.known_from

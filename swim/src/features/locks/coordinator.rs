@@ -83,15 +83,20 @@ impl Locks {
     }
 
     pub(super) fn on_request(&mut self, request: Request, cx: &mut LeaseContext<'_>) -> Response {
-        if let Err(refusal) = self.active_table(cx) {
+        let only_renews = matches!(request, Request::Renew { .. })
+            && self
+                .table
+                .as_ref()
+                .is_some_and(|of| of.tenure.only_renews(cx));
+        if !only_renews && let Err(refusal) = self.active_table(cx) {
             return Response::Refused(refusal);
         }
         let requester = request.requester();
         if requester.is_some_and(|requester| Some(requester.family) != cx.family) {
             return Response::Refused(Refusal::NotLeading);
         }
-        if requester.is_some() {
-            cx.note_request();
+        if let Some(requester) = requester {
+            cx.note_request(requester);
         }
         let lease_ms = millis(cx.lease());
         let is_drained = matches!(request, Request::WantDrained { .. });
@@ -263,7 +268,8 @@ impl Locks {
             return Stand::Lost(LostCause::Unknown);
         }
         let before = holder.filter(|_| is_same).map(|holder| holder.expires);
-        let ends = before.map_or(ends, |before| before.max(ends));
+        // A renewal by the previous coordinator may still be on its way to the holder.
+        let ends = ends.max(before.unwrap_or(table.tenure.known_from));
         let known = holder.filter(|_| is_same).map(|holder| holder.held(cx.now));
         let held = Duration::from_millis(want.held_ms).max(known.unwrap_or_default());
         let lock = table.locks.entry(name.clone()).or_default();
@@ -324,7 +330,8 @@ impl Locks {
         let lock = table.locks.get_mut(name)?;
         let by = lock.waiting.remove(&place)?;
         let is_asking = asks == Some(place);
-        let expires = cx.now + if is_asking { lease } else { OFFER_TIMEOUT };
+        let offer = OFFER_TIMEOUT + cx.call_time(&by.requester.name);
+        let expires = cx.now + if is_asking { lease } else { offer };
         let (to, request) = (by.requester.name.clone(), by.request);
         (lock.is_known, lock.successor) = (true, None);
         lock.holder = Some(Holder {

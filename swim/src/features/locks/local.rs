@@ -29,8 +29,8 @@ pub(super) struct Local {
     pub(super) family: Option<u64>,
     /// Released requests that the coordinator has not yet acknowledged.
     freed: BTreeMap<LockId, Freed>,
-    /// Whether a `Want` or `Resume` request is in flight.
-    is_asking: bool,
+    /// The number of `Want` and `Resume` requests in flight.
+    asking: usize,
     /// Whether this member's locks should move away, and its waiters be passed over.
     is_drained: bool,
 }
@@ -88,7 +88,7 @@ impl Locks {
         self.local.wanted.insert(id, wanted);
         if let Some(timeout) = timeout {
             let allowance = if timeout.is_zero() {
-                RESPONSE_TIMEOUT
+                RESPONSE_TIMEOUT + cx.time_to_coordinator()
             } else {
                 timeout
             };
@@ -187,7 +187,9 @@ impl Locks {
         if self.local.told != cx.leader {
             // Requests in flight to the previous coordinator no longer matter.
             self.local.told = cx.leader.clone();
-            self.local.is_asking = false;
+            self.local.asking = 0;
+            self.pending_calls
+                .retain(|_, of| !matches!(of, Purpose::Local(Sent::Wants(..))));
             for wanted in self.local.wanted.values_mut() {
                 wanted.is_known = false;
                 if matches!(wanted.stage, Stage::Offered(_)) {
@@ -206,7 +208,7 @@ impl Locks {
         for id in self.local.freed.keys().copied().collect::<Vec<_>>() {
             self.send_release(id, cx);
         }
-        if self.local.is_asking {
+        if self.local.asking > 0 {
             return;
         }
         // Send the requests in queue order.
@@ -220,18 +222,33 @@ impl Locks {
             .map(|(id, held)| (held.place.unwrap_or(u64::MAX), *id))
             .collect();
         unknown.sort_unstable();
-        unknown.truncate(WANTS);
-        if unknown.is_empty() {
+        let mut first: Vec<LockId> = unknown.into_iter().map(|(_, id)| id).collect();
+        if first.is_empty() {
             return;
         }
-        let ids: Vec<LockId> = unknown.into_iter().map(|(_, id)| id).collect();
+        // Further waiters follow in later requests. Holders cannot wait that long.
+        let mut holders = first.split_off(first.len().min(WANTS));
+        holders.retain(|id| matches!(self.local.wanted[id].stage, Stage::Held(_)));
+        self.send_wants(first, resumes, Urgency::Change, cx);
+        for ids in holders.chunks(WANTS) {
+            self.send_wants(ids.to_vec(), resumes, Urgency::Claim, cx);
+        }
+    }
+
+    fn send_wants(
+        &mut self,
+        ids: Vec<LockId>,
+        resumes: bool,
+        urgency: Urgency,
+        cx: &mut LeaseContext<'_>,
+    ) {
         for id in &ids {
             let wanted = self.local.wanted.get_mut(id);
             wanted.expect("the id comes from this map").is_sent = true;
         }
         let wants = ids.iter().map(|id| self.want_of(*id, cx)).collect();
         let from = cx.requester(&mut self.session);
-        self.local.is_asking = true;
+        self.local.asking += 1;
         let is_drained = !resumes && self.reports_drain(cx);
         let sent = Sent::Wants(ids, cx.now, is_drained);
         let request = match (resumes, is_drained) {
@@ -239,7 +256,7 @@ impl Locks {
             (false, true) => Request::WantDrained { from, wants },
             (false, false) => Request::Want { from, wants },
         };
-        self.send_to_coordinator(sent, &request, cx);
+        self.send_to_coordinator(sent, (&request, urgency), cx);
     }
 
     /// Drops all held locks because this member has merged into another cluster, where locks with
@@ -247,6 +264,7 @@ impl Locks {
     fn forget_holds(&mut self, cx: &mut LeaseContext<'_>) {
         let is_local = |purpose: &Purpose| matches!(purpose, Purpose::Local(_));
         self.pending_calls.retain(|_, purpose| !is_local(purpose));
+        self.local.asking = 0;
         let ids: Vec<LockId> = self.local.wanted.keys().copied().collect();
         for id in ids {
             if matches!(self.local.wanted[&id].stage, Stage::Held(_)) {
@@ -286,16 +304,23 @@ impl Locks {
             name,
             request,
         };
-        self.send_to_coordinator(Sent::Free(id), &free, cx);
+        self.send_to_coordinator(Sent::Free(id), (&free, Urgency::Change), cx);
     }
 
-    fn send_to_coordinator(&mut self, sent: Sent, request: &Request, cx: &mut LeaseContext<'_>) {
+    fn send_to_coordinator(
+        &mut self,
+        sent: Sent,
+        (request, urgency): (&Request, Urgency),
+        cx: &mut LeaseContext<'_>,
+    ) {
         if let Some((to, ..)) = &cx.leader.clone() {
-            let urgency = match sent {
-                Sent::Renewal(..) => Urgency::Renewal,
-                Sent::Wants(..) | Sent::Free(_) => Urgency::Change,
+            let is_held = |id| self.local.wanted[id].token().is_some();
+            let timeout = match &sent {
+                Sent::Renewal(..) => cx.lease_timeout(),
+                Sent::Wants(ids, ..) if ids.iter().any(is_held) => cx.lease_timeout(),
+                Sent::Wants(..) | Sent::Free(_) => RESPONSE_TIMEOUT,
             };
-            let ticket = cx.request_urgently(to, (encode(request), urgency), RESPONSE_TIMEOUT);
+            let ticket = cx.request_urgently(to, (encode(request), urgency), timeout);
             self.pending_calls.insert(ticket, Purpose::Local(sent));
         }
     }
@@ -318,7 +343,11 @@ impl Locks {
             from,
             tokens: tokens.iter().copied().collect(),
         };
-        self.send_to_coordinator(Sent::Renewal(tokens, cx.now), &renew, cx);
+        self.send_to_coordinator(
+            Sent::Renewal(tokens, cx.now),
+            (&renew, Urgency::Renewal),
+            cx,
+        );
     }
 
     /// Repeats the requests of all waiters, so that the coordinator keeps them.
@@ -340,7 +369,7 @@ impl Locks {
     ) {
         match (sent, response) {
             (Sent::Wants(ids, asked, was_drained), Ok(Response::Stand { lease_ms, stands })) => {
-                self.local.is_asking = false;
+                self.local.asking -= 1;
                 let lease = Lease::new(asked, lease_ms);
                 for (id, stand) in ids.into_iter().zip(stands) {
                     self.on_status(id, stand, lease, cx);
@@ -359,7 +388,7 @@ impl Locks {
                 self.local.freed.remove(&id);
             }
             (Sent::Wants(ids, ..), response) => {
-                self.local.is_asking = false;
+                self.local.asking -= 1;
                 self.refuse_old(&ids, response, cx);
                 self.notify_no_coordinator(&ids);
                 self.try_again(cx);
@@ -608,9 +637,10 @@ impl Locks {
             Stage::Held(_) | Stage::Lost => return,
         };
         if ahead.is_none() && !std::mem::replace(&mut wanted.is_late, true) {
-            return self
-                .timers
-                .set(Timer::Timeout(id), cx.now + RESPONSE_TIMEOUT);
+            return self.timers.set(
+                Timer::Timeout(id),
+                cx.now + RESPONSE_TIMEOUT + cx.time_to_coordinator(),
+            );
         }
         let name = wanted.name.clone();
         let error = match (holder, ahead) {

@@ -115,7 +115,7 @@ impl Shards {
         }
         self.publish(changed, cx);
         self.announce_use(cx);
-        cx.note_request();
+        cx.note_request(from);
         let lease_ms = millis(cx.lease());
         Some(Response::Reported { lease_ms, statuses })
     }
@@ -126,7 +126,10 @@ impl Shards {
         workers: Vec<(WorkerId, Version)>,
         cx: &mut LeaseContext<'_>,
     ) -> Option<Response> {
-        let table = self.active_table(cx)?;
+        let table = match &mut self.table {
+            Some(table) if table.tenure.only_renews(cx) => table,
+            _ => self.active_table(cx)?,
+        };
         if Some(from.family) != cx.family {
             return None;
         }
@@ -141,7 +144,7 @@ impl Shards {
             }
         }
         self.announce_use(cx);
-        cx.note_request();
+        cx.note_request(from);
         let lease_ms = millis(lease);
         Some(Response::Renewed { lease_ms, stale })
     }

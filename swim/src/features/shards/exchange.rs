@@ -5,7 +5,7 @@ use super::{Purpose, ShardCause, ShardError, Shards, Timer, WorkerId};
 use crate::base::{Time, Token, limits};
 use crate::features::calls::CallOutcome;
 use crate::features::feature::encode;
-use crate::features::leases::{Lease, LeaseContext, RENEW_AGAIN, RESPONSE_TIMEOUT, RETRY};
+use crate::features::leases::{Lease, LeaseContext, RENEW_AGAIN, RETRY};
 use crate::runtime::Urgency;
 
 /// A report in flight.
@@ -60,8 +60,8 @@ impl Shards {
             },
         };
         self.local.is_reporting = true;
-        let ticket =
-            cx.request_urgently(&to, (encode(&request), Urgency::Change), RESPONSE_TIMEOUT);
+        let timeout = cx.lease_timeout();
+        let ticket = cx.request_urgently(&to, (encode(&request), Urgency::Change), timeout);
         self.pending_calls.insert(ticket, Purpose::Report(sent));
     }
 
@@ -129,8 +129,9 @@ impl Shards {
         if let Some((to, ..)) = cx.leader.clone().filter(|_| !workers.is_empty()) {
             let purpose = Purpose::Renewal(workers.clone(), cx.now);
             let from = cx.requester(&mut self.session);
+            let timeout = cx.lease_timeout();
             let renew = encode(&Request::Renew { from, workers });
-            let ticket = cx.request_urgently(&to, (renew, Urgency::Renewal), RESPONSE_TIMEOUT);
+            let ticket = cx.request_urgently(&to, (renew, Urgency::Renewal), timeout);
             self.pending_calls.insert(ticket, purpose);
         }
     }

@@ -1,24 +1,39 @@
 //! Round-trip times to members.
 
 use super::Table;
-use crate::base::Config;
+use crate::base::{ProtocolSettings, Time};
 use crate::members::RoundTrip;
 
 impl Table {
-    /// The round-trip estimate for a member. If it has never been measured, returns that of the
-    /// slowest ring successor.
-    pub(crate) fn round_trip_of(&self, name: &str, config: &Config) -> RoundTrip {
+    /// The round-trip estimate for a member.
+    ///
+    /// Without a current one, this is an old one or that of the slowest ring successor, provided
+    /// that it is within `probe_timeout_max`. If all successors are slower than that, the slow link
+    /// is this host's own, and applies to every member.
+    pub(crate) fn round_trip_of(
+        &self,
+        name: &str,
+        config: &ProtocolSettings,
+        now: Time,
+    ) -> RoundTrip {
         let measured = |name: &str| {
             let measured = self.get(name).map(|member| member.round_trip);
-            measured.filter(|round_trip| round_trip.estimate().is_some())
+            measured.filter(|round_trip| !round_trip.expected().is_zero())
         };
+        let own = measured(name);
+        if let Some(own) = own.filter(|own| own.is_current(config, now)) {
+            return own;
+        }
         let rings = self.rings();
         let successors = (0..rings.ring_count()).filter_map(|ring| rings.successor(ring));
-        measured(name)
-            .or_else(|| {
-                let known = successors.filter_map(|name| measured(name.as_str()));
-                known.max_by_key(|round_trip| round_trip.timeout(config))
-            })
-            .unwrap_or_default()
+        let successors = successors.filter_map(|name| measured(name.as_str()));
+        let timeout = |round_trip: &RoundTrip| round_trip.timeout(config);
+        let guess = own.or_else(|| successors.clone().max_by_key(timeout));
+        let guess = guess.filter(|guess| timeout(guess) <= config.probe_timeout_max);
+        let guess = guess.unwrap_or_default();
+        let fastest = successors.min_by_key(timeout);
+        fastest
+            .filter(|of| timeout(of) > timeout(&guess))
+            .unwrap_or(guess)
     }
 }

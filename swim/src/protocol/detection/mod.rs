@@ -7,6 +7,7 @@ mod heartbeats;
 #[cfg(feature = "sim")]
 mod held;
 mod isolation;
+mod late;
 mod probes;
 mod reconnect;
 mod relay;
@@ -32,6 +33,7 @@ use crate::wire::{Frame, Header, Message, Refusal};
 pub use contacts::ContactInfo;
 use contacts::Contacts;
 use isolation::Isolation;
+use late::Unanswered;
 
 /// For this long after it closed a link, a process that was not heard since may be gone.
 const CLOSED: Duration = Duration::from_secs(10);
@@ -65,6 +67,7 @@ struct Closed {
 pub(crate) struct Detection {
     health: Health,
     probes: Probes,
+    unanswered: Unanswered,
     /// The stream probes of rounds, by the round's number.
     streams: BTreeMap<u32, StreamId>,
     relays: Relays,
@@ -95,6 +98,7 @@ impl Detection {
         Detection {
             health: Health::default(),
             probes: Probes::default(),
+            unanswered: Unanswered::default(),
             streams: BTreeMap::new(),
             relays: Relays::default(),
             expected: Expected::new(config.rings),
@@ -124,6 +128,7 @@ impl Detection {
     pub(crate) fn handle(&mut self, input: ToDetection, cx: &mut Context<'_>) {
         match input {
             ToDetection::Probe(name) => self.probe(&name, cx),
+            ToDetection::ProbeRandom(name) => self.probe_random(&name, cx),
             ToDetection::Witness(request) => self.witness(*request, cx),
             ToDetection::Suspected {
                 name,
@@ -224,6 +229,7 @@ impl Detection {
             cx.stats.probes_void += 1;
             self.clean_up_round(seq, cx);
         }
+        self.unanswered.clear();
         self.expected.postpone(late);
         self.timers.catch_up(cx.now);
     }
@@ -255,6 +261,7 @@ impl Detection {
     /// Once a period, a random member is probed.
     fn on_tick(&mut self, cx: &mut Context<'_>) {
         cx.emit(ToReplica::LookForVoters);
+        self.unanswered.expire(cx.config, cx.now);
         let interval = match cx.config.parts.stretch_period {
             true => self.health.stretch(cx.config.period),
             false => cx.config.period,

@@ -79,6 +79,11 @@ pub(crate) struct Round {
     /// Whether the target's links were closed cleanly. Only then does a refusal show that the
     /// process is gone. Otherwise it may come from a firewall.
     pub(crate) ended: bool,
+    /// Whether the target's round trip may be unknown, so that the round waits for the slowest.
+    pub(crate) is_patient: bool,
+    /// The number and the time of each ping after the first. With one number for all, an ack would
+    /// be no sample of the round trip (RFC 6298 section 3).
+    pub(crate) repeats: Vec<(u32, Time)>,
     /// The relays that were asked, and whether each has sent a nack.
     relays: SmallVec<[(Name, bool); 3]>,
 }
@@ -120,8 +125,16 @@ impl Round {
             stream: StreamProbe::Untried,
             port_refused: false,
             ended: false,
+            is_patient: false,
+            repeats: Vec::new(),
             relays: SmallVec::new(),
         }
+    }
+
+    /// When the repeated ping with this number was sent.
+    pub(crate) fn repeated_at(&self, ping: u32) -> Option<Time> {
+        let repeat = self.repeats.iter().find(|(seq, _)| *seq == ping);
+        repeat.map(|(_, sent)| *sent)
     }
 
     /// The number of relays that sent neither an ack nor a nack, which suggests a fault on this
@@ -323,6 +336,17 @@ impl Probes {
 
     pub(crate) fn get(&self, seq: u32) -> Option<&Round> {
         self.rounds.get(&seq)
+    }
+
+    pub(crate) fn get_mut(&mut self, seq: u32) -> Option<&mut Round> {
+        self.rounds.get_mut(&seq)
+    }
+
+    /// The number of the round that sent this ping, and when it did.
+    pub(crate) fn sender_of(&self, ping: u32) -> Option<(u32, Time)> {
+        let first = self.get(ping).map(|round| (ping, round.sent));
+        let mut rounds = self.rounds.iter();
+        first.or_else(|| rounds.find_map(|(seq, round)| Some((*seq, round.repeated_at(ping)?))))
     }
 
     /// Whether this node has a round of its own in progress for `target`.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::probes::{Answer, Purpose, Round, Stage, StreamProbe};
 use super::{Detection, Timer, witness};
 use crate::agreement::Input as ToReplica;
-use crate::base::{NotifySuspects, Role, StreamEnd, StreamId};
+use crate::base::{NotifySuspects, Role, StreamEnd, StreamId, Time};
 use crate::history::Finding;
 use crate::members::{Name, NameHash, Record, Status};
 use crate::runtime::{Context, ProbeFailure, StreamEvent, ToFeatures, ToMembership, ToSync};
@@ -100,6 +100,22 @@ impl Detection {
         self.start_round(target, Purpose::Watch, None, cx);
     }
 
+    /// Only a successor is measured in every period. If the others accused a slow member whenever
+    /// they came across it, it would be a suspect again and again.
+    pub(super) fn probe_random(&mut self, target: &Name, cx: &mut Context<'_>) {
+        if self.probes.runs_for(target) {
+            return;
+        }
+        self.probe(target, cx);
+        let rings = cx.members.rings();
+        let is_successor =
+            (0..rings.ring_count()).any(|ring| rings.successor(ring) == Some(target));
+        let seq = self.probes.number_for(target);
+        if let Some(round) = seq.and_then(|seq| self.probes.get_mut(seq)) {
+            round.is_patient = cx.config.parts.verdicts && !is_successor;
+        }
+    }
+
     /// With a `ring`, the ping is a heartbeat.
     pub(super) fn start_round(
         &mut self,
@@ -108,6 +124,12 @@ impl Detection {
         ring: Option<u8>,
         cx: &mut Context<'_>,
     ) {
+        let running = self.probes.number_for(target);
+        if let Some(seq) =
+            running.filter(|seq| self.probes.get(*seq).is_some_and(|of| of.is_patient))
+        {
+            self.abandon_round(seq, cx);
+        }
         let is_needed = *target != cx.me.name && !self.probes.runs_for(target);
         let Some(&Record { instance, addr, .. }) = cx.record(target).filter(|_| is_needed) else {
             return;
@@ -122,12 +144,22 @@ impl Detection {
         self.contacts
             .note_pinged(target.as_str(), cx.members.rings(), cx.now);
         self.ping(seq, ring, cx);
-        let timeout = cx
-            .members
-            .round_trip_of(target.as_str(), cx.config)
-            .timeout(cx.config);
-        self.timers
-            .set(Timer::Round(seq), cx.now + self.health.stretch(timeout));
+        let timeout = self.stretch(cx.round_trip(target).timeout(cx.config), cx);
+        self.timers.set(Timer::Round(seq), cx.now + timeout);
+    }
+
+    /// Local health allows for delays on this host, which do not grow with those of a link.
+    fn stretch(&self, timeout: Duration, cx: &Context<'_>) -> Duration {
+        let usual = timeout.min(cx.config.probe_timeout_max);
+        self.health.stretch(usual).max(timeout)
+    }
+
+    pub(super) fn ping_again(&mut self, seq: u32, cx: &mut Context<'_>) {
+        if let Some(round) = self.probes.get_mut(seq) {
+            let ping = cx.next_seq();
+            round.repeats.push((ping, cx.now));
+            send_ping(round, ping, None, cx);
+        }
     }
 
     /// Pings the target of a round. A suspect is first told that it is one (Lifeguard, section
@@ -140,8 +172,25 @@ impl Detection {
 
     /// How long the second stage of a round waits for this member.
     pub(super) fn probe_timeout(&self, target: &Name, cx: &Context<'_>) -> Duration {
-        let round_trip = cx.members.round_trip_of(target.as_str(), cx.config);
-        self.health.stretch(round_trip.probe_timeout(cx.config))
+        self.stretch(cx.round_trip(target).probe_timeout(cx.config), cx)
+    }
+
+    /// Ends a round whose stages are over, unless its ack may still be on a slow link.
+    pub(super) fn fail_unless_slow(&mut self, seq: u32, cx: &mut Context<'_>) {
+        let Some(round) = self.probes.get(seq) else {
+            return;
+        };
+        let mut wait = cx.round_trip(&round.target).probe_timeout(cx.config);
+        if round.is_patient {
+            wait = wait.max(cx.config.slowest_answer());
+        }
+        let deadline = round.sent + wait;
+        if deadline <= cx.now || round.silence() == ProbeFailure::Refused {
+            return self.fail_round(seq, None, cx);
+        }
+        self.ping_again(seq, cx);
+        let next = cx.now + cx.config.probe_timeout_max.max(wait / 4);
+        self.timers.set(Timer::Round(seq), deadline.min(next));
     }
 
     pub(super) fn on_round_timeout(&mut self, seq: u32, cx: &mut Context<'_>) {
@@ -159,11 +208,11 @@ impl Detection {
             (Purpose::Watch, stage)
                 if stage != Stage::Direct && round.should_ping_again(cx.now) =>
             {
-                self.ping(seq, None, cx);
+                self.ping_again(seq, cx);
                 self.timers.set(Timer::Round(seq), cx.now + REPEAT);
             }
             (Purpose::Witness { .. }, _) => self.on_witness_timeout(seq, cx),
-            (Purpose::Watch, _) => self.fail_round(seq, None, cx),
+            (Purpose::Watch, _) => self.fail_unless_slow(seq, cx),
         }
     }
 
@@ -207,6 +256,10 @@ impl Detection {
             let relay = cx.record(relay).expect("relays are drawn from the table");
             cx.send(relay.recipient(), Message::PingRequest { seq, target });
         }
+        if cx.config.parts.verdicts && probe_timeout >= cx.config.probe_timeout_max {
+            // On a slow link, the detour through a relay may take too long.
+            self.ping_again(seq, cx);
+        }
         self.probes.widen(seq, relays);
         self.start_stream_probe(seq, cx);
         self.timers.set(Timer::Round(seq), cx.now + probe_timeout);
@@ -236,13 +289,14 @@ impl Detection {
         if self.forward_ack(seq, header.instance, cx) {
             return;
         }
-        if self.probes.get(seq).is_none() {
+        let Some((seq, sent)) = self.probes.sender_of(seq) else {
             cx.emit(ToFeatures::Acked(seq));
-        }
+            return self.on_late_ack(seq, header, cx);
+        };
         if let Answer::Reached { round, direct } =
             self.probes.acked(seq, header.from, header.instance)
         {
-            self.on_reached(seq, &round, direct, cx);
+            self.on_reached(seq, &round, direct.then_some(sent), cx);
         }
     }
 
@@ -254,6 +308,7 @@ impl Detection {
         from: SocketAddr,
         cx: &mut Context<'_>,
     ) {
+        let seq = self.probes.sender_of(seq).map_or(seq, |(seq, _)| seq);
         let is_restart =
             |round: &Round| round.purpose == Purpose::Watch && round.target.as_str() == header.from;
         if self.probes.get(seq).is_some_and(is_restart) {
@@ -276,6 +331,7 @@ impl Detection {
             return;
         };
         self.clean_up_round(seq, cx);
+        self.unanswered.remember(seq, round.clone(), cx.config);
         let silence = silence.unwrap_or_else(|| round.silence());
         if round.purpose != Purpose::Watch {
             return witness::testify(&round, Finding::Unreached(silence), cx);
@@ -313,7 +369,9 @@ impl Detection {
 
     /// Ends a round that proves nothing.
     fn abandon_round(&mut self, seq: u32, cx: &mut Context<'_>) {
-        self.probes.end(seq);
+        if let Some(round) = self.probes.end(seq) {
+            self.unanswered.remember(seq, round, cx.config);
+        }
         self.clean_up_round(seq, cx);
     }
 
@@ -348,14 +406,15 @@ impl Detection {
         let Some(round) = self.probes.end(seq) else {
             return;
         };
-        self.on_reached(seq, &round, false, cx);
+        self.on_reached(seq, &round, None, cx);
         if let Some(record) = cx.record(&round.target) {
             cx.emit(ToReplica::PeerView(round.target, record.addr, view_header));
             cx.emit(ToSync::Compare(digest, view_header, record.addr));
         }
     }
 
-    fn on_reached(&mut self, seq: u32, round: &Round, is_direct: bool, cx: &mut Context<'_>) {
+    /// `pinged` is the time of the ping, if the target itself has answered one.
+    fn on_reached(&mut self, seq: u32, round: &Round, pinged: Option<Time>, cx: &mut Context<'_>) {
         self.clean_up_round(seq, cx);
         self.closed.remove(&round.target);
         cx.stats.probes_answered += 1;
@@ -363,22 +422,17 @@ impl Detection {
         if round.stage == Stage::Indirect {
             self.next_notice = cx.now + cx.config.period * FALSE_ALARM_PERIODS;
         }
-        witness::testify(round, Finding::Reached, cx);
-        if is_direct {
+        if let Some(pinged) = pinged {
             self.contacts
                 .note_answered(round.target.as_str(), cx.members.rings(), cx.now);
-            // Of a witness's pings the first counts, so a member that was slow gets more time. One
-            // that is back from an outage was not slow.
-            if !cx
-                .agreed
-                .is_unreachable(round.target.as_str(), round.instance)
-            {
-                let took = cx.now.since(round.sent);
-                cx.emit(ToMembership::RoundTrip(round.target.clone(), took));
-            }
+            cx.emit(ToMembership::RoundTrip(
+                round.target.clone(),
+                cx.now.since(pinged),
+            ));
         } else {
             notify_suspect(round, cx);
         }
+        witness::testify(round, Finding::Reached, cx);
         if self.isolation.note_answer() {
             self.recheck_suspects(cx);
         }

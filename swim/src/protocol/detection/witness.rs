@@ -1,9 +1,12 @@
 //! This node as a witness: the coordinator asks whether it reaches a member (design: Verdicts).
 
+use std::time::Duration;
+
 use super::probes::{Purpose, Round};
 use super::{Detection, Timer};
 use crate::agreement::Input as ToReplica;
 use crate::history::Finding;
+use crate::members::Name;
 use crate::runtime::{Context, ProbeFailure, WitnessRequest};
 
 /// The number of pings that are spread over a witness's round. Any ack counts, so the round
@@ -38,24 +41,25 @@ impl Detection {
         if self.probes.start(seq, round) {
             self.ping(seq, None, cx);
             self.start_stream_probe(seq, cx);
-            self.timers.set(
-                Timer::Round(seq),
-                cx.now + self.probe_timeout(&subject, cx) / PINGS,
-            );
+            self.timers
+                .set(Timer::Round(seq), cx.now + self.ping_interval(&subject, cx));
         }
+    }
+
+    fn ping_interval(&self, subject: &Name, cx: &Context<'_>) -> Duration {
+        let usual = self.health.stretch(cx.config.probe_timeout_max);
+        self.probe_timeout(subject, cx).min(usual) / PINGS
     }
 
     /// Sends the next ping, or ends the round after the last one.
     pub(super) fn on_witness_timeout(&mut self, seq: u32, cx: &mut Context<'_>) {
         let round = self.probes.repeat(seq, PINGS);
         let Some(subject) = round.map(|round| round.target.clone()) else {
-            return self.fail_round(seq, None, cx);
+            return self.fail_unless_slow(seq, cx);
         };
-        self.ping(seq, None, cx);
-        self.timers.set(
-            Timer::Round(seq),
-            cx.now + self.probe_timeout(&subject, cx) / PINGS,
-        );
+        self.ping_again(seq, cx);
+        self.timers
+            .set(Timer::Round(seq), cx.now + self.ping_interval(&subject, cx));
     }
 }
 

@@ -92,7 +92,12 @@ impl Membership {
             } => self.accuse(&name, instance, silence, cx),
             ToMembership::RoundTrip(name, measured) => {
                 if let Some(member) = self.table.get_mut(name.as_str()) {
-                    member.round_trip.sample(measured);
+                    member.round_trip.sample(measured, cx.now);
+                }
+            }
+            ToMembership::LateAnswer(name, measured) => {
+                if let Some(member) = self.table.get_mut(name.as_str()) {
+                    member.round_trip.back_off(measured, cx.now);
                 }
             }
             ToMembership::Applied(applied) => self.on_applied(*applied, cx),

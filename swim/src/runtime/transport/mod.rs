@@ -6,6 +6,7 @@ mod streams;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use smallvec::SmallVec;
 
@@ -62,9 +63,18 @@ pub(crate) struct Transport {
     datagrams: VecDeque<Outgoing>,
     is_halted: bool,
     timers: Timers<Timer>,
+    /// The round trip that the timeouts of streams allow for.
+    slowest_answer: Duration,
 }
 
 impl Transport {
+    pub(crate) fn new(slowest_answer: Duration) -> Transport {
+        Transport {
+            slowest_answer,
+            ..Transport::default()
+        }
+    }
+
     pub(crate) fn streams<'a>(
         &'a mut self,
         now: Time,

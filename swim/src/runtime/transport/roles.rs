@@ -37,13 +37,15 @@ impl Role {
     }
 
     /// How long the stream may make no progress.
-    pub(super) fn idle_timeout(self) -> Duration {
+    pub(super) fn idle_timeout(self, slowest_answer: Duration) -> Duration {
         if matches!(self, Role::KeyOffer(_)) {
-            limits::KEY_TIMEOUT
-        } else if matches!(self, Role::NameCheck | Role::Version) {
+            limits::KEY_TIMEOUT.max(slowest_answer)
+        } else if self == Role::NameCheck {
             limits::HOLDER_TIMEOUT
+        } else if self == Role::Version {
+            limits::HOLDER_TIMEOUT.max(slowest_answer)
         } else {
-            limits::STREAM_IDLE
+            limits::STREAM_IDLE.max(slowest_answer * 2)
         }
     }
 

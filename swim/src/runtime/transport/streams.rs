@@ -70,7 +70,7 @@ impl<'a> Streams<'a> {
         if self.transport.is_halted && role != Role::NameCheck {
             return None;
         }
-        let stream = self.add(role, to, role.idle_timeout())?;
+        let stream = self.add(role, to, role.idle_timeout(self.transport.slowest_answer))?;
         self.stats.streams_opened += 1;
         self.outputs
             .actions
@@ -149,7 +149,8 @@ impl Streams<'_> {
         if self.transport.is_halted {
             return None;
         }
-        let stream = self.add(Role::Inbound, from, limits::STRANGER)?;
+        let timeout = limits::STRANGER.max(self.transport.slowest_answer);
+        let stream = self.add(Role::Inbound, from, timeout)?;
         self.stats.streams_accepted += 1;
         let unproven = &self.transport.unproven;
         if let Some(&oldest) = unproven
@@ -298,7 +299,7 @@ impl Streams<'_> {
         let role = self.transport.role(stream);
         let role = role.filter(|role| is_ready || !role.is_persistent());
         if let Some(role) = role.filter(|_| !self.transport.unproven.contains(&stream)) {
-            let at = self.now + role.idle_timeout();
+            let at = self.now + role.idle_timeout(self.transport.slowest_answer);
             self.transport.timers.set(Timer::Idle(stream), at);
         }
     }

@@ -146,6 +146,13 @@ impl Cluster {
         }
     }
 
+    /// Puts the hosts of these processes behind one slow link. See
+    /// [`Network::delay`](crate::sim::Network::delay).
+    pub fn delay(&mut self, pids: &[Pid], incoming: Duration, outgoing: Duration) {
+        let hosts: Vec<_> = pids.iter().map(|pid| self.host(*pid)).collect();
+        self.network.delay(&hosts, incoming, outgoing);
+    }
+
     /// Freezes the machines of these processes, as a hypervisor does, or lets them continue.
     pub fn set_frozen(&mut self, pids: &[Pid], is_frozen: bool) {
         self.set_silent(pids, is_frozen);

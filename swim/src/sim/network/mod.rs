@@ -1,6 +1,7 @@
 //! The virtual network: loss, delay, duplication, queues, cuts and partitions.
 
 mod burst;
+mod delay;
 mod faults;
 #[cfg(test)]
 mod tests;
@@ -17,6 +18,7 @@ pub use faults::{Bandwidth, Burst, FaultError, Faults, Latency, Quantiles};
 use super::dice::Dice;
 use crate::base::Time;
 use burst::BurstState;
+use delay::Delay;
 use uplink::Uplink;
 
 /// A network of hosts, identified by IP address. Initially, all hosts can reach each other.
@@ -51,6 +53,7 @@ struct Host {
     /// The host's side of the partition. Side 0 has all hosts that were not listed.
     side: usize,
     uplink: Uplink,
+    delay: Delay,
     /// Whether incoming streams go through a proxy.
     proxied: bool,
 }
@@ -234,6 +237,7 @@ impl Network {
             && (from == to
                 || !loses(self.host(from))
                     && !loses(self.host(to))
+                    && self.delay_between(from, to).is_zero()
                     && self.faults_of(from, to).are_healthy())
     }
 
@@ -255,6 +259,7 @@ impl Network {
         if faults.mtu.is_some_and(|mtu| size > mtu) {
             return delays;
         }
+        let sent = sent + self.delay_between(packet.from, packet.to);
         let copies = if dice.chance(faults.duplicate) { 2 } else { 1 };
         for _ in 0..copies {
             let mut delay = sent + faults.latency.draw(dice);
@@ -283,6 +288,7 @@ impl Network {
             wait *= 2;
             attempt = Try::Again;
         }
+        sent += self.delay_between(packet.from, packet.to);
         sent + self.faults_of(packet.from, packet.to).latency.draw(dice)
     }
 

@@ -23,7 +23,7 @@ struct Kind {
 }
 
 /// Add new kinds at the end: simultaneous actions run in this order.
-static KINDS: [Kind; 60] = [
+static KINDS: [Kind; 62] = [
     kind("crash", crash),
     kind("crash host", crash_host),
     kind("start", start),
@@ -90,6 +90,12 @@ static KINDS: [Kind; 60] = [
     kind("drop streams", |swarm, dice| {
         if let Some(pid) = victim(swarm, dice) {
             swarm.cluster.drop_streams(pid);
+        }
+    }),
+    kind("slow hosts", slow_hosts),
+    kind("slow coordinator", |swarm, dice| {
+        if let Some(pid) = crate::verdicts::coordinator(&swarm.cluster) {
+            delay(swarm, &[pid], dice);
         }
     }),
 ];
@@ -239,6 +245,18 @@ fn lossy_host(swarm: &mut Swarm, dice: &mut Dice) {
     with_host(swarm, dice, |network, host| {
         network.lose(host, incoming, outgoing);
     });
+}
+
+fn slow_hosts(swarm: &mut Swarm, dice: &mut Dice) {
+    let running = running(swarm);
+    let count = dice.number(0..running.len() + 1);
+    delay(swarm, &dice.sample(&running, count), dice);
+}
+
+fn delay(swarm: &mut Swarm, pids: &[Pid], dice: &mut Dice) {
+    let [incoming, outgoing] =
+        [(); 2].map(|()| ms(*dice.pick(&[0, 0, 40, 150, 500, 1_000, 3_000])));
+    swarm.cluster.delay(pids, incoming, outgoing);
 }
 
 fn two_hosts(swarm: &Swarm, dice: &mut Dice) -> Option<(std::net::IpAddr, std::net::IpAddr)> {

@@ -163,6 +163,9 @@ impl Arbitration {
         if case.instance != instance || !case.report_probe(by, finding, health, now) {
             return;
         }
+        if finding == Finding::Reached && *by == self.me {
+            (case.stall_deadline, case.last_inquiry_at) = (None, None);
+        }
         if finding == Finding::Reached
             && let Stage::Recess {
                 cause: Cause::Unreachable,

@@ -134,6 +134,8 @@ pub(crate) struct Arbitration {
     me: Name,
     /// How long witnesses have to answer.
     witness_timeout: Duration,
+    /// The same, while no subject is slow.
+    least_witness_timeout: Duration,
     stall_timeout: Duration,
     outage: OutageTiming,
     /// The minimum duration of a failed probe round: the wait for the ack, then for relays and a
@@ -163,6 +165,7 @@ impl Arbitration {
         Arbitration {
             me: me.clone(),
             witness_timeout,
+            least_witness_timeout: witness_timeout,
             stall_timeout: config.stall_timeout,
             outage: OutageTiming::new(config),
             round: shortest + (shortest * 4).min(config.probe_timeout_max),
@@ -178,6 +181,15 @@ impl Arbitration {
             orders: VecDeque::new(),
             dropped: 0,
         }
+    }
+
+    /// Gives the witnesses time for the slowest subject. `probe_time` is how long a probe of a
+    /// member may take, with the request and the report.
+    pub(crate) fn allow_for(&mut self, probe_time: impl Fn(&Name) -> Duration) {
+        let subjects = self.cases.keys().chain(self.candidates.names());
+        let slowest = subjects.map(probe_time).max().unwrap_or_default();
+        self.witness_timeout = self.least_witness_timeout.max(slowest + WITNESS_SLACK);
+        self.candidates.witness_timeout = self.witness_timeout;
     }
 
     /// Handles an accuser's report. If it returns true, call [`Arbitration::plan_probes`].

@@ -58,7 +58,9 @@ impl Arbitration {
             Some(at) => case.inquiry_started >= at,
             None => outage.tolerance <= outage.lead(),
         };
+        // On a slow link, probes fail long after they began.
         let confirmed = case.corroborated_at().unwrap_or(now);
+        let confirmed = confirmed.min(case.inquiry_started + outage.probe);
         case.last_inquiry_at
             .get_or_insert(outage.last_inquiry(confirmed));
         if is_last {

@@ -74,7 +74,7 @@ pub(super) struct Candidates {
     me: Name,
     readmission: Duration,
     /// How long witnesses have to answer.
-    witness_timeout: Duration,
+    pub(super) witness_timeout: Duration,
     /// At most [`limits::CANDIDATES`].
     candidates: BTreeMap<Name, Candidate>,
 }
@@ -87,6 +87,10 @@ impl Candidates {
             witness_timeout,
             candidates: BTreeMap::new(),
         }
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &Name> {
+        self.candidates.keys()
     }
 
     pub(super) fn contains(&self, name: &Name) -> bool {

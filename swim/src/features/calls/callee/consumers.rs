@@ -163,9 +163,10 @@ impl Calls {
             return Ok(());
         }
         offer.stage = Stage::Confirming(consumer);
-        self.callee
-            .timers
-            .set(Timer::Expire(id), cx.now + limits::CALL_ASK);
+        self.callee.timers.set(
+            Timer::Expire(id),
+            cx.now + limits::CALL_ASK.max(cx.config.slowest_answer()),
+        );
         self.ask_callers(id, cx);
         Ok(())
     }

@@ -64,10 +64,12 @@ impl Calls {
             return;
         };
         connection.liveness.is_asked = true;
-        let round_trip = cx.members.round_trip_of(name.as_str(), cx.config);
+        let round_trip = cx.round_trip(name);
         let factor = 2u32.pow(connection.liveness.replacements(cx.now).min(8));
         let allowed =
             (round_trip.probe_timeout(cx.config).max(QUIET) * factor).min(limits::STREAM_IDLE);
+        // Opening a stream takes three round trips.
+        let allowed = allowed.max(round_trip.expected().min(cx.config.slowest_answer()) * 4);
         self.caller
             .timers
             .set(Timer::Silence(name.clone()), cx.now + allowed);

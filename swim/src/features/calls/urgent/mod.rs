@@ -112,7 +112,7 @@ impl Urgent {
 
 impl Calls {
     /// Repeats a call that was just sent, unless its answer arrives in time.
-    pub(super) fn make_urgent(&mut self, number: u64, urgency: Urgency, cx: &CallContext<'_>) {
+    pub(super) fn make_urgent(&mut self, number: u64, urgency: Urgency, cx: &mut CallContext<'_>) {
         let Some((to, call)) = self.caller.open_call(number) else {
             return;
         };
@@ -120,10 +120,16 @@ impl Calls {
         let peer = cx.members.get(to.as_str()).filter(|_| *to != cx.me.name);
         if me.is_some_and(has_profile) && peer.is_some_and(has_profile) {
             let key = (to.clone(), call.topic.clone(), urgency);
-            self.urgent.open.entry(key).or_default().insert(number);
-            let round_trip = cx.members.round_trip_of(to.as_str(), cx.config);
+            let open = self.urgent.open.entry(key).or_default();
+            let may_overtake = urgency != Urgency::Change || open.is_empty();
+            open.insert(number);
+            let round_trip = cx.round_trip(to);
             let wait = round_trip.timeout(cx.config).min(INTERVAL_MAX);
-            self.urgent.next.get_or_insert((cx.now + wait, false));
+            let (_, is_late) = *self.urgent.next.get_or_insert((cx.now + wait, false));
+            let is_distant = round_trip.expected() > INTERVAL_MIN / 2;
+            if may_overtake && (is_late || is_distant && !self.caller.is_connected(to)) {
+                self.send_in_datagrams(number, urgency, 0, cx);
+            }
         }
     }
 
@@ -131,20 +137,51 @@ impl Calls {
         let Some((_, is_again)) = self.urgent.next.filter(|(at, _)| *at <= cx.now) else {
             return;
         };
-        let interval = Duration::from_millis(cx.members.present() as u64);
-        self.urgent.next = Some((cx.now + interval.clamp(INTERVAL_MIN, INTERVAL_MAX), true));
-        let session = self.session(cx);
-        for ((to, topic, urgency), numbers) in &self.urgent.open {
-            let (number, kind) = match urgency {
-                Urgency::Change => (numbers.first(), PartKind::Change(topic.clone())),
-                Urgency::Renewal => (numbers.last(), PartKind::Renewal(topic.clone())),
+        let mut due = Vec::new();
+        for ((.., urgency), numbers) in &self.urgent.open {
+            let mut numbers = numbers.iter().map(|number| (*number, *urgency));
+            match urgency {
+                Urgency::Change => due.extend(numbers.next()),
+                Urgency::Renewal => due.extend(numbers.next_back()),
+                Urgency::Claim => due.extend(numbers),
+            }
+        }
+        for (number, urgency) in due {
+            let relays = if is_again && urgency != Urgency::Claim {
+                RELAYS
+            } else {
+                1
             };
-            let call = number.and_then(|number| Some((*number, self.caller.open_call(*number)?.1)));
-            if let Some((number, call)) = call {
-                let parts = parts::split(&kind, (session, number), &call.body);
-                for path in paths(to, if is_again { RELAYS } else { 1 }, cx) {
-                    path.send(&parts, cx);
-                }
+            self.send_in_datagrams(number, urgency, relays, cx);
+        }
+        // Frequent copies would only lengthen the queue of a slow link.
+        let nearest = self
+            .urgent
+            .open
+            .keys()
+            .map(|(to, ..)| cx.round_trip(to).expected())
+            .min();
+        let interval =
+            Duration::from_millis(cx.members.present() as u64).max(nearest.unwrap_or_default() / 2);
+        self.urgent.next = Some((cx.now + interval.clamp(INTERVAL_MIN, INTERVAL_MAX), true));
+    }
+
+    fn send_in_datagrams(
+        &mut self,
+        number: u64,
+        urgency: Urgency,
+        relays: usize,
+        cx: &mut CallContext<'_>,
+    ) {
+        let session = self.session(cx);
+        if let Some((to, call)) = self.caller.open_call(number) {
+            let kind = match urgency {
+                Urgency::Change => PartKind::Change(call.topic.clone()),
+                Urgency::Renewal | Urgency::Claim => PartKind::Renewal(call.topic.clone()),
+            };
+            let parts = parts::split(&kind, (session, number), &call.body);
+            for path in paths(to, relays, cx) {
+                path.send(&parts, cx);
             }
         }
     }
