@@ -332,6 +332,9 @@ pub struct StatusReport<S = Counters> {
     /// Absent before release 0.4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage_tolerance_ms: Option<u64>,
+    /// The `lease` setting: the longest lease of the coordinator, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lease_ms: Option<u64>,
     /// The open requests of local programs for locks, shards, apps and inboxes.
     ///
     /// Absent before release 0.4.
@@ -366,6 +369,7 @@ impl<S> From<Status<S>> for StatusReport<S> {
             dns: None,
             consul_http: None,
             outage_tolerance_ms: None,
+            lease_ms: None,
             sessions: None,
             access: None,
             read_restricted: false,

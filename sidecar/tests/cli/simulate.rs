@@ -72,10 +72,49 @@ fn output_is_a_table_or_json_and_is_deterministic() {
 }
 
 #[test]
+fn a_slow_link_costs_its_hosts_their_locks_only_beyond_the_tolerance() {
+    let dir = muster_tests::TestDir::new();
+    let file = dir.join("slow.toml");
+    let simulate = |whom: &str, round_trip: &str| {
+        let step = format!("at = '5s'\nwhat = 'slow'\nwhom = {whom}\nround_trip = '{round_trip}'");
+        std::fs::write(
+            &file,
+            format!("members = 8\nduration = '30s'\n[[step]]\n{step}"),
+        )
+        .unwrap();
+        muster_tests::attempt(&mut muster(&["simulate", &file, "--seeds=2"]))
+    };
+    for (round_trip, effect) in [
+        ("900ms", "keeps its locks: 0 of 4"),
+        ("6s", "loses its locks: 4 of 4"),
+    ] {
+        let text = simulate("2", round_trip).unwrap();
+        assert!(text.contains(&format!("affected host {effect}")), "{text}");
+        assert!(
+            text.contains("other host keeps its locks: 0 of 12"),
+            "{text}"
+        );
+    }
+    let refusal = simulate("['n8']", "1s").unwrap_err();
+    assert!(
+        refusal.contains("\"n8\", which does not exist"),
+        "{refusal}"
+    );
+}
+
+#[test]
 fn an_outage_costs_nothing_below_the_tolerance_and_a_verdict_above_it() {
     for (lasts, verdicts, locks) in [
-        ("1900ms", "dead in 0 of 3 outages", "keeps its locks"),
-        ("6s", "dead in 3 of 3 outages", "loses its locks"),
+        (
+            "1900ms",
+            "dead in 0 of 3 outages",
+            "affected host keeps its locks",
+        ),
+        (
+            "6s",
+            "dead in 3 of 3 outages",
+            "affected host loses its locks",
+        ),
     ] {
         let text =
             stdout(muster(&["simulate", "--members=8", "--seeds=3"]).args(["--outage", lasts]));

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use crate::base::{ProtocolSettings, Time};
 
-/// Two consecutive samples are a step if they differ from the average by a factor of two, and by
-/// at least this much.
+/// A step changes the round trip by a factor of two, and by at least this much. It takes two samples
+/// to show a rise, and one that is much lower to show a recovery.
 const STEP_US: u32 = 50_000;
 
 const LONGEST_US: u32 = u32::MAX / 8;
@@ -36,9 +36,9 @@ impl RoundTrip {
         if self.smoothed_us == 0 {
             (self.smoothed_us, self.variation_us) = (us, us / 2);
         } else if is_step(self.smoothed_us, us.min(before))
-            || is_step(us.max(before), self.smoothed_us)
+            || is_step(us * 2 + STEP_US, self.smoothed_us)
         {
-            (self.smoothed_us, self.variation_us) = (us, us.abs_diff(before).max(us / 8));
+            (self.smoothed_us, self.variation_us) = (us, us / 8);
         } else {
             // RFC 6298 (2.3): beta = 1/4, alpha = 1/8.
             let off = self.smoothed_us.abs_diff(us);
@@ -62,6 +62,12 @@ impl RoundTrip {
     /// The average, once there is one.
     pub(crate) fn estimate(&self) -> Option<Duration> {
         (self.smoothed_us > 0).then(|| micros(self.smoothed_us))
+    }
+
+    /// The value for users: the average, unless answers are too late to be part of it.
+    pub(crate) fn reported(&self) -> Option<Duration> {
+        let is_late = self.latest_us > (self.smoothed_us + 4 * self.variation_us).max(STEP_US);
+        is_late.then(|| micros(self.latest_us)).or(self.estimate())
     }
 
     /// The time to expect for the next answer, or zero if there has been none.

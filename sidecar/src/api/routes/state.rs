@@ -246,6 +246,7 @@ fn status(
     report.removed = removed;
     report.draining = node.is_draining();
     report.draining_locks = node.is_draining_locks();
+    report.lease_ms = u64::try_from(node.settings().lease.as_millis()).ok();
     report.outage_tolerance_ms = u64::try_from(node.settings().outage_tolerance.as_millis()).ok();
     report
         .tolerance_warnings

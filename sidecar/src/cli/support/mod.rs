@@ -3,6 +3,7 @@
 pub(super) mod descendants;
 pub(super) mod own_address;
 pub(super) mod retry;
+pub(crate) mod round_trips;
 pub(super) mod switchover;
 pub(super) mod unit;
 pub(super) mod values;

@@ -327,7 +327,7 @@ impl Leases {
             }
             if !round.lock_window.is_zero() {
                 self.lock_leases
-                    .extend_deadline(round.asked + round.lock_window);
+                    .extend_deadline(round.asked + round.lock_window, now);
             }
         }
     }

@@ -36,6 +36,8 @@ pub(super) struct LockLeases {
     former: Time,
     /// As the leader, the time by which the lock leases that it grants now must expire.
     ends: Option<Time>,
+    /// When that time last moved.
+    extended: Time,
     /// When the last lease that was requested from this voter expires.
     in_use_until: Time,
     /// The longest round trip to a holder, and until when it counts.
@@ -53,6 +55,7 @@ impl LockLeases {
             lock_expiry: now,
             former: now,
             ends: None,
+            extended: now,
             in_use_until: now,
             farthest_holder: (Duration::ZERO, now),
         };
@@ -100,8 +103,10 @@ impl LockLeases {
     }
 
     /// Records that a majority knows that this leader's lock leases may last until `at`.
-    pub(super) fn extend_deadline(&mut self, at: Time) {
-        self.ends = self.ends.max(Some(at));
+    pub(super) fn extend_deadline(&mut self, at: Time, now: Time) {
+        if self.ends < Some(at) {
+            (self.ends, self.extended) = (Some(at), now);
+        }
     }
 
     /// Stops this voter from granting locks, because it no longer leads or has a new ballot.
@@ -138,13 +143,15 @@ impl Consensus {
     }
 
     /// The deadline for renewals by a leader whose own lease has expired. No successor grants its
-    /// locks before then. `None` if a renewal would be shorter than usual.
+    /// locks before then. It is given only just after it has moved, because ever shorter renewals
+    /// would use up the termination grace.
     pub(crate) fn renewal_deadline(&self, now: Time) -> Option<Time> {
         let leases = &self.leases.lock_leases;
         let is_current = !self.is_over() && self.taken >= self.inherited;
+        let is_recent = now.since(leases.extended) <= leases.timing.renewal() * 2;
         leases
             .ends
-            .filter(|ends| is_current && ends.since(now) >= leases.timing.usual())
+            .filter(|ends| is_current && is_recent && now < *ends)
     }
 
     /// When the lock leases of earlier coordinators have expired.

@@ -29,6 +29,7 @@ use omnipaxos::messages::ballot_leader_election::HeartbeatMsg;
 use omnipaxos::messages::sequence_paxos::PaxosMsg;
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
 
+use crate::base::config::shortest_lease;
 use crate::base::{Time, limits};
 use crate::history::{Cut, MessageId, Voter, Voters};
 use crate::members::Instance;
@@ -321,6 +322,12 @@ impl Consensus {
         match message {
             ConsensusMessage::Log(PaxosMsg::Prepare(prepare)) => {
                 if !is_outpaced && self.leases.may_promise(prepare.n, paxos.get_promise(), now) {
+                    if prepare.n > paxos.get_promise() {
+                        // A distant candidate misses this voter's rounds. Without time to request
+                        // its lease, it would be outbid again and again.
+                        let requested = now + shortest_lease(self.settings.lease) / 2;
+                        self.next_tick = self.next_tick.max(requested);
+                    }
                     paxos.handle_incoming(facts.addressed_log(PaxosMsg::Prepare(prepare)));
                 }
             }

@@ -122,12 +122,8 @@ impl ActiveTerm<'_> {
     }
 
     fn adapt_to_round_trips(&mut self, cx: &RoleContext<'_>) {
-        self.term.arbitration.allow_for(|subject| {
-            let round_trip = cx
-                .members
-                .round_trip_of(subject.as_str(), cx.config, cx.now);
-            round_trip.probe_timeout(cx.config) + round_trip.expected()
-        });
+        let round_trip = |to: &Name| cx.members.round_trip_of(to.as_str(), cx.config, cx.now);
+        self.term.arbitration.allow_for(round_trip, cx.config);
     }
 
     pub(super) fn run_arbitration(&mut self, cx: &mut RoleContext<'_>) {

@@ -84,10 +84,18 @@ impl Pinger {
     }
 
     pub(super) fn handle_timeout(&mut self, cx: &mut FeatureContext<'_>) {
-        while let Some((seq, _, at)) = self.sent.front()
+        while let Some((_, name, at)) = self.sent.front()
             && *at + PING_TIMEOUT <= cx.now
         {
-            self.on_ack(*seq, cx.now);
+            // The probes know the time of a member that is too slow for these pings.
+            let member = cx.members.get(name.as_str());
+            let probed = member.map(|member| member.round_trip);
+            let probed = probed.filter(|of| of.is_current(cx.config, cx.now));
+            let time = probed
+                .and_then(|of| of.reported())
+                .filter(|of| *of >= PING_TIMEOUT);
+            self.record(&name.clone(), time);
+            self.sent.pop_front();
         }
         if self.last_sent + SPACING <= cx.now
             && let Some(name) = self.queue.pop_front()

@@ -8,8 +8,8 @@ impl Table {
     /// The round-trip estimate for a member.
     ///
     /// Without a current one, this is an old one or that of the slowest ring successor, provided
-    /// that it is within `probe_timeout_max`. If all successors are slower than that, the slow link
-    /// is this host's own, and applies to every member.
+    /// that it is well within `probe_timeout_max`. If all successors are slower than that, the slow
+    /// link is this host's own, and applies to every member.
     pub(crate) fn round_trip_of(
         &self,
         name: &str,
@@ -28,8 +28,9 @@ impl Table {
         let successors = (0..rings.ring_count()).filter_map(|ring| rings.successor(ring));
         let successors = successors.filter_map(|name| measured(name.as_str()));
         let timeout = |round_trip: &RoundTrip| round_trip.timeout(config);
-        let guess = own.or_else(|| successors.clone().max_by_key(timeout));
-        let guess = guess.filter(|guess| timeout(guess) <= config.probe_timeout_max);
+        let is_usual = |of: &RoundTrip| of.expected() < config.probe_timeout_max / 2;
+        let slowest = || successors.clone().filter(is_usual).max_by_key(timeout);
+        let guess = own.filter(is_usual).or_else(slowest);
         let guess = guess.unwrap_or_default();
         let fastest = successors.min_by_key(timeout);
         fastest

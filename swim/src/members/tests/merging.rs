@@ -140,7 +140,7 @@ fn a_new_instance_resets_the_round_trip_estimate() {
         .get_mut("a")
         .expect("it was merged")
         .round_trip
-        .sample(measured);
+        .sample(measured, crate::base::Time::ZERO);
     table.merge(statement("a", 1, 1, Status::Alive), Time::ZERO);
     assert_eq!(
         table.get("a").expect("it is there").round_trip.estimate(),

@@ -560,7 +560,7 @@ fn an_unmeasured_member_gets_the_round_trip_of_the_slowest_successor() {
         node.node
             .membership
             .table()
-            .round_trip_of(far[0].name, node.node.config())
+            .round_trip_of(far[0].name, node.node.settings(), node.now)
     };
     assert_eq!(round_trip(&node).estimate(), None, "nothing is known yet");
     for (at, peer) in near.iter().enumerate() {

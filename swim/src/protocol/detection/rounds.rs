@@ -100,19 +100,16 @@ impl Detection {
         self.start_round(target, Purpose::Watch, None, cx);
     }
 
-    /// Only a successor is measured in every period. If the others accused a slow member whenever
+    /// Only its buddies measure a slow member in every period. If the others accused it whenever
     /// they came across it, it would be a suspect again and again.
     pub(super) fn probe_random(&mut self, target: &Name, cx: &mut Context<'_>) {
         if self.probes.runs_for(target) {
             return;
         }
         self.probe(target, cx);
-        let rings = cx.members.rings();
-        let is_successor =
-            (0..rings.ring_count()).any(|ring| rings.successor(ring) == Some(target));
         let seq = self.probes.number_for(target);
         if let Some(round) = seq.and_then(|seq| self.probes.get_mut(seq)) {
-            round.is_patient = cx.config.parts.verdicts && !is_successor;
+            round.is_patient = cx.config.parts.verdicts && !cx.members.rings().is_buddy(target);
         }
     }
 

@@ -33,16 +33,16 @@ fn health_stays_between_zero_and_eight_and_stretches_linearly() {
 
 #[test]
 fn unknown_round_trip_waits_longest_and_a_known_one_within_bounds() {
-    let config = Config::lan();
+    let config = crate::ProtocolSettings::from(Config::lan());
     let mut round_trip = RoundTrip::default();
     assert_eq!(round_trip.estimate(), None);
     assert_eq!(round_trip.timeout(&config), config.probe_timeout_max);
     assert_eq!(round_trip.probe_timeout(&config), config.probe_timeout_max);
-    round_trip.sample(ms(40));
+    round_trip.sample(ms(40), crate::base::Time::ZERO);
     // RFC 6298 (2.2): RTTVAR = R/2, so RTO = R + 4 R/2.
     assert_eq!(round_trip.timeout(&config), ms(120));
     for _ in 0..100 {
-        round_trip.sample(Duration::from_micros(200));
+        round_trip.sample(Duration::from_micros(200), crate::base::Time::ZERO);
     }
     assert_eq!(round_trip.timeout(&config), config.probe_timeout_min);
     assert_eq!(
@@ -50,9 +50,9 @@ fn unknown_round_trip_waits_longest_and_a_known_one_within_bounds() {
         config.probe_timeout_min * 4
     );
     for _ in 0..100 {
-        round_trip.sample(Duration::from_secs(20_000));
+        round_trip.sample(Duration::from_secs(20_000), crate::base::Time::ZERO);
     }
-    assert_eq!(round_trip.timeout(&config), config.probe_timeout_max);
+    assert_eq!(round_trip.timeout(&config), config.outage_tolerance);
 }
 
 /// Round 1 for `target`, in the indirect stage with the relays r1 and r2.

@@ -190,7 +190,7 @@ impl Membership {
             tags: record.tags.visible(),
             apps: self.all_apps(record),
             is_self: record.name == self.me.name,
-            rtt: member.round_trip.estimate(),
+            rtt: member.round_trip.reported(),
             verdict: None,
             view: View(0),
             voter: false,

@@ -92,7 +92,7 @@ impl Run {
     pub(super) fn end_fault(&mut self, number: usize, member: usize) {
         let now = self.cluster.now();
         match self.scenario.steps[number].what {
-            Fault::Network(_) => *self.cluster.network().faults() = self.scenario.network.clone(),
+            Fault::Network(_) => self.set_network(number, &self.scenario.network.clone()),
             Fault::Partition => {
                 self.cluster.network().partition(&[]);
                 self.measure.end_partition(now);

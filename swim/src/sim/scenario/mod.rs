@@ -3,11 +3,13 @@
 //! A [`Scenario`] is plain data. [`Run::new`] starts one run of it from a seed, and [`Summary`]
 //! aggregates the [`Outcome`]s of many runs.
 
+mod additions;
 mod arrivals;
 pub mod builtin;
 mod check;
 mod cuts;
 mod faults;
+mod jobs;
 mod measure;
 mod outcome;
 mod partition;
@@ -20,6 +22,7 @@ mod traffic;
 use std::time::Duration;
 
 pub use builtin::BuiltIn;
+pub use jobs::JobFate;
 pub use outcome::{Fate, Outcome, Series, TrafficRates};
 pub use run::{Run, RunOptions};
 pub use summary::{Spread, Summary};
@@ -153,7 +156,8 @@ pub enum Fault {
     Restart,
     /// New members join. `whom` is their number, and their names continue the sequence.
     Join,
-    /// All links take these properties. `whom` is ignored.
+    /// All links take these properties. `whom` is ignored, except after
+    /// [`Run::confine_network_steps`].
     Network(Faults),
 }
 

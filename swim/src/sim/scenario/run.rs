@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::cuts::{ActiveCut, Sides};
 use super::faults::ActiveFault;
+use super::jobs::Jobs;
 use super::measure::Measure;
 use super::{Fault, Outcome, Scenario, ScenarioError, Step, Whom};
 use crate::agreement::readmission_wait;
@@ -46,7 +47,7 @@ pub struct Run {
     plan: BTreeMap<(Time, u64), Due>,
     planned: u64,
     /// The members that each step chose, which its repetitions reuse.
-    drawn: Vec<Option<Sides>>,
+    pub(super) drawn: Vec<Option<Sides>>,
     /// The current process of each member, by member number.
     pub(super) members: Vec<Pid>,
     /// The active faults of each member, which ensures that each fault is ended once.
@@ -54,6 +55,8 @@ pub struct Run {
     /// The active cuts.
     pub(super) cuts: Vec<ActiveCut>,
     pub(super) measure: Measure,
+    pub(super) jobs: Option<Jobs>,
+    pub(super) confines_network_steps: bool,
 }
 
 /// A phase of a run.
@@ -192,6 +195,8 @@ impl Run {
             members: Vec::new(),
             lasting: Vec::new(),
             cuts: Vec::new(),
+            jobs: None,
+            confines_network_steps: false,
             measure: Measure::new(seed, options.series, is_clean(scenario), scenario),
             scenario: scenario.clone(),
         })
@@ -205,6 +210,9 @@ impl Run {
             let stop = next.map_or(end, |next| next.min(end)).min(self.phase_end());
             self.cluster.run_for(stop - self.cluster.now());
             self.measure.read(&mut self.cluster);
+            if let Some(jobs) = &mut self.jobs {
+                jobs.read(&mut self.cluster);
+            }
             while let Some(entry) = self.plan.first_entry()
                 && entry.key().0 <= stop
             {
@@ -277,6 +285,9 @@ impl Run {
         match self.phase {
             Phase::Settling { until } | Phase::Recovery { until } => until.min(look),
             Phase::Measured { until, .. } if self.scenario.end_when_agreed => until.min(look),
+            Phase::Quiet { until } | Phase::Measured { until, .. } if self.jobs.is_some() => {
+                until.min(look)
+            }
             Phase::Quiet { until } | Phase::Measured { until, .. } => until,
             Phase::Over => self.cluster.now(),
         }
@@ -295,6 +306,7 @@ impl Run {
                     let settle = self.scenario.start.settle.as_ref();
                     let quiet = settle.map_or(Duration::ZERO, |settle| settle.quiet);
                     self.phase = Phase::Quiet { until: now + quiet };
+                    self.start_jobs();
                 }
             }
             Phase::Quiet { until } if now >= until => self.begin_measured(),
@@ -305,6 +317,7 @@ impl Run {
                     && self.agrees()
                 {
                     self.measure.settled(now);
+                    self.start_jobs();
                 }
                 let over = self.scenario.end_when_agreed && self.steps_are_over() && self.agrees();
                 if over || now >= until {
@@ -443,7 +456,12 @@ impl Run {
         let now = self.cluster.now();
         let step = self.scenario.steps[number].clone();
         if let Fault::Network(faults) = &step.what {
-            *self.cluster.network().faults() = faults.clone();
+            if !self.is_confined(number) {
+                self.drawn[number] = Some(self.sides(&Whom::All, None));
+            } else if step.redraw || self.drawn[number].is_none() {
+                self.drawn[number] = Some(self.sides(&step.whom, None));
+            }
+            self.set_network(number, faults);
             if let Some(lasts) = step.lasts {
                 self.plan(now + lasts, Due::End(number, 0));
             }
@@ -473,6 +491,9 @@ impl Run {
                 }
             }
             self.drawn[number] = Some(sides);
+        }
+        if let (Some(jobs), Some(sides)) = (&mut self.jobs, &self.drawn[number]) {
+            jobs.affected.extend(&sides.these);
         }
         let next = time + 1;
         if let Some(every) = step.every

@@ -209,8 +209,8 @@ impl Run {
     fn dies(&mut self, round_trip: Duration) {
         let (victim, leader) = (self.victim(), self.jobs.coordinator());
         self.jobs.crash_host(victim);
-        // On a fast link, the wait for the next heartbeat alone may take a third of a period.
-        let fast = self.settings.period / 3 + self.settings.probe_timeout_min * 4;
+        // On any link, the wait for the next heartbeat alone may take half a period.
+        let fast = self.settings.period / 2 + self.settings.probe_timeout_min * 4;
         let limit = self.settings.outage_tolerance + fast.max(secs(1) + round_trip * 6);
         self.within(limit, "the verdict came", |cluster| {
             cluster.state(leader, victim) == Some(State::Dead)

@@ -6,6 +6,7 @@ mod files;
 mod finding;
 mod host;
 mod keys;
+mod latency;
 mod outages;
 mod path;
 mod reach;
@@ -155,6 +156,10 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
     findings.extend(outages::check(
         &agent.incidents,
         agent.report.outage_tolerance_ms,
+    ));
+    findings.extend(latency::check(
+        &agent.report,
+        agent.alive.iter().chain(&agent.gone),
     ));
     // An agent that is still waiting to join does not know which members are missing.
     if status.awaits.is_none() || !agent.gone.is_empty() {

@@ -1,7 +1,9 @@
 //! `muster explain`: shows the evidence behind a suspicion or a verdict.
 
+mod slow;
+
 use std::collections::BTreeSet;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
@@ -82,6 +84,17 @@ pub(crate) async fn run(client: &AsyncClient, args: &ExplainArgs) -> Result<(), 
             {
                 lines[0] = lines[0].replacen(" since ", " since before ", 1);
                 lines.insert(1, UNSEEN.to_owned());
+            }
+            if let Some((member, us)) = member.as_ref().and_then(|of| Some((of, of.rtt_us?)))
+                && let Some(ms) = client.status_report().await?.outage_tolerance_ms
+                && let Some(line) = slow::link_line(
+                    &member.state,
+                    Duration::from_micros(us),
+                    Duration::from_millis(ms),
+                )
+            {
+                let end = lines.iter().position(String::is_empty);
+                lines.insert(end.unwrap_or(lines.len()), line);
             }
             if open_case(&evidence).is_none() && evidence.cases.is_empty() {
                 let status = client.ask(&operations::status()).await?;

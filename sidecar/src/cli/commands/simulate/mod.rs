@@ -209,7 +209,17 @@ fn show<'a>(
         Format::Json => json::print(&results),
         Format::Table => {
             table::print_table(&results)?;
-            print_lines(&outage::costs(&results))?;
+            for ((_, scenario, settings), column) in plan.columns().zip(&columns) {
+                if outage::has_costs(scenario) {
+                    // These runs are separate, so that the table has the traffic without locks.
+                    let job = |seed: &u64| job(args, (scenario, settings), *seed, false);
+                    let jobs: Vec<Job<'_>> = seeds.iter().map(job).collect();
+                    let threads = threads(args, memory::Size::of(scenario, args.formed));
+                    let fates =
+                        pool::run_with_locks(&jobs, threads).map_err(SimulateError::Pool)?;
+                    print_lines(&outage::costs(scenario, column, &fates.concat()))?;
+                }
+            }
             print_lines(timeline)
         }
     }

@@ -1,12 +1,10 @@
-//! Outages in a scenario, and what they cost.
+//! Outages and slow links in a scenario, and what they cost.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use muster_swim::ProtocolSettings;
-use muster_swim::sim::scenario::{Fault, Scenario, Step, Whom};
+use muster_swim::sim::scenario::{Fault, JobFate, Scenario, ScenarioError, Step, Whom};
 
-use super::results::{Column, Results};
+use super::results::Column;
 use crate::settings::human;
 
 /// A host exchanges no packets.
@@ -34,28 +32,59 @@ pub(super) fn add(scenario: &mut Scenario, lasts: Duration) {
         .max(lasts.saturating_add(ONSET + AFTERMATH));
 }
 
-/// The lines that follow the table, if the scenario has outages.
-pub(super) fn costs(results: &Results<'_>) -> Vec<String> {
-    let outages = results
-        .scenario
+/// Checks `whom` in the `slow` steps. To [`Scenario::check`], they are `network` steps, which have none.
+pub(super) fn check_slow_steps(scenario: &Scenario) -> Vec<ScenarioError> {
+    let (mut as_outages, known) = (scenario.clone(), scenario.check());
+    for step in &mut as_outages.steps {
+        if matches!(step.what, Fault::Network(_)) {
+            step.what = OUTAGE;
+        }
+    }
+    let mut errors = as_outages.check();
+    errors.retain(|error| error.field.contains("whom") && !known.contains(error));
+    errors
+}
+
+/// Whether the scenario has outages, or changes a latency.
+pub(super) fn has_costs(scenario: &Scenario) -> bool {
+    let is_slow = |step: &Step| matches!(&step.what, Fault::Network(to) if to.latency != scenario.network.latency);
+    has_outages(scenario) || scenario.steps.iter().any(is_slow)
+}
+
+fn has_outages(scenario: &Scenario) -> bool {
+    scenario
         .steps
         .iter()
-        .filter(|step| step.what == OUTAGE);
-    let lengths: BTreeSet<Duration> = outages.filter_map(|step| step.lasts).collect();
-    let mut lines = Vec::new();
-    for column in results.columns.iter().filter(|_| !lengths.is_empty()) {
-        let (name, tolerance) = (column.name, human(column.config.outage_tolerance));
-        lines.push(String::new());
-        lines.push(format!(
-            "Cost of the outages ({name}; outage_tolerance {tolerance})"
-        ));
+        .any(|step| step.what == OUTAGE && step.lasts.is_some())
+}
+
+/// The lines that follow the table.
+pub(super) fn costs(scenario: &Scenario, column: &Column<'_>, jobs: &[JobFate]) -> Vec<String> {
+    let (name, tolerance) = (column.name, human(column.config.outage_tolerance));
+    let faults = if has_outages(scenario) {
+        "outages"
+    } else {
+        "slow links"
+    };
+    let mut lines = vec![
+        String::new(),
+        format!("Cost of the {faults} ({name}; outage_tolerance {tolerance})"),
+    ];
+    if has_outages(scenario) {
         lines.push(format!("  {}", verdicts(column)));
         lines.push("  its services are unlisted from its detection until it is back".to_owned());
-        lines.extend(
-            lengths
-                .iter()
-                .map(|lasts| format!("  {}", leases(column.config, *lasts))),
-        );
+    }
+    lines.extend(
+        [true, false]
+            .into_iter()
+            .filter_map(|is_affected| leases(jobs, is_affected)),
+    );
+    let waiting = jobs.iter().filter(|job| !job.has_run).count();
+    if waiting > 0 {
+        lines.push(format!(
+            "  {waiting} of {} jobs never got their lock",
+            jobs.len()
+        ));
     }
     lines
 }
@@ -70,18 +99,25 @@ fn verdicts(column: &Column<'_>) -> String {
     )
 }
 
-/// A scenario has no locks, so this follows from the settings.
-fn leases(settings: &ProtocolSettings, lasts: Duration) -> String {
-    let usable_lease = settings
-        .lock_lease()
-        .saturating_sub(settings.termination_grace);
-    let effect = match (lasts < settings.outage_tolerance, lasts < usable_lease) {
-        (true, _) => "keeps",
-        (false, true) => "may lose",
-        (false, false) => "loses",
+/// What became of the jobs on the hosts that the steps have selected, or on the others.
+fn leases(jobs: &[JobFate], is_affected: bool) -> Option<String> {
+    let jobs = jobs
+        .iter()
+        .filter(|job| job.has_run && job.is_affected == is_affected);
+    let (all, terminated) = (
+        jobs.clone().count(),
+        jobs.filter(|job| job.was_terminated).count(),
+    );
+    let host = if is_affected {
+        "an affected host"
+    } else {
+        "any other host"
     };
-    format!(
-        "in an outage of {}, a host {effect} its locks and shards",
-        human(lasts)
-    )
+    let effect = match terminated {
+        0 => "keeps",
+        _ if terminated < all => "may lose",
+        _ => "loses",
+    };
+    (all > 0)
+        .then(|| format!("  {host} {effect} its locks: {terminated} of {all} jobs were terminated"))
 }

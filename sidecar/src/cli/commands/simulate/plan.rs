@@ -232,7 +232,7 @@ impl PlanBuilder<'_> {
             problems.push(Problem::Other { place, text });
             return;
         }
-        let errors = scenario.check();
+        let errors = [scenario.check(), super::outage::check_slow_steps(scenario)].concat();
         let before = scenario.steps.len() - self.draft.steps.len();
         problems.extend(
             errors

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 
 use muster_swim::ProtocolSettings;
-use muster_swim::sim::scenario::{Outcome, Run, RunOptions, Scenario, ScenarioError};
+use muster_swim::sim::scenario::{JobFate, Outcome, Run, RunOptions, Scenario, ScenarioError};
 
 use super::progress::Progress;
 
@@ -27,13 +27,15 @@ impl Job<'_> {
     pub(super) fn start(&self) -> Result<Run, ScenarioError> {
         let settings = self.settings.cloned();
         let settings = settings.unwrap_or_else(|| self.scenario.config.clone().into());
-        Run::with_settings(
+        let mut run = Run::with_settings(
             self.scenario,
             settings,
             self.seed,
             self.options,
             self.formed,
-        )
+        )?;
+        run.confine_network_steps();
+        Ok(run)
     }
 }
 
@@ -64,6 +66,37 @@ pub(super) fn run_all(
 ) -> Result<Vec<Outcome>, PoolError> {
     let progress = Progress::on_terminal(title, jobs.len());
     run_jobs(jobs, threads, &progress, |job| Ok(job.start()?))
+}
+
+/// Like [`run_all`], with jobs under locks on the members. Returns what became of those.
+pub(super) fn run_with_locks(
+    jobs: &[Job<'_>],
+    threads: usize,
+) -> Result<Vec<Vec<JobFate>>, PoolError> {
+    let progress = Progress::on_terminal("with locks", jobs.len());
+    run_jobs(jobs, threads, &progress, |job| {
+        let mut run = job.start()?;
+        run.add_jobs();
+        Ok(WithLocks(run))
+    })
+}
+
+struct WithLocks(Run);
+
+impl Work for WithLocks {
+    type Output = Vec<JobFate>;
+
+    fn advance(&mut self) -> bool {
+        self.0.advance()
+    }
+
+    fn progress(&self) -> f64 {
+        self.0.progress()
+    }
+
+    fn finish(self) -> Vec<JobFate> {
+        self.0.jobs()
+    }
 }
 
 /// Work that is done in slices. Tests substitute their own for a [`Run`].

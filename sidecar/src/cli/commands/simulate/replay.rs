@@ -209,6 +209,7 @@ fn names(fates: &[&Fate]) -> String {
 fn describe_step(step: &Step) -> String {
     let whom = describe_whom(&step.whom);
     let mut text = match &step.what {
+        Fault::Network(_) if step.whom != Whom::All => format!("the link of {whom} is slow"),
         Fault::Network(_) => "the network changes".to_owned(),
         Fault::Starve(late) => format!("starve {whom} by up to {}", human(*late)),
         Fault::Loss { incoming, outgoing } => format!(

@@ -16,6 +16,10 @@ use crate::members::{Instance, Name};
 /// because the member may have failed or recovered in the middle of it.
 const DISPUTES: u32 = 2;
 
+/// For this many round trips after a link has become slow, observers disagree only because some have
+/// not yet adapted to it.
+const ADAPTATION: u32 = 6;
+
 /// The interval between inquiries about a degraded member if no new reports arrive.
 const DEGRADED_RECESS: Duration = Duration::from_secs(2);
 
@@ -160,10 +164,12 @@ impl Arbitration {
             if case.is_degraded_too_long(self.outage.tolerance, now) {
                 return self.convict(subject, tally.kind(), Reason::DegradedTooLong, now);
             }
-        } else if case.disputes < DISPUTES {
+        } else if case.disputes < DISPUTES || now < case.opened + self.round_trip * ADAPTATION {
             case.end();
             // A member that is back from an outage gets no traffic until the next inquiry.
-            let pause = case.degraded.map_or(RECESS, |_| Duration::ZERO);
+            let pause = case
+                .degraded
+                .map_or(RECESS, |_| self.round_trip.min(RECESS));
             let until = case.inquiry_started + pause;
             return self.recess(subject, Cause::Disputed, until, now);
         } else {

@@ -370,7 +370,7 @@ impl Arbitration {
         }
         // Witnesses that answered before will answer again within two probe rounds. The others get
         // only the rest of their time, so nothing waits for those that had already timed out.
-        let repeated = now + self.round * 2;
+        let repeated = now + self.round * 2 + self.round_trip * 3;
         for (name, before) in pending {
             self.begin(&name, false, now);
             if let Some(case) = self.cases.get_mut(&name)

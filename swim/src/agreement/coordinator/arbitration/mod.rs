@@ -37,7 +37,7 @@ use std::time::Duration;
 
 use crate::base::{ProbeFailure, ProtocolSettings, Time, limits};
 use crate::history::{Evidence, Finding, Impairment, OpenCase, Reason};
-use crate::members::{Instance, Name};
+use crate::members::{Instance, Name, RoundTrip};
 use case::Case;
 use early::EarlyInquiries;
 use hold::Removed;
@@ -134,8 +134,8 @@ pub(crate) struct Arbitration {
     me: Name,
     /// How long witnesses have to answer.
     witness_timeout: Duration,
-    /// The same, while no subject is slow.
-    least_witness_timeout: Duration,
+    /// The round trip to the slowest subject.
+    round_trip: Duration,
     stall_timeout: Duration,
     outage: OutageTiming,
     /// The minimum duration of a failed probe round: the wait for the ack, then for relays and a
@@ -165,7 +165,7 @@ impl Arbitration {
         Arbitration {
             me: me.clone(),
             witness_timeout,
-            least_witness_timeout: witness_timeout,
+            round_trip: Duration::ZERO,
             stall_timeout: config.stall_timeout,
             outage: OutageTiming::new(config),
             round: shortest + (shortest * 4).min(config.probe_timeout_max),
@@ -183,12 +183,20 @@ impl Arbitration {
         }
     }
 
-    /// Gives the witnesses time for the slowest subject. `probe_time` is how long a probe of a
-    /// member may take, with the request and the report.
-    pub(crate) fn allow_for(&mut self, probe_time: impl Fn(&Name) -> Duration) {
+    /// Gives the witnesses time for the slowest subject, and for the request and the report.
+    pub(crate) fn allow_for(
+        &mut self,
+        round_trip: impl Fn(&Name) -> RoundTrip,
+        config: &ProtocolSettings,
+    ) {
         let subjects = self.cases.keys().chain(self.candidates.names());
-        let slowest = subjects.map(probe_time).max().unwrap_or_default();
-        self.witness_timeout = self.least_witness_timeout.max(slowest + WITNESS_SLACK);
+        let slowest = subjects
+            .map(round_trip)
+            .max_by_key(RoundTrip::expected)
+            .unwrap_or_default();
+        self.round_trip = slowest.expected().min(config.longest_probe());
+        let needed = slowest.probe_timeout(config) + self.round_trip;
+        self.witness_timeout = needed.max(config.probe_timeout_max * 2) + WITNESS_SLACK;
         self.candidates.witness_timeout = self.witness_timeout;
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use muster_swim::sim::scenario::{Fault, Step, Whom};
-use muster_swim::sim::{ClockJump, Faults};
+use muster_swim::sim::{ClockJump, Faults, Latency};
 use toml::de::DeValue;
 
 use super::values::{self, Fields, Reader, percentage, probability, whole};
@@ -11,7 +11,7 @@ use super::{NetworkDraft, network};
 use crate::cli::commands::simulate::outage::OUTAGE;
 
 /// The values of `what`, in the order of the documentation.
-pub(super) const ACTIONS: [&str; 18] = [
+pub(super) const ACTIONS: [&str; 19] = [
     "crash",
     "crash-host",
     "restart",
@@ -23,6 +23,7 @@ pub(super) const ACTIONS: [&str; 18] = [
     "starve",
     "loss",
     "outage",
+    "slow",
     "partition",
     "cut",
     "partial-partition",
@@ -50,6 +51,11 @@ impl DraftStep {
         let mut step = self.step.clone();
         if let Some(network) = &self.network {
             step.what = Fault::Network(network.clone().onto(usual.clone()));
+        } else if let Fault::Network(slow) = &mut step.what {
+            *slow = Faults {
+                latency: slow.latency.clone(),
+                ..usual.clone()
+            };
         }
         step
     }
@@ -119,6 +125,7 @@ struct Parameters {
     incoming: Option<f64>,
     outgoing: Option<f64>,
     late: Option<Duration>,
+    round_trip: Option<Duration>,
     others: Option<Whom>,
     rate: Option<i32>,
     by: Option<ClockJump>,
@@ -126,7 +133,8 @@ struct Parameters {
 }
 
 /// Each additional key, and the values of `what` that accept it.
-const PARAMETERS: [(&str, &[&str]); 7] = [
+const PARAMETERS: [(&str, &[&str]); 8] = [
+    ("round_trip", &["slow"]),
     ("incoming", &["loss"]),
     ("outgoing", &["loss"]),
     ("late", &["starve"]),
@@ -139,6 +147,9 @@ const PARAMETERS: [(&str, &[&str]); 7] = [
 /// The valid forms of `rate`, for error messages.
 const RATE: &str = "\"-1%\" to \"+1%\", or a number from -0.01 to 0.01";
 
+/// The valid forms of `round_trip`, for error messages.
+const ROUND_TRIP: &str = "a duration from \"1ms\" to \"20s\"";
+
 /// The valid forms of `by`, for error messages.
 const JUMP: &str = "a duration such as \"1h\", or \"-1h\" to jump back";
 
@@ -149,6 +160,7 @@ impl Parameters {
             incoming: reader.probability(fields, "incoming"),
             outgoing: reader.probability(fields, "outgoing"),
             late: reader.duration(fields, "late"),
+            round_trip: reader.get(fields, "round_trip", ROUND_TRIP, round_trip),
             others: reader.get(fields, "others", WHOM, whom),
             rate: reader.get(fields, "rate", RATE, rate),
             by: reader.get(fields, "by", JUMP, jump),
@@ -172,6 +184,14 @@ impl Parameters {
             "outage" => {
                 reader.require(fields, "step", "lasts", "\"1500ms\"");
                 OUTAGE
+            }
+            "slow" => {
+                reader.require(fields, "step", "round_trip", "\"300ms\"");
+                let one_way = self.round_trip.unwrap_or_default() / 2;
+                Fault::Network(Faults {
+                    latency: Latency::Uniform(one_way..one_way),
+                    ..Faults::default()
+                })
             }
             "block" => Fault::Block,
             "block-prober" => Fault::BlockProber,
@@ -218,6 +238,11 @@ impl Parameters {
             _ => Fault::Crash,
         }
     }
+}
+
+fn round_trip(value: &DeValue<'_>) -> Option<Duration> {
+    let allowed = Duration::from_millis(1)..=Duration::from_secs(20);
+    values::duration_of(value.as_str()?).filter(|time| allowed.contains(time))
 }
 
 /// Parses `"+1%"` or `-0.01` into parts per million.

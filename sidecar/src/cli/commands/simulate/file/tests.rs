@@ -175,6 +175,7 @@ fn every_fault_can_be_written_in_a_file() {
         let more = match word {
             "starve" => "late = \"10ms\"",
             "loss" => "outgoing = \"80%\"",
+            "slow" => "round_trip = \"1s\"",
             "outage" => "lasts = \"1s\"",
             "network" => "network = { loss = 0.1 }",
             "cut" | "partial-partition" => "others = 2",
@@ -186,7 +187,12 @@ fn every_fault_can_be_written_in_a_file() {
             "[[step]]\nat = \"1s\"\nwhat = {word:?}\nwhom = 1\n{more}\n"
         ));
         let what = steps(&draft).remove(0).what;
-        assert_eq!(what.as_str(), if word == "outage" { "loss" } else { word });
+        let reported = match word {
+            "outage" => "loss",
+            "slow" => "network",
+            _ => word,
+        };
+        assert_eq!(what.as_str(), reported);
         // This match is exhaustive, so a new fault does not compile until it is listed here.
         let is_here = match what {
             Fault::Crash
@@ -205,7 +211,7 @@ fn every_fault_can_be_written_in_a_file() {
             | Fault::ResetStreams
             | Fault::ClockRate(_)
             | Fault::ClockJump(_)
-            | Fault::Network(_) => ACTIONS.len() == 18,
+            | Fault::Network(_) => ACTIONS.len() == 19,
         };
         assert!(is_here);
     }
