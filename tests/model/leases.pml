@@ -4,7 +4,7 @@
  *
  * Left out:
  * - Consensus. One coordinator decides at a time, and each has a new epoch. Its answers may still arrive later.
- * - A request that outlives its coordinator's term. Calls have a deadline of a second, and an election takes longer.
+ * - Without LATE: renewals by a coordinator that has been replaced, and leases of different lengths.
  * - Merges and recoveries, changes of the set of voters, and the handover of a coordinator that stops gracefully.
  * - The queue of waiters, shards, and the time that a holder needs to stop.
  */
@@ -15,6 +15,9 @@
 #ifndef EPOCHS
 #define EPOCHS 3
 #endif
+#ifndef LATE
+#define LATE 0
+#endif
 
 /* Each of these removes one rule, and the check must then fail. */
 #ifndef WAITS
@@ -22,6 +25,9 @@
 #endif
 #ifndef DISCOUNT
 #define DISCOUNT 1  /* a holder shortens its lease, by as much as its clock can fall behind */
+#endif
+#ifndef KEEPS
+#define KEEPS 1     /* it keeps a reported lock until those leases have ended */
 #endif
 #ifndef BOUND
 #define BOUND LEASE /* what a restarted voter reports, since it has forgotten its record */
@@ -39,6 +45,9 @@ byte unknown;       /* until then, a lease of an earlier coordinator may be miss
 bool is_known;      /* a holder has reported the lock in this term */
 byte owner = NOBODY, owners_token, expiry;
 
+/* The previous coordinator, which may still renew this token up to its own ceiling. */
+byte former_token, former_ceiling;
+
 /* Two programs, each with its agent. A program has one request or answer in flight. */
 mtype = { idle, asking, answered, releasing };
 mtype stage[2] = idle;
@@ -53,9 +62,13 @@ byte highest;       /* the last token that a program began to use */
 inline order(a, b) { i = max(record[a], record[b]); record[a] = record[a] + record[b] - i; record[b] = i; i = 0 }
 inline sort_records() { order(0, 1); order(1, 2); order(0, 1) }
 
-inline record_at_majority(a, b) { record[a] = LEASE; record[b] = LEASE; sort_records(); ceiling = LEASE }
+inline record_at_majority(a, b) {
+    if :: i = LEASE :: LATE -> i = LEASE - 1 fi;
+    record[a] = max(record[a], i); record[b] = max(record[b], i); ceiling = max(ceiling, i); sort_records()
+}
 
 inline elect(a, b) {
+    former_token = LATE * owners_token; former_ceiling = LATE * ceiling;
     epoch++; counter = 0; ceiling = 0; is_known = false; owner = NOBODY; owners_token = 0; expiry = 0;
     unknown = WAITS * max(record[a], record[b]);
     for (i : 0 .. 1) { if :: stage[i] == asking || stage[i] == releasing -> forget(i) :: else fi }
@@ -73,7 +86,7 @@ inline handle(p) {
         counter++; grants++; owner = p; owners_token = 10 * epoch + counter; is_known = true; answer(p)
     :: claimed[p] != 0 && claimed[p] == owners_token -> answer(p)
     :: claimed[p] > owners_token && unknown > 0 ->
-        owner = p; owners_token = claimed[p]; is_known = true; expiry = length[p]; answer(p)
+        owner = p; owners_token = claimed[p]; is_known = true; expiry = max(length[p], KEEPS * unknown); answer(p)
     :: else -> forget(p)
     fi
 }
@@ -109,6 +122,8 @@ inline advance(p) {
     :: atomic { stage[p] == idle -> stage[p] = asking; claimed[p] = token[p]; length[p] = left[p] + (left[p] > 0) * DISCOUNT } \
     :: atomic { stage[p] == asking && ceiling > 0 -> handle(p) } \
     :: atomic { stage[p] == answered -> accept(p) } \
+    :: atomic { token[p] != 0 && token[p] == former_token && former_ceiling > left[p] + DISCOUNT -> \
+        left[p] = former_ceiling - DISCOUNT; lease_lags[p] = false } \
     :: atomic { stage[p] != idle -> forget(p) } /* the message is lost, or the agent restarts */ \
     :: atomic { token[p] != 0 && stage[p] == idle -> stage[p] = releasing; claimed[p] = token[p]; token[p] = 0; left[p] = 0; lease_lags[p] = false } \
     :: atomic { stage[p] == releasing -> \
@@ -123,7 +138,8 @@ active proctype cluster() {
     :: atomic { epoch < EPOCHS -> if :: elect(0, 1) :: elect(1, 2) fi }
     :: atomic { if :: record[0] = BOUND :: record[1] = BOUND :: record[2] = BOUND fi; sort_records() } /* a voter restarts */
     :: atomic {
-        tick(record[0]); tick(record[1]); tick(record[2]); tick(ceiling); tick(unknown); tick(expiry);
+        tick(record[0]); tick(record[1]); tick(record[2]); tick(ceiling); tick(unknown); tick(expiry); tick(former_ceiling);
+        if :: former_ceiling == 0 -> former_token = 0 :: else fi;
         if :: expiry == 0 -> owner = NOBODY; owners_token = 0 :: else fi;
         advance(0); advance(1)
     }

@@ -513,7 +513,10 @@ pub static TABLE: &[Setting] = &[
         "Number of rings; each ring gives every member two more buddies"
     ),
     duration!(probe_timeout_min, "Minimum time to wait for an ack"),
-    duration!(probe_timeout_max, "Maximum time to wait for an ack"),
+    duration!(
+        probe_timeout_max,
+        "Maximum time to wait for an ack, unless the member is known to be slower"
+    ),
     count!(
         indirect_probes,
         "Number of relays for an indirect probe, after an ack is missed"

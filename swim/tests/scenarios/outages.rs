@@ -263,7 +263,7 @@ fn leases_follow_the_voter_with_the_lowest_tolerance() {
             jobs.cluster.node(pids[0]).other_tolerances(),
             [(name, published)]
         );
-        jobs.outage(&pids[1..], secs(4), false);
+        jobs.outage(&pids[1..], secs(6), false);
         assert!(!jobs.effects.is_empty(), "the leases are short now");
     }
 }

@@ -54,8 +54,6 @@ pub(super) struct Leases {
     /// When this voter's own lease expires.
     held_until: Option<Time>,
     distances: Distances,
-    /// The `lease` setting. A grant that takes longer is of no use.
-    setting: Duration,
     pub(super) lock_leases: LockLeases,
 }
 
@@ -117,7 +115,6 @@ impl Leases {
             longest: lasts,
             held_until: None,
             distances: Distances::default(),
-            setting: lasts,
             lock_leases,
         }
     }
@@ -293,7 +290,8 @@ impl Leases {
             shortest: self.lasts,
             longest: Duration::ZERO,
         });
-        let is_old = now.since(self.rounds[0].asked) > self.setting;
+        let oldest = &self.rounds[0];
+        let is_old = now.since(oldest.asked) > oldest.lock_window.max(self.lasts);
         if self.rounds.len() > if is_old { ROUNDS_MIN } else { ROUNDS_MAX } {
             self.rounds.pop_front();
         }

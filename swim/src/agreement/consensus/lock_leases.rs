@@ -11,8 +11,8 @@
 //! reports its *bound*, the longest lease that its settings allow. The coordinator grants nothing
 //! beyond the lowest bound of the voters, which is its *ceiling*.
 //!
-//! The first request of a ballot allows no lock leases. Its answers report those of earlier
-//! coordinators.
+//! The first request of a new coordinator allows no lock leases. Its answers report those of
+//! earlier coordinators.
 
 use std::time::Duration;
 
@@ -76,18 +76,21 @@ impl LockLeases {
         self.length_for(Duration::ZERO, Duration::ZERO)
     }
 
-    /// Whether leases that this voter has granted under its current ballot may be in use.
+    /// Whether leases that this voter has granted may be in use.
     pub(super) fn has_holders(&self, now: Time) -> bool {
-        self.ends.is_some() && now < self.in_use_until
+        now < self.in_use_until
     }
 
     /// Records that all lock leases expire within `lock_expiry`. An earlier release sends no value,
-    /// which counts as the maximum: no lease exceeds the bound of such a voter.
+    /// which counts as the maximum without the addition for distance, unless that was lowered.
     ///
     /// A holder allows for the drift of clocks during its lease. The margin here covers the time
     /// before that, from the coordinator's request until it granted the lock.
     pub(super) fn record(&mut self, lock_expiry: Option<Duration>, now: Time) {
-        let lock_expiry = lock_expiry.unwrap_or(self.timing.longest_nearby());
+        let lock_expiry = lock_expiry.unwrap_or_else(|| match self.bound > self.timing.longest() {
+            true => self.bound,
+            false => self.timing.longest_nearby(),
+        });
         let margin = lock_expiry.min(self.timing.longest_of_coordinator()) / DRIFT;
         self.lock_expiry = self.lock_expiry.max(now + lock_expiry + margin);
     }

@@ -532,7 +532,8 @@ fn a_witness_repeats_an_unanswered_ping_before_it_reports() {
         node.wait(ms(600));
         let (mut again, mut reported) = (0, Vec::new());
         for sent in node.sent() {
-            again += usize::from(pinged(&sent.message).is_some_and(|(of, _)| of == seq));
+            let is_new = matches!(sent.message, Message::Ping { seq: of, .. } if of != seq);
+            again += usize::from(is_new && sent.to == subject.addr);
             if let Message::Coordinator(CoordinatorMessage::ProbeReport { finding, .. }) =
                 sent.message
             {
@@ -541,6 +542,30 @@ fn a_witness_repeats_an_unanswered_ping_before_it_reports() {
         }
         assert_eq!(reported, [(asker.addr, answered)]);
         assert_eq!(again, 3 * usize::from(!answered), "answered: {answered}");
+    }
+}
+
+/// An answer proves only that the member was alive when the ping was sent.
+#[test]
+fn a_witness_reports_a_late_ack_unless_its_ping_is_older_than_the_tolerance() {
+    for (took, expected) in [(ms(1_500), &[false, true][..]), (ms(2_100), &[false])] {
+        let (mut node, peers) = among_five();
+        let (subject, asker) = (&peers[0], &peers[1]);
+        let to = Some((NameHash::of(asker.name), asker.addr));
+        node.witness(name("a"), Instance(subject.instance), to);
+        let (seq, _) = pinged(&node.messages_to(subject.addr)[0]).expect("a ping");
+        node.wait(took);
+        for sender in [asker, subject, subject] {
+            node.receive(sender, Message::Ack { seq }, &[]);
+        }
+        let mut reached = Vec::new();
+        for message in node.messages_to(asker.addr) {
+            if let Message::Coordinator(CoordinatorMessage::ProbeReport { finding, .. }) = message {
+                reached.push(finding == Finding::Reached);
+            }
+        }
+        assert_eq!(reached, expected);
+        assert_eq!(node.node.member("a").and_then(|of| of.rtt), Some(took));
     }
 }
 

@@ -118,7 +118,9 @@ impl Detection {
         let incoming = others.filter_map(|other| self.expected.due(other));
         let outgoing = (0..cx.config.rings).filter_map(|ring| self.timers.due(&Timer::Beat(ring)));
         let exchanges: SmallVec<[Time; 2 * limits::RINGS]> = incoming.chain(outgoing).collect();
-        let wait = in_longest_gap(&exchanges, cx.config.period, cx.now);
+        // Members that are neighbours on most rings would chase each other from gap to gap.
+        let is_sticky = cx.members.present() <= cx.config.rings + 1;
+        let wait = in_longest_gap(&exchanges, is_sticky, cx.config.period, cx.now);
         self.expected
             .appoint(ring, name, header.instance, cx.now + wait);
         self.await_heartbeats(cx);
@@ -184,8 +186,8 @@ impl Detection {
 /// The time until a moment in the middle third of the longest gap between these exchanges, each of
 /// which repeats every period. It is between a half and one and a half periods, and as close to one
 /// as possible. Aiming at the exact middle would keep members that wait for each other from
-/// settling.
-fn in_longest_gap(exchanges: &[Time], period: Duration, now: Time) -> Duration {
+/// settling. With `is_sticky`, the present gap is kept unless it is much shorter.
+fn in_longest_gap(exchanges: &[Time], is_sticky: bool, period: Duration, now: Time) -> Duration {
     let each = u64::try_from(period.as_nanos())
         .unwrap_or(u64::MAX / 4)
         .max(1);
@@ -199,7 +201,12 @@ fn in_longest_gap(exchanges: &[Time], period: Duration, now: Time) -> Duration {
     };
     places.push(first + each);
     let gaps = places.windows(2).map(|two| (two[1] - two[0], two[0]));
-    let (longest, from) = gaps.max().unwrap_or((0, 0));
+    let best = gaps.clone().max().unwrap_or((0, 0));
+    let present = gaps
+        .clone()
+        .next_back()
+        .filter(|(length, _)| is_sticky && *length > best.0 / 5 * 3);
+    let (longest, from) = present.unwrap_or(best);
     let (begins, ends) = (from + longest / 3, from + longest - longest / 3);
     if begins <= each && each <= ends {
         return period;

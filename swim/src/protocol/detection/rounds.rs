@@ -178,7 +178,8 @@ impl Detection {
             return;
         };
         let mut wait = cx.round_trip(&round.target).probe_timeout(cx.config);
-        if round.is_patient {
+        // If the host has accepted a stream, the link has had time for an ack too.
+        if round.is_patient && round.stream != StreamProbe::Accepted {
             wait = wait.max(cx.config.slowest_answer());
         }
         let deadline = round.sent + wait;

@@ -316,3 +316,17 @@ fn a_refusal_alone_is_retried_for_one_second() {
     probes.ended(&round.target, round.instance);
     assert!(!probes.get(1).expect("it runs").should_ping_again(at(0)));
 }
+
+#[test]
+fn timeouts_follow_a_step_and_its_end_with_one_answer_each() {
+    let config = crate::ProtocolSettings::default();
+    let (mut round_trip, now) = (RoundTrip::default(), crate::base::Time::ZERO);
+    round_trip.sample(ms(1), now);
+    round_trip.back_off(ms(1_200), now);
+    assert_eq!(round_trip.timeout(&config), ms(1_500));
+    assert_eq!(round_trip.estimate(), Some(ms(1)), "it may be a pause");
+    round_trip.sample(ms(1_200), now);
+    assert_eq!(round_trip.estimate(), Some(ms(1_200)));
+    round_trip.sample(ms(1), now);
+    assert_eq!(round_trip.timeout(&config), config.probe_timeout_min);
+}

@@ -78,6 +78,8 @@ impl Run {
             _ => ProtocolSettings::default(),
         };
         let size = *dice.pick(&[3, 3, 4, 5, 5, 5, 7, 12]);
+        // In a large cluster, most members rarely measure each other.
+        let size = if seed % 25 == 24 { 30 } else { size };
         let mut cluster = Cluster::new(seed, options());
         cluster.set_tolerance(settings.clone());
         let pids = agree(&mut cluster, size, |at| {
@@ -126,6 +128,17 @@ impl Run {
         }
     }
 
+    /// A full queue also drops packets.
+    fn set_overflow(&mut self, is_full: bool) {
+        for pid in &self.slow {
+            let (host, loss) = (
+                self.jobs.cluster.host(*pid),
+                if is_full { 0.03 } else { 0.0 },
+            );
+            self.jobs.cluster.network().lose(host, 0.0, loss);
+        }
+    }
+
     fn link_becomes_slow(&mut self) {
         let tolerance = self.settings.outage_tolerance;
         let any = self.dice.duration(&(ms(0)..tolerance / 4 * 3));
@@ -148,9 +161,12 @@ impl Run {
         let settled = began + secs(10) + round_trip * 6;
         while self.jobs.cluster.now() < settled + secs(25) {
             let now = self.jobs.cluster.now();
-            self.set_round_trip(round_trip.mul_f64(shape.share(now.since(began))));
+            let share = shape.share(now.since(began));
+            self.set_round_trip(round_trip.mul_f64(share));
+            self.set_overflow(matches!(shape, Shape::Queue(_)) && share >= 1.0);
             self.jobs.run(ms(50));
         }
+        self.set_overflow(false);
         self.jobs.assert_no_harm("on the slow link");
         if shape == Shape::Step {
             self.assert_settled_since(settled);
@@ -246,7 +262,7 @@ impl Run {
     fn faults_over_distance(&mut self) {
         let any = self.dice.duration(&(ms(0)..ms(200)));
         let round_trip = *self.dice.pick(&[ms(200), any, any / 3]);
-        let locks = *self.dice.pick(&[0, 0, 0, 0, 0, 0, 0, 1_000]);
+        let locks = *self.dice.pick(&[0, 0, 0, 0, 0, 0, 0, 990]);
         println!("delays: steady {round_trip:?}, {locks} more locks");
         self.set_round_trip(round_trip);
         self.jobs.run(secs(30));

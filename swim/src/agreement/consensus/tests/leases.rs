@@ -152,7 +152,9 @@ fn a_candidate_gets_one_grant_and_then_others_have_their_turn() {
     );
     let held = now + LEASE * 2 + ms(100);
     assert_eq!(ask(true, held), Some(LEASE), "it holds the lease");
-    assert_eq!(ask(false, held + ms(100)), None, "it has lost it");
+    let remainder = Some(LEASE - ms(100));
+    assert_eq!(ask(false, held + ms(100)), remainder, "it has lost it");
+    assert_eq!(ask(false, held + LEASE), None);
 }
 
 /// Each voter starts timing when it first sees the ballot.

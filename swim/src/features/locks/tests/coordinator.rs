@@ -23,6 +23,8 @@ struct Coordinator {
     now: Time,
     /// The duration of its own lease.
     lease: Duration,
+    /// When the leases of earlier coordinators have expired.
+    former_until: Time,
 }
 
 impl Coordinator {
@@ -32,6 +34,7 @@ impl Coordinator {
             member: Fixture::new(name("m1"), Instance(5)),
             now: Time::from_nanos(1_000_000_000),
             lease: Duration::from_millis(800),
+            former_until: Time::ZERO,
         }
     }
 
@@ -46,7 +49,7 @@ impl Coordinator {
                 limits: LockLimits {
                     since: Time::ZERO,
                     until: self.now + longest_lock_lease(self.lease),
-                    former_until: Time::ZERO,
+                    former_until: self.former_until,
                     micros: 0,
                 },
             });
@@ -117,6 +120,17 @@ fn a_shorter_lease_does_not_shorten_a_granted_one() {
     assert!(matches!(renewed, Response::Renewed { lost, .. } if lost.is_empty()));
     assert!(!coordinator.other_has_it(short), "the long one lasts on");
     assert!(coordinator.other_has_it(long - short));
+}
+
+#[test]
+fn a_claim_is_kept_while_the_previous_coordinator_may_have_renewed_it() {
+    let mut coordinator = Coordinator::new();
+    coordinator.former_until = coordinator.now + Duration::from_secs(6);
+    let (from, token) = (requester(), Some(Token(7)));
+    let wants = vec![Want { token, ..want() }];
+    assert_eq!(held(&coordinator.ask(Request::Want { from, wants })), token);
+    assert!(!coordinator.other_has_it(Duration::from_secs(5)));
+    assert!(coordinator.other_has_it(Duration::from_secs(1)));
 }
 
 /// A suspended program counts as having lost its lock, even if its request was closed before the
@@ -203,7 +217,7 @@ fn longest_lock_lease(lease: Duration) -> Duration {
         }
         .into(),
     )
-    .longest()
+    .longest_nearby()
 }
 
 #[test]
