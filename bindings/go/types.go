@@ -963,6 +963,8 @@ type Status struct {
 	Instance uint64 `json:"instance"`
 	// The path of the agent's key file, or null if it has none.
 	KeyFile string `json:"key_file"`
+	// The `lease` setting: the longest lease of the coordinator, in milliseconds.
+	LeaseMs uint64 `json:"lease_ms,omitempty"`
 	// The phase of the agent's lifecycle: `joining`, `member`, `leaving`, `left` or `removed`.
 	Lifecycle string `json:"lifecycle"`
 	// The ID of the cluster's history: 16 random hexadecimal digits chosen when it formed, followed

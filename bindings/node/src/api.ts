@@ -1518,6 +1518,8 @@ export interface Status {
   fault_tolerance?: number;
   /** The address of the read-only TCP listener and the web page, if there is one. */
   http?: string;
+  /** The `lease` setting: the longest lease of the coordinator, in milliseconds. */
+  lease_ms?: number;
   /** The longest silence of a host that has no lasting effect, in milliseconds. */
   outage_tolerance_ms?: number;
   /** Present and true if `read_users` or `read_groups` limits read access to the socket. */
