@@ -45,4 +45,4 @@ def dropping(*matches: str) -> Iterator[None]:
 
 
 def ports(hosts: Sequence[Host]) -> str:
-    return "{ " + ", ".join(host.name for host in hosts) + " }"
+    return "{ " + ", ".join(host.port for host in hosts) + " }"

@@ -20,15 +20,18 @@ GATEWAY = f"{SUBNET}.254"
 class Host:
     def __init__(self, number: int, folder: Path) -> None:
         self.name, self.address = f"h{number}", f"{SUBNET}.{number}"
+        #: The interface that attaches it to the switch.
+        self.port = self.name
         self.folder = folder / self.name
         self.folder.mkdir(parents=True)
         self.processes: list[Process] = []
         self.holder = subprocess.Popen(["unshare", "--net", "sleep", "infinity"])
-        namespace, own = f"/proc/{self.holder.pid}/ns/net", os.readlink("/proc/self/ns/net")
+        namespace, own = f"/proc/{self.holder.pid}/ns/net", os.readlink("/proc/thread-self/ns/net")
         eventually(lambda: os.readlink(namespace) != own, "a network namespace", interval=0.005)
         self.enter = ["nsenter", f"--net={namespace}"]
         # The same MAC address in every cluster keeps the bridge's ARP cache valid.
-        peer = f"peer name eth0 address 02:00:00:00:00:{number:02x} netns {self.holder.pid}"
+        self.mac = f"02:00:00:00:00:{number:02x}"
+        peer = f"peer name eth0 address {self.mac} netns {self.holder.pid}"
         output_of(*f"ip link add name {self.name} type veth {peer}".split())
         self.connect()
         self.run("sh", "-ec", f"ip link set lo up; ip address add {self.address}/24 dev eth0; ip link set eth0 up")
@@ -59,10 +62,10 @@ class Host:
         return path
 
     def connect(self) -> None:
-        output_of("ip", "link", "set", "dev", self.name, "master", "switch", "up")
+        output_of("ip", "link", "set", "dev", self.port, "master", "switch", "up")
 
     def disconnect(self) -> None:
-        output_of("ip", "link", "set", "dev", self.name, "nomaster")
+        output_of("ip", "link", "set", "dev", self.port, "nomaster")
 
     def switch_off(self) -> None:
         """Disconnects the host before its processes die, so that no other host sees a connection close."""
