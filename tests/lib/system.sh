@@ -112,9 +112,10 @@ step_cluster() { run_tests 'binary(cluster)' --test-threads "$WAITING_TESTS"; }
 
 needs_chaos() { need_root && need_chaos_tools; }
 
+# With this seed, the faults are delay-step, reinstall-alone and recover-twice. Release 0.4 fails the first.
 step_chaos() {
     PYTHONPATH=$PWD/tests/lib env --chdir tests/system/chaos python3 -m unittest --quiet &&
-        MUSTER_EARLIER='' tests/chaos --seconds 45 --seed 1
+        MUSTER_EARLIER='' tests/chaos --seconds 40 --seed 231612
 }
 
 needs_sanitizer() { need_packages "${FFI_PACKAGES[@]}" && need_clang; }

@@ -3,6 +3,7 @@
 import unittest
 
 from chaos_run import checks
+from chaos_run.history import Entry
 
 
 def entry(op, t, host="h1", **fields):
@@ -16,6 +17,18 @@ def holds(host, token, *times):
 def event(t, host="h1", **fields):
     usual = {"type": "coordinator-changed", "stream": host, "epoch": 7, "view": 2, "cursor": f"1.{t}", "subject": "h1/1"}
     return entry("event", t, host, **{**usual, **fields})
+
+
+def slow(round_trip: float, *hosts: str) -> Entry:
+    return entry("slow", 20, began=10, round_trip=round_trip, hosts=hosts, members=["h1/2", "h2/2", "h3/2"])
+
+
+def dead(t: int, subject: str) -> Entry:
+    return event(t, type="member-dead", subject=subject)
+
+
+def terminated(t: int, host: str) -> Entry:
+    return entry("terminated", t, host, wrapper="lock")
 
 
 EXECUTED = entry("execute", 1, call="c")
@@ -41,6 +54,13 @@ CASES = [
     ("same views", [event(1)], [event(2, "h2")], [event(2, "h2", subject="h2/1")]),
     ("events in order", [event(1)], [event(2)], [event(2, view=1)]),
     ("events in order", [event(1)], [event(2, cursor="2.1")], [event(2, cursor="1.1")]),
+    ("slow is not dead", [dead(15, "h2/2")], [slow(1.6, "h2")], [slow(1.5, "h2")]),
+    ("slow is not dead", [slow(1.6, "h2")], [], [dead(15, "h3/2")]),
+    ("slow is not dead", [slow(1.4, "h1", "h2", "h3")], [dead(15, "h2/1")], [dead(15, "h2/2")]),
+    ("slow is not dead", [slow(0.3, "h2")], [dead(9, "h2/2"), dead(21, "h3/2")], [dead(11, "h2/2")]),
+    ("jobs survive slow links", [terminated(15, "h2")], [slow(1.1, "h2")], [slow(1, "h2")]),
+    ("jobs survive slow links", [terminated(15, "h3")], [slow(1.4, "h1", "h2")], [slow(1.4, "h2")]),
+    ("jobs survive slow links", [slow(0.9, "h1", "h2", "h3")], [terminated(9, "h2")], [terminated(11, "h2")]),
 ]
 
 

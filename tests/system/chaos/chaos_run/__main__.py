@@ -1,6 +1,7 @@
 """Runs the faults and judges the history, as process 1 of the namespaces that tests/chaos creates."""
 
 import argparse
+import contextlib
 import os
 import random
 import signal
@@ -8,6 +9,7 @@ import sys
 import time
 from pathlib import Path
 
+from testbed.links import adjustable_link
 from testbed.network import Host, Network
 from testbed.report import Failure, log
 from testbed.schedule import pause
@@ -15,8 +17,9 @@ from testbed.wait import eventually
 
 from . import checks, report
 from .cluster import RESOURCES, Cluster, Machine
-from .faults import FAULTS, Scene, inject
+from .faults import FAULTS, inject
 from .history import Reader
+from .scene import Scene
 
 # How soon after a fault everything must work again. The second removal of a member delays its return by 30 s.
 RECOVERY = 90
@@ -63,17 +66,19 @@ def main() -> int:
     log(f"seed {options.seed}, logs in {folder}")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     Network(folder)
-    cluster = Cluster([Host(number, folder) for number in range(1, 6)], folder / "history", os.environ["MUSTER_BIN"])
-    scene, found = Scene(cluster, random.Random(options.seed), Reader(cluster.history), earlier), []
-    try:
-        run(scene, names, options.seconds)
-    except Failure as failure:
-        found.append(checks.Violation(time.monotonic(), "progress", str(failure)))
-    except KeyboardInterrupt:
-        log("interrupted, so progress is not checked")
-    finally:
-        cluster.thaw()
-    history = scene.history.read()
+    with contextlib.ExitStack() as cleanup:
+        links = [cleanup.enter_context(adjustable_link(Host(number, folder))) for number in range(1, 6)]
+        cluster = Cluster(links, folder / "history", os.environ["MUSTER_BIN"])
+        scene, found = Scene(cluster, random.Random(options.seed), Reader(cluster.history), earlier), []
+        try:
+            run(scene, names, options.seconds)
+        except Failure as failure:
+            found.append(checks.Violation(time.monotonic(), "progress", str(failure)))
+        except KeyboardInterrupt:
+            log("interrupted, so progress is not checked")
+        finally:
+            cluster.thaw()
+        history = scene.history.read()
     found = checks.violations(history) + found
     (folder / "report.html").write_text(report.page(f"Seed {options.seed}", history, found, began))
     for violation in found[:20]:

@@ -12,6 +12,9 @@ UNLISTED_WITHIN = 30
 # A ledger whose last write is this close before a fault that loses copies may be lost too.
 LEDGER_AT_RISK = 60
 
+# The default `outage_tolerance`, in seconds.
+TOLERANCE = 2
+
 
 @dataclass(frozen=True)
 class Violation:
@@ -122,7 +125,7 @@ def untaken_jobs(history: list[Entry]) -> list[str]:
 
 def check_services(history: list[Entry]) -> Iterator[Violation]:
     ended = {entry["port"]: entry["t"] for entry in having("ended", history)}
-    reported = set()
+    reported: set[int] = set()
     for listed in having("listed", history):
         for port in set(listed["ports"]) & ended.keys() - reported:
             if (age := listed["t"] - ended[port]) > UNLISTED_WITHIN:
@@ -155,13 +158,34 @@ def follows(before: Entry, event: Entry) -> bool:
     return agent != old_agent or (new > old and (event["epoch"] != before["epoch"] or event["view"] >= before["view"]))
 
 
+def check_slow_links(history: list[Entry]) -> Iterator[Violation]:
+    """Only the instances that were members when the link became slow count: a verdict can be reported late."""
+    deaths = [event for event in having("event", history) if event["type"] == "member-dead"]
+    terminated = having("terminated", history)
+    for slow in having("slow", history):
+        cause = f"with round trips of up to {slow['round_trip']} s on {', '.join(slow['hosts'])}"
+        is_minority = 2 * len(slow["hosts"]) < len(slow["members"])
+        hosts = {member.partition("/")[0]: member for member in slow["members"]}
+        healthy = hosts.keys() - slow["hosts"] if is_minority else set()
+        stay_alive = {hosts[host] for host in (hosts if slow["round_trip"] <= 0.75 * TOLERANCE else healthy)}
+        keep_jobs = hosts.keys() if slow["round_trip"] <= TOLERANCE / 2 else healthy
+        for death in deaths:
+            if slow["began"] <= death["t"] <= slow["t"] and death["subject"] in stay_alive:
+                stay_alive.remove(death["subject"])
+                yield Violation(death["t"], "slow is not dead", f"{death['subject']} was declared dead {cause}")
+        for job in terminated:
+            if slow["began"] <= job["t"] <= slow["t"] and job["host"] in keep_jobs:
+                detail = f"the job under `muster {job['wrapper']}` on {job['host']} was terminated {cause}"
+                yield Violation(job["t"], "jobs survive slow links", detail)
+
+
 def check_crashes(history: list[Entry]) -> Iterator[Violation]:
     for crash in having("crash", history):
         yield Violation(crash["t"], "no crash", f"{crash['host']}: {crash['trace']}")
 
 
 def violations(history: list[Entry]) -> list[Violation]:
-    checks = check_holders, check_calls, check_ledgers, check_services, check_views, check_crashes
+    checks = check_holders, check_calls, check_ledgers, check_services, check_views, check_slow_links, check_crashes
     return sorted((found for check in checks for found in check(history)), key=lambda found: found.t)
 
 

@@ -12,7 +12,7 @@ from typing import Any
 
 from testbed.agent import Agent, new_key
 from testbed.http import Server
-from testbed.network import Host
+from testbed.links import Link
 from testbed.processes import Process, kill_group, output_of
 from testbed.wait import Unavailable
 
@@ -27,7 +27,8 @@ PORTS = itertools.count(10_000)
 class Machine:
     agent: Agent
 
-    def __init__(self, host: Host, cluster: "Cluster") -> None:
+    def __init__(self, link: Link, cluster: "Cluster") -> None:
+        self.link, host = link, link.host
         self.host, self.cluster, self.name = host, cluster, host.name
         self.disk = host.folder / "disk"
         self.record = Recorder(cluster.history, host.name)
@@ -96,11 +97,11 @@ class Machine:
 
 
 class Cluster:
-    def __init__(self, hosts: list[Host], history: Path, binary: str) -> None:
+    def __init__(self, links: list[Link], history: Path, binary: str) -> None:
         self.history, self.binary = history, binary
         self.key = new_key()
-        self.hosts, self.names = hosts, [host.name for host in hosts]
-        self.machines = [Machine(host, self) for host in hosts]
+        self.hosts, self.names = [link.host for link in links], [link.host.name for link in links]
+        self.machines = [Machine(link, self) for link in links]
         for machine in self.machines:
             machine.power_on()
 

@@ -1,6 +1,5 @@
 """The faults. Each begins in a whole cluster, lasts for a while, and ends its cause."""
 
-import random
 import signal
 import subprocess
 import time
@@ -15,36 +14,9 @@ from testbed.schedule import pause
 from testbed.wait import eventually
 
 from .checks import having
-from .cluster import RESOURCES, Cluster, Machine
-from .history import Reader
-
-Victims = list[Machine]
-
-
-@dataclass
-class Scene:
-    cluster: Cluster
-    dice: random.Random
-    history: Reader
-    # The binary of the previous release.
-    earlier: str | None
-
-    def pause(self) -> None:
-        """Shorter than the outage tolerance, about as long as a lease, or longer."""
-        pause(self.dice.choice([0.3, 1.5, 3, 5, 8]) * self.dice.uniform(0.8, 1.2))
-
-    def others(self, victims: Victims) -> Victims:
-        return [machine for machine in self.cluster.machines if machine not in victims]
-
-    def await_lock(self, machine: Machine) -> None:
-        """Waits until a program of this host has used a lock."""
-        known = len(self.history.read())
-
-        def has_written() -> bool:
-            writes = having("write", self.history.read()[known:])
-            return any(one["host"] == machine.name and "lock" in one["resource"] for one in writes)
-
-        eventually(has_written, f"a lock on {machine.name}", 60, 0.2)
+from .cluster import RESOURCES, Machine
+from .scene import Scene, Victims
+from .slow_links import Slowdown, choose_slow_hosts, slow_down
 
 
 @dataclass
@@ -56,6 +28,8 @@ class Fault:
     voids: tuple[str, ...] = ()
     # Whether a running agent may be removed. Repeated removals delay its readmission by minutes.
     removes: bool = False
+    # Replaces `choose_victims`.
+    choose: Callable[[Scene], Victims] | None = None
 
 
 def restart_agents(number: int) -> Callable[[Scene, Victims], None]:
@@ -232,6 +206,9 @@ FAULTS = {
     "one-way-partition": Fault(split(both_ways=False), removes=True),
     "short-outages": Fault(short_outages, most=5),
     "packet-loss": Fault(lose_packets, removes=True),
+    "delay-step": Fault(slow_down(Slowdown.step), choose=choose_slow_hosts),
+    "delay-ramp": Fault(slow_down(Slowdown.ramp), choose=choose_slow_hosts),
+    "full-queue": Fault(slow_down(Slowdown.fill_queues), choose=choose_slow_hosts),
     "stall-disk": Fault(stall_disks, most=5),
     "fill-disk": Fault(fill_disks),
     "reinstall-alone": Fault(reinstall_alone, most=1, voids=("one cluster", "copies")),
@@ -251,7 +228,8 @@ def choose_victims(scene: Scene, most: int) -> Victims:
 
 def inject(name: str, scene: Scene, was_removed: set[Machine]) -> None:
     fault = FAULTS[name]
-    victims, began = choose_victims(scene, fault.most), time.monotonic()
+    victims = fault.choose(scene) if fault.choose else choose_victims(scene, fault.most)
+    began = time.monotonic()
     try:
         if fault.removes:
             # A new process is readmitted without the wait that its predecessor has earned.
