@@ -61,17 +61,17 @@ releases() {
     sed -n 's/^## .* (`\(.*\)`)$/\1/p' CHANGELOG.md
 }
 
-# `need_release COMMIT`: prints the path of that release's binary, which is built once.
+# `need_release COMMIT [release]`: prints the path of that release's debug or optimized binary, which is built once.
 need_release() {
     local commit kept sources
     commit=$(git rev-parse --short "$1^{commit}") || die "commit '$1' is not in this repository"
-    kept="$TOOLS/releases/$commit"
+    kept="$TOOLS/releases/$commit${2:+-$2}"
     if [ ! -x "$kept/muster" ]; then
         echo "building release $commit, which takes a few minutes" >&2
         sources=$(mktemp -d)
         git archive "$commit" | tar -x -C "$sources" &&
-            cargo build --quiet --locked --manifest-path "$sources/Cargo.toml" --bin muster --target-dir "$sources/target" &&
-            mkdir -p "$kept" && cp "$sources/target/debug/muster" "$kept/"
+            cargo build --quiet --locked ${2:+--release} --manifest-path "$sources/Cargo.toml" --bin muster --target-dir "$sources/target" &&
+            mkdir -p "$kept" && cp "$sources/target/${2:-debug}/muster" "$kept/"
         rm -rf "$sources"
     fi
     [ -x "$kept/muster" ] && echo "$kept/muster"

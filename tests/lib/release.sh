@@ -141,12 +141,13 @@ step_bench() {
     tests/bench/run --smoke && tests/simulation/experiments/run --reduced --only e4 && run_tests "$EXPERIMENTS"
 }
 
-needs_peers() { needs_cluster && need_packages serf:serf; }
+needs_peers() { needs_cluster && need_packages serf:serf && need_slow_links; }
 
 step_peers() {
     export MUSTER_BUILT="$TARGET/debug"
     tests/bench/peers --quick && tests/bench/failover --smoke &&
         tests/bench/outages --members 3 --outages 1 --failures 1 --systems muster &&
+        MUSTER_EARLIER=$MUSTER_BUILT/muster tests/bench/run --only "slow links" --smoke &&
         tests/bench/thousand --members 10 --failures 1 --settle 3
 }
 

@@ -60,7 +60,8 @@ class Muster(Cluster):
     joined = r"member-up member=(h\d+)"
     dead = r"member-dead member=(h\d+)"
 
-    def __init__(self, hosts: list[Host], flags: Sequence[str]) -> None:
+    def __init__(self, hosts: list[Host], flags: Sequence[str], binary: str = "") -> None:
+        self.binary = binary
         self.agents: dict[Host, Agent] = {}
         super().__init__(hosts, flags)
 
@@ -71,7 +72,7 @@ class Muster(Cluster):
             f"--http=0.0.0.0:{MUSTER_PORT}",
             f"--dns=0.0.0.0:{DNS_PORT}",
         ]
-        self.agents[host] = Agent.on(host, self.key, self.hosts[:1], *flags, *self.flags)
+        self.agents[host] = Agent.on(host, self.key, self.hosts[:1], *flags, *self.flags, binary=self.binary)
         self.agents[host].spawn()
 
     def coordinator(self) -> Host:

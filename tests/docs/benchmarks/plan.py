@@ -1,4 +1,4 @@
-"""What is measured, in order of importance. Everything together takes about 45 minutes on two idle cores."""
+"""What is measured, in order of importance. Everything together takes about 50 minutes on two idle cores."""
 
 from dataclasses import dataclass
 
@@ -55,6 +55,7 @@ def measurements(smoke: bool) -> list[Measurement]:
     crash = "<(sed s/crash-host/crash/ sidecar/examples/scenarios/rack.toml)"
     return [
         Measurement("outages", 400, [["tests/bench/outages" + " --members 3 --outages 1 --failures 1" * smoke]]),
+        Measurement("slow-links", 430, [["tests/bench/slow-links" + " --smoke" * smoke]]),
         Measurement("cut", 115, [[peers("cut", "muster", 9, 9, 15)], [peers("cut", "muster-fast", 9, 3)]]),
         Measurement(
             "settled",

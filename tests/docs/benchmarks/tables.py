@@ -246,6 +246,10 @@ def phases(results: Results) -> str:
     return report("\n".join(line for line in results.output("bench-phases").splitlines() if line.startswith("|")))
 
 
+def slow_links(results: Results) -> str:
+    return report("\n".join(line for line in results.output("tests/bench/slow-links").splitlines() if "\t" not in line))
+
+
 def simulations(results: Results, labels: str, *patterns: str) -> list[tuple[str, ...]]:
     """For each simulation with one of these labels: the label, the members, and the match of each pattern."""
     runs = re.findall(rf"^== ({labels}) (\d+)\n(.*?)(?=^== |\Z)", results.output("muster simulate"), re.M | re.S)
@@ -278,6 +282,7 @@ TABLES: dict[str, tuple[Callable[..., str], list[str]]] = {
     "environment": (environment, ["settled", "cut", "idle", "peers"]),
     "summary": (summary, ["settled", "cut", "idle", "peers", "failover", "peer-failover", "outages"]),
     "outages": (outages, ["outages"]),
+    "slow-links": (slow_links, ["slow-links"]),
     "detection": (detection, ["settled", "cut", "idle", "peers"]),
     "crowded": (crowded, ["cut"]),
     "cost": (cost, ["idle"]),
