@@ -39,6 +39,7 @@ mod replay;
 mod services;
 mod shards;
 mod simulated_faults;
+mod slow_links;
 mod storage;
 mod support;
 mod swarm;

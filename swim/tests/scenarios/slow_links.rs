@@ -1,0 +1,42 @@
+//! The coordinator on slow links (design: Slow links). `swarm/delays.rs` checks the promises.
+
+use muster_swim::ProtocolSettings;
+use muster_swim::sim::{Latency, Pid};
+
+use crate::jobs::{Jobs, lock_of};
+use crate::support::*;
+
+#[test]
+fn a_coordinator_is_replaced_only_if_the_others_are_much_faster() {
+    for seed in seeds(0..6) {
+        for (own, all, is_replaced) in [(200, 0, true), (90, 0, false), (0, 200, false)] {
+            let size = [3, 5][seed as usize % 2];
+            let mut jobs = Jobs::new(seed, size, &ProtocolSettings::default());
+            let leader = jobs.coordinator();
+            jobs.cluster.delay(&[leader], ms(own), ms(own));
+            jobs.cluster.network().faults().latency = Latency::Uniform(ms(all)..ms(all + 1));
+            let what = format!("seed {seed}, {own} and {all} ms");
+            jobs.assert_no_lasting_effect(&what);
+            assert_eq!(jobs.coordinator() != leader, is_replaced, "{what}");
+        }
+    }
+}
+
+#[test]
+fn a_thousand_locks_outlast_a_distant_failover() {
+    for seed in seeds(0..2) {
+        let mut jobs = Jobs::new(seed, 5, &ProtocolSettings::default());
+        let leader = jobs.coordinator();
+        jobs.cluster.network().faults().latency = Latency::Uniform(ms(95)..ms(100));
+        jobs.run(secs(15));
+        let holder = jobs.others(leader)[0];
+        for number in 100..1_100 {
+            jobs.cluster.lock(holder, lock_of(Pid(number))).unwrap();
+        }
+        jobs.run(secs(4));
+        assert_eq!(jobs.granted.len(), 1_005);
+        jobs.crash_host(leader);
+        jobs.run(secs(8));
+        jobs.assert_no_harm(&format!("seed {seed}"));
+    }
+}
