@@ -17,7 +17,7 @@ readonly SYSTEM_STEPS=(
     "promises:backward compatibility with earlier releases"
     "servers:the agent with nginx, HAProxy, Prometheus, Redis and Helm, with full disks, and with generated requests"
     "cluster:clusters of up to thirty real agents in network namespaces"
-    "chaos:one minute of random faults, judged by what the clients saw"
+    "chaos:about a minute of random faults, judged by what the clients saw"
     "sanitizer:C and C++ programs under AddressSanitizer, with pkg-config and CMake"
     "go:the Go module and its conformance, under the race detector"
     "node:the TypeScript package and its conformance"
@@ -112,10 +112,11 @@ step_cluster() { run_tests 'binary(cluster)' --test-threads "$WAITING_TESTS"; }
 
 needs_chaos() { need_root && need_chaos_tools; }
 
-# With this seed, the faults are delay-step, reinstall-alone and recover-twice. Release 0.4 fails the first.
+# With the first seed, the faults are delay-step, reinstall-alone and recover-twice. Release 0.4 fails delay-step.
 step_chaos() {
     PYTHONPATH=$PWD/tests/lib env --chdir tests/system/chaos python3 -m unittest --quiet &&
-        MUSTER_EARLIER='' tests/chaos --seconds 40 --seed 231612
+        MUSTER_EARLIER='' tests/chaos --seconds 40 --seed 231612 &&
+        MUSTER_EARLIER='' tests/chaos --seconds 15 --seed 1 --faults partition pause-host
 }
 
 needs_sanitizer() { need_packages "${FFI_PACKAGES[@]}" && need_clang; }

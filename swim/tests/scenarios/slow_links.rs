@@ -1,7 +1,7 @@
 //! The coordinator on slow links (design: Slow links). `swarm/delays.rs` checks the promises.
 
-use muster_swim::ProtocolSettings;
 use muster_swim::sim::{Latency, Pid};
+use muster_swim::{LockAnswer, ProtocolSettings};
 
 use crate::jobs::{Jobs, lock_of};
 use crate::support::*;
@@ -39,4 +39,24 @@ fn a_thousand_locks_outlast_a_distant_failover() {
         jobs.run(secs(8));
         jobs.assert_no_harm(&format!("seed {seed}"));
     }
+}
+
+#[test]
+fn a_slow_waiter_is_listed_until_it_has_the_lock() {
+    let mut jobs = Jobs::new(1, 3, &ProtocolSettings::default());
+    let leader = jobs.coordinator();
+    let (slow, lock) = (jobs.others(leader)[0], || lock_of(Pid(99)));
+    let held = jobs.cluster.lock(leader, lock()).unwrap();
+    jobs.cluster.delay(&[slow], ms(450), ms(450));
+    let awaited = jobs.cluster.lock(slow, lock()).unwrap();
+    jobs.run(secs(12));
+    jobs.cluster.unlock(leader, held);
+    jobs.run(ms(200));
+    let ticket = jobs.cluster.list_locks(leader, Some(lock().name));
+    jobs.run(secs(5));
+    let Some(Ok(LockAnswer::Locks(locks))) = jobs.cluster.take_lock_answer(leader, ticket) else {
+        panic!("the coordinator lists its locks")
+    };
+    assert_eq!((&locks[0].holder, locks[0].waiting), (&None, 1));
+    assert!(jobs.granted.contains_key(&(slow, awaited)));
 }

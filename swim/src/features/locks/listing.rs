@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use super::message::{Listed, Response, Value};
-use super::table::{Holder, Lock, Past, Table};
+use super::table::{Holder, Lock, Past, Table, Waiter};
 use super::{LockHolder, LockWaiter, Locks, PastHolder};
 use crate::base::{Time, limits};
 use crate::features::leases::LeaseContext;
@@ -29,9 +29,8 @@ impl Locks {
             if is_held || last.is_some_and(|last| now.since(last.until) < CHANGING_HANDS) {
                 return None;
             }
-            let offered = lock.holder.iter().map(|holder| &holder.by);
-            let waiters = lock.waiting.values().chain(offered);
-            let count = waiters
+            let count = lock
+                .queue()
                 .filter(|of| !of.is_drained && !of.is_silent(now))
                 .count();
             (count > 0).then(|| (name.clone(), count))
@@ -70,13 +69,23 @@ impl Locks {
     }
 }
 
+impl Lock {
+    /// The waiters in order. One that has been offered the lock waits until it accepts.
+    fn queue(&self) -> impl Iterator<Item = &Waiter> {
+        let offered = self.holder.iter().filter(|holder| holder.is_offered);
+        offered
+            .map(|holder| &holder.by)
+            .chain(self.waiting.values())
+    }
+}
+
 impl Table {
     /// The first waiters of a lock, in the order of its queue.
     pub(super) fn waiters(&mut self, name: &Name, cx: &LeaseContext<'_>) -> Response {
         let mut waiters = Vec::new();
         if let Some(lock) = self.locks.get_mut(name) {
             lock.forget_silent(cx.now);
-            let first = lock.waiting.values().take(limits::LISTED_WAITERS);
+            let first = lock.queue().take(limits::LISTED_WAITERS);
             waiters.extend(first.map(|waiter| LockWaiter {
                 member: waiter.requester.name.clone(),
                 app: waiter.app.clone(),
@@ -103,7 +112,7 @@ impl Table {
             ended_ms: ms(cx.now.since(past.until)),
             cause: past.cause,
         };
-        let waiting = lock.map_or(0, |lock| lock.waiting.len());
+        let waiting = lock.map_or(0, |lock| lock.queue().count());
         let former = self.past.get(name).map(VecDeque::iter);
         Listed {
             name: name.clone(),

@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use muster_client::shapes::{Incident, MemberRtt, Rtt};
+use muster_client::{AsyncClient, Error};
+
 use super::finding::Finding;
 use crate::cli::support::round_trips::{rounded, setting_for};
 use crate::settings::human;
-use crate::shapes::{Member, StatusReport};
+use crate::shapes::StatusReport;
 
 /// Up to this round trip among the voters, leases grow by the time that a failover takes.
 const COVERED: Duration = Duration::from_millis(200);
@@ -13,27 +16,91 @@ const COVERED: Duration = Duration::from_millis(200);
 /// Beyond it, the outage tolerance must cover this many round trips.
 const FAILOVER: u32 = 10;
 
-/// `members` are those that are alive, and those that may have been removed for being slow.
-pub(super) fn check<'a>(
-    report: &StatusReport,
-    members: impl Iterator<Item = &'a Member>,
-) -> Option<Finding> {
-    let tolerance = Duration::from_millis(report.outage_tolerance_ms?);
-    let lease = Duration::from_millis(report.lease_ms?);
-    let (mut slowest, mut voters) = (None, Vec::new());
-    for member in members {
-        let time = member
-            .rtt_us
-            .or(member.is_self.then_some(0))
-            .map(Duration::from_micros);
-        voters.extend(time.filter(|_| member.voter && member.state == "alive"));
-        let counts =
-            |time: &Duration| !member.is_self && (member.state == "alive" || *time > tolerance);
-        slowest = slowest.max(time.filter(counts).map(|time| (time, member.name.as_str())));
+/// The round trips that the agent knows.
+pub(super) struct Latency {
+    /// From this host to each member that is present, or may have been removed for being slow.
+    members: Vec<(Duration, String)>,
+    /// Among the voters, if any of them is distant.
+    voters: Rtt,
+}
+
+impl Latency {
+    pub(super) async fn measure(
+        client: &AsyncClient,
+        report: &StatusReport,
+    ) -> Result<Latency, Error> {
+        let tolerance = Duration::from_millis(report.outage_tolerance_ms.unwrap_or_default());
+        let states = [("state", "alive,suspect,degraded,unreachable,dead")];
+        let mut members = Vec::new();
+        for member in client.members(&states).await?.members {
+            let time = member.rtt_us.map(Duration::from_micros);
+            let time = time.filter(|time| member.state != "dead" || *time > tolerance.max(COVERED));
+            members.extend(time.map(|time| (time, member.name)));
+        }
+        members.retain(|(_, name)| !report.removed.contains(name));
+        let names: Vec<&str> = report.status.voters.iter().map(String::as_str).collect();
+        let is_distant = |(time, name): &(Duration, String)| {
+            *time > COVERED / 2 && names.contains(&name.as_str())
+        };
+        let voters = match members.iter().any(is_distant) {
+            true => client.rtt(&[], &names).await.unwrap_or_default(),
+            false => Rtt::default(),
+        };
+        Ok(Latency { members, voters })
     }
-    voters.sort_unstable();
-    let majority = voters.get(voters.len() / 2).copied().unwrap_or_default();
-    Some(judge(slowest?, majority, tolerance, lease))
+
+    /// The longest round trip from this host.
+    pub(super) fn longest(&self) -> Duration {
+        self.members
+            .iter()
+            .map(|(time, _)| *time)
+            .max()
+            .unwrap_or_default()
+    }
+
+    /// Whether an outage was no longer than the timeouts need to adapt to its members' round trips.
+    pub(super) fn explains(&self, incident: &Incident) -> bool {
+        let lasted = Duration::from_millis(incident.outage_ms.unwrap_or_default());
+        incident.members.iter().all(|name| {
+            // A member without a round trip may be this one.
+            let named = self.members.iter().find(|(_, of)| of == name);
+            named
+                .or(self.members.iter().min())
+                .is_some_and(|(time, _)| *time * 3 > lasted)
+        })
+    }
+
+    pub(super) fn check(&self, report: &StatusReport) -> Option<Finding> {
+        let tolerance = Duration::from_millis(report.outage_tolerance_ms?);
+        let lease = Duration::from_millis(report.lease_ms?);
+        let (slowest, name) = self.members.iter().max()?;
+        let (voters, coordinator) = (
+            report.status.voters.len(),
+            report.status.coordinator.as_deref(),
+        );
+        let majority = to_majority(&self.voters, voters, coordinator).unwrap_or_default();
+        Some(judge((*slowest, name), majority, tolerance, lease))
+    }
+}
+
+/// The shortest round trip in which any voter has a majority of `voters` without the coordinator.
+fn to_majority(rtt: &Rtt, voters: usize, coordinator: Option<&str>) -> Option<Duration> {
+    let stays = |member: &MemberRtt| Some(member.name.as_str()) != coordinator;
+    let times = rtt
+        .members
+        .iter()
+        .filter(|from| stays(from))
+        .filter_map(|from| {
+            let others = rtt
+                .members
+                .iter()
+                .zip(&from.rtt_us)
+                .filter(|(to, _)| stays(to));
+            let mut times: Vec<u64> = others.filter_map(|(_, us)| *us).collect();
+            times.sort_unstable();
+            times.get((voters / 2).checked_sub(1)?).copied()
+        });
+    times.min().map(Duration::from_micros)
 }
 
 fn judge(
@@ -42,11 +109,16 @@ fn judge(
     tolerance: Duration,
     lease: Duration,
 ) -> Finding {
-    let found = format!(
-        "round trips from this host take up to {} (to {name}), and {} to a majority of the voters",
-        rounded(slowest),
-        rounded(majority)
+    let mut found = format!(
+        "round trips from this host take up to {} (to {name})",
+        rounded(slowest)
     );
+    if majority > COVERED {
+        found = format!(
+            "{found}, and a majority of the voters without the coordinator needs {}",
+            rounded(majority)
+        );
+    }
     let (mut risks, mut settings) = (Vec::new(), Vec::new());
     let failover = if majority > COVERED {
         majority * FAILOVER
@@ -96,6 +168,26 @@ mod tests {
     fn judged(millis: [u64; 4]) -> Finding {
         let [slowest, majority, tolerance, lease] = millis.map(Duration::from_millis);
         judge((slowest, "n3"), majority, tolerance, lease)
+    }
+
+    #[test]
+    fn slow_voters_count_if_a_failover_needs_them() {
+        let majority = |links: &[u64]| {
+            let mut rtt = Rtt::default();
+            for (from, own) in links.iter().enumerate() {
+                let mut member = MemberRtt::default();
+                member.name = format!("n{from}");
+                let others = links.iter().enumerate();
+                member.rtt_us = others
+                    .map(|(to, link)| (to != from).then_some(own + link))
+                    .collect();
+                rtt.members.push(member);
+            }
+            to_majority(&rtt, links.len(), Some("n0")).map(|time| time.as_micros())
+        };
+        assert_eq!(majority(&[1, 1, 1, 1, 900]), Some(2));
+        assert_eq!(majority(&[1, 1, 1, 500, 900]), Some(501));
+        assert_eq!(majority(&[1]), None);
     }
 
     #[test]

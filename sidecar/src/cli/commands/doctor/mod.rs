@@ -18,7 +18,7 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::thread;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use clap::{Args, ValueHint};
 use muster_client::{AsyncClient, Attempt, Error, operations};
@@ -67,6 +67,7 @@ pub(crate) struct DoctorArgs {
 /// The responses of a running agent.
 struct Agent {
     incidents: Vec<muster_client::shapes::Incident>,
+    latency: latency::Latency,
     socket: PathBuf,
     report: StatusReport,
     rings: Rings,
@@ -128,14 +129,19 @@ fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
         let report: StatusReport = client.ask(&operations::status_report()).await?;
         let mut gone = client.members(&[("state", agent::GONE)]).await?.members;
         gone.retain(|member| !report.removed.contains(&member.name));
+        let latency = latency::Latency::measure(&client, &report).await?;
+        // The history has the moment at which a link became slow as an outage.
+        let mut incidents = outages::recent(&client).await;
+        incidents.retain(|of| !latency.explains(of));
         Ok(Agent {
+            latency,
             report,
             rings: client.ring().await?,
             alive: client.members(&[("state", "alive")]).await?.members,
             gone,
             unready: client.ready().await.err().as_ref().map(messages::describe),
             services: client.services(&[("all", "true")]).await,
-            incidents: outages::recent(&client).await,
+            incidents,
             socket: client.socket().to_owned(),
         })
     })
@@ -145,7 +151,7 @@ fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
 /// use another one, or none.
 fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
     let status = &agent.report.status;
-    let buddies = buddies(&agent.rings);
+    let buddies = buddies(&agent.rings, agent.latency.longest());
     let unheard = buddies.iter().any(|finding| finding.grade == Grade::Fail);
     let mut findings = vec![
         agent::answers(status, &agent.socket.display().to_string()),
@@ -157,10 +163,7 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
         &agent.incidents,
         agent.report.outage_tolerance_ms,
     ));
-    findings.extend(latency::check(
-        &agent.report,
-        agent.alive.iter().chain(&agent.gone),
-    ));
+    findings.extend(agent.latency.check(&agent.report));
     // An agent that is still waiting to join does not know which members are missing.
     if status.awaits.is_none() || !agent.gone.is_empty() {
         findings.push(agent::members(&agent.gone, SystemTime::now()));
@@ -280,7 +283,7 @@ fn without_agent(socket: Option<&Path>, server: Server, config: Option<PathBuf>)
 
 /// Checks UDP, TCP and the MTU for each buddy. Each problem gets its own finding, and the buddies
 /// without problems share one.
-fn buddies(rings: &Rings) -> Vec<Finding> {
+fn buddies(rings: &Rings, round_trip: Duration) -> Vec<Finding> {
     let buddies = reach::buddies(rings);
     if buddies.is_empty() {
         let found = "this member knows no other member, so there are no buddies to check";
@@ -289,7 +292,7 @@ fn buddies(rings: &Rings) -> Vec<Finding> {
     let paths: Vec<path::Path> = thread::scope(|scope| {
         let threads = buddies.iter().map(|buddy| {
             let addr = buddy.addr;
-            scope.spawn(move || path::check(addr))
+            scope.spawn(move || path::check(addr, round_trip))
         });
         let threads: Vec<_> = threads.collect();
         let results = threads.into_iter().map(|check| check.join());

@@ -75,9 +75,9 @@ impl Path {
 }
 
 /// Probes the path to an address. Takes at most [`CONNECT_TIMEOUT`] plus three times
-/// [`ICMP_TIMEOUT`].
-pub(super) fn check(to: SocketAddr) -> Path {
-    let connected = connect(to);
+/// [`ICMP_TIMEOUT`], and the `round_trip` of a slow link.
+pub(super) fn check(to: SocketAddr, round_trip: Duration) -> Path {
+    let connected = connect(to, CONNECT_TIMEOUT + round_trip);
     let (known, large) = discover(to.ip()).unwrap_or((None, Large::Unknown));
     let of_segments = match connected {
         Connected::Yes { segment } => segment.map(|bytes| bytes + TCP_HEADER + ip_header(to.ip())),
@@ -90,11 +90,11 @@ pub(super) fn check(to: SocketAddr) -> Path {
     }
 }
 
-fn connect(to: SocketAddr) -> Connected {
+fn connect(to: SocketAddr, timeout: Duration) -> Connected {
     if !has_route(to.ip()) {
         return Connected::NoRoute;
     }
-    match TcpStream::connect_timeout(&to, CONNECT_TIMEOUT) {
+    match TcpStream::connect_timeout(&to, timeout) {
         Ok(stream) => Connected::Yes {
             segment: getsockopt(&stream, sockopt::TcpMaxSeg).ok(),
         },

@@ -15,20 +15,20 @@ pub(super) fn link_line(state: &str, round_trip: Duration, tolerance: Duration) 
     Some(match state {
         "left" => return None,
         _ if is_too_slow => format!(
-            "Its link is slow: its last answers took {time}, too long for the outage tolerance of \
-             {}. Repair the link, or set {} on all members.",
+            "The link to it was slow when it last answered this host: {time} is too long for the \
+             outage tolerance of {}. Repair the link, or set {} on all members.",
             human(tolerance),
             setting_for("outage_tolerance", round_trip * 2)
         ),
         _ if round_trip < SLOW => return None,
         "dead" => {
-            format!("Its last answers took {time}, which is tolerated. It then became silent.")
+            format!("Its last answer took {time}, which is tolerated. It then became silent.")
         }
         "alive" => format!(
-            "It is slow, not silent: it answers in {time}, which is tolerated. Probes fail only \
-             until their timeouts have adapted."
+            "The link to it is slow, not silent: it answers this host in {time}. Probes can fail \
+             until their timeouts have adapted. `muster rtt` shows whose link it is."
         ),
-        _ => format!("Its link is slow: its last answers took {time}, which is tolerated."),
+        _ => format!("The link to it is slow: its last answer to this host took {time}."),
     })
 }
 
@@ -41,7 +41,11 @@ mod tests {
         let line = |state, ms| link_line(state, Duration::from_millis(ms), Duration::from_secs(2));
         assert_eq!(line("dead", 1), None);
         for (state, ms, expected) in [
-            ("alive", 300, "slow, not silent: it answers in 300 ms"),
+            (
+                "alive",
+                300,
+                "slow, not silent: it answers this host in 300 ms",
+            ),
             ("dead", 300, "then became silent"),
             ("dead", 3_000, "set outage_tolerance = \"8s\""),
         ] {

@@ -51,7 +51,7 @@ fn the_largest_datagram_and_its_headers_must_fit() {
 fn loopback_path_connects_and_carries_large_packets() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback");
     let to = listener.local_addr().expect("it is bound");
-    let found = check(to);
+    let found = check(to, std::time::Duration::ZERO);
     assert!(
         matches!(found.connected, Connected::Yes { segment: Some(_) }),
         "{found:?}"
@@ -59,5 +59,8 @@ fn loopback_path_connects_and_carries_large_packets() {
     assert!(found.mtu.is_some_and(|mtu| mtu >= 1500), "{found:?}");
     assert_eq!(found.large, Large::Arrives);
     drop(listener);
-    assert_eq!(check(to).connected, Connected::Refused);
+    assert_eq!(
+        check(to, std::time::Duration::ZERO).connected,
+        Connected::Refused
+    );
 }
