@@ -268,13 +268,15 @@ def test_shards(hosts: Tuple[Host, Host]) -> None:
 
 def test_simulations(hosts: Tuple[Host, Host], tmp_path: Path) -> None:
     here, _ = hosts
-    rack, sooner, long = samples("simulate", "toml")
+    rack, sooner, slow, long = samples("simulate", "toml")
     (compare,), (large,) = map(commands, samples("simulate"))
     (tmp_path / "rack.toml").write_text(rack)
     (tmp_path / "sooner.toml").write_text(sooner)
     (tmp_path / "long.toml").write_text(long)
     assert "ratio" in here.run(f"{compare} --members 10")
     assert "(formed)" in here.run(large.replace("30000", "30"))
+    (tmp_path / "slow.toml").write_text(slow)
+    assert "affected host keeps its locks" in here.run("muster simulate ./slow.toml --members 20 --seeds 1")
     assert "quorum" in here.run("muster simulate ./long.toml --members 10")
 
 

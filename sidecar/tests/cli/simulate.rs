@@ -96,10 +96,7 @@ fn a_slow_link_costs_its_hosts_their_locks_only_beyond_the_tolerance() {
         );
     }
     let refusal = simulate("['n8']", "1s").unwrap_err();
-    assert!(
-        refusal.contains("\"n8\", which does not exist"),
-        "{refusal}"
-    );
+    assert!(refusal.contains("'n8', which does not exist"), "{refusal}");
 }
 
 #[test]

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use crate::base::{ProtocolSettings, Time};
 
-/// A step changes the round trip by a factor of two, and by at least this much. It takes two samples
-/// to show a rise, and one that is much lower to show a recovery.
+/// A step changes the round trip by a factor of two, and by at least this much. It takes two
+/// samples to show a rise, and one that is much lower to show a recovery.
 const STEP_US: u32 = 50_000;
 
 const LONGEST_US: u32 = u32::MAX / 8;

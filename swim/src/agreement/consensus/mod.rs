@@ -180,7 +180,6 @@ impl Consensus {
             _ => locks.longest(),
         };
         let lock_leases = LockLeases::new(locks, bound.max(log.lock().lock_bound()), now);
-        log.lock().allow_lock_leases(bound);
         let lengths = (settings.lease, silence);
         let leases = Leases::new(lengths, voters.voters.len(), lock_leases, now);
         let mut consensus = Consensus {
@@ -213,6 +212,9 @@ impl Consensus {
             failed: false,
         };
         consensus.inherited = consensus.log.lock().decided();
+        consensus.collect(now);
+        // Every grant waits for this write, but the stored cuts need not.
+        consensus.log.lock().allow_lock_leases(bound);
         consensus.collect(now);
         Ok(consensus)
     }

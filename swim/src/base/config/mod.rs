@@ -41,8 +41,8 @@ pub struct Config {
     pub rings: usize,
     /// The minimum time to wait for an ack, however fast the member usually answers. 1 ms to 10 s.
     pub probe_timeout_min: Duration,
-    /// The maximum time to wait for an ack, also used while the round-trip time is unknown. A member
-    /// that is known to be slower gets up to the outage tolerance. Up to 30 s.
+    /// The maximum time to wait for an ack, also used while the round-trip time is unknown. A
+    /// member that is known to be slower gets up to the outage tolerance. Up to 30 s.
     pub probe_timeout_max: Duration,
     /// The number of relays to ask when an ack does not arrive. 0 to 16 (SWIM section 3.1).
     pub indirect_probes: usize,

@@ -1,7 +1,7 @@
 //! Random slow links, and a check of everything that is promised for them (design: Slow links).
 //!
-//! These runs have no other faults than the promises name, so every verdict and every terminated job
-//! can be judged.
+//! These runs have no other faults than the promises name, so every verdict and every terminated
+//! job can be judged.
 
 use std::time::Duration;
 

@@ -32,7 +32,8 @@ pub(super) fn add(scenario: &mut Scenario, lasts: Duration) {
         .max(lasts.saturating_add(ONSET + AFTERMATH));
 }
 
-/// Checks `whom` in the `slow` steps. To [`Scenario::check`], they are `network` steps, which have none.
+/// Checks `whom` in the `slow` steps. To [`Scenario::check`], they are `network` steps, which have
+/// none.
 pub(super) fn check_slow_steps(scenario: &Scenario) -> Vec<ScenarioError> {
     let (mut as_outages, known) = (scenario.clone(), scenario.check());
     for step in &mut as_outages.steps {
@@ -47,7 +48,8 @@ pub(super) fn check_slow_steps(scenario: &Scenario) -> Vec<ScenarioError> {
 
 /// Whether the scenario has outages, or changes a latency.
 pub(super) fn has_costs(scenario: &Scenario) -> bool {
-    let is_slow = |step: &Step| matches!(&step.what, Fault::Network(to) if to.latency != scenario.network.latency);
+    let usual = &scenario.network.latency;
+    let is_slow = |step: &Step| matches!(&step.what, Fault::Network(to) if to.latency != *usual);
     has_outages(scenario) || scenario.steps.iter().any(is_slow)
 }
 

@@ -16,8 +16,8 @@ use crate::members::{Instance, Name};
 /// because the member may have failed or recovered in the middle of it.
 const DISPUTES: u32 = 2;
 
-/// For this many round trips after a link has become slow, observers disagree only because some have
-/// not yet adapted to it.
+/// For this many round trips after a link has become slow, observers disagree only because some
+/// have not yet adapted to it.
 const ADAPTATION: u32 = 6;
 
 /// The interval between inquiries about a degraded member if no new reports arrive.

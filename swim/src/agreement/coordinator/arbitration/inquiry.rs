@@ -372,6 +372,13 @@ impl Arbitration {
         // only the rest of their time, so nothing waits for those that had already timed out.
         let repeated = now + self.round * 2 + self.round_trip * 3;
         for (name, before) in pending {
+            // On a slow network, the gaps may be closer together than an inquiry is long.
+            let tally = self.cases.get(&name).map(|case| self.tally(case, now));
+            if tally.is_some_and(|tally| tally.reached > 0 && tally.unreached_by == 0)
+                && before > now
+            {
+                continue;
+            }
             self.begin(&name, false, now);
             if let Some(case) = self.cases.get_mut(&name)
                 && let Stage::Inquiry { until, .. } = &mut case.stage

@@ -60,7 +60,8 @@ impl Arbitration {
         };
         // On a slow link, probes fail long after they began.
         let confirmed = case.corroborated_at().unwrap_or(now);
-        let confirmed = confirmed.min(case.inquiry_started + outage.probe);
+        let earliest = confirmed.min(case.inquiry_started + outage.probe);
+        let confirmed = earliest + confirmed.since(earliest + self.round_trip * 2);
         case.last_inquiry_at
             .get_or_insert(outage.last_inquiry(confirmed));
         if is_last {

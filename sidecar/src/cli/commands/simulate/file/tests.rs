@@ -350,7 +350,7 @@ fn errors_name_the_line_column_field_and_valid_values() {
         (
             &format!("{step}\"crash-hosts\""),
             "4:8: what is \"crash-hosts\", but must be one of crash, crash-host, restart, leave, \
-             join, pause, block, block-prober, starve, loss, outage, partition, cut, \
+             join, pause, block, block-prober, starve, loss, outage, slow, partition, cut, \
              partial-partition, reset-streams, clock-rate, clock-jump, network; did you mean \
              \"crash-host\"?",
         ),
