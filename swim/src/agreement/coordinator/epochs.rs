@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::{ActiveTerm, Coordinator};
-use crate::agreement::{Learner, LocalVoter, NodeState, RoleContext};
+use crate::agreement::{Learner, LocalVoter, NodeState, Output, RoleContext};
 use crate::base::{ProtocolSettings, Time, limits};
 use crate::history::{Cut, Epoch, Leader};
 use crate::members::{Instance, Name, Profile, Status};
@@ -137,7 +137,7 @@ impl Coordinator {
 impl ActiveTerm<'_> {
     /// Begins a new epoch if this member has seen one elsewhere that is not lower than the current
     /// one. Returns whether it has, in which case it must be reviewed again.
-    pub(super) fn pass_abandoned_epoch(&mut self, name: &Name, cx: &NodeState<'_>) -> bool {
+    pub(super) fn pass_abandoned_epoch(&mut self, name: &Name, cx: &mut RoleContext<'_>) -> bool {
         let record = match cx.members.get(name.as_str()) {
             _ if *name == cx.me.name => cx.me,
             Some(member) => &*member.statement.record,
@@ -154,17 +154,35 @@ impl ActiveTerm<'_> {
         true
     }
 
-    /// Releases before 0.4 reject a cut that skips an epoch. Their members have no profile.
-    fn may_skip_epochs(&self, cx: &NodeState<'_>) -> bool {
+    /// Releases before 0.4 reject a cut that skips an epoch. Their members have no profile, but
+    /// neither has one whose tags leave no room. So they are asked, one at a time.
+    fn may_skip_epochs(&mut self, cx: &mut RoleContext<'_>) -> bool {
         let mut all = cx.members.iter().map(|member| &member.statement);
         let is_voter = |name: &Name| {
             self.learner
                 .roster()
                 .is_some_and(|of| of.is_voter(name.as_str()))
         };
-        all.all(|held| {
-            let is_present = matches!(held.status, Status::Alive | Status::Suspect);
-            held.record.tags.profile().is_some() || !(is_present || is_voter(&held.record.name))
-        })
+        let doubtful = all.find(|held| {
+            let (name, instance) = (&held.record.name, held.record.instance);
+            let counts = matches!(held.status, Status::Alive | Status::Suspect) || is_voter(name);
+            let version = match *name == cx.me.name {
+                true => u8::try_from(cx.config.protocol).ok(),
+                false => self.floor.version(name, instance, cx.now),
+            };
+            counts && held.record.tags.profile().is_none() && version < Some(Profile::SINCE)
+        });
+        let Some(held) = doubtful else {
+            return true;
+        };
+        let (name, instance) = (held.record.name.clone(), held.record.instance);
+        if held.status.is_present()
+            && !self.floor.has_answered(&name, instance)
+            && name != cx.me.name
+            && self.floor.must_ask(&name, instance, cx.now)
+        {
+            cx.emit(Output::AskProtocol { name });
+        }
+        false
     }
 }

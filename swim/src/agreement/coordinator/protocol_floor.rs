@@ -34,7 +34,17 @@ impl ProtocolFloor {
         let Some((required, _)) = self.required.filter(|(_, until)| now < *until) else {
             return Some(true);
         };
-        Some(self.answer(name, instance, now)?.version? >= required)
+        Some(self.version(name, instance, now)? >= required)
+    }
+
+    pub(super) fn version(&self, name: &Name, instance: Instance, now: Time) -> Option<u8> {
+        self.answer(name, instance, now)?.version
+    }
+
+    /// Whether a query has ever had a result, even one that is not final.
+    pub(super) fn has_answered(&self, name: &Name, instance: Instance) -> bool {
+        let asked = self.asked.get(name);
+        asked.is_some_and(|of| of.instance == instance && of.version > Some(0))
     }
 
     /// Returns whether the member must be asked for its version now, and assumes that it is.

@@ -223,6 +223,10 @@ pub(super) const REGRESSIONS: &[(u64, &str)] = &[
         1373,
         "a witness repeated its ping after a held prober had asked relays for that round",
     ),
+    (
+        785,
+        "a member without room for its profile kept the epoch from rising after a merge",
+    ),
 ];
 
 /// The first this many seeds only reproduce their bugs without encryption.
