@@ -29,9 +29,25 @@ impl Detection {
         }
         if let Some(successor) = cx.members.rings().successor(ring) {
             self.start_round(successor, Purpose::Watch, u8::try_from(ring).ok(), cx);
+            // On a slow link, the round trips of a verdict leave no time for a long gap.
+            let slow = cx.config.probe_timeout_max / 5;
+            if cx.config.parts.verdicts
+                && cx.round_trip(successor).estimate() > Some(slow)
+                && is_small(cx)
+            {
+                self.timers
+                    .set(Timer::Halfway(ring), cx.now + cx.config.period / 2);
+            }
         }
         self.await_heartbeats(cx);
         cx.emit(ToLinks::Tend);
+    }
+
+    pub(super) fn probe_successor(&mut self, ring: usize, cx: &mut Context<'_>) {
+        let successor = cx.members.rings().successor(ring);
+        if let Some(successor) = successor.filter(|_| cx.local.lifecycle != Lifecycle::Leaving) {
+            self.probe(successor, cx);
+        }
     }
 
     /// The new successors may have lost all who watched them, and must not wait a whole period.
@@ -118,9 +134,7 @@ impl Detection {
         let incoming = others.filter_map(|other| self.expected.due(other));
         let outgoing = (0..cx.config.rings).filter_map(|ring| self.timers.due(&Timer::Beat(ring)));
         let exchanges: SmallVec<[Time; 2 * limits::RINGS]> = incoming.chain(outgoing).collect();
-        // Members that are neighbours on most rings would chase each other from gap to gap.
-        let is_sticky = cx.members.present() <= cx.config.rings + 1;
-        let wait = in_longest_gap(&exchanges, is_sticky, cx.config.period, cx.now);
+        let wait = in_longest_gap(&exchanges, is_small(cx), cx.config.period, cx.now);
         self.expected
             .appoint(ring, name, header.instance, cx.now + wait);
         self.await_heartbeats(cx);
@@ -181,6 +195,12 @@ impl Detection {
     fn grace(&self, config: &Config) -> Duration {
         self.health.stretch(config.probe_timeout_min * 2)
     }
+}
+
+/// Whether members are neighbours on most rings. They cannot spread their exchanges evenly, and
+/// would chase each other from gap to gap.
+fn is_small(cx: &Context<'_>) -> bool {
+    cx.members.present() <= cx.config.rings + 1
 }
 
 /// The time until a moment in the middle third of the longest gap between these exchanges, each of

@@ -28,7 +28,9 @@ impl HeldProber {
             Timer::Round(seq) => probes
                 .get(*seq)
                 .is_some_and(|round| round.stage != Stage::Indirect),
-            Timer::Overdue | Timer::Relay(_) | Timer::Reconnect => return false,
+            Timer::Halfway(_) | Timer::Overdue | Timer::Relay(_) | Timer::Reconnect => {
+                return false;
+            }
         };
         if self.is_stuck {
             self.deferred.push(timer.clone());

@@ -41,7 +41,7 @@ impl Isolation {
     /// A round got no answer. If neither its relays nor anybody else was heard, that says more
     /// about this node than about the target.
     pub(super) fn note_silence(&mut self, round: &Round, config: &Config, now: Time) {
-        let had_relays = round.stage == Stage::Indirect && round.silent_relays() > 0;
+        let had_relays = round.stage == Stage::Indirect && round.silent_relays().count() > 0;
         let is_quiet = now.since(self.last_heard) >= config.probe_timeout_max * 2;
         self.is_isolated |= had_relays && is_quiet && self.last_heard <= round.sent;
         self.is_unanswered |= had_relays && !round.was_nacked();

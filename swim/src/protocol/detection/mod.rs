@@ -44,6 +44,8 @@ enum Timer {
     Tick,
     /// The next heartbeat on a ring.
     Beat(usize),
+    /// The extra probe between two heartbeats on a ring.
+    Halfway(usize),
     /// A predecessor's heartbeat is overdue.
     Overdue,
     /// A stage of a probe round ends.
@@ -202,7 +204,7 @@ impl Detection {
     pub(crate) fn next_timer(&self) -> Option<Deadline> {
         Deadline::of(&self.timers, |timer| match timer {
             Timer::Tick => "tick",
-            Timer::Beat(_) => "beat",
+            Timer::Beat(_) | Timer::Halfway(_) => "beat",
             Timer::Overdue => "overdue",
             Timer::Round(_) => "round",
             Timer::Relay(_) => "relay",
@@ -251,6 +253,7 @@ impl Detection {
         match timer {
             Timer::Tick => self.on_tick(cx),
             Timer::Beat(ring) => self.on_heartbeat_due(ring, cx),
+            Timer::Halfway(ring) => self.probe_successor(ring, cx),
             Timer::Overdue => self.on_overdue(cx),
             Timer::Round(seq) => self.on_round_timeout(seq, cx),
             Timer::Relay(seq) => self.on_relay_timeout(seq, cx),

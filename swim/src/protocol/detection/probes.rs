@@ -137,10 +137,10 @@ impl Round {
         repeat.map(|(_, sent)| *sent)
     }
 
-    /// The number of relays that sent neither an ack nor a nack, which suggests a fault on this
-    /// node.
-    pub(crate) fn silent_relays(&self) -> usize {
-        self.relays.iter().filter(|(_, nacked)| !nacked).count()
+    /// The relays that sent neither an ack nor a nack, which suggests a fault on this node.
+    pub(crate) fn silent_relays(&self) -> impl Iterator<Item = &Name> {
+        let silent = self.relays.iter().filter(|(_, nacked)| !nacked);
+        silent.map(|(relay, _)| relay)
     }
 
     /// Whether a relay answered with a nack, which shows that this node can send.
@@ -156,7 +156,7 @@ impl Round {
             StreamProbe::Refused => self.ended,
             StreamProbe::Untried | StreamProbe::Pending | StreamProbe::Accepted => false,
         };
-        let relays_over = self.stage == Stage::Indirect && self.silent_relays() == 0;
+        let relays_over = self.stage == Stage::Indirect && self.silent_relays().count() == 0;
         let gone = self.ended && self.port_refused && self.stream == StreamProbe::Refused;
         gone || relays_over && stream_over
     }

@@ -352,7 +352,12 @@ impl Detection {
         let silent = if self.is_isolated() {
             cx.config.indirect_probes
         } else {
-            round.silent_relays()
+            // A nack has a fifth of the timeout to travel, which is too little on a slow link.
+            let travel = cx.config.probe_timeout_max / 5;
+            let is_near = |relay: &&Name| {
+                !cx.config.parts.verdicts || cx.round_trip(relay).estimate() < Some(travel)
+            };
+            round.silent_relays().filter(is_near).count()
         };
         if round.stage != Stage::Direct {
             self.doubt_self(u8::try_from(silent).unwrap_or(u8::MAX), cx);

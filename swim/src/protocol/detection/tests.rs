@@ -146,7 +146,7 @@ fn a_round_ends_early_when_every_relay_nacked_and_the_stream_failed() {
             matches!(probes.nacked(1, "r1"), Answer::Noted),
             "twice is once"
         );
-        assert_eq!(probes.get(1).map(Round::silent_relays), Some(1));
+        assert_eq!(probes.get(1).map(|of| of.silent_relays().count()), Some(1));
         assert!(matches!(probes.nacked(1, "stranger"), Answer::Noted));
         assert!(matches!(probes.nacked(1, "r2"), Answer::Exhausted));
         assert_eq!(silence_of(&probes), silence);

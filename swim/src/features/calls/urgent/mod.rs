@@ -33,6 +33,8 @@ pub(super) struct Urgent {
     open: BTreeMap<(Name, Name, Urgency), BTreeSet<u64>>,
     /// When they are next repeated, and whether that has happened before.
     next: Option<(Time, bool)>,
+    /// Until when the stream is expected to be late, because it just was.
+    lags_until: Option<Time>,
     incomplete: Incomplete,
     /// The requests that a feature is about to answer.
     serving: BTreeMap<OfferId, Serving>,
@@ -127,7 +129,8 @@ impl Calls {
             let wait = round_trip.timeout(cx.config).min(INTERVAL_MAX);
             let (_, is_late) = *self.urgent.next.get_or_insert((cx.now + wait, false));
             let is_distant = round_trip.expected() > INTERVAL_MIN / 2;
-            if may_overtake && (is_late || is_distant && !self.caller.is_connected(to)) {
+            let lags = Some(cx.now) < self.urgent.lags_until || !self.caller.is_connected(to);
+            if may_overtake && (is_late || is_distant && lags) {
                 self.send_in_datagrams(number, urgency, 0, cx);
             }
         }
@@ -137,6 +140,7 @@ impl Calls {
         let Some((_, is_again)) = self.urgent.next.filter(|(at, _)| *at <= cx.now) else {
             return;
         };
+        self.urgent.lags_until = Some(cx.now + INTERVAL_MAX * 4);
         let mut due = Vec::new();
         for ((.., urgency), numbers) in &self.urgent.open {
             let mut numbers = numbers.iter().map(|number| (*number, *urgency));
@@ -253,6 +257,12 @@ impl Calls {
             match known.or_else(|| self.callee.earlier_outcome(caller, *number)) {
                 Some(CallOutcome::Answered { body, .. }) => return request.answer(&body, cx),
                 Some(_) => return,
+                // The next copy arrives sooner than a distant caller could retry after a refusal.
+                None if cx.round_trip(&caller.0).expected() > INTERVAL_MAX
+                    && !grants_leases(cx) =>
+                {
+                    return;
+                }
                 None => {}
             }
             let changes = &mut self.urgent.changes;
@@ -302,6 +312,14 @@ impl Serving {
         let parts = parts::split(&PartKind::Answer, (self.caller.1, self.number), body);
         self.back.send(&parts, cx);
     }
+}
+
+fn grants_leases(cx: &CallContext<'_>) -> bool {
+    let (agreed, around) = (cx.agreed, cx.around());
+    agreed
+        .coordinator()
+        .lock_limits(agreed, agreed.voter(), &around)
+        .is_some()
 }
 
 fn answered(body: Vec<u8>) -> CallOutcome {
