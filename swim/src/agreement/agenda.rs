@@ -44,6 +44,8 @@ pub(crate) enum Timer {
     Disk,
     /// There has been no sign of a quorum for too long.
     Quorum,
+    /// An unacknowledged profile is resent.
+    Profile,
 }
 
 impl Timer {
@@ -57,6 +59,7 @@ impl Timer {
             Timer::Found => "found",
             Timer::Disk => "disk",
             Timer::Quorum => "quorum",
+            Timer::Profile => "profile",
         }
     }
 }

@@ -48,6 +48,7 @@ pub(crate) use replica::{Input, Replica};
 pub(crate) use voter::ROSTER;
 #[cfg(feature = "sim")]
 pub(crate) use voter::VoterLog;
+pub(crate) use voter::ceiling;
 
 use agenda::Timer;
 use client::Client;

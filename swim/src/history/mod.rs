@@ -6,6 +6,7 @@ mod evidence;
 mod index;
 mod log;
 mod merge;
+mod notes;
 mod roster;
 mod roster_cache;
 mod signatures;
@@ -16,6 +17,7 @@ pub use cut::{Lineage, Verdict};
 pub use evidence::{Evidence, Finding, OpenCase, Reason, Testimony};
 pub(crate) use log::{CatchUp, History, Impairment, Signed};
 pub(crate) use merge::{Meeting, is_alone, meet};
+pub(crate) use notes::{AgreedTiming, NOTE_PREFIX, Note, ShortName, SilentVoters, is_note};
 pub use roster::RosterEntry;
 pub(crate) use roster::{Removal, Roster, RosterHead, Transition};
 #[cfg(all(test, feature = "sim"))]

@@ -9,6 +9,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::Epoch;
 use super::cut::{Change, Cut, Leader, Lineage, Verdict, Voter, Voters};
 use super::index::Index;
+use super::notes::{AgreedTiming, Note, Notes, is_note};
 use crate::base::{View, limits};
 use crate::members::{Instance, Name};
 
@@ -84,6 +85,7 @@ pub(crate) struct Roster {
     removed: BTreeMap<Name, Removal>,
     /// The removals in order of their views, so that the oldest can be forgotten first.
     removed_order: BTreeSet<(View, Name)>,
+    notes: Notes,
     /// Cleared by every change.
     index: Index,
 }
@@ -134,6 +136,7 @@ impl Roster {
             entries: Vec::new(),
             removed: BTreeMap::new(),
             removed_order: BTreeSet::new(),
+            notes: Notes::default(),
             index: Index::default(),
         }
     }
@@ -156,6 +159,7 @@ impl Roster {
             entries,
             removed: BTreeMap::new(),
             removed_order: BTreeSet::new(),
+            notes: Notes::default(),
             index: Index::default(),
         };
         for removal in removed {
@@ -179,6 +183,43 @@ impl Roster {
     /// The remembered removals, sorted by name. A newer instance of a name may be in the view.
     pub(crate) fn removed(&self) -> impl Iterator<Item = &Removal> {
         self.removed.values()
+    }
+
+    /// There is none until a coordinator of release 0.5 or later has committed one.
+    pub(crate) fn timing(&self) -> Option<AgreedTiming> {
+        Some(self.notes.timing?.1)
+    }
+
+    /// Whether these changes bring the timing close to being forgotten among the old removals.
+    pub(crate) fn may_forget_timing(&self, changes: &[Change]) -> bool {
+        let since = self.notes.timing.map_or(View(0), |of| of.0);
+        let later = self
+            .removed_order
+            .iter()
+            .rev()
+            .take_while(|of| of.0 > since)
+            .count();
+        let added = changes
+            .iter()
+            .filter(|of| matches!(of, Change::Dead { .. } | Change::Left { .. }));
+        later + added.count() > limits::REMOVALS / 4
+    }
+
+    /// A bit for the position of each voter that is alive but does not vote.
+    pub(crate) fn silent_voters(&self) -> u64 {
+        let current = self
+            .notes
+            .silent
+            .filter(|(view, of)| *view > self.head.base && of.epoch == self.epoch());
+        current.map_or(0, |(_, of)| of.places)
+    }
+
+    /// Records a note without a cut, in a roster that begins a generation.
+    pub(crate) fn insert_note(&mut self, note: Note) {
+        self.index = Index::default();
+        for change in note.changes(self.head.view) {
+            self.change(&change, &mut Vec::new());
+        }
     }
 
     pub(crate) fn epoch(&self) -> Epoch {
@@ -266,6 +307,7 @@ impl Roster {
         for change in &cut.changes {
             self.change(change, &mut transitions);
         }
+        transitions.retain(|of| !is_note(of.name()));
         transitions
     }
 
@@ -373,13 +415,15 @@ impl Roster {
 
     fn remember(&mut self, removal: Removal) {
         let (name, view) = (removal.name.clone(), removal.view);
+        self.notes.add(&removal);
         if let Some(old) = self.removed.insert(name.clone(), removal) {
             self.removed_order.remove(&(old.view, name.clone()));
         }
         self.removed_order.insert((view, name));
         if self.removed.len() > limits::REMOVALS
-            && let Some((_, first)) = self.removed_order.pop_first()
+            && let Some((view, first)) = self.removed_order.pop_first()
         {
+            self.notes.forget(&first, view);
             self.removed.remove(&first);
         }
     }

@@ -28,7 +28,7 @@ pub use manifest::EndpointState;
 pub(crate) use manifest::{Contents, Manifest, SINCE as MANIFESTS_SINCE, Slot, SlotState, Summary};
 pub use name::{Name, NameError};
 pub(crate) use name::{NameHash, NameRef, check as check_name};
-pub(crate) use profile::Profile;
+pub(crate) use profile::{Intent, Profile};
 pub(crate) use records::Records;
 pub(crate) use round_trip::RoundTrip;
 pub use service::{Service, ServiceError};

@@ -3,54 +3,105 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::base::{Epoch, LockTiming, ProtocolSettings};
+use crate::base::config::Timing;
+use crate::base::{Epoch, ProtocolSettings};
 
 /// A member's protocol version, and the settings that other members must know. Members of releases
-/// before 0.4 publish none, and neither does one whose tags leave no room.
+/// before 0.4 publish none. One whose tags leave no room sends it to the coordinator instead.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Profile {
     protocol: u8,
-    outage_tolerance_ms: u32,
+    timing: Timing,
     longest_lock_lease_ms: u32,
     abandoned_epoch: Option<u64>,
+    intent: Option<Intent>,
     /// The numbers, separated by commas. A later release may append more.
     text: Box<str>,
+}
+
+/// The part that a member means to play, which its voter id alone does not show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Intent {
+    /// It votes whenever its disk works.
+    Votes,
+    NeverVotes,
+    /// It is leaving permanently.
+    Retires,
 }
 
 impl Profile {
     /// The first protocol version whose members publish a profile.
     pub(crate) const SINCE: u8 = 6;
 
+    /// The first whose members follow the agreed timing.
+    const AGREES_SINCE: u8 = 7;
+
+    /// Its text is never longer.
+    pub(crate) const BYTES: usize = 48;
+
+    /// Whether a member with these settings follows the agreed timing.
+    pub(crate) fn agrees(settings: &ProtocolSettings) -> bool {
+        settings.protocol >= Profile::AGREES_SINCE.into()
+    }
+
     /// The profile of a member with these settings, which have been checked.
     pub(crate) fn of(
         settings: &ProtocolSettings,
         abandoned: Option<Epoch>,
+        intent: Intent,
     ) -> Option<Arc<Profile>> {
-        let protocol = settings.protocol;
-        let tolerance = settings.outage_tolerance.as_millis();
-        let lock_lease = LockTiming::of(settings).longest().as_millis();
-        let epoch = abandoned.map_or_else(String::new, |epoch| format!(",{epoch}"));
-        let profile = Profile::parse(&format!("{protocol},{tolerance},{lock_lease}{epoch}"))?;
+        let (protocol, timing) = (settings.protocol, settings.own_timing());
+        let ([tolerance, grace, lease], bound) =
+            (timing.millis(), timing.longest_lease().as_millis());
+        let epoch = abandoned.map_or_else(String::new, |epoch| epoch.to_string());
+        let mut text = format!("{protocol},{tolerance},{bound},{epoch}");
+        if Profile::agrees(settings) {
+            text = format!("{text},{grace},{lease},{}", intent as u8);
+        }
+        let profile = Profile::parse(text.trim_end_matches(','))?;
         (profile.protocol >= Profile::SINCE && settings.parts.verdicts).then(|| Arc::new(profile))
     }
 
-    pub(super) fn parse(text: &str) -> Option<Profile> {
-        let mut numbers = text.split(',');
+    pub(crate) fn parse(text: &str) -> Option<Profile> {
+        let mut numbers = text.split(',').map(|word| word.parse::<u64>().ok());
+        let mut next = || numbers.next().flatten();
+        let (protocol, tolerance) = (next()?.try_into().ok()?, u32::try_from(next()?).ok()?);
+        let intents = [Intent::Votes, Intent::NeverVotes, Intent::Retires];
         Some(Profile {
-            protocol: numbers.next()?.parse().ok()?,
-            outage_tolerance_ms: numbers.next()?.parse().ok()?,
-            longest_lock_lease_ms: numbers.next()?.parse().ok()?,
-            abandoned_epoch: numbers.next().and_then(|epoch| epoch.parse().ok()),
+            protocol,
+            longest_lock_lease_ms: next()?.try_into().ok()?,
+            abandoned_epoch: next(),
+            timing: Timing::from_millis([
+                tolerance.into(),
+                next().unwrap_or(0),
+                next().unwrap_or(0),
+            ]),
+            intent: next().and_then(|number| intents.into_iter().find(|of| *of as u64 == number)),
             text: text.into(),
         })
     }
 
-    pub(super) fn as_str(&self) -> &str {
+    pub(crate) fn as_str(&self) -> &str {
         &self.text
     }
 
+    /// Whether the member runs release 0.5 or later.
+    pub(crate) fn follows_agreed_timing(&self) -> bool {
+        self.protocol >= Profile::AGREES_SINCE
+    }
+
+    pub(crate) fn timing(&self) -> Timing {
+        self.timing
+    }
+
     pub(crate) fn outage_tolerance(&self) -> Duration {
-        Duration::from_millis(self.outage_tolerance_ms.into())
+        let [tolerance, ..] = self.timing.values;
+        tolerance
+    }
+
+    /// Release 0.4 publishes none.
+    pub(crate) fn intent(&self) -> Option<Intent> {
+        self.intent
     }
 
     /// The epoch of a history that the member has left. Its present one must pass that.

@@ -119,6 +119,21 @@ impl Tags {
         self.profile.as_deref()
     }
 
+    /// Whether a profile may be missing only because the other tags leave no room for it.
+    pub(crate) fn may_hide_profile(&self) -> bool {
+        let bytes: usize = self
+            .on_wire()
+            .map(|(key, value)| key.len() + value.len())
+            .sum();
+        bytes + PROFILE_KEY.len() + Profile::BYTES > limits::TAGS_BYTES
+            || self.on_wire().count() >= limits::TAGS
+    }
+
+    /// Whether they show that their member runs a release before 0.4.
+    pub(crate) fn predate_profiles(&self) -> bool {
+        self.profile.is_none() && !self.may_hide_profile()
+    }
+
     /// Returns a copy with another summary and no profile, or an error if that does not fit.
     pub(crate) fn with_summary(&self, summary: Option<Summary>) -> Result<Tags, TagError> {
         let mut tags = self.visible();
@@ -137,7 +152,10 @@ impl Tags {
     pub(crate) fn with_profile(self, profile: Option<Arc<Profile>>) -> Tags {
         let mut tags = self.clone();
         tags.profile = profile;
-        tags.checked().unwrap_or(self)
+        tags.checked().unwrap_or(Tags {
+            profile: None,
+            ..self
+        })
     }
 
     /// The tags as users see them.

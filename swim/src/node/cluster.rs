@@ -51,12 +51,12 @@ pub struct RingPlace {
 impl Node {
     /// The settings; see the example of [`Node::new`].
     pub fn config(&self) -> &Config {
-        &self.shared.config
+        &self.settings
     }
 
     /// The same with the outage tolerance; see the example of [`ProtocolSettings`].
     pub fn settings(&self) -> &ProtocolSettings {
-        &self.shared.config
+        &self.settings
     }
 
     /// The present members whose outage tolerance differs from this one's, sorted by name. It is
@@ -468,7 +468,8 @@ impl Node {
     }
 
     /// How many more voters may fail before the quorum is lost. A voter that is suspected, stopped
-    /// or without a working disk counts as failed. See the example of [`Node::agreement`].
+    /// or without a working disk counts as failed, and so does one whose votes do not arrive. See
+    /// the example of [`Node::agreement`].
     pub fn fault_tolerance(&self, now: Time) -> usize {
         let around = self.around(now);
         self.replica
@@ -670,10 +671,7 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn recover(&mut self, survivors: &[Name], now: Time) -> Result<(), RecoverError> {
-        self.enter(now);
-        let result = self.with_replica(|replica, cx| replica.recover(survivors, cx));
-        self.run();
-        result
+        self.recover_after(survivors, Duration::ZERO, now)
     }
 }
 

@@ -141,6 +141,7 @@ impl Node {
             Output::AskProtocol { name } => self.queue(Recheck::Member(name)),
             Output::ResolveSeeds => self.queue(ToParticipation::ResolveSeeds),
             Output::Applied(applied) => {
+                self.follow_agreed_timing();
                 if applied.is_handover {
                     self.shared
                         .transport
@@ -148,7 +149,10 @@ impl Node {
                 }
                 self.queue(ToMembership::Applied(applied));
             }
-            Output::Adopted(adopted) => self.queue(ToMembership::Adopted(adopted)),
+            Output::Adopted(adopted) => {
+                self.follow_agreed_timing();
+                self.queue(ToMembership::Adopted(adopted));
+            }
             Output::LaterInstance { voter, instance } => {
                 self.queue(ToMembership::NotifyLaterInstance(voter, instance))
             }

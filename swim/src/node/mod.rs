@@ -44,6 +44,7 @@ mod network;
 pub(crate) mod simulated;
 #[cfg(test)]
 mod tests;
+mod timing;
 
 pub use crate::runtime::action::{Action, Answer, Deadline, Stop, VoterProtocol};
 use std::net::SocketAddr;
@@ -60,8 +61,8 @@ pub use crate::base::stream::{StreamEnd, StreamId};
 use crate::base::{Config, ConfigError, ProtocolSettings};
 use crate::base::{Seed, queue};
 use crate::features::Features;
-use crate::history::VoterId;
-use crate::members::{Apps, Incarnation, Instance, Name, Profile, Record, Tags};
+use crate::history::{NOTE_PREFIX, VoterId, is_note};
+use crate::members::{Apps, Incarnation, Instance, Intent, Name, Profile, Record, Tags};
 pub use crate::protocol::detection::ContactInfo;
 use crate::protocol::detection::Detection;
 use crate::protocol::gossip::Gossip;
@@ -82,6 +83,7 @@ use crate::wire;
 #[doc(hidden)]
 pub use crate::{Mark, Memory, Speaker};
 pub use cluster::RingPlace;
+pub use timing::AgreedSetting;
 
 /// A node's identity. Only the tags and the instance can change, and the instance only increases.
 ///
@@ -133,6 +135,8 @@ pub struct Identity {
 /// ```
 #[derive(Debug)]
 pub struct Node {
+    /// What was set on this member. The parts use the effective settings, in `shared`.
+    settings: ProtocolSettings,
     shared: Shared,
     membership: Membership,
     detection: Detection,
@@ -207,17 +211,24 @@ impl Node {
         {
             return Err(error.into());
         }
+        let intent = if memory.key.is_some() {
+            Intent::Votes
+        } else {
+            Intent::NeverVotes
+        };
         let me = Record {
             name: identity.name,
             addr: identity.addr,
             instance: identity.instance,
             incarnation: Incarnation::default(),
-            tags: identity.tags.with_profile(Profile::of(&config, None)),
+            tags: identity
+                .tags
+                .with_profile(Profile::of(&config, None, intent)),
             voter: memory.id(),
             returns: 0,
             apps: Apps::default(),
         };
-        let mut shared = Shared::new(config, identity.cluster, &seed.into(), now);
+        let mut shared = Shared::new(config.clone(), identity.cluster, &seed.into(), now);
         let mut node = Node {
             membership: Membership::new(me, shared.config.rings, now),
             detection: Detection::new(&shared.config, &mut shared.rng, now),
@@ -233,11 +244,13 @@ impl Node {
             features: Features::new(identity.instance),
             plaintext: Vec::new(),
             caught_up: Time::ZERO,
+            settings: config,
             shared,
         };
         if node.shared.config.parts.verdicts {
             let voters = node.with_replica(|replica, cx| replica.restore(&memory, cx))?;
-            node.run();
+            node.follow_agreed_timing();
+            step!(node.membership.refresh_profile());
             node.participation.remember_voters(voters, now);
             step!(node.membership.on_new_view());
             // The stored view may have removed this instance number, but nobody knows of it yet.
@@ -420,6 +433,13 @@ impl Identity {
                 setting: "addr",
                 given: self.addr.to_string(),
                 allowed: "an address and port that others can reach".to_owned(),
+            });
+        }
+        if is_note(&self.name) {
+            return Err(ConfigError {
+                setting: "name",
+                given: self.name.to_string(),
+                allowed: format!("a name that does not begin with {NOTE_PREFIX:?}"),
             });
         }
         if self.instance.0 > limits::INSTANCES {

@@ -6,7 +6,7 @@ use super::Node;
 use crate::agreement::Replica;
 use crate::base::Time;
 use crate::features::ledgers::Ledgers;
-use crate::history::{Cut, Lineage, Roster, RosterCache, Voter, Voters};
+use crate::history::{AgreedTiming, Cut, Lineage, Note, Roster, RosterCache, Voter, Voters};
 use crate::members::{Record, Records, Statement, Status, Table};
 
 /// What all members know at the start of a simulated cluster that skips joining.
@@ -100,8 +100,18 @@ fn first_view(founder: &Node, table: &Table) -> Arc<Roster> {
         instance: member.statement.record.instance,
         removals: 0,
     });
+    let timing = founder.settings.timing();
+    let agreed = AgreedTiming {
+        timing,
+        bound: timing.longest_lease(),
+        ..AgreedTiming::default()
+    };
     let cut = Cut {
-        changes: changes.collect(),
+        changes: Note::Timing(agreed)
+            .changes(roster.head.view.next())
+            .into_iter()
+            .chain(changes)
+            .collect(),
         // This cut is in no log, so the founder's log begins after it.
         voters: Some(Voters {
             configuration: roster.head.voters.configuration + 1,

@@ -70,6 +70,13 @@ pub(crate) enum CoordinatorMessage {
     /// Asks for permission to form the cluster, from members with the same seed list. `list` is the
     /// hash of the set of hosts made up of the seeds and the sender. Answered with `Grant`.
     Form { seq: u32, list: u64 },
+    /// The profile of a member whose tags leave no room for it. Answered with `Reported`. It
+    /// requires protocol 7.
+    Profile {
+        seq: u32,
+        instance: Instance,
+        text: String,
+    },
 }
 
 /// A request to the coordinator.

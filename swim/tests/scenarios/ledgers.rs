@@ -398,7 +398,7 @@ fn a_writer_that_is_cut_off_acknowledges_no_write() {
 #[test]
 fn reading_the_ledger_of_a_removed_member_closes_it() {
     let mut counts = (0, 0);
-    for seed in seeds(0..40) {
+    for seed in all_seeds(0..40) {
         // With a tolerance, the writer would refute in time through its holder.
         let mut cluster = Cluster::new(seed, options());
         cluster

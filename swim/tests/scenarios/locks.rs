@@ -230,7 +230,13 @@ fn a_waiter_is_notified_when_the_coordinator_is_unreachable() {
         LockUpdate::Refused { lock, error }
     );
     cluster.network().heal();
-    // The holder's program has not read its notifications, so it loses the lock.
+    // The holder's program has not read its notifications, so it loses the lock. The waiter gets it
+    // when its member is readmitted.
+    let notice = next_news_of(&mut cluster, 0, 30_000);
+    assert!(
+        matches!(notice, LockUpdate::Waits { ahead: Some(0), .. }),
+        "{notice:?}"
+    );
     let notice = next_news_of(&mut cluster, 0, 30_000);
     assert!(matches!(notice, LockUpdate::Held { .. }), "{notice:?}");
 }

@@ -43,6 +43,7 @@ mod slow_links;
 mod storage;
 mod support;
 mod swarm;
+mod timing;
 mod tolerance;
 mod verdicts;
 mod verdicts_under_faults;

@@ -8,6 +8,7 @@
 mod actions;
 mod delays;
 mod draws;
+mod operations;
 mod outsiders;
 mod regressions;
 mod reordering;
@@ -595,6 +596,7 @@ fn swarm(range: std::ops::Range<u64>) {
     for seed in seeds(range) {
         run(seed);
         delays::run(seed);
+        operations::run(seed);
     }
 }
 

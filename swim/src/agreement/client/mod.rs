@@ -1,8 +1,10 @@
 //! The client: every member sends its reports and requests to the coordinator, and repeats them.
 
+mod profile;
 mod reports;
 mod requests;
 
+use self::profile::Displaced;
 use self::reports::PendingReports;
 use self::requests::Requests;
 
@@ -10,4 +12,5 @@ use self::requests::Requests;
 pub(crate) struct Client {
     reporting: PendingReports,
     requests: Requests,
+    displaced: Displaced,
 }

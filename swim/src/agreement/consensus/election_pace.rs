@@ -29,6 +29,10 @@ impl Pace {
         }
     }
 
+    pub(super) fn set_lease(&mut self, lease: Duration) {
+        self.longest = Pace::new(lease).longest;
+    }
+
     /// The minimum length of a round.
     pub(super) fn needed(&self) -> Duration {
         self.needed.min(self.longest)

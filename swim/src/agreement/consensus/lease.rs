@@ -300,6 +300,13 @@ impl Leases {
         self.last_round
     }
 
+    /// A voter that grants this round would assume no more than `bound` after a restart.
+    pub(super) fn limit_lock_window(&mut self, round: u32, bound: Duration) {
+        if let Some(round) = self.rounds.iter_mut().find(|known| known.number == round) {
+            round.lock_window = round.lock_window.min(bound);
+        }
+    }
+
     /// Records another voter's grant of length `lasts` for a round.
     pub(super) fn on_grant(&mut self, from: u64, round: u32, lasts: Duration, now: Time) {
         let begins = self.left(now).is_none();

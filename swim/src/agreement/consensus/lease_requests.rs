@@ -87,7 +87,12 @@ impl Consensus {
             self.pace.on_lease();
         }
         self.leases.lock_leases.record(trailer.lock_expiry, now);
+        self.store_bound(
+            self.lock_bound()
+                .max(trailer.lock_expiry.unwrap_or_default()),
+        );
         let trailer = Trailer {
+            is_stored: self.settings.confirms_bound,
             lock_expiry: Some(self.leases.lock_leases.left(now)),
             pacing: None,
         };
@@ -100,6 +105,42 @@ impl Consensus {
             },
             trailer,
         );
+    }
+
+    pub(super) fn on_grant(
+        &mut self,
+        (from, ballot): (VoterNumber, Ballot),
+        (round, lasts): (u32, Duration),
+        trailer: Trailer,
+        now: Time,
+    ) {
+        self.leases.lock_leases.record(trailer.lock_expiry, now);
+        if self.leading != Some(ballot) {
+            return;
+        }
+        self.last_grants[from.place()] = now;
+        if !trailer.is_stored {
+            self.leases
+                .limit_lock_window(round, self.assumed_bounds[from.place()]);
+        }
+        let begins = self.leases.left(now).is_none();
+        self.leases.on_grant(from.0, round, lasts, now);
+        // The new lease may be shorter than the previous ones.
+        let renewal = now + self.paced_length(now) / RENEWALS;
+        self.next_ask = self.next_ask.min(renewal);
+        if self.leases.left(now).is_some() {
+            self.pace.on_lease();
+            if begins {
+                // Renew immediately: the first grant may be short, and voters extend it only for a
+                // leader that reports holding the lease.
+                self.next_ask = now;
+            }
+        }
+        self.repeat = self.repeat.filter(|_| self.silent().next().is_some());
+    }
+
+    pub(crate) fn last_grant_of(&self, voter: VoterNumber) -> Time {
+        self.last_grants[voter.place()]
     }
 
     /// The lease length by which requests are paced. A candidate may have been granted only the
@@ -165,6 +206,7 @@ impl Consensus {
         };
         let trailer = Trailer {
             lock_expiry: Some(self.leases.lock_window()),
+            is_stored: false,
             pacing: Some(Pacing {
                 round_trip: self.leases.round_trip().max(self.leases.waited(now)),
                 next: self.next_ask.since(now),

@@ -8,8 +8,7 @@
 //! in its grant. This holds however the previous lease ended.
 //!
 //! A voter that started recently, or is new in this configuration, may have missed a request. It
-//! reports its *bound*, the longest lease that its settings allow. The coordinator grants nothing
-//! beyond the lowest bound of the voters, which is its *ceiling*.
+//! reports its [bound](super::bound). The coordinator grants nothing beyond its *ceiling*.
 //!
 //! The first request of a new coordinator allows no lock leases. Its answers report those of
 //! earlier coordinators.
@@ -27,7 +26,7 @@ const DRIFT: u32 = 50;
 pub(super) struct LockLeases {
     timing: LockTiming,
     /// No lock lease is longer than this.
-    bound: Duration,
+    pub(super) bound: Duration,
     /// As the leader, this voter grants none that is longer than this.
     ceiling: Duration,
     /// When the lock leases of all coordinators have expired.
@@ -141,7 +140,13 @@ impl Consensus {
     pub(crate) fn lock_deadline(&self, now: Time) -> Option<Time> {
         match self.paxos {
             Some(_) => self.leases.lock_leases.ends,
-            None => Some(now + self.leases.lock_leases.length_alone()),
+            None => Some(
+                now + self
+                    .leases
+                    .lock_leases
+                    .length_alone()
+                    .min(self.durable_bound()),
+            ),
         }
     }
 
@@ -162,13 +167,16 @@ impl Consensus {
         self.leases.lock_leases.former
     }
 
-    /// Limits the length of the lock leases that this voter grants from now on.
-    pub(crate) fn set_lock_ceiling(&mut self, ceiling: Duration, now: Time) {
+    /// Sets the length of the lock leases that this voter grants from now on.
+    pub(super) fn set_lock_lengths(&mut self, timing: LockTiming, ceiling: Duration, now: Time) {
         let leases = &mut self.leases.lock_leases;
-        if self.paxos.is_none() && ceiling < leases.ceiling {
+        if (timing, ceiling) == (leases.timing, leases.ceiling) {
+            return;
+        }
+        if self.paxos.is_none() {
             leases.record(Some(leases.timing.longest_alone().min(leases.ceiling)), now);
         }
-        leases.ceiling = ceiling;
+        (leases.timing, leases.ceiling) = (timing, ceiling);
     }
 
     /// How long it takes until no lock lease has more than `bound` left.

@@ -48,6 +48,8 @@ pub(super) struct Trailer {
     pub(super) lock_expiry: Option<Duration>,
     /// Only in a request, and only with `lock_expiry`.
     pub(super) pacing: Option<Pacing>,
+    /// Only in a grant: the voter has stored a bound that covers the request.
+    pub(super) is_stored: bool,
 }
 
 /// How the leader's requests fare. Both times are sent in milliseconds.
@@ -64,6 +66,9 @@ impl ConsensusMessage {
         let millis = |time: Duration| u16::try_from(time.as_millis()).unwrap_or(u16::MAX);
         let bytes = match (trailer.lock_expiry, trailer.pacing) {
             (None, _) => postcard::to_allocvec(self),
+            (Some(expiry), None) if trailer.is_stored => {
+                postcard::to_allocvec(&(self, expiry, true))
+            }
             (Some(expiry), None) => postcard::to_allocvec(&(self, expiry)),
             (Some(expiry), Some(Pacing { round_trip, next })) => {
                 postcard::to_allocvec(&(self, expiry, [round_trip, next].map(millis)))
@@ -82,12 +87,13 @@ impl ConsensusMessage {
             let [round_trip, next] = times.map(|ms| Duration::from_millis(ms.into()));
             Pacing { round_trip, next }
         });
-        let lock_expiry = Some(lock_expiry.min(LONGEST_LOCK_LEASE));
+        let lock_expiry = Some(lock_expiry.min(crate::base::limits::LOCK_LEASE));
         Ok((
             message,
             Trailer {
                 lock_expiry,
                 pacing,
+                is_stored: rest.first() == Some(&1),
             },
         ))
     }
@@ -107,9 +113,6 @@ pub(super) struct Facts {
     /// The ballot with which this voter is trying to lead, if any, and whether a majority promised.
     pub(super) leads: Option<(Ballot, bool)>,
 }
-
-/// The cap on a received lock lease time. It covers the largest values of all settings.
-const LONGEST_LOCK_LEASE: Duration = Duration::from_secs(720);
 
 /// The highest valid ballot number. No election gets this far, and incrementing it cannot overflow.
 const LAST_BALLOT: u32 = 1 << 30;

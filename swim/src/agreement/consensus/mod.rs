@@ -5,6 +5,7 @@
 //! module adds saving state before sending (`storage`), validating messages (`message`), and a
 //! lease on top of the ballot (`lease`).
 
+mod bound;
 mod distances;
 mod election_pace;
 mod lease;
@@ -69,6 +70,10 @@ pub(crate) struct ConsensusSettings {
     /// The maximum length of a lease.
     pub(crate) lease: Duration,
     pub(crate) locks: LockTiming,
+    /// No lock lease has more time left than this. Zero if the cluster has agreed on none.
+    pub(crate) agreed_bound: Duration,
+    /// Whether grants state that the requested time is stored, as they do from protocol 7.
+    pub(crate) confirms_bound: bool,
     /// Whether the caller has persistent storage.
     pub(crate) durable: bool,
 }
@@ -86,6 +91,12 @@ pub(crate) struct Consensus {
     sessions: [Session; limits::VOTERS],
     /// The round-trip time to each voter, if it was measured.
     round_trips: [Option<Duration>; limits::VOTERS],
+    /// What each voter assumes after a restart, if its grants do not confirm more.
+    assumed_bounds: [Duration; limits::VOTERS],
+    /// When each voter's last grant arrived.
+    last_grants: [Time; limits::VOTERS],
+    /// The save of the last change of the bound, and the bound that is durable until then.
+    bound_save: (u64, Duration),
     /// This voter's ballot, while it is the elected leader.
     leading: Option<Ballot>,
     next_tick: Time,
@@ -174,12 +185,8 @@ impl Consensus {
         } else {
             Duration::ZERO
         };
-        let locks = settings.locks;
-        let bound = match (count, voters.configuration) {
-            (1, 1) => locks.longest_nearby().max(locks.longest_alone()),
-            _ => locks.longest(),
-        };
-        let lock_leases = LockLeases::new(locks, bound.max(log.lock().lock_bound()), now);
+        let bound = settings.bound(facts).max(log.lock().lock_bound());
+        let lock_leases = LockLeases::new(settings.locks, bound, now);
         let lengths = (settings.lease, silence);
         let leases = Leases::new(lengths, voters.voters.len(), lock_leases, now);
         let mut consensus = Consensus {
@@ -191,6 +198,9 @@ impl Consensus {
             lease_length: LeaseLength::new(settings.lease),
             sessions: Default::default(),
             round_trips: Default::default(),
+            assumed_bounds: Default::default(),
+            last_grants: [now; limits::VOTERS],
+            bound_save: (0, bound),
             leading: None,
             // Delay the first election, so that an existing leader can make itself known.
             next_tick: now + settings.lease / TICKS * 3,
@@ -214,7 +224,7 @@ impl Consensus {
         consensus.inherited = consensus.log.lock().decided();
         consensus.collect(now);
         // Every grant waits for this write, but the stored cuts need not.
-        consensus.log.lock().allow_lock_leases(bound);
+        consensus.log.lock().set_lock_bound(bound);
         consensus.collect(now);
         Ok(consensus)
     }
@@ -254,9 +264,16 @@ impl Consensus {
         self.leases.set_grant_length(self.lease_length.lasts());
     }
 
-    /// Records the round-trip time to another voter, if it was measured.
-    pub(crate) fn note_round_trip(&mut self, to: VoterNumber, round_trip: Option<Duration>) {
+    /// Records the round-trip time to another voter, if it was measured, and the bound of its own
+    /// settings.
+    pub(crate) fn note_peer(
+        &mut self,
+        to: VoterNumber,
+        round_trip: Option<Duration>,
+        bound: Duration,
+    ) {
         self.round_trips[to.place()] = round_trip;
+        self.assumed_bounds[to.place()] = bound;
     }
 
     /// Handles the exit of a voter's process, which ends any lease that it held.
@@ -357,25 +374,7 @@ impl Consensus {
                 ballot,
                 round,
                 lasts,
-            } => {
-                self.leases.lock_leases.record(trailer.lock_expiry, now);
-                if self.leading == Some(ballot) {
-                    let begins = self.leases.left(now).is_none();
-                    self.leases.on_grant(from.0, round, lasts, now);
-                    // The new lease may be shorter than the previous ones.
-                    let renewal = now + self.paced_length(now) / RENEWALS;
-                    self.next_ask = self.next_ask.min(renewal);
-                    if self.leases.left(now).is_some() {
-                        self.pace.on_lease();
-                        if begins {
-                            // Renew immediately: the first grant may be short, and voters extend it
-                            // only for a leader that reports holding the lease.
-                            self.next_ask = now;
-                        }
-                    }
-                    self.repeat = self.repeat.filter(|_| self.silent().next().is_some());
-                }
-            }
+            } => self.on_grant((from, ballot), (round, lasts), trailer, now),
             ConsensusMessage::Outbid { ballot, .. } => {
                 if self.leading == Some(ballot) {
                     let turn = self.turn_to_raise(now);

@@ -56,12 +56,7 @@ impl Consensus {
         if let Some(paxos) = &mut self.paxos {
             paxos.take_outgoing_messages(&mut messages);
         }
-        let writes = self.log.lock().take_writes();
-        if self.settings.durable && !writes.is_empty() {
-            self.last_save += 1;
-            let ticket = self.last_save;
-            self.saves.push_back(Output::Save { ticket, writes });
-        }
+        self.save_changes();
         for message in messages {
             let (to, message) = match message {
                 Message::SequencePaxos(message) => (message.to, ConsensusMessage::Log(message.msg)),
@@ -84,6 +79,16 @@ impl Consensus {
             if self.finished {
                 break;
             }
+        }
+    }
+
+    /// All later outputs wait for this save.
+    pub(super) fn save_changes(&mut self) {
+        let writes = self.log.lock().take_writes();
+        if self.settings.durable && !writes.is_empty() {
+            self.last_save += 1;
+            let ticket = self.last_save;
+            self.saves.push_back(Output::Save { ticket, writes });
         }
     }
 

@@ -132,10 +132,10 @@ impl LogState {
         self.lock_bound.max(longest_under(self.lease))
     }
 
-    /// Like [`LogState::allow_lease`], for lock leases.
-    pub(super) fn allow_lock_leases(&mut self, bound: Duration) {
-        self.changed.lease |= bound > self.lock_bound();
-        self.lock_bound = self.lock_bound.max(bound);
+    pub(super) fn set_lock_bound(&mut self, bound: Duration) {
+        let before = self.lock_bound();
+        self.lock_bound = bound;
+        self.changed.lease |= self.lock_bound() != before;
     }
 
     /// Appends a cut and decides it immediately. Only a sole voter may do this.

@@ -194,7 +194,7 @@ impl Cluster {
         let me = voter(number);
         let consensus = Consensus::new(&voters, &me, &stored, restarted, settings, now);
         let consensus = consensus.map(|mut consensus| {
-            consensus.set_lock_ceiling(settings.locks.longest(), now);
+            consensus.follow(settings, settings.locks.longest(), now);
             consensus
         });
         node.committed.clear();
@@ -490,6 +490,8 @@ fn settings(lease: Duration) -> ConsensusSettings {
     ConsensusSettings {
         lease,
         locks: crate::base::config::LockTiming::of(&config.into()),
+        agreed_bound: Duration::ZERO,
+        confirms_bound: true,
         durable: true,
     }
 }

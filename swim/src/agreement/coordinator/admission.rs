@@ -60,7 +60,8 @@ impl ActiveTerm<'_> {
         let condemned =
             held.is_some_and(|(_, instance, _)| roster.is_condemned(name.as_str(), instance));
         let since = self.term.since;
-        let unheard_of = cx.now.since(since) >= UNKNOWN_MEMBER_WAIT;
+        let unheard_of = cx.now.since(since)
+            >= UNKNOWN_MEMBER_WAIT.max(cx.config.outage_tolerance + REVIEW_INTERVAL);
         let is_present = matches!(held, Some((Status::Alive | Status::Suspect, ..)));
         let is_ahead = is_present && self.pass_abandoned_epoch(name, cx);
         let mut absent = false;

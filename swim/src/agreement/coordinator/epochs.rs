@@ -7,7 +7,7 @@ use super::{ActiveTerm, Coordinator};
 use crate::agreement::{Learner, LocalVoter, NodeState, Output, RoleContext};
 use crate::base::{ProtocolSettings, Time, limits};
 use crate::history::{Cut, Epoch, Leader};
-use crate::members::{Instance, Name, Profile, Status};
+use crate::members::{Instance, Intent, Name, Profile, Status};
 
 /// What this node knows about epochs, beyond the current one.
 #[derive(Debug)]
@@ -85,8 +85,12 @@ pub(crate) fn vacancy(next: Epoch, cx: &NodeState<'_>) -> Leader {
 
 impl Coordinator {
     /// What this member publishes about itself.
-    pub(crate) fn profile(&self, settings: &ProtocolSettings) -> Option<Arc<Profile>> {
-        Profile::of(settings, self.epochs.abandoned)
+    pub(crate) fn profile(
+        &self,
+        settings: &ProtocolSettings,
+        intent: Intent,
+    ) -> Option<Arc<Profile>> {
+        Profile::of(settings, self.epochs.abandoned, intent)
     }
 
     /// An epoch for a new history, from the wall clock.
@@ -143,7 +147,10 @@ impl ActiveTerm<'_> {
             Some(member) => &*member.statement.record,
             None => return false,
         };
-        let abandoned = record.tags.profile().and_then(Profile::abandoned_epoch);
+        let abandoned = self
+            .learner
+            .profile_of(record)
+            .and_then(Profile::abandoned_epoch);
         let is_ahead = |epoch: &Epoch| (self.learner.epoch().0..limits::EPOCHS).contains(&epoch.0);
         let Some(abandoned) = abandoned.filter(is_ahead) else {
             return false;

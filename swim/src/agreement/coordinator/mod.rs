@@ -10,7 +10,9 @@ mod link;
 mod next_cut;
 mod protocol_floor;
 mod reports;
+mod silent_voters;
 mod term;
+mod timing;
 mod voter_choice;
 mod voter_slots;
 
@@ -24,10 +26,11 @@ use self::flapping::Flapping;
 use self::history_check::Prospects;
 use self::protocol_floor::ProtocolFloor;
 use self::term::all_names;
+use self::timing::TimingReview;
 use self::voter_slots::VotersChecked;
 use crate::agreement::{Learner, LocalVoter, NodeState, Output, RoleContext, Timer};
-use crate::base::Time;
 use crate::base::config::nominal_lease;
+use crate::base::{Time, limits};
 use crate::history::{Change, Epoch, OpenCase};
 use crate::members::{Instance, Name};
 
@@ -108,6 +111,9 @@ struct Term {
     surplus_since: Option<Time>,
     /// The last finding that the voters need no change.
     voters_checked: VotersChecked,
+    timing: TimingReview,
+    /// Since when the grants of each voter have been overdue, although it is alive.
+    overdue_since: [Option<Time>; limits::VOTERS],
 }
 
 /// The time window in which new members are collected into one batch.
@@ -288,6 +294,8 @@ impl Coordinator {
             few_since: None,
             surplus_since: None,
             voters_checked: VotersChecked::default(),
+            timing: TimingReview::default(),
+            overdue_since: Default::default(),
         });
         let abandoned = std::mem::take(&mut self.abandoned);
         if let Some(mut term) = self.active(learner) {

@@ -6,8 +6,11 @@ use super::ActiveTerm;
 use super::arbitration::{Ruling, removals_after};
 use crate::agreement::{LocalVoter, NodeState, RoleContext};
 use crate::base::limits;
-use crate::history::{Change, Cut, Evidence, History, Impairment, Reason};
-use crate::members::{Instance, Name, Status};
+use crate::history::{Change, Cut, Evidence, History, Impairment, Reason, is_note};
+use crate::members::{Instance, Name, Profile, Status};
+
+/// Every cut has room for one note, which takes this many changes.
+const NOTE_CHANGES: usize = 2;
 
 /// The space that is left in a cut.
 struct Capacity {
@@ -18,8 +21,8 @@ struct Capacity {
 impl Capacity {
     fn new() -> Capacity {
         Capacity {
-            changes: limits::CUT_CHANGES,
-            bytes: limits::CUT_BYTES,
+            changes: limits::CUT_CHANGES - NOTE_CHANGES,
+            bytes: limits::CUT_BYTES - NOTE_CHANGES * limits::NAME_BYTES,
         }
     }
 
@@ -57,7 +60,8 @@ impl ActiveTerm<'_> {
         voter: &mut LocalVoter,
         cx: &mut RoleContext<'_>,
     ) -> Option<Cut> {
-        let changes = self.next_changes(cx);
+        let mut changes = self.next_changes(cx);
+        self.add_note(&mut changes, voter, cx);
         if !changes.is_empty() {
             return Some(Cut {
                 changes,
@@ -70,6 +74,20 @@ impl ActiveTerm<'_> {
             voters: Some(voters),
             ..Cut::default()
         })
+    }
+
+    /// A note needs a place in the view for a moment.
+    fn add_note(&mut self, changes: &mut Vec<Change>, voter: &LocalVoter, cx: &NodeState<'_>) {
+        let members = self.learner.roster().map_or(0, |of| of.entries().len());
+        if Profile::agrees(cx.config) && members < limits::MEMBERS {
+            let note = self
+                .next_timing(changes, voter, cx)
+                .or_else(|| self.next_silent_voters(voter, cx));
+            changes.extend(
+                note.into_iter()
+                    .flat_map(|of| of.changes(self.learner.view().next())),
+            );
+        }
     }
 
     fn next_changes(&mut self, cx: &mut RoleContext<'_>) -> Vec<Change> {
@@ -261,7 +279,10 @@ impl ActiveTerm<'_> {
                     held.record.instance == instance
                         && matches!(held.status, Status::Alive | Status::Suspect)
                 });
-                present && !is_member && !roster.is_condemned(name.as_str(), instance)
+                present
+                    && !is_member
+                    && !is_note(name)
+                    && !roster.is_condemned(name.as_str(), instance)
             }
             Change::Dead { .. } | Change::Left { .. } => is_member,
             Change::Degraded { evidence, .. } => {

@@ -195,6 +195,8 @@ impl ActiveTerm<'_> {
     ) -> Option<Reply> {
         let roster = self.learner.roster()?;
         let Some(entry) = roster.entry(name.as_str()) else {
+            self.dismiss_timing_of(name);
+            cx.schedule_work();
             let removal = roster.removal(name.as_str());
             return Some(
                 removal.map_or(Reply::NoSuchMember, |removal| Reply::Removed(removal.view)),

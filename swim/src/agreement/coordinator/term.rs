@@ -32,6 +32,7 @@ impl ActiveTerm<'_> {
             window,
             absent,
             voters,
+            self.term.timing.until.filter(|at| idle && *at > cx.now),
             epoch,
             arbitration,
             self.term.flapping.poll_timeout(),

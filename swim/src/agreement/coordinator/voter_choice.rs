@@ -1,5 +1,7 @@
 //! Pure rules for the number of voters and the choice among candidates (design: Voters).
 
+use std::collections::BTreeMap;
+
 use crate::history::{View, Voter};
 
 /// Whether a candidate is present.
@@ -39,6 +41,32 @@ pub(crate) fn suitable_voters(members: usize) -> usize {
     }
 }
 
+/// With three zones or more, the largest number of voters up to `slots` at which the others keep a
+/// majority when any zone fails.
+pub(crate) fn without_zone_majority(slots: usize, candidates: &[Candidate]) -> usize {
+    let mut zones: BTreeMap<Option<&str>, usize> = BTreeMap::new();
+    for one in candidates
+        .iter()
+        .filter(|of| of.presence != Presence::Gone && (of.votes || of.steady))
+    {
+        *zones.entry(one.zone.as_deref()).or_default() += 1;
+    }
+    let fits = |slots: &usize| {
+        zones
+            .values()
+            .map(|count| *count.min(&(slots / 2)))
+            .sum::<usize>()
+            >= *slots
+    };
+    let has_three = zones.keys().flatten().count() >= 3;
+    (3..=slots)
+        .rev()
+        .step_by(2)
+        .find(fits)
+        .filter(|_| has_three)
+        .unwrap_or(slots)
+}
+
 /// Chooses an odd number of voters, up to `target`.
 ///
 /// Current voters stay. New ones come from the least represented zones, longest-serving members
@@ -49,7 +77,7 @@ pub(crate) fn choose_voters(target: usize, mut candidates: Vec<Candidate>) -> Ve
     let (mut chosen, mut rest): (Vec<Candidate>, Vec<Candidate>) = candidates
         .into_iter()
         .partition(|candidate| candidate.votes);
-    chosen.truncate(target);
+    rest.splice(..0, chosen.split_off(target.min(chosen.len())));
     rest.retain(|candidate| candidate.steady);
     while chosen.len() < target
         && let Some(next) = take_next(&chosen, &mut rest)
@@ -110,11 +138,11 @@ fn even_out(chosen: &mut [Candidate], rest: &mut Vec<Candidate>) {
     }
 }
 
-/// Counts the present voters in a zone. The zone of an absent voter is unknown.
+/// Counts the voters in a zone that are present or restarting.
 fn in_zone(chosen: &[Candidate], zone: &Option<String>) -> usize {
     let here = chosen
         .iter()
-        .filter(|voter| voter.presence == Presence::Here);
+        .filter(|voter| voter.presence != Presence::Gone);
     here.filter(|voter| voter.zone == *zone).count()
 }
 

@@ -4,13 +4,15 @@
 use std::time::Duration;
 
 use super::history_check::{Check, PROBE_INTERVAL};
-use super::voter_choice::{Candidate, Presence, choose_voters, suitable_voters};
+use super::voter_choice::{
+    Candidate, Presence, choose_voters, suitable_voters, without_zone_majority,
+};
 use super::{ActiveTerm, Term};
 use crate::agreement::{LocalVoter, NodeState, Output, RoleContext, Timer};
 use crate::base::{Lifecycle, Time};
 use crate::history::{Leader, RosterEntry, Verdict, View, Voter, VoterId, Voters};
-use crate::members::{Name, Record, Status};
-use crate::wire::LineageTag;
+use crate::members::{Intent, Name, Record, Status};
+use crate::wire::{LineageTag, ViewHeader};
 
 /// How long a member must have been in the view before it can become a voter.
 const STEADY: Duration = Duration::from_millis(500);
@@ -77,7 +79,12 @@ impl ActiveTerm<'_> {
         let roster = self.learner.roster();
         let voters = roster.map_or(0, |roster| roster.head.voters.voters.len());
         let tolerance = |slots: usize| live.min(slots).checked_sub(slots / 2 + 1);
-        if voters <= target || tolerance(voters) < tolerance(target) {
+        let spread = |slots| match cx.config.voters {
+            0 => without_zone_majority(slots, candidates),
+            _ => slots,
+        };
+        let target = spread(target);
+        if voters <= target || tolerance(voters) < tolerance(target) || spread(voters) < voters {
             self.term.surplus_since = None;
             return target;
         }
@@ -122,21 +129,6 @@ impl ActiveTerm<'_> {
         if !long && self.awaits_prospects(&next, &present.voters, cx) {
             return None;
         }
-        let wait = voter.prepare_lock_leases(
-            if next.is_empty() {
-                &present.voters
-            } else {
-                &next
-            },
-            cx,
-        );
-        if !wait.is_zero() {
-            self.term.voters_checked = VotersChecked {
-                with: Some(choice),
-                until: Some(cx.now + wait.max(PROBE_INTERVAL)),
-            };
-            return None;
-        }
         let mut old: Vec<&Voter> = present.voters.iter().collect();
         let mut new: Vec<&Voter> = next.iter().collect();
         old.sort();
@@ -144,6 +136,19 @@ impl ActiveTerm<'_> {
         let successor = next.last().filter(|last| last.name != cx.me.name);
         let successor = successor.filter(|_| self.gives_up_the_lead(cx));
         let changes = !next.is_empty() && (old != new || successor.is_some());
+        let appointed = match (changes, long) {
+            (true, _) => &next[..],
+            (false, true) => &present.voters,
+            (false, false) => &[],
+        };
+        let wait = voter.prepare_lock_leases(appointed, self.learner, cx);
+        if !wait.is_zero() {
+            self.term.voters_checked = VotersChecked {
+                with: Some(choice),
+                until: Some(cx.now + wait.max(PROBE_INTERVAL)),
+            };
+            return None;
+        }
         if let Some(successor) = successor {
             self.resign(&successor.name, cx);
         }
@@ -226,14 +231,21 @@ impl ActiveTerm<'_> {
         true
     }
 
-    /// Records the history named in a member's datagram.
+    /// Records the history named in a member's datagram. A member that does not know the present
+    /// voters could not verify its appointment, so it must catch up first.
     pub(crate) fn observe_prospect(
         &mut self,
         from: &str,
-        history: LineageTag,
+        theirs: ViewHeader,
         cx: &mut RoleContext<'_>,
     ) {
-        if self.term.prospects.observe(from, history) {
+        let roster = self
+            .learner
+            .roster()
+            .filter(|_| theirs.lineage == self.learner.tag());
+        let is_behind =
+            roster.is_some_and(|of| theirs.view < of.head.base && of.entry(from).is_some());
+        if !is_behind && self.term.prospects.observe(from, theirs.lineage) {
             self.term.voters_checked = VotersChecked::default();
             self.term.review.extend(Name::new(from));
             cx.set_timer(Timer::Govern, cx.now);
@@ -366,7 +378,11 @@ impl ActiveTerm<'_> {
             .filter(|voter| !is_here(voter) && self.may_return(voter, cx))
             .map(|voter| Candidate {
                 votes: true,
-                zone: None,
+                zone: cx
+                    .members
+                    .get(voter.name.as_str())
+                    .and_then(|of| of.statement.record.tags.value("zone"))
+                    .map(str::to_owned),
                 since: roster.head.view,
                 steady: false,
                 leads: false,
@@ -383,6 +399,10 @@ impl ActiveTerm<'_> {
             return true;
         };
         let statement = &held.statement;
+        let intent = self.intent_of(&voter.name, cx);
+        if intent == Some(Intent::Retires) && statement.status == Status::Left {
+            return false;
+        }
         if statement.record.voter != VoterId::NEVER {
             return statement.record.voter == voter.id;
         }
@@ -390,7 +410,9 @@ impl ActiveTerm<'_> {
         let roster = self.learner.roster();
         let entry = roster.and_then(|roster| roster.entry(voter.name.as_str()));
         let was_named = entry.is_none_or(|entry| self.was_named(entry, &statement.record));
-        was_named && statement.status != Status::Left
+        let is_awaited = intent.is_none() && statement.record.tags.may_hide_profile();
+        let would_vote = was_named || is_awaited || intent == Some(Intent::Votes);
+        would_vote && statement.status != Status::Left
     }
 
     /// Whether a voter still runs as the instance that was appointed.

@@ -3,6 +3,7 @@
 mod adoption;
 mod catch_up;
 mod newcomer;
+mod profiles;
 mod queries;
 mod quorum;
 mod transfer;
@@ -27,6 +28,7 @@ pub(crate) use visible_state::state_with_verdict;
 
 #[derive(Debug, Default)]
 pub(crate) struct Learner {
+    sent_profiles: profiles::SentProfiles,
     history: Option<History>,
     /// A cache that the replicas of a simulation share.
     rosters: RosterCache,
@@ -50,6 +52,7 @@ pub(crate) struct Learner {
 impl Learner {
     pub(crate) fn new(now: Time) -> Learner {
         Learner {
+            sent_profiles: Default::default(),
             since: now,
             ..Learner::default()
         }

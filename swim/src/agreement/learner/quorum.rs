@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Learner;
 use crate::agreement::{NodeState, Output, Quorum, RoleContext, Timer};
-use crate::base::config::nominal_lease;
+use crate::base::LockTiming;
 use crate::history::Voter;
 use crate::members::Status;
 
@@ -23,7 +23,7 @@ impl Learner {
     /// How long the quorum counts as held after the last sign of it. A voter sees one at each lease
     /// renewal. Other members learn of it through pings, which takes longer than a period.
     pub(super) fn quorum_timeout(&self, vote: VoteStatus, cx: &NodeState<'_>) -> Duration {
-        let lease = nominal_lease(cx.config.lease);
+        let lease = LockTiming::of(cx.config).longest_of_coordinator();
         if vote.votes {
             return lease * 3 / 2;
         }
@@ -61,7 +61,7 @@ impl Learner {
     /// must first outlast an earlier lease.
     pub(super) fn expect_quorum(&mut self, vote: VoteStatus, cx: &mut RoleContext<'_>) {
         if !self.announced_lost {
-            self.quorum_due = Some(cx.now + 3 * nominal_lease(cx.config.lease));
+            self.quorum_due = Some(cx.now + 3 * LockTiming::of(cx.config).longest_of_coordinator());
             self.set_quorum_timer(vote, cx);
         }
     }
@@ -152,11 +152,17 @@ impl Learner {
         let works = |voter: &&Voter| {
             let held = cx.members.get(voter.name.as_str());
             held.is_some_and(|held| {
-                held.statement.status == Status::Alive && held.statement.record.voter == voter.id
+                held.statement.status == Status::Alive
+                    && held.statement.record.voter == voter.id
+                    && !self.is_unreachable(voter.name.as_str(), held.statement.record.instance)
             })
         };
         let voters = &roster.head.voters.voters;
-        let working = voters.iter().filter(works).count();
+        let heard = voters
+            .iter()
+            .enumerate()
+            .filter(|(at, _)| roster.silent_voters() & 1 << at == 0);
+        let working = heard.map(|(_, voter)| voter).filter(works).count();
         working.saturating_sub(voters.len() / 2 + 1)
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::Learner;
 use super::quorum::VoteStatus;
 use crate::agreement::{Adopted, Applied, NodeState, RoleContext, VisibleState};
-use crate::history::{History, Roster, Signed, SignedHash, Transition, Verdict};
+use crate::history::{History, Roster, Signed, SignedHash, Transition, Verdict, is_note};
 
 impl Learner {
     /// The encoding of a cut that another member sent. `None` if it cannot be the next cut, or if
@@ -154,7 +154,7 @@ impl Learner {
                 }
             }
         }
-        for removal in roster.removed() {
+        for removal in roster.removed().filter(|of| !is_note(&of.name)) {
             let known = before.and_then(|old| old.verdict(removal.name.as_str(), removal.instance));
             // Skip a removal if a newer instance is already known: this node learns of the removal
             // and the return together, and never saw the removed instance.

@@ -8,7 +8,7 @@ use super::Replica;
 use crate::agreement::{Output, RoleContext, SaveTicket, Ticket, Timer};
 use crate::base::{ProbeFailure, StreamId, Time, limits};
 use crate::history::{Cut, Finding, Lineage, MessageId, Roster, Signature, Signed, View, VoterId};
-use crate::members::{Instance, Name, NameHash};
+use crate::members::{Instance, Name, NameHash, Profile};
 use crate::wire::{CoordinatorMessage, CoordinatorRequest, LineageTag, ViewHeader};
 
 /// An input for [`Replica::handle`].
@@ -36,14 +36,16 @@ pub(crate) enum Input {
     Refuted(Name),
     /// This member continues as a new instance.
     NewInstance,
+    /// This member's timing settings have changed.
+    NewSettings,
+    /// This member's profile, if its record has no room for it.
+    DisplacedProfile(Option<Arc<Profile>>),
     /// Once a period: check whether a majority of the voters is present.
     LookForVoters,
     /// Check whether a cluster can be formed.
     LookForFounders,
     /// The member table reflects the new view, so this node may take up its role in it.
     FollowView,
-    /// Store the history that was adopted.
-    SaveHistory,
     /// A member at this address has shown how far it knows the history.
     PeerView(Name, SocketAddr, ViewHeader),
     /// Fetch the history from this address.
@@ -106,14 +108,21 @@ impl Replica {
                 finding,
                 asker,
             } => self.report_probe(&subject, instance, finding, asker, cx),
-            Input::LookForVoters => learner.check_voter_presence(voter.status(cx), cx),
+            Input::LookForVoters => {
+                learner.check_voter_presence(voter.status(cx), cx);
+                voter.save_history(learner, cx);
+            }
             Input::CatchUp(from) => drop(learner.catch_up(from, Duration::ZERO, cx)),
             Input::CatchingUp(stream) => learner.on_catch_up_opened(stream),
             Input::Cuts(lineage, first, cuts) => learner.on_cuts(lineage, first, cuts, cx),
             Input::CaughtUp(stream) => learner.on_catch_up_closed(stream, cx),
             Input::ProcessGone(name, instance) => voter.on_process_gone(&name, instance, cx),
-            Input::NewInstance => voter.on_new_instance(cx),
-            Input::SaveHistory => voter.save_history(learner, cx),
+            Input::NewInstance => {
+                client.repeat_profile(cx);
+                voter.wake(cx);
+            }
+            Input::NewSettings => voter.wake(cx),
+            Input::DisplacedProfile(profile) => client.set_displaced_profile(profile, cx),
             Input::Sending(to, stream) => voter.on_stream_message_opened(to, stream),
             Input::Sent(stream) => voter.on_stream_message_closed(stream, learner, cx),
             Input::LeaseRequested { round_trip } => voter.on_lease_requested(round_trip, cx),
@@ -152,7 +161,8 @@ impl Replica {
         } = self;
         match timer {
             Timer::Quorum => learner.on_quorum_timeout(voter.status(cx), cx),
-            Timer::Voting => voter.on_voting_timeout(cx),
+            Timer::Voting => voter.on_voting_timeout(learner, cx),
+            Timer::Profile => client.send_profile(learner, cx),
             Timer::Disk => self.change_vote(|voter, learner| voter.on_disk_timeout(learner, cx)),
             Timer::Govern => cx.schedule_work(),
             Timer::Found => {
@@ -194,7 +204,7 @@ impl Replica {
         if let Some(name) = self.learner.note_tag(theirs.lineage, from) {
             self.in_term(|term| term.schedule_review(&name, cx));
         }
-        self.in_term(|term| term.observe_prospect(from, theirs.lineage, cx));
+        self.in_term(|term| term.observe_prospect(from, theirs, cx));
         if theirs.lineage.is_none() {
             return;
         }
@@ -274,6 +284,7 @@ impl Replica {
             | CoordinatorMessage::ProbeRequest { .. }
             | CoordinatorMessage::ProbeReport { .. }
             | CoordinatorMessage::Ask { .. }
+            | CoordinatorMessage::Profile { .. }
             | CoordinatorMessage::Told { .. }
                 if !same_history =>
             {
@@ -292,6 +303,22 @@ impl Replica {
                     let reported = CoordinatorMessage::Reported { seq };
                     cx.send((NameHash::of(from), at), reported);
                     term.on_report(&subject, instance, &by, silence, health, cx);
+                }
+            }
+            CoordinatorMessage::Profile {
+                seq,
+                instance,
+                text,
+            } => {
+                if let Some(name) = self.learner.store_profile(from, (instance, seq), &text, cx) {
+                    cx.send(
+                        (NameHash::of(from), at),
+                        CoordinatorMessage::Reported { seq },
+                    );
+                    self.in_term(|term| {
+                        term.review_profiles();
+                        term.schedule_review(&name, cx);
+                    });
                 }
             }
             CoordinatorMessage::Reported { seq } => self.client.on_reported(seq, cx),

@@ -160,6 +160,7 @@ impl Replica {
         }
         if has_new_leader {
             self.client.on_coordinator_heard(cx);
+            self.client.repeat_profile(cx);
         }
     }
 
@@ -171,6 +172,8 @@ impl Replica {
         }
         let voted = self.votes();
         self.change_vote(|voter, learner| voter.reconfigure(learner, cx));
+        self.voter.follow_timing(&self.learner, cx);
+        self.voter.save_history(&self.learner, cx);
         if self.votes() != voted {
             self.learner.set_quorum_timer(self.voter.status(cx), cx);
         }

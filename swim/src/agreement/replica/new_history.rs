@@ -2,12 +2,14 @@
 //! recovery, which happens only on an operator's explicit request (design: Voters).
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::Replica;
 use crate::agreement::coordinator::vacancy;
 use crate::agreement::{Adoption, NodeState, Output, Quorum, RecoverError, RoleContext, Timer};
-use crate::history::{Epoch, Lineage, Roster, Signature, View, Voter, VoterId};
-use crate::members::{Name, Status};
+use crate::base::limits;
+use crate::history::{AgreedTiming, Epoch, Lineage, Note, Roster, Signature, View, Voter, VoterId};
+use crate::members::{Name, Profile, Status};
 
 /// How far views skip ahead, to pass anything that the lost voters may have committed. It is
 /// multiplied by the member's position in the view, so that independent recoveries in two parts of
@@ -83,6 +85,7 @@ impl Replica {
     pub(crate) fn recover(
         &mut self,
         survivors: &[Name],
+        wait: Duration,
         cx: &mut RoleContext<'_>,
     ) -> Result<(), RecoverError> {
         self.check_recovery(survivors, cx)?;
@@ -112,6 +115,15 @@ impl Replica {
             _ => Epoch(known.0.saturating_add(jump)).next(),
         };
         head.leader = Some(vacancy(epoch, cx));
+        let own = AgreedTiming {
+            timing: cx.config.timing(),
+            ..AgreedTiming::default()
+        };
+        let bound = wait.max(self.recovery_wait(cx)).min(limits::LOCK_LEASE);
+        roster.insert_note(Note::Timing(AgreedTiming {
+            bound,
+            ..roster.timing().unwrap_or(own)
+        }));
         // The other members are removed on the operator's authority, because a lone survivor has no
         // witnesses to confirm their failure.
         let entries = roster.entries().iter();
@@ -123,6 +135,26 @@ impl Replica {
         self.coordinator.abandon(abandoned);
         cx.schedule_work();
         Ok(())
+    }
+
+    /// The longest lease that this node has any sign of. A member's settings may have arrived
+    /// without the cut that followed from them.
+    pub(crate) fn recovery_wait(&self, cx: &NodeState<'_>) -> Duration {
+        let entries = self.roster().into_iter().flat_map(Roster::entries);
+        let members = entries.filter_map(|entry| cx.members.get(entry.name.as_str()));
+        let profiles = members.filter_map(|held| self.profile_of(&held.statement.record));
+        let highest = profiles
+            .clone()
+            .fold(cx.config.timing(), |all, of| all.highest(of.timing()));
+        let agreed = self.roster().and_then(Roster::timing).map(|of| of.bound);
+        let stored = self.voter.voting().map(|of| of.consensus.lock_bound());
+        let bounds = profiles
+            .map(Profile::longest_lock_lease)
+            .chain(agreed)
+            .chain(stored);
+        bounds
+            .fold(highest.longest_lease(), Duration::max)
+            .min(limits::LOCK_LEASE)
     }
 
     fn check_recovery(&self, survivors: &[Name], cx: &NodeState<'_>) -> Result<(), RecoverError> {

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use super::storage::CONSENSUS;
-use super::{LocalVoter, Participation};
+use super::{LocalVoter, Participation, earlier_releases};
 use crate::agreement::consensus::Output as ConsensusOutput;
 use crate::agreement::{
     Consensus, ConsensusSettings, Learner, NodeState, RoleContext, Timer, VoterNumber, Write,
 };
 use crate::base::{Lifecycle, LockTiming, Time, limits};
 use crate::history::{Cut, View, Voter, VoterId, Voters};
-use crate::members::{Instance, Name};
+use crate::members::{Instance, Name, Profile};
 
 /// This node's part in one configuration of voters.
 #[derive(Debug)]
@@ -81,11 +81,45 @@ pub(crate) enum Performed {
 }
 
 impl LocalVoter {
-    pub(super) fn consensus_settings(&self, cx: &NodeState<'_>) -> ConsensusSettings {
+    pub(super) fn consensus_settings(
+        &self,
+        learner: &Learner,
+        cx: &NodeState<'_>,
+    ) -> ConsensusSettings {
+        let agreed = learner.roster().and_then(|roster| roster.timing());
         ConsensusSettings {
             lease: cx.config.lease,
             locks: LockTiming::of(cx.config),
+            agreed_bound: agreed.unwrap_or_default().bound,
+            confirms_bound: Profile::agrees(cx.config),
             durable: self.saves.durable,
+        }
+    }
+
+    /// Passes the present settings to the consensus, and limits the leases that it grants.
+    pub(crate) fn follow_timing(&mut self, learner: &Learner, cx: &NodeState<'_>) {
+        let settings = self.consensus_settings(learner, cx);
+        if let Some(voting) = &mut self.voting {
+            let timing = learner
+                .agreed_timing(cx)
+                .map_or_else(|| cx.config.timing(), |of| of.timing);
+            let earlier = earlier_releases::ceiling(learner, cx).map_or(Duration::MAX, |of| of.0);
+            let ceiling = timing
+                .longest_lease()
+                .min(earlier)
+                .min(voting.next_lock_bound);
+            voting.consensus.follow(settings, ceiling, cx.now);
+        }
+    }
+
+    /// Handles a request for a lease that this coordinator has answered.
+    pub(crate) fn on_lease_requested(&mut self, round_trip: Duration, cx: &mut RoleContext<'_>) {
+        if self
+            .voting
+            .as_mut()
+            .is_some_and(|of| of.consensus.note_lock_use(round_trip, cx.now))
+        {
+            cx.schedule_work();
         }
     }
 
@@ -133,7 +167,7 @@ impl LocalVoter {
             return Participation::Ceased;
         }
         self.save_roster(learner, cx);
-        let settings = self.consensus_settings(cx);
+        let settings = self.consensus_settings(learner, cx);
         let Ok(mut consensus) = Consensus::new(&voters, &me, &[], false, settings, cx.now) else {
             debug_assert!(false, "an empty log is never damaged");
             return Participation::Unchanged;
@@ -155,7 +189,7 @@ impl LocalVoter {
             since: Some(cx.now),
             ..Voting::new(voters, base, consensus)
         });
-        self.update_lock_ceiling(cx);
+        self.follow_timing(learner, cx);
         cx.set_timer(Timer::Voting, cx.now);
         Participation::Unchanged
     }
@@ -166,8 +200,8 @@ impl LocalVoter {
         voting.is_some_and(|voting| voting.consensus.propose(cut, cx.now).is_ok())
     }
 
-    pub(crate) fn on_voting_timeout(&mut self, cx: &mut RoleContext<'_>) {
-        self.update_lock_ceiling(cx);
+    pub(crate) fn on_voting_timeout(&mut self, learner: &Learner, cx: &mut RoleContext<'_>) {
+        self.follow_timing(learner, cx);
         if let Some(voting) = &mut self.voting {
             voting.consensus.handle_timeout(cx.now);
         }
@@ -189,9 +223,9 @@ impl LocalVoter {
         }
     }
 
-    /// Handles a change of this node's instance. A coordinator must commit a new epoch as the new
-    /// instance, and a sole voter gets no messages that would trigger that.
-    pub(crate) fn on_new_instance(&mut self, cx: &mut RoleContext<'_>) {
+    /// Handles a change of this node's instance or settings. A coordinator must commit that, and a
+    /// sole voter gets no messages that would trigger it.
+    pub(crate) fn wake(&mut self, cx: &mut RoleContext<'_>) {
         if self.voting.is_some() {
             cx.set_timer(Timer::Voting, cx.now);
         }

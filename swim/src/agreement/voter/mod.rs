@@ -1,8 +1,8 @@
 //! The voter: this member's part in the consensus, and the storage that its promises depend on.
 
 mod configuration;
+mod earlier_releases;
 mod handover;
-mod lock_ceiling;
 mod messages;
 mod storage;
 mod storage_failure;
@@ -18,6 +18,7 @@ use crate::wire::encryption::Windows;
 pub(crate) use configuration::Performed;
 #[cfg(feature = "sim")]
 pub(crate) use configuration::VoterLog;
+pub(crate) use earlier_releases::ceiling;
 #[cfg(test)]
 pub(crate) use storage::ROSTER;
 

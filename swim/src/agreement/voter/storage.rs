@@ -13,7 +13,7 @@ use crate::agreement::{
     SaveTicket, StoredError, Timer, Write,
 };
 use crate::base::{Time, limits};
-use crate::history::{Voter, VoterId};
+use crate::history::{Lineage, Roster, Voter, VoterId};
 use crate::members::Name;
 use crate::wire::is_reachable;
 
@@ -28,12 +28,32 @@ pub(crate) struct Saves {
     keys: BTreeSet<Vec<u8>>,
     /// The keys whose deletion may not have reached the disk.
     deleted: BTreeSet<Vec<u8>>,
+    /// What matters of the stored roster after a restart.
+    stored: Option<Essentials>,
     /// The stored addresses of the other voters.
     addresses: Vec<(Name, SocketAddr)>,
     /// For each save that consensus is waiting for, the configuration and its own ticket.
     waiting: BTreeMap<SaveTicket, (u32, u64)>,
     /// When each unfinished save started.
     in_flight: BTreeMap<SaveTicket, Time>,
+}
+
+/// The history, the voters whose signatures count, and the wait of a recovery.
+#[derive(Debug, PartialEq, Eq)]
+struct Essentials {
+    lineage: Lineage,
+    configuration: u32,
+    bound: Option<Duration>,
+}
+
+impl Essentials {
+    fn of(roster: &Roster) -> Essentials {
+        Essentials {
+            lineage: roster.head.lineage,
+            configuration: roster.head.voters.configuration,
+            bound: roster.timing().map(|of| of.bound),
+        }
+    }
 }
 
 impl Saves {
@@ -46,6 +66,7 @@ impl Saves {
             deleted: BTreeSet::new(),
             keys: memory.stored.iter().map(|(key, _)| key.clone()).collect(),
             addresses: Vec::new(),
+            stored: None,
             waiting: BTreeMap::new(),
             in_flight: BTreeMap::new(),
         }
@@ -91,6 +112,7 @@ impl LocalVoter {
             known.retain(|addr| is_reachable(*addr));
             self.saves.addresses = addresses;
         }
+        self.saves.stored = Some(Essentials::of(&roster));
         learner.resume(roster, stored.contains_key(NEWCOMER), self.status(cx), cx);
         let log: Vec<(Vec<u8>, Vec<u8>)> = stored
             .iter()
@@ -119,21 +141,45 @@ impl LocalVoter {
             return Ok(());
         };
         let (voters, base) = (head.voters.clone(), head.base);
-        let settings = self.consensus_settings(cx);
+        let settings = self.consensus_settings(learner, cx);
         let consensus = Consensus::new(&voters, &me, log, true, settings, cx.now)?;
         // The restored consensus sends its first messages on the next timeout.
         cx.agenda.timers.set(Timer::Voting, cx.now);
         self.voting = Some(Voting::new(voters, base, consensus));
-        self.update_lock_ceiling(cx);
+        self.follow_timing(learner, cx);
         Ok(())
     }
 
-    /// Saves the roster of a member that could vote but does not. Otherwise such members would form
-    /// a second cluster if they restarted without the voters.
+    /// Saves the roster of a member that does not vote. Otherwise such members would form a second
+    /// cluster if they restarted without the voters, or would not find theirs.
     pub(crate) fn save_history(&mut self, learner: &Learner, cx: &mut RoleContext<'_>) {
-        if self.voting.is_none() && self.id != VoterId::NEVER {
+        let Some(roster) = learner
+            .roster()
+            .filter(|of| self.saves.durable && self.only_follows(of, cx))
+        else {
+            return;
+        };
+        if self.saves.stored != Some(Essentials::of(roster)) {
             self.save_roster(learner, cx);
+        } else if cx.members.present() > 1
+            && self.saves.addresses != self.voters_addresses(learner, cx)
+        {
+            self.save(Vec::new(), None, learner, cx);
         }
+    }
+
+    /// A voter that was restarted as non-voting, or is unverified, keeps the log of a configuration
+    /// in which it has a slot. It may vote in it again after a restart.
+    fn only_follows(&self, roster: &Roster, cx: &NodeState<'_>) -> bool {
+        let is_stored = |of: &Essentials| {
+            (of.lineage, of.configuration)
+                == (roster.head.lineage, roster.head.voters.configuration)
+        };
+        let has_log = || {
+            roster.is_voter(cx.me.name.as_str())
+                && self.saves.stored.as_ref().is_some_and(is_stored)
+        };
+        self.voting.is_none() && !self.saves.failed && (self.id != VoterId::NEVER || !has_log())
     }
 
     /// Saves the roster on which a configuration starts, and deletes the previous configuration's
@@ -142,6 +188,7 @@ impl LocalVoter {
         if !self.saves.durable || learner.roster().is_none() {
             return;
         }
+        self.saves.stored = learner.roster().map(Essentials::of);
         let old = self.saves.keys.iter();
         let old = old.filter(|key| *key != ADDRESSES && key.strip_prefix(CONSENSUS) != Some(LEASE));
         let deletions = old.cloned().map(|key| Write { key, value: None });
@@ -253,6 +300,8 @@ impl LocalVoter {
             Some(due) => cx.set_timer(Timer::Disk, due),
             None if self.saves.failed => self.retry_storage(learner, cx),
             None if self.votes() => {
+                // A follower has no other timer at which its bound could fall.
+                self.follow_timing(learner, cx);
                 self.save(vec![self.saves.addresses_write()], None, learner, cx)
             }
             None => {}

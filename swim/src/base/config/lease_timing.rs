@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use super::Timing;
 use crate::base::{Config, ProtocolSettings};
 
 /// The minimum lease, unless the `lease` setting is even shorter.
@@ -79,7 +80,7 @@ const PACE_SHORT: Pace = Pace {
 };
 
 /// The settings that determine the leases of locks and shards.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LockTiming {
     /// The `lease` setting.
     setting: Duration,
@@ -87,13 +88,20 @@ pub(crate) struct LockTiming {
     grace: Duration,
 }
 
+impl From<Timing> for LockTiming {
+    fn from(timing: Timing) -> LockTiming {
+        let [tolerance, grace, setting] = timing.values;
+        LockTiming {
+            setting,
+            tolerance,
+            grace,
+        }
+    }
+}
+
 impl LockTiming {
     pub(crate) fn of(settings: &ProtocolSettings) -> LockTiming {
-        LockTiming {
-            setting: settings.lease,
-            tolerance: settings.outage_tolerance,
-            grace: settings.termination_grace,
-        }
+        settings.timing().into()
     }
 
     /// The termination grace for this `lease` setting: a third of the lease that outlasts a
@@ -118,7 +126,11 @@ impl LockTiming {
     pub(crate) fn length_for(self, lease: Duration) -> Duration {
         let lease = lease.min(self.longest_nearby());
         let tolerant = self.over_outage(self.tolerance.max(lease / 3 * 4));
-        over_failover(self.setting, lease).max(tolerant.min(self.longest_nearby()))
+        let more_grace = self
+            .grace
+            .saturating_sub(LockTiming::default_grace(self.setting));
+        (over_failover(self.setting, lease) + whole_millis(more_grace / 49 * 50))
+            .max(tolerant.min(self.longest_nearby()))
     }
 
     /// The length of lock leases on a calm network.

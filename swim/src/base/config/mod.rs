@@ -6,6 +6,7 @@ use crate::base::limits;
 
 mod lease_timing;
 mod papers;
+mod timing;
 mod tolerance;
 
 #[doc(hidden)]
@@ -13,6 +14,7 @@ pub use crate::{Parts, Tell};
 pub(crate) use lease_timing::{
     LockTiming, is_short_lease, longest_under, nominal_lease, shortest_lease,
 };
+pub(crate) use timing::{TIMING_SETTINGS, Timing};
 pub use tolerance::ProtocolSettings;
 
 /// The protocol settings.

@@ -3,7 +3,7 @@
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use super::{Config, ConfigError};
+use super::{Config, ConfigError, Timing};
 use crate::base::LockTiming;
 use crate::base::config::is_short_lease;
 
@@ -39,6 +39,10 @@ pub struct ProtocolSettings {
     /// How long before its lease expires the holder of a lock or shard begins to stop. 250 ms to 5
     /// min.
     pub termination_grace: Duration,
+    /// In the settings that are in effect: the cluster's `lease`, from which those of locks follow,
+    /// and what was set on this member.
+    pub(super) agreed_lease: Duration,
+    pub(super) own_timing: Option<Timing>,
 }
 
 impl Default for ProtocolSettings {
@@ -61,6 +65,8 @@ impl From<Config> for ProtocolSettings {
             outage_tolerance: tolerance,
             termination_grace: LockTiming::default_grace(config.lease),
             config,
+            agreed_lease: Duration::ZERO,
+            own_timing: None,
         }
     }
 }
@@ -90,8 +96,8 @@ impl ProtocolSettings {
     }
 
     /// How long before the end of a lease of this length its holder must begin to stop. That is
-    /// less than [`termination_grace`](Self::termination_grace) if the coordinator's settings
-    /// give a shorter lease. See the example of [`ProtocolSettings::lock_lease`].
+    /// less than [`termination_grace`](Self::termination_grace) if a voter of an earlier
+    /// release limits the lease. See the example of [`ProtocolSettings::lock_lease`].
     pub fn grace_within(&self, lease: Duration) -> Duration {
         LockTiming::of(self).grace_within(lease)
     }

@@ -17,7 +17,10 @@ use std::time::Duration;
 pub use deprecated::*;
 
 /// The latest protocol version. Each release that adds a message increments it.
-pub const PROTOCOL: u8 = 6;
+pub const PROTOCOL: u8 = 7;
+
+/// The longest lease of a lock or shard. It covers the largest values of all settings.
+pub const LOCK_LEASE: Duration = Duration::from_secs(720);
 
 /// Maximum length of a member or cluster name, in bytes of UTF-8.
 pub const NAME_BYTES: usize = 128;

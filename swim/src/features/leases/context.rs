@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::{DRIFT_DIVISOR, RESPONSE_TIMEOUT, Requester};
 use crate::agreement::{Input as ToReplica, LockLimits};
-use crate::base::{CallOutcome, LockTiming, NotDone, Time};
+use crate::base::{CallOutcome, LockTiming, NotDone, Time, limits};
 use crate::features::feature::FeatureContext;
-use crate::history::Epoch;
+use crate::history::{Epoch, Verdict};
 use crate::members::{Instance, Name, Profile};
 use crate::runtime::Recheck;
 
@@ -118,7 +118,7 @@ impl LeaseContext<'_> {
 
     /// The end of a resumed lease, which cannot be longer than any that a coordinator grants.
     pub(crate) fn resumed_until(&self, until: Time) -> Time {
-        until.min(self.now + self.timing().longest())
+        until.min(self.now + limits::LOCK_LEASE)
     }
 
     /// Checks that all voters support this protocol version. One that does not could become the
@@ -132,6 +132,18 @@ impl LeaseContext<'_> {
         Some(barrier)
     }
 
+    /// Whether the voters have neither declared this member dead nor marked it as unreachable. Its
+    /// endpoints would not be listed otherwise.
+    pub(crate) fn can_serve(&self, name: &Name) -> bool {
+        let removal = self
+            .agreed
+            .roster()
+            .and_then(|roster| roster.removal(name.as_str()));
+        let admitted = self.agreed.admitted_instance(name);
+        removal.is_none_or(|of| of.verdict != Verdict::Dead)
+            && admitted.is_none_or(|of| !self.agreed.is_unreachable(name.as_str(), of))
+    }
+
     /// This member, if it is set to use an earlier protocol version than this one.
     pub(crate) fn too_old_for(&self, version: u8) -> Option<Name> {
         (crate::protocol::versions::own(self.config) < version).then(|| self.me.name.clone())
@@ -142,7 +154,7 @@ impl LeaseContext<'_> {
     pub(crate) fn member_before_failures(&self) -> Option<Name> {
         let is_old = |name: &&Name| {
             self.record(name)
-                .is_none_or(|of| of.tags.profile().is_none())
+                .is_none_or(|of| of.tags.predate_profiles())
         };
         let leader = self.leader.as_ref().map(|(name, ..)| name);
         self.too_old_for(Profile::SINCE)

@@ -42,6 +42,9 @@ pub(crate) const POLL_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a leaving member waits for its programs to release what they hold.
 pub(crate) const RELEASE_TIME: Duration = Duration::from_secs(2);
 
+/// The lengths of consecutive leases differ by less than this, unless the timing has changed.
+const SHORTENED: Duration = Duration::from_millis(250);
+
 /// A lease is shortened by 1/50 to allow for clock drift, like the coordinator's own lease.
 const DRIFT_DIVISOR: u32 = 50;
 
@@ -82,11 +85,11 @@ impl Lease {
 
     /// The lease to report to a holder that was last sent this expiry and length, if any.
     ///
-    /// A holder may stop when a third of the reported length is left. After leases have become much
-    /// shorter, it would stop before a renewal passes the earlier expiry, so it gets the new length
+    /// A holder stops when the grace of the reported length is left. After leases have become
+    /// shorter, it might stop before a renewal passes the earlier expiry, so it gets the new length
     /// with that expiry.
     pub(crate) fn following(self, until: Time, length: Duration) -> Option<Lease> {
-        let is_news = self.until() > until || self.length < length / 4 * 3;
+        let is_news = self.until() > until || self.length + SHORTENED < length;
         let asked = self.asked + until.since(self.until());
         is_news.then_some(Lease { asked, ..self })
     }

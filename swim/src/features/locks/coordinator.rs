@@ -108,7 +108,7 @@ impl Locks {
                 let stands = wants.into_iter().map(|want| {
                     let name = want.name.clone();
                     let stand = self.on_want((&from, is_drained), want, cx);
-                    self.table().move_if_drained(&name, cx.now);
+                    self.move_if_drained(&name, cx);
                     stand
                 });
                 Response::Stand {
@@ -154,17 +154,11 @@ impl Locks {
                 token,
                 failure,
             } => self.table().fail(&name, token, failure),
-            Request::Move {
-                name,
-                token,
-                to,
-                timeout_ms,
-            } => {
-                let (table, timeout) = (self.table(), Duration::from_millis(timeout_ms.into()));
-                table.move_lock((&name, token), to.as_ref(), timeout, cx.now)
-            }
             Request::Offer { .. }
             | Request::Moving { .. }
+            | Request::MovingTo { .. }
+            | Request::Confirm { .. }
+            | Request::Move { .. }
             | Request::WatchExplained { .. }
             | Request::Published { .. }
             | Request::HandOver { .. }
@@ -276,10 +270,12 @@ impl Locks {
         lock.is_known = true;
         let earlier = lock.holder.take().filter(|_| is_same);
         let is_new = earlier.as_ref().is_none_or(|earlier| earlier.is_offered);
+        let undelivered = earlier.as_ref().and_then(|of| of.undelivered);
         let (release_by, ending) = earlier.map_or((None, None), |of| (of.release_by, of.ending));
         lock.holder = Some(Holder {
             before: held,
             release_by,
+            undelivered,
             ending,
             ..Holder::new(Waiter::new(sender, want, cx.now), token, ends, cx.now)
         });
@@ -320,7 +316,13 @@ impl Locks {
             self.timers.set(Timer::Ends(name.clone()), free_from);
             return None;
         }
-        let place = table.next_waiter(name, cx.now)?;
+        let Some(place) = table.next_waiter(name, cx) else {
+            if table.locks[name].waiting.values().any(|of| !of.is_drained) {
+                // Its member may be readmitted or restored at any moment.
+                self.timers.set(Timer::Ends(name.clone()), cx.now + RETRY);
+            }
+            return None;
+        };
         let Some(token) = table.tenure.token() else {
             // This epoch's tokens are exhausted, so the voters must commit a new epoch.
             cx.emit(crate::agreement::Input::NewEpoch);
@@ -350,13 +352,7 @@ impl Locks {
             token,
         };
         let name = name.clone();
-        self.call(
-            Purpose::Offer { name, token },
-            &to,
-            &offer,
-            RESPONSE_TIMEOUT,
-            cx,
-        );
+        self.call_by_any_path(Purpose::Offer { name, token }, &to, &offer, cx);
         None
     }
 
@@ -402,7 +398,7 @@ impl Locks {
                 holder.expires = holder.expires.max(expires);
                 holder.by.heard = cx.now;
                 renewed.push((name.clone(), holder.expires));
-                moving.extend(holder.release_by.map(|_| (name.clone(), holder.token)));
+                moving.extend(holder.release_by.map(|_| name.clone()));
                 if std::mem::replace(&mut holder.is_offered, false) {
                     holder.since = cx.now;
                     begun.push((name.clone(), holder.token));
@@ -413,9 +409,8 @@ impl Locks {
             self.timers.set(Timer::Ends(name), expires);
         }
         // Repeated with each renewal, because the member may have restarted.
-        for (name, token) in moving {
-            let (to, moving) = (&from.name, Request::Moving { name, token });
-            self.call(Purpose::Notification, to, &moving, RESPONSE_TIMEOUT, cx);
+        for name in moving {
+            self.notify_of_move(&name, cx);
         }
         for (name, token) in begun {
             self.table().note(&name, token, &from.name, true);

@@ -70,6 +70,10 @@ impl Locks {
 }
 
 impl Lock {
+    fn live_queue(&self, cx: &LeaseContext<'_>) -> impl Iterator<Item = &Waiter> {
+        self.queue().filter(|of| cx.can_serve(&of.requester.name))
+    }
+
     /// The waiters in order. One that has been offered the lock waits until it accepts.
     fn queue(&self) -> impl Iterator<Item = &Waiter> {
         let offered = self.holder.iter().filter(|holder| holder.is_offered);
@@ -85,7 +89,7 @@ impl Table {
         let mut waiters = Vec::new();
         if let Some(lock) = self.locks.get_mut(name) {
             lock.forget_silent(cx.now);
-            let first = lock.queue().take(limits::LISTED_WAITERS);
+            let first = lock.live_queue(cx).take(limits::LISTED_WAITERS);
             waiters.extend(first.map(|waiter| LockWaiter {
                 member: waiter.requester.name.clone(),
                 app: waiter.app.clone(),
@@ -112,7 +116,7 @@ impl Table {
             ended_ms: ms(cx.now.since(past.until)),
             cause: past.cause,
         };
-        let waiting = lock.map_or(0, |lock| lock.queue().count());
+        let waiting = lock.map_or(0, |lock| lock.live_queue(cx).count());
         let former = self.past.get(name).map(VecDeque::iter);
         Listed {
             name: name.clone(),

@@ -33,6 +33,8 @@ pub(super) struct Local {
     asking: usize,
     /// Whether this member's locks should move away, and its waiters be passed over.
     is_drained: bool,
+    /// Whether this member is about to leave. A new request would delay that.
+    pub(super) is_stopping: bool,
 }
 
 impl Local {
@@ -49,6 +51,14 @@ impl Local {
         })
     }
 
+    pub(super) fn waits(&self, name: &Name, request: u64) -> bool {
+        !self.is_drained
+            && self
+                .wanted
+                .values()
+                .any(|of| of.request == request && of.name == *name)
+    }
+
     /// Whether the only remaining locks are those that stay held while this member restarts.
     pub(super) fn is_ready_to_stop(&self) -> bool {
         self.wanted.values().all(LocalRequest::is_kept) && self.freed.is_empty()
@@ -61,7 +71,7 @@ impl Locks {
         if let Some(me) = cx.too_old_for(SINCE) {
             return Err(LockError::TooOld(me));
         }
-        if !cx.local.lifecycle.stays() {
+        if !cx.local.lifecycle.stays() || self.local.is_stopping {
             return Err(LockError::Stopped);
         }
         if self.local.wanted.len() >= limits::LOCKS_WANTED {
@@ -118,6 +128,7 @@ impl Locks {
         };
         if let Stage::Held(hold) = &wanted.stage {
             cx.emit(ToMembership::Holds(hold.token, false));
+            self.planned.remove(&hold.token);
         }
         if wanted.is_sent {
             let freed = Freed {
@@ -192,6 +203,9 @@ impl Locks {
                 .retain(|_, of| !matches!(of, Purpose::Local(Sent::Wants(..))));
             for wanted in self.local.wanted.values_mut() {
                 wanted.is_known = false;
+                wanted.is_moving &= wanted
+                    .token()
+                    .is_some_and(|token| self.planned.contains_key(&token));
                 if matches!(wanted.stage, Stage::Offered(_)) {
                     // The offer came from the previous coordinator.
                     wanted.stage = WAITS;

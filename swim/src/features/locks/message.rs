@@ -100,6 +100,15 @@ pub(super) enum Request {
     Explain { name: Name },
     /// `Watch`, with an `Explained` response.
     WatchExplained { since: Option<(Epoch, u64)> },
+    /// Asks a member whether this request still waits. This and the following require protocol 7.
+    Confirm { name: Name, request: u64 },
+    /// `Moving`, with the successor and the time until the lock is revoked.
+    MovingTo {
+        name: Name,
+        token: Token,
+        to: Option<Name>,
+        left_ms: u32,
+    },
 }
 
 impl Request {
@@ -121,6 +130,8 @@ impl Request {
             | Request::Fail { .. }
             | Request::Move { .. }
             | Request::Moving { .. }
+            | Request::MovingTo { .. }
+            | Request::Confirm { .. }
             | Request::Explain { .. }
             | Request::WatchExplained { .. }
             | Request::Watch { .. } => None,

@@ -12,7 +12,9 @@ mod endings;
 mod listing;
 mod local;
 mod message;
+mod moves;
 mod operations;
+mod planned;
 mod request;
 mod resume;
 mod succession;
@@ -34,12 +36,14 @@ use crate::features::feature::{Feature, FeatureContext};
 use crate::features::leases::{LeaseContext, RELEASE_TIME, RESPONSE_TIMEOUT, RETRY};
 use crate::history::Epoch;
 use crate::members::{Instance, Name};
-use crate::runtime::{Change, Deadline, Topic};
+use crate::runtime::{Change, Deadline, Topic, Urgency};
 use crate::wire::stats::Stats;
 use endings::Endings;
 use local::Local;
 use message::{Request, Response};
+use moves::Order;
 use operations::Operation;
+use planned::PlannedMove;
 use request::Sent;
 use table::{Inherited, Table};
 use watch::Watching;
@@ -316,6 +320,11 @@ enum Purpose {
         name: Name,
         token: Token,
     },
+    /// The question whether the waiter in this position can take over.
+    Confirm(Order, u64),
+    /// The notice of a move to the holder.
+    Notice(Name, Token),
+    RepeatedMove(Token, Epoch),
     /// A notification whose outcome is ignored.
     Notification,
     Watch(Epoch),
@@ -341,6 +350,8 @@ enum Timer {
     Watch,
     /// Retry a list, publish or revoke operation.
     Ask(LockTicket),
+    /// Repeat a planned move, or end it.
+    Move(Token),
 }
 
 /// The local and the coordinator's side of a member's locks.
@@ -356,6 +367,7 @@ pub(crate) struct Locks {
     watching: Watching,
 
     endings: Endings,
+    planned: BTreeMap<Token, PlannedMove>,
     operations: BTreeMap<LockTicket, Operation>,
     timers: Timers<Timer>,
     pending_calls: BTreeMap<Ticket, Purpose>,
@@ -402,13 +414,25 @@ impl Feature for Locks {
             Purpose::Local(sent) => self.on_response(sent, response, cx),
             Purpose::Operation(ticket) => self.on_operation_response(ticket, response, cx),
             Purpose::Offer { name, token } => self.on_offered(&name, token, response, cx),
-            Purpose::Notification => {}
+            Purpose::Confirm(order, place) => self.on_confirmed((order, place), response, cx),
+            Purpose::Notice(name, token) if response.is_ok() => {
+                self.on_notice_delivered(&name, token, cx)
+            }
+            Purpose::RepeatedMove(token, epoch) if response == Ok(Response::Done) => {
+                self.on_move_repeated(token, epoch)
+            }
+            Purpose::Notification | Purpose::Notice(..) | Purpose::RepeatedMove(..) => {}
             Purpose::Watch(of) => self.on_watched(of, response, cx),
         }
     }
 
     fn handle_change(&mut self, change: &Change, cx: &mut FeatureContext<'_>) {
-        if self.local.is_idle() && self.table.is_none() && !self.watching.is_wanted {
+        self.local.is_stopping |= matches!(change, Change::Stopping { .. });
+        if self.local.is_idle()
+            && self.table.is_none()
+            && self.planned.is_empty()
+            && !self.watching.is_wanted
+        {
             return;
         }
         match change {
@@ -416,6 +440,7 @@ impl Feature for Locks {
                 let cx = &mut LeaseContext::new(cx);
                 self.drop_stale_table(cx);
                 self.send_requests(cx);
+                self.repeat_moves(cx);
                 self.poll_changes(cx);
             }
             Change::Resigned(successor) => self.resign(successor, &mut LeaseContext::new(cx)),
@@ -507,6 +532,39 @@ impl Locks {
                 self.note_move(&name, token);
                 Response::Done
             }
+            Some(Request::MovingTo {
+                name,
+                token,
+                to,
+                left_ms,
+            }) => {
+                self.note_move(&name, token);
+                self.plan_move((name, token), to, left_ms, cx);
+                Response::Done
+            }
+            Some(Request::Confirm { name, request }) => match self.local.waits(&name, request) {
+                true => Response::Done,
+                false => Response::Refused(message::Refusal::Gone),
+            },
+            Some(Request::Move {
+                name,
+                token,
+                to,
+                timeout_ms,
+            }) => {
+                let (timeout, asked) = (Duration::from_millis(timeout_ms.into()), Some(offer));
+                self.find_successor(
+                    Order {
+                        name,
+                        token,
+                        to,
+                        timeout,
+                        asked,
+                    },
+                    cx,
+                );
+                return None;
+            }
             Some(Request::Watch { since }) => return self.on_watch((offer, false), since, cx),
             Some(Request::WatchExplained { since }) => {
                 return self.on_watch((offer, true), since, cx);
@@ -527,6 +585,7 @@ impl Locks {
             Timer::Ends(name) => self.on_lease_end(&name, cx),
             Timer::Known => self.on_all_known(cx),
             Timer::Watch => self.poll_changes(cx),
+            Timer::Move(token) => self.on_move_due(token, cx),
             Timer::Ask(ticket) => self.send_operation(ticket, cx),
         }
     }
@@ -534,6 +593,22 @@ impl Locks {
     fn next(&mut self) -> u64 {
         self.last += 1;
         self.last
+    }
+
+    /// For a request that may arrive more than once. It takes the same paths as a renewal.
+    fn call_by_any_path(
+        &mut self,
+        purpose: Purpose,
+        to: &Name,
+        request: &Request,
+        cx: &mut LeaseContext<'_>,
+    ) {
+        let ticket = cx.request_urgently(
+            to,
+            (message::encode(request), Urgency::Claim),
+            RESPONSE_TIMEOUT,
+        );
+        self.pending_calls.insert(ticket, purpose);
     }
 
     fn call(

@@ -121,6 +121,9 @@ impl Locks {
             (request, _) => request,
         };
         match &cx.leader.clone() {
+            Some((to, ..)) if matches!(request, Request::Move { .. }) => {
+                self.call_by_any_path(Purpose::Operation(ticket), to, &request, cx)
+            }
             Some((to, ..)) => self.call(
                 Purpose::Operation(ticket),
                 to,
@@ -168,6 +171,8 @@ impl Locks {
             Request::Want { .. }
             | Request::WantDrained { .. }
             | Request::Moving { .. }
+            | Request::MovingTo { .. }
+            | Request::Confirm { .. }
             | Request::Explain { .. }
             | Request::WatchExplained { .. }
             | Request::Resume { .. }
@@ -184,7 +189,18 @@ impl Locks {
             None => Err(LockError::NoCoordinator),
         };
         let result = match response {
-            Ok(Response::Done) => Ok(LockAnswer::Done),
+            Ok(Response::Done) => {
+                if let Request::Move {
+                    name,
+                    token,
+                    to,
+                    timeout_ms,
+                } = operation.request.clone()
+                {
+                    self.plan_move((name, token), to, timeout_ms, cx);
+                }
+                Ok(LockAnswer::Done)
+            }
             Ok(Response::Waiters { waiters }) => {
                 self.operations.remove(&ticket);
                 return self.waiters.push_back((ticket, Ok(waiters)));

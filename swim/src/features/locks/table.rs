@@ -72,6 +72,8 @@ pub(super) struct Holder {
     pub(super) is_taken: bool,
     /// When it is revoked, if it is being moved.
     pub(super) release_by: Option<Time>,
+    /// The timeout of that move, until its member has acknowledged the notice.
+    pub(super) undelivered: Option<Duration>,
     pub(super) ending: Option<LockEnding>,
 }
 
@@ -86,6 +88,7 @@ impl Holder {
             is_offered: false,
             is_taken: false,
             release_by: None,
+            undelivered: None,
             ending: None,
         }
     }

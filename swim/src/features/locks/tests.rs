@@ -127,7 +127,17 @@ fn request_after(request: &Request) -> Option<Request> {
         Request::Explain { .. } => Request::WatchExplained {
             since: Some((Epoch(1_767_225_601), 9)),
         },
-        Request::WatchExplained { .. } => return None,
+        Request::WatchExplained { .. } => Request::Confirm {
+            name: lock,
+            request: 7,
+        },
+        Request::Confirm { .. } => Request::MovingTo {
+            to: Some(lock.clone()),
+            name: lock,
+            token: TOKEN,
+            left_ms: 30_000,
+        },
+        Request::MovingTo { .. } => return None,
     })
 }
 

@@ -179,8 +179,8 @@ impl Membership {
             .me
             .tags
             .with_summary(summary)
-            .map_err(|_| ServiceError::NoRoom)?
-            .with_profile(cx.agreed.coordinator().profile(cx.config));
+            .map_err(|_| ServiceError::NoRoom)?;
+        let tags = self.with_profile(tags, cx);
         self.local_apps = draft;
         // The record of a leaving member is final.
         if self.stays(cx) && (&self.me.apps, &self.me.tags) != (&self.local_apps.apps, &tags) {

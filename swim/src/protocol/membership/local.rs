@@ -7,7 +7,9 @@ use std::time::Duration;
 use super::{Context, Membership, Timer, apps, notify_catalog, notify_coordinator, spread};
 use crate::agreement::Input as ToReplica;
 use crate::base::Lifecycle;
-use crate::members::{Apps, Incarnation, Instance, Name, Rank, Record, Statement, Status, Tags};
+use crate::members::{
+    Apps, Incarnation, Instance, Intent, Name, Profile, Rank, Record, Statement, Status, Tags,
+};
 use crate::runtime::{
     AppDownCause, Change, EventKind, Priority, RemovedCause, ToDetection, ToParticipation,
 };
@@ -28,8 +30,7 @@ impl Membership {
     /// The record of a leaving member is final.
     pub(crate) fn set_tags(&mut self, tags: Tags, cx: &mut Context<'_>) {
         let tags = self.me.tags.replaced_by(&tags);
-        if let Ok(tags) =
-            tags.map(|tags| tags.with_profile(cx.agreed.coordinator().profile(cx.config)))
+        if let Ok(tags) = tags.map(|tags| self.with_profile(tags, cx))
             && self.stays(cx)
             && self.me.tags != tags
         {
@@ -39,10 +40,25 @@ impl Membership {
         }
     }
 
+    /// Adds the profile. If it does not fit, it goes to the coordinator in a message.
+    pub(super) fn with_profile(&self, tags: Tags, cx: &mut Context<'_>) -> Tags {
+        let intent = match cx.agreed.voter().key() {
+            _ if self.local_apps.is_leaving => Intent::Retires,
+            Some(_) => Intent::Votes,
+            None => Intent::NeverVotes,
+        };
+        let profile = cx.agreed.coordinator().profile(cx.config, intent);
+        let tags = tags.with_profile(profile.clone());
+        let is_displaced = tags.profile().is_none() && Profile::agrees(cx.config);
+        cx.emit(ToReplica::DisplacedProfile(
+            profile.filter(|_| is_displaced),
+        ));
+        tags
+    }
+
     /// Publishes the profile, if it has changed.
-    pub(super) fn refresh_profile(&mut self, cx: &mut Context<'_>) {
-        let profile = cx.agreed.coordinator().profile(cx.config);
-        let tags = self.me.tags.clone().with_profile(profile);
+    pub(crate) fn refresh_profile(&mut self, cx: &mut Context<'_>) {
+        let tags = self.with_profile(self.me.tags.clone(), cx);
         if self.stays(cx) && self.me.tags != tags {
             self.me.tags = tags;
             self.publish_urgently(cx);

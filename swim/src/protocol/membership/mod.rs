@@ -114,6 +114,7 @@ impl Membership {
             ToMembership::SetVoter(voter) | ToMembership::RestoreVoter(voter) => {
                 self.me.voter = voter;
                 self.publish_urgently(cx);
+                notify_coordinator(&self.me.name, cx);
             }
             ToMembership::Supersede(instance) => self.supersede(instance, cx),
             ToMembership::NameTaken(addr, instance) => self.on_name_taken(addr, instance, cx),

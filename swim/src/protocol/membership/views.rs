@@ -74,7 +74,6 @@ impl Membership {
         cx.emit(Change::Coordinator);
         if adopted.new_lineage {
             self.refresh_profile(cx);
-            cx.emit(ToReplica::SaveHistory);
         }
     }
 

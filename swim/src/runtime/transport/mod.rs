@@ -64,7 +64,7 @@ pub(crate) struct Transport {
     is_halted: bool,
     timers: Timers<Timer>,
     /// The round trip that the timeouts of streams allow for.
-    slowest_answer: Duration,
+    pub(crate) slowest_answer: Duration,
 }
 
 impl Transport {

@@ -36,6 +36,8 @@ pub(in crate::sim) struct AgreementCheck {
     asked: BTreeMap<(Pid, Ticket), BTreeMap<Lineage, View>>,
     /// The processes that were acting as coordinator when they were last checked.
     deciding: BTreeSet<Pid>,
+    /// When a reload last lowered the `lease` of a process, and from which value.
+    pub(in crate::sim) lowered_leases: BTreeMap<Pid, (Time, std::time::Duration)>,
     logs: Logs,
     epochs: EpochCheck,
 }
@@ -141,7 +143,16 @@ impl AgreementCheck {
             return;
         };
         // Allow for a clock that runs 1% slow.
-        let lease = node.config().lease * 102 / 100;
+        let earlier = self
+            .lowered_leases
+            .get(&pid)
+            .filter(|(at, lease)| now.since(*at) <= *lease * 2);
+        let lease = node
+            .config()
+            .lease
+            .max(earlier.map(|of| of.1).unwrap_or_default())
+            * 102
+            / 100;
         let me = &node.identity().name;
         let near = electorate.voters.iter().filter(|voter| {
             let route = self.routes.get(&(pid, voter.name.clone()));

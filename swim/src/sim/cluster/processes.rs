@@ -192,6 +192,29 @@ impl Cluster {
         self.command(pid, |node, now| node.recover(survivors, now))
     }
 
+    /// Recovers from a lost quorum, and waits at least this long for earlier leases.
+    pub fn recover_after(
+        &mut self,
+        pid: Pid,
+        survivors: &[Name],
+        wait: Duration,
+    ) -> Result<(), RecoverError> {
+        self.command(pid, |node, now| node.recover_after(survivors, wait, now))
+    }
+
+    /// Changes the timing settings of a running node.
+    pub fn set_timing(&mut self, pid: Pid, settings: &crate::ProtocolSettings) {
+        let before = self.node(pid).config().lease;
+        if settings.lease < before {
+            self.agreement_check
+                .lowered_leases
+                .insert(pid, (self.now(), before));
+        }
+        self.processes[pid.0 as usize].launch.config = settings.config.clone();
+        let result = self.command(pid, |node, now| node.set_timing(settings, now));
+        result.expect("the scenario's settings are valid");
+    }
+
     /// Makes a node leave gracefully.
     pub fn leave(&mut self, pid: Pid) {
         self.command(pid, |node, now| node.leave(now));

@@ -90,6 +90,7 @@ fn with_short_leases_a_holder_outlasts_the_failure_of_the_coordinators_host() {
             if renewal == 10 {
                 cluster.run_for(ms(5 * seed));
                 cluster.crash_host(leader);
+                cluster.remove(holder, "n0", true);
             }
         }
         println!("seed {seed}: {margin:?}");

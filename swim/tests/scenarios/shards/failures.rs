@@ -241,7 +241,7 @@ fn a_worker_keeps_running_when_the_next_coordinator_grants_shorter_leases() {
     for step in 0..1_000 {
         if step == 500 {
             assert!(length > secs(2), "{length:?}");
-            cluster.crash(pids[0]);
+            cluster.retire(pids[0]);
         }
         cluster.run_for(ms(10));
         let now = cluster.clock(pids[1]);

@@ -189,6 +189,7 @@ impl Arbitration {
         round_trip: impl Fn(&Name) -> RoundTrip,
         config: &ProtocolSettings,
     ) {
+        self.follow_tolerance(config);
         let subjects = self.cases.keys().chain(self.candidates.names());
         let slowest = subjects
             .map(round_trip)

@@ -48,6 +48,20 @@ impl OutageTiming {
 }
 
 impl Arbitration {
+    /// A higher tolerance also applies to the outages that have begun.
+    pub(super) fn follow_tolerance(&mut self, settings: &ProtocolSettings) {
+        let rise = settings
+            .outage_tolerance
+            .saturating_sub(self.outage.tolerance);
+        (self.outage, self.stall_timeout) = (OutageTiming::new(settings), settings.stall_timeout);
+        if !rise.is_zero() {
+            for case in self.cases.values_mut() {
+                case.last_inquiry_at = case.last_inquiry_at.map(|at| at + rise);
+                case.stall_deadline = case.stall_deadline.map(|at| at + rise);
+            }
+        }
+    }
+
     /// Handles an inquiry that got no answer even from the subject's host.
     pub(super) fn close_cut_off(&mut self, subject: &Name, now: Time) {
         let outage = self.outage;

@@ -105,9 +105,7 @@ impl Calls {
         let closed_silently =
             matches!(connection.stage, Stage::Opening(_)) && end == StreamEnd::Closed;
         // A member with a profile knows calls. It closes a stream whose greeting is too slow.
-        let may_be_earlier = cx
-            .record(&name)
-            .is_none_or(|of| of.tags.profile().is_none());
+        let may_be_earlier = cx.record(&name).is_none_or(|of| of.tags.predate_profiles());
         if closed_silently && may_be_earlier && connection.fails + 1 >= MAX_SILENT_CLOSES {
             connection.stage = Stage::Down;
             for number in std::mem::take(&mut connection.numbers) {

@@ -120,7 +120,7 @@ impl Calls {
         };
         let me = cx.members.get(cx.me.name.as_str());
         let peer = cx.members.get(to.as_str()).filter(|_| *to != cx.me.name);
-        if me.is_some_and(has_profile) && peer.is_some_and(has_profile) {
+        if me.is_some_and(takes_datagrams) && peer.is_some_and(takes_datagrams) {
             let key = (to.clone(), call.topic.clone(), urgency);
             let open = self.urgent.open.entry(key).or_default();
             let may_overtake = urgency != Urgency::Change || open.is_empty();
@@ -326,14 +326,14 @@ fn answered(body: Vec<u8>) -> CallOutcome {
     CallOutcome::Answered { status: 0, body }
 }
 
-fn has_profile(member: &Member) -> bool {
-    member.statement.record.tags.profile().is_some()
+fn takes_datagrams(member: &Member) -> bool {
+    !member.statement.record.tags.predate_profiles()
 }
 
 /// Where to send datagrams for another member, if it understands them.
 fn recipient(name: &Name, cx: &CallContext<'_>) -> Option<(NameHash, SocketAddr)> {
     let member = cx.members.get(name.as_str());
-    let member = member.filter(|member| has_profile(member) && *name != cx.me.name)?;
+    let member = member.filter(|member| takes_datagrams(member) && *name != cx.me.name)?;
     Some(member.statement.record.recipient())
 }
 
@@ -343,7 +343,7 @@ fn paths(to: &Name, relays: usize, cx: &mut CallContext<'_>) -> Vec<Path> {
     // A member that was cut off suspects healthy ones, so suspects are relays too.
     let relays = members.random_present(relays, cx.rng, |member| {
         let name = &member.statement.record.name;
-        has_profile(member) && name != to && *name != me.name
+        takes_datagrams(member) && name != to && *name != me.name
     });
     let relays = relays
         .into_iter()

@@ -420,6 +420,7 @@ pub(super) fn fit_message(message: &mut CoordinatorMessage, from: &str, node: &N
         | CoordinatorMessage::Found { .. }
         | CoordinatorMessage::Grant { .. }
         | CoordinatorMessage::View
+        | CoordinatorMessage::Profile { .. }
         | CoordinatorMessage::Form { .. } => {}
     }
 }

@@ -1,0 +1,50 @@
+//! Finds the voters that are alive but do not vote. Probes also pass through relays and streams,
+//! while votes need datagrams on the direct path (design: Voters).
+
+use std::time::Duration;
+
+use super::ActiveTerm;
+use crate::agreement::{LocalVoter, NodeState, VoterNumber};
+use crate::base::config::nominal_lease;
+use crate::history::{Note, SilentVoters, Voter};
+
+/// How long grants must be overdue. A voter that has really failed is detected sooner.
+const CONFIRMED_AFTER: Duration = Duration::from_secs(5);
+
+impl ActiveTerm<'_> {
+    /// The note that lists them, if they have changed.
+    pub(super) fn next_silent_voters(
+        &mut self,
+        local: &LocalVoter,
+        cx: &NodeState<'_>,
+    ) -> Option<Note> {
+        let (roster, voting) = (self.learner.roster()?, local.voting()?);
+        let mut places = 0;
+        for (at, voter) in voting.voters.iter().enumerate() {
+            let granted = voting.consensus.last_grant_of(VoterNumber::at(at));
+            let is_overdue = cx.now.since(granted) > nominal_lease(cx.config.lease);
+            if voter.name == cx.me.name || !is_overdue || !self.seems_to_work(voter, cx) {
+                self.term.overdue_since[at] = None;
+            } else if cx
+                .now
+                .since(*self.term.overdue_since[at].get_or_insert(cx.now))
+                >= CONFIRMED_AFTER
+            {
+                places |= 1 << at;
+            }
+        }
+        let epoch = roster.epoch();
+        (places != roster.silent_voters()).then_some(Note::Silent(SilentVoters { epoch, places }))
+    }
+
+    fn seems_to_work(&self, voter: &Voter, cx: &NodeState<'_>) -> bool {
+        cx.members.get(voter.name.as_str()).is_some_and(|held| {
+            let (status, record) = (held.statement.status, &held.statement.record);
+            status.is_present()
+                && record.voter == voter.id
+                && !self
+                    .learner
+                    .is_unreachable(voter.name.as_str(), record.instance)
+        })
+    }
+}

@@ -1,0 +1,190 @@
+//! Keeps the agreed timing at the highest values among the members (design: Agreed timing).
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::ActiveTerm;
+use crate::agreement::{LocalVoter, NodeState};
+use crate::base::config::Timing;
+use crate::base::{Time, limits};
+use crate::history::{AgreedTiming, Change, Note, Reason, ShortName, View, VoterId};
+use crate::members::{Intent, Name, Profile};
+
+/// The shortest interval between two checks whether longer leases have ended.
+const RECHECK: Duration = Duration::from_millis(130);
+
+#[derive(Debug, Default)]
+pub(super) struct TimingReview {
+    /// The inputs with which no change was due: the revision of the table, the view, and this
+    /// member's settings. The coordinator must not scan all members after every message.
+    checked: Option<(u64, View, Timing)>,
+    /// When the bound may fall.
+    pub(super) until: Option<Time>,
+    /// The absent members that an operator has removed since the last review.
+    dismissed: Vec<ShortName>,
+}
+
+impl ActiveTerm<'_> {
+    /// An input has changed that is not in the member table.
+    pub(crate) fn review_profiles(&mut self) {
+        self.term.timing.checked = None;
+        self.term.voters_checked = Default::default();
+    }
+
+    /// Keeps no value for this absent member any more.
+    pub(super) fn dismiss_timing_of(&mut self, name: &Name) {
+        self.term.timing.dismissed.push(ShortName::of(name));
+        self.term.timing.checked = None;
+    }
+
+    /// The note that must go into a cut with these changes, if any.
+    pub(super) fn next_timing(
+        &mut self,
+        changes: &[Change],
+        voter: &LocalVoter,
+        cx: &NodeState<'_>,
+    ) -> Option<Note> {
+        let (roster, consensus) = (self.learner.roster()?, &voter.voting()?.consensus);
+        let review = &mut self.term.timing;
+        let inputs = (
+            cx.members.revision(),
+            roster.head.view,
+            cx.config.own_timing(),
+        );
+        let is_current = review.checked.replace(inputs) == Some(inputs)
+            && review.until.is_none_or(|at| cx.now < at);
+        if changes.is_empty() && (is_current || roster.entries().is_empty()) {
+            return None;
+        }
+        let present = roster.timing().unwrap_or_default();
+        let mut next = self.values_after(changes, present, cx);
+        let needed = next.timing.longest_lease();
+        let wait = consensus.until_locks_within(needed, cx.now);
+        // Leases are granted by the present values until this cut is committed.
+        let is_falling = roster.timing().is_some() && needed < present.timing.longest_lease();
+        next.bound = match wait.is_zero() && !is_falling {
+            true => needed,
+            false => needed
+                .max(present.bound)
+                .max(consensus.lock_bound())
+                .min(limits::LOCK_LEASE),
+        };
+        let review = &mut self.term.timing;
+        review.until = (next.bound > needed).then(|| cx.now + wait.max(RECHECK));
+        review.dismissed.clear();
+        if next == present && !roster.may_forget_timing(changes) {
+            return None;
+        }
+        review.checked = None;
+        Some(Note::Timing(next))
+    }
+
+    fn values_after(
+        &self,
+        changes: &[Change],
+        present: AgreedTiming,
+        cx: &NodeState<'_>,
+    ) -> AgreedTiming {
+        let is_removal =
+            |change: &&Change| matches!(change, Change::Dead { .. } | Change::Left { .. });
+        let removed: BTreeSet<&Name> = changes
+            .iter()
+            .filter(is_removal)
+            .map(|of| of.subject().0)
+            .collect();
+        let admitted = changes
+            .iter()
+            .filter(|of| matches!(of, Change::Up { .. }))
+            .map(|of| of.subject().0);
+        let entries = self
+            .learner
+            .roster()
+            .into_iter()
+            .flat_map(|of| of.entries());
+        let staying = entries
+            .map(|entry| &entry.name)
+            .filter(|name| !removed.contains(name));
+        let is_kept = |name: &ShortName| {
+            let mut remembered = self
+                .learner
+                .roster()
+                .into_iter()
+                .flat_map(|of| of.removed());
+            !self.term.timing.dismissed.contains(name)
+                && remembered.any(|of| {
+                    ShortName::of(&of.name) == *name
+                        && self.intent_of(&of.name, cx) != Some(Intent::Retires)
+                })
+        };
+        let mut kept_for = present.kept_for.map(|name| name.filter(is_kept));
+        let (mut highest, mut is_complete) = (None::<Timing>, true);
+        for name in staying.chain(admitted) {
+            let Some(timing) = self.timing_of(name, cx) else {
+                is_complete = false;
+                continue;
+            };
+            highest = Some(highest.unwrap_or_default().highest(timing));
+            kept_for = kept_for.map(|kept| kept.filter(|kept| *kept != ShortName::of(name)));
+        }
+        // Members of earlier releases do not publish all values.
+        let mut timing = highest.filter(|of| !of.values[1..].contains(&Duration::ZERO));
+        let timing =
+            timing.get_or_insert(highest.unwrap_or_default().highest(cx.config.own_timing()));
+        for (at, value) in present.timing.values.into_iter().enumerate() {
+            let has_value = |name: &&Name| {
+                self.timing_of(name, cx)
+                    .is_none_or(|of| of.values[at] >= value)
+            };
+            let absent = changes.iter().filter(|change| self.is_absence(change, cx));
+            let last = || {
+                absent
+                    .map(|of| of.subject().0)
+                    .find(has_value)
+                    .map(ShortName::of)
+            };
+            kept_for[at] = kept_for[at]
+                .or_else(last)
+                .filter(|_| timing.values[at] < value);
+            if kept_for[at].is_some() || !is_complete {
+                timing.values[at] = timing.values[at].max(value);
+            }
+        }
+        AgreedTiming {
+            timing: *timing,
+            kept_for,
+            ..present
+        }
+    }
+
+    /// The settings of a member, or `None` if they have not arrived.
+    fn timing_of(&self, name: &Name, cx: &NodeState<'_>) -> Option<Timing> {
+        if *name == cx.me.name {
+            return Some(cx.config.own_timing());
+        }
+        let record = &cx.members.get(name.as_str())?.statement.record;
+        let published = self.learner.profile_of(record).map(Profile::timing);
+        published.or_else(|| (!record.tags.may_hide_profile()).then(Timing::default))
+    }
+
+    pub(super) fn intent_of(&self, name: &Name, cx: &NodeState<'_>) -> Option<Intent> {
+        self.learner
+            .profile_of(&cx.members.get(name.as_str())?.statement.record)?
+            .intent()
+    }
+
+    /// Whether a change removes a member that may return.
+    fn is_absence(&self, change: &Change, cx: &NodeState<'_>) -> bool {
+        match change {
+            Change::Dead { evidence, .. } => !matches!(evidence.reason, Reason::Operator { .. }),
+            Change::Left { name, .. } => cx.members.get(name.as_str()).is_none_or(|held| {
+                let record = &held.statement.record;
+                match self.intent_of(name, cx) {
+                    Some(Intent::Retires) => false,
+                    Some(Intent::NeverVotes) => true,
+                    Some(Intent::Votes) | None => record.voter != VoterId::NEVER,
+                }
+            }),
+            Change::Up { .. } | Change::Degraded { .. } | Change::Restored { .. } => false,
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! The faults, each with the harms that the manual allows for it.
+
+use muster_swim::sim::Pid;
+
+use super::Run;
+use super::harms::Harm;
+use crate::support::*;
+
+/// A fault during which the operator works.
+#[derive(Clone, Copy)]
+pub(super) enum Lasting {
+    HostDown(usize),
+    HungDisk(usize),
+}
+
+impl Run {
+    pub(super) fn begin_lasting_fault(&mut self) -> Option<Lasting> {
+        let at = *self.dice.pick(&self.running());
+        let fault = match self.dice.number(0..6) {
+            _ if self.able().len() < 3 => return None,
+            0 => {
+                self.power_off(at);
+                Lasting::HostDown(at)
+            }
+            1 => {
+                self.power_failure_but(at);
+                Lasting::HostDown(at)
+            }
+            2 if self.voters().contains(&at) => {
+                self.hang_disk(at);
+                Lasting::HungDisk(at)
+            }
+            _ => return None,
+        };
+        self.settle();
+        Some(fault)
+    }
+
+    pub(super) fn end_lasting_fault(&mut self, fault: Option<Lasting>) {
+        match fault {
+            Some(Lasting::HostDown(at)) if self.dice.chance(0.7) => {
+                self.start(at);
+                self.within(secs(60), "the host is back", |run| {
+                    run.cluster.is_unanimous()
+                });
+                // The voters that it knew were replaced, and its log asks for a restart.
+                if self.cluster.node(self.hosts[at].pid).is_unverified() {
+                    self.run(secs(1));
+                    self.restart_agent(at);
+                }
+            }
+            Some(Lasting::HostDown(at)) => {
+                self.log(format_args!("remove {at}"));
+                let pid = self.hosts[self.running()[0]].pid;
+                self.cluster
+                    .remove(pid, self.hosts[at].launch.name.as_str(), false);
+            }
+            Some(Lasting::HungDisk(at)) => {
+                self.log(format_args!("repair the disk of {at}"));
+                self.hosts[at].has_hung_disk = false;
+                self.cluster.hang_disk(self.hosts[at].pid, false);
+            }
+            None => return,
+        }
+        self.settle();
+    }
+
+    pub(super) fn power_off(&mut self, at: usize) {
+        self.log(format_args!(
+            "power off {at}, coordinator {:?}",
+            self.leader()
+        ));
+        self.allow_loss_of(at);
+        self.cluster.crash_host(self.hosts[at].pid);
+        self.kill_programs(at);
+    }
+
+    /// All hosts lose power, and one does not come back.
+    fn power_failure_but(&mut self, missing: usize) {
+        let all = self.running();
+        self.allow_standstill();
+        all.iter().for_each(|at| self.power_off(*at));
+        self.run(secs(1));
+        all.iter()
+            .filter(|at| **at != missing)
+            .for_each(|at| self.start(*at));
+    }
+
+    fn hang_disk(&mut self, at: usize) {
+        self.log(format_args!(
+            "hang the disk of {at}, coordinator {:?}",
+            self.leader()
+        ));
+        let pid = self.hosts[at].pid;
+        self.hosts[at].has_hung_disk = true;
+        self.cluster.hang_disk(pid, true);
+        self.within(secs(30), "the disk's failure is noticed", |run| {
+            run.cluster.node(pid).memory_failed()
+        });
+        if self.able().len() == 2 {
+            self.run(secs(65));
+            assert_eq!(
+                self.voters().len(),
+                3,
+                "a failure alone leaves three voter slots"
+            );
+        }
+    }
+
+    /// A fault that the cluster must survive, whatever the operator has done before.
+    pub(super) fn short_fault(&mut self) {
+        let has_hung_disk = self.hosts.iter().any(|host| host.has_hung_disk);
+        match self.dice.number(0..8) {
+            0 | 1 if self.able().len() >= 3 => self.lose(&Vec::from_iter(self.leader())),
+            2 | 3 if self.zones().len() >= 3 && !has_hung_disk => {
+                let one = *self.dice.pick(&self.running());
+                let mut zone = self.running();
+                zone.retain(|at| self.zone(*at) == self.zone(one));
+                self.lose(&zone);
+            }
+            4 if self.voters().len() >= 3
+                && self.running().len() == self.hosts.len()
+                && !has_hung_disk =>
+            {
+                self.recover()
+            }
+            _ => self.outage(),
+        }
+        self.settle();
+    }
+
+    fn lose(&mut self, hosts: &[usize]) {
+        hosts.iter().for_each(|at| self.power_off(*at));
+        self.cron_job();
+        self.settle();
+        hosts.iter().for_each(|at| self.start(*at));
+    }
+
+    fn outage(&mut self) {
+        let (all, lasts) = (self.running(), self.tolerance() / 10 * 9);
+        let count = self.dice.number(1..all.len() + 1);
+        let silent: Vec<Pid> = self
+            .dice
+            .sample(&all, count)
+            .iter()
+            .map(|at| self.hosts[*at].pid)
+            .collect();
+        self.log(format_args!(
+            "outage of {silent:?} for {lasts:?}, coordinator {:?}",
+            self.leader()
+        ));
+        // A host that is cut off reports that it has no quorum.
+        self.harms.allow([Harm::LostQuorum]);
+        self.cluster.set_silent(&silent, true);
+        self.run(lasts);
+        self.cluster.set_silent(&silent, false);
+        self.cron_job();
+        self.run(secs(5));
+    }
+
+    /// One voter survives, with the lowest settings. The jobs of the others use up their leases.
+    fn recover(&mut self) {
+        let survivor = *self.dice.pick(&self.voters());
+        self.log(format_args!("recover on {survivor}"));
+        self.allow_standstill();
+        for at in self.running() {
+            self.allow_loss_of(at);
+            self.cluster.crash_host(self.hosts[at].pid);
+        }
+        let host = &mut self.hosts[survivor];
+        (
+            host.settings.outage_tolerance,
+            host.settings.termination_grace,
+        ) = (secs(1), secs(1));
+        let survivors = [host.launch.name.clone()];
+        self.start(survivor);
+        self.run(secs(1));
+        let recovered = self.cluster.recover(self.hosts[survivor].pid, &survivors);
+        assert_eq!(recovered, Ok(()));
+        self.add_host();
+        self.run(self.longest_lease());
+    }
+}

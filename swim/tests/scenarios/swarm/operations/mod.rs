@@ -1,0 +1,94 @@
+//! Random clusters, on which an operator works while faults occur. Every harm needs a cause: each
+//! step announces what the manual allows it to cost, and anything else fails the run.
+
+mod faults;
+mod harms;
+mod hosts;
+mod programs;
+mod steps;
+
+use std::time::Duration;
+
+use muster_swim::sim::{Cluster, Dice};
+
+use self::harms::Harms;
+use self::hosts::{Fleet, Host};
+use self::programs::Leadership;
+use crate::support::*;
+
+const ROUNDS: usize = 3;
+const TICK: Duration = ms(10);
+
+struct Run {
+    cluster: Cluster,
+    dice: Dice,
+    fleet: Fleet,
+    hosts: Vec<Host>,
+    leadership: Leadership,
+    harms: Harms,
+}
+
+pub(super) fn run(seed: u64) {
+    let mut dice = Dice::of_topic(seed, "operations");
+    let mut run = Run {
+        cluster: Cluster::new(seed, options()),
+        fleet: Fleet::draw(seed, &mut dice),
+        dice,
+        hosts: Vec::new(),
+        leadership: Leadership::default(),
+        harms: Harms::default(),
+    };
+    run.form();
+    for _ in 0..ROUNDS {
+        let fault = run.begin_lasting_fault();
+        for _ in 0..run.dice.number(1..3) {
+            run.operate();
+            run.settle();
+        }
+        run.short_fault();
+        run.end_lasting_fault(fault);
+    }
+    run.cluster.check();
+}
+
+impl Run {
+    fn log(&self, what: impl std::fmt::Display) {
+        println!("operations: {:?} {what}", self.cluster.now());
+    }
+
+    fn run(&mut self, duration: Duration) {
+        let end = self.cluster.now() + duration;
+        while self.cluster.now() < end {
+            self.cluster.run_for(TICK);
+            self.run_programs();
+            self.observe();
+        }
+    }
+
+    fn within(&mut self, limit: Duration, what: &str, condition: impl Fn(&Run) -> bool) {
+        let end = self.cluster.now() + limit;
+        while !condition(self) {
+            assert!(
+                self.cluster.now() < end,
+                "expected within {limit:?}: {what}"
+            );
+            self.run(TICK * 2);
+        }
+    }
+
+    /// Waits until everything works, which ends all causes, and checks the voters.
+    fn settle(&mut self) {
+        let limit = self.longest_lease() * 2 + secs(40);
+        self.within(limit, "one view", |run| run.cluster.is_unanimous());
+        self.run(secs(3));
+        self.within(limit, "all jobs run", Run::all_jobs_run);
+        self.within(secs(10), "the voters are well chosen", Run::has_good_voters);
+        self.within(limit, "the service is complete", Run::is_service_complete);
+        self.harms.end_causes();
+    }
+}
+
+#[test]
+fn operations_do_no_harm() {
+    seeds(3_000..3_004).into_iter().for_each(run);
+}

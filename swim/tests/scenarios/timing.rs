@@ -1,0 +1,186 @@
+//! The cluster has one agreed timing (design: Agreed timing).
+
+use std::time::Duration;
+
+use muster_swim::sim::{Cluster, Launch, Pid};
+use muster_swim::{LockUpdate, ProtocolSettings, Time, limits};
+
+use crate::jobs::lock_of;
+use crate::support::*;
+use crate::verdicts::{agreed, agreed_with, coordinator};
+
+fn set_tolerance(cluster: &mut Cluster, pids: &[Pid], seconds: u64) {
+    let settings = ProtocolSettings::default().with_outage_tolerance(secs(seconds));
+    pids.iter()
+        .for_each(|pid| cluster.set_timing(*pid, &settings));
+    cluster.run_for(secs(1));
+}
+
+#[track_caller]
+fn assert_tolerance(cluster: &Cluster, seconds: u64) {
+    for pid in cluster.up() {
+        assert_eq!(
+            cluster.node(pid).effective_settings().outage_tolerance,
+            secs(seconds),
+            "{pid:?}"
+        );
+    }
+}
+
+fn recovery_wait(cluster: &Cluster, pid: Pid) -> Duration {
+    cluster.node(pid).recovery_wait(cluster.clock(pid))
+}
+
+/// Waits for the lock, and returns the end of its first lease.
+fn acquire(cluster: &mut Cluster, pid: Pid) -> Time {
+    cluster.lock(pid, lock_of(Pid(0))).expect("a valid request");
+    let granted = (0..1_000).find_map(|_| {
+        cluster.run_for(ms(100));
+        let (.., LockUpdate::Held { until, .. }) = cluster.take_lock_news(pid).pop()? else {
+            return None;
+        };
+        Some(cluster.world_time(pid, until))
+    });
+    granted.expect("the lock is granted")
+}
+
+#[test]
+fn the_value_of_an_absent_member_stays_until_it_is_removed() {
+    for (at, stop) in [
+        (0, Cluster::leave as fn(&mut Cluster, Pid)),
+        (3, Cluster::crash_host),
+    ] {
+        let (mut cluster, pids) = agreed(1, 4);
+        set_tolerance(&mut cluster, &[pids[at]], 10);
+        stop(&mut cluster, pids[at]);
+        cluster.run_for(secs(30));
+        let running = cluster.up();
+        running.iter().for_each(|pid| cluster.crash(*pid));
+        running.iter().for_each(|pid| _ = cluster.restart(*pid));
+        cluster.run_for(secs(60));
+        assert_tolerance(&cluster, 10);
+        let (asked, name) = (cluster.up()[0], cluster.launched(pids[at]).name.clone());
+        let shown = cluster.node(asked).agreed_settings().remove(0);
+        assert_eq!(
+            (shown.source.as_ref(), shown.is_source_absent),
+            (Some(&name), true)
+        );
+        cluster.remove(asked, name.as_str(), false);
+        cluster.run_for(secs(1));
+        assert_tolerance(&cluster, 2);
+    }
+}
+
+#[test]
+fn a_member_with_full_tags_raises_the_value_until_it_leaves() {
+    let (mut cluster, pids) = agreed(1, 4);
+    for pid in &pids {
+        cluster
+            .set_tag(*pid, "f", &"x".repeat(limits::TAGS_BYTES - 1))
+            .expect("it fits");
+    }
+    set_tolerance(&mut cluster, &pids[3..], 10);
+    assert_tolerance(&cluster, 10);
+    cluster.retire(pids[3]);
+    cluster.run_for(secs(2));
+    assert_tolerance(&cluster, 2);
+}
+
+#[test]
+fn a_value_falls_while_a_host_is_down_and_the_bound_follows_the_last_long_lease() {
+    let (mut cluster, pids) = agreed(1, 3);
+    let usual = recovery_wait(&cluster, pids[1]);
+    set_tolerance(&mut cluster, &pids, 31);
+    cluster.crash(pids[2]);
+    cluster.run_for(secs(1));
+    set_tolerance(&mut cluster, &pids[..2], 2);
+    assert_tolerance(&cluster, 2);
+    assert!(recovery_wait(&cluster, pids[1]) > secs(31));
+    cluster.run_for(secs(40));
+    assert_eq!(recovery_wait(&cluster, pids[1]), usual);
+}
+
+#[test]
+fn a_new_voter_waits_for_leases_from_before_a_decrease() {
+    let (mut cluster, pids) = agreed(1, 2);
+    set_tolerance(&mut cluster, &pids, 31);
+    let until = acquire(&mut cluster, pids[0]);
+    set_tolerance(&mut cluster, &pids, 2);
+    let new = cluster.launch(Launch::numbered(2).seed(cluster.launched(pids[0]).addr));
+    cluster.run_for(secs(2));
+    cluster.crash_host(pids[0]);
+    acquire(&mut cluster, new);
+    assert!(cluster.now() > until);
+}
+
+#[test]
+fn a_recovery_waits_for_the_agreed_bound_or_for_a_longer_time_that_is_given() {
+    for (survivor, misses_the_increase) in [(1, false), (3, false), (1, true)] {
+        let (mut cluster, pids) = agreed(1, 4);
+        let survivor = pids[survivor];
+        cluster.set_silent(&[survivor], misses_the_increase);
+        set_tolerance(&mut cluster, &pids[..1], 31);
+        let until = acquire(&mut cluster, pids[0]);
+        assert!(until > cluster.now() + secs(30));
+        pids.iter().for_each(|pid| cluster.crash_host(*pid));
+        let survivor = cluster.restart(survivor);
+        cluster.run_for(secs(1));
+        assert_eq!(
+            recovery_wait(&cluster, survivor) < secs(31),
+            misses_the_increase
+        );
+        let (name, wait) = (
+            cluster.launched(survivor).name.clone(),
+            secs(40) * misses_the_increase.into(),
+        );
+        assert_eq!(cluster.recover_after(survivor, &[name], wait), Ok(()));
+        cluster.run_for(secs(1));
+        cluster.crash(survivor);
+        let survivor = cluster.restart(survivor);
+        acquire(&mut cluster, survivor);
+        assert!(cluster.now() > until);
+    }
+}
+
+#[test]
+fn voters_of_an_earlier_release_limit_the_leases_even_without_a_profile() {
+    for tags in [1, limits::TAGS_BYTES - 1] {
+        let (mut cluster, pids) = agreed_with(1, 3, |at| {
+            let mut launch = Launch::numbered(at);
+            launch.config.protocol = if at == 0 { 7 } else { 6 };
+            launch.tags = launch.tags.with("f", &"x".repeat(tags)).expect("it fits");
+            launch
+        });
+        set_tolerance(&mut cluster, &pids[..1], 31);
+        assert!(acquire(&mut cluster, pids[0]) < cluster.now() + secs(7));
+    }
+}
+
+#[test]
+fn a_voter_whose_votes_do_not_arrive_adds_no_fault_tolerance() {
+    let (mut cluster, pids) = agreed(1, 4);
+    let all_show = |expected| {
+        move |cluster: &Cluster| {
+            cluster
+                .up()
+                .iter()
+                .all(|pid| cluster.node(*pid).fault_tolerance(cluster.clock(*pid)) == expected)
+        }
+    };
+    assert!(all_show(1)(&cluster) && coordinator(&cluster) == Some(pids[0]));
+    cluster.separate(&pids[..1], &pids[1..2]);
+    cluster.run_for(secs(10));
+    assert!(all_show(0)(&cluster));
+    cluster.network().heal();
+    must(&mut cluster, secs(3), "it counts again", all_show(1));
+}
+
+#[test]
+fn a_lock_waits_for_the_readmission_of_its_member() {
+    let (mut cluster, pids) = agreed(1, 3);
+    cluster.set_silent(&pids[2..], true);
+    cluster.run_for(secs(10));
+    cluster.set_silent(&pids[2..], false);
+    acquire(&mut cluster, pids[2]);
+    assert!(cluster.is_unanimous());
+}
