@@ -945,8 +945,8 @@ type Status struct {
 	DrainingLocks bool `json:"draining_locks,omitempty"`
 	// The number of the coordinator's term, or 0 if there is none yet.
 	Epoch uint64 `json:"epoch"`
-	// How many more voters may fail before the quorum is lost. A voter that is suspected or stopped
-	// counts as failed.
+	// How many more voters may fail before the quorum is lost. A voter that is suspected or
+	// stopped, or whose votes do not arrive, counts as failed.
 	FaultTolerance uint64 `json:"fault_tolerance,omitempty"`
 	// The local health score, from 0 (healthy) to 8. A member with a higher score is slower to
 	// suspect others.
@@ -970,6 +970,9 @@ type Status struct {
 	// The ID of the cluster's history: 16 random hexadecimal digits chosen when it formed, followed
 	// by the number of quorum recoveries. Null if the agent is not in a cluster.
 	Lineage string `json:"lineage"`
+	// The longest lease of a lock or shard that may be outstanding, in milliseconds. A recovery
+	// waits this long before it grants one.
+	LongestLeaseMs uint64 `json:"longest_lease_ms,omitempty"`
 	// The number of members in each state. Every state is present.
 	Members Counts `json:"members"`
 	// Whether a write to the data directory failed. This is a disk problem, not a RAM problem. The
@@ -1000,8 +1003,13 @@ type Status struct {
 	Sessions uint64 `json:"sessions,omitempty"`
 	// Counters since the agent started. They never decrease.
 	Stats Stats `json:"stats"`
+	// Where those values differ from this member's settings, and why. The texts are for humans.
+	TimingDifferences []string `json:"timing_differences,omitempty"`
+	// The values of `outage_tolerance`, `termination_grace` and `lease` that are in effect, in
+	// milliseconds. Each is the highest among the members.
+	TimingMs map[string]uint64 `json:"timing_ms,omitempty"`
 	// Why a shorter outage may have a lasting effect: settings that undercut the tolerance, and
-	// members that have another one. The texts are for humans.
+	// voters of an earlier release that limit it. The texts are for humans.
 	ToleranceWarnings []string `json:"tolerance_warnings,omitempty"`
 	// Milliseconds since the agent started serving requests.
 	UptimeMs uint64 `json:"uptime_ms"`

@@ -1512,14 +1512,19 @@ export interface Status {
   /** Present and true while this member's locks are moved away by `muster drain --locks`. */
   draining_locks?: boolean;
   /**
-   * How many more voters may fail before the quorum is lost. A voter that is suspected or stopped
-   * counts as failed.
+   * How many more voters may fail before the quorum is lost. A voter that is suspected or stopped,
+   * or whose votes do not arrive, counts as failed.
    */
   fault_tolerance?: number;
   /** The address of the read-only TCP listener and the web page, if there is one. */
   http?: string;
   /** The `lease` setting: the longest lease of the coordinator, in milliseconds. */
   lease_ms?: number;
+  /**
+   * The longest lease of a lock or shard that may be outstanding, in milliseconds. A recovery waits
+   * this long before it grants one.
+   */
+  longest_lease_ms?: number;
   /** The longest silence of a host that has no lasting effect, in milliseconds. */
   outage_tolerance_ms?: number;
   /** Present and true if `read_users` or `read_groups` limits read access to the socket. */
@@ -1531,9 +1536,16 @@ export interface Status {
   removed?: Array<string>;
   /** The open requests of local programs for locks, shards, apps and inboxes. */
   sessions?: number;
+  /** Where those values differ from this member's settings, and why. The texts are for humans. */
+  timing_differences?: Array<string>;
+  /**
+   * The values of `outage_tolerance`, `termination_grace` and `lease` that are in effect, in
+   * milliseconds. Each is the highest among the members.
+   */
+  timing_ms?: Record<string, number>;
   /**
    * Why a shorter outage may have a lasting effect: settings that undercut the tolerance, and
-   * members that have another one. The texts are for humans.
+   * voters of an earlier release that limit it. The texts are for humans.
    */
   tolerance_warnings?: Array<string>;
 }

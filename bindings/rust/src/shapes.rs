@@ -307,7 +307,7 @@ pub struct StatusReport<S = Counters> {
     #[serde(flatten)]
     pub status: Status<S>,
     /// How many more voters may fail before the quorum is lost. A voter that is suspected or
-    /// stopped counts as failed.
+    /// stopped, or whose votes do not arrive, counts as failed.
     ///
     /// Absent before release 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -335,6 +335,21 @@ pub struct StatusReport<S = Counters> {
     /// The `lease` setting: the longest lease of the coordinator, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_ms: Option<u64>,
+    /// The values of `outage_tolerance`, `termination_grace` and `lease` that are in effect, in
+    /// milliseconds. Each is the highest among the members.
+    ///
+    /// Absent before release 0.5.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub timing_ms: BTreeMap<String, u64>,
+    /// Where those values differ from this member's settings, and why. The texts are for humans.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub timing_differences: Vec<String>,
+    /// The longest lease of a lock or shard that may be outstanding, in milliseconds. A recovery
+    /// waits this long before it grants one.
+    ///
+    /// Absent before release 0.5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub longest_lease_ms: Option<u64>,
     /// The open requests of local programs for locks, shards, apps and inboxes.
     ///
     /// Absent before release 0.4.
@@ -349,7 +364,7 @@ pub struct StatusReport<S = Counters> {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub read_restricted: bool,
     /// Why a shorter outage may have a lasting effect: settings that undercut the tolerance, and
-    /// members that have another one. The texts are for humans.
+    /// voters of an earlier release that limit it. The texts are for humans.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tolerance_warnings: Vec<String>,
     /// The names of the dead members that an operator has removed with `muster remove`, sorted.
@@ -370,6 +385,9 @@ impl<S> From<Status<S>> for StatusReport<S> {
             consul_http: None,
             outage_tolerance_ms: None,
             lease_ms: None,
+            timing_ms: BTreeMap::new(),
+            timing_differences: Vec::new(),
+            longest_lease_ms: None,
             sessions: None,
             access: None,
             read_restricted: false,

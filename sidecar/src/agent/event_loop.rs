@@ -77,6 +77,8 @@ pub(crate) struct EventLoop {
     current: Settings,
     log: Option<Log>,
     accepting: Task<()>,
+    has_new_address: bool,
+    _address_watch: Task<()>,
 }
 
 impl EventLoop {
@@ -111,7 +113,10 @@ impl EventLoop {
         let key_manager = key_manager.map_err(system("start the thread of the key file"))?;
         let (clock, accepted) = (handle.clock().clone(), sender.clone());
         let accepting = executor.spawn(input::accept(sockets.listener, accepted, clock));
+        let watch = super::interfaces::watch(settings.clone(), handle.clone(), sender.clone());
         Ok(EventLoop {
+            has_new_address: false,
+            _address_watch: executor.spawn(watch),
             handle,
             datagrams: sockets.datagrams,
             received: Batch::new(),
@@ -187,6 +192,10 @@ impl EventLoop {
         loop {
             if let Some(stop) = self.stop.take() {
                 return self.end(stop);
+            }
+            if self.has_new_address {
+                self.requests.close();
+                return Ok(End::NewAddress(self.handle.read(|node| node.me().tags)));
             }
             if let Some(signal) = self.second_signal {
                 let (signal, code) = (signal.as_str(), signal.exit_code());
@@ -267,6 +276,7 @@ impl EventLoop {
                 }
                 self.log_seeds_and_waits();
             }
+            Input::NewAddress => self.has_new_address = self.handle.check_running().is_ok(),
             Input::Datagrams => self.receive(),
             Input::Request(request) => self.on_request(request, now),
             Input::Job(job) => self.handle.run_job(job, now),

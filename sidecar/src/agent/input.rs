@@ -32,6 +32,8 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// An input to the event loop.
 #[derive(Debug)]
 pub(super) enum Input {
+    /// The host has got a better address to advertise.
+    NewAddress,
     /// The core's deadline has passed.
     Timeout,
     /// The UDP socket may be readable.

@@ -12,6 +12,7 @@ pub(crate) mod events;
 mod features;
 mod handle;
 mod input;
+mod interfaces;
 mod key_manager;
 mod keys;
 mod log_limit;
@@ -56,6 +57,7 @@ pub(crate) use features::{
 };
 pub use handle::Handle;
 pub(crate) use handle::{Listeners, Paths};
+pub(crate) use interfaces::select_addresses;
 pub use keys::KeyFileError;
 #[cfg(feature = "fuzz")]
 pub(crate) use keys::render as render_keys;
@@ -169,6 +171,8 @@ impl AgentError {
 pub(crate) enum End {
     /// It left the cluster as requested.
     Left,
+    /// The host has got a better address to advertise. These are its last tags.
+    NewAddress(Tags),
     /// It had lost its name to another member, and the name is now free.
     NameFree {
         /// The voters' addresses, through which the next instance can rejoin even without seeds.
@@ -275,22 +279,27 @@ pub(crate) fn open_storage(
     settings: &Settings,
     default_dirs: Option<[PathBuf; 2]>,
 ) -> Result<(PersistentState, Option<Store>), MemoryError> {
-    if settings.non_voting {
-        return Ok((PersistentState::never_votes(), None));
-    }
     let (cluster, name) = (&settings.cluster, &settings.name);
     let opened = match (&settings.data_dir, default_dirs) {
         (Some(dir), _) => Some(Store::open(dir, cluster, name)?),
         (None, Some(default_dirs)) => Store::open_default(&default_dirs, cluster, name)?,
         (None, None) => None,
     };
-    let Some((store, memory)) = opened else {
-        let key = generate_voter_key().map_err(MemoryError::Random)?;
-        return Ok((PersistentState::volatile(key), None));
+    let (store, mut memory) = match opened {
+        Some((store, memory)) => {
+            let dir = store.dir().display();
+            tracing::info!(%dir, voter = %format_args!("{:016x}", memory.id().0), "memory-opened");
+            (Some(store), memory)
+        }
+        None => (
+            None,
+            PersistentState::volatile(generate_voter_key().map_err(MemoryError::Random)?),
+        ),
     };
-    let dir = store.dir().display();
-    tracing::info!(%dir, voter = %format_args!("{:016x}", memory.id().0), "memory-opened");
-    Ok((memory, Some(store)))
+    if settings.non_voting {
+        memory.key = None;
+    }
+    Ok((memory, store))
 }
 
 /// The paths that the API reports for these settings.

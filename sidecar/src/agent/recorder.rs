@@ -104,7 +104,7 @@ impl Recorder {
             .as_ref()
             .and_then(|app| self.services.get(app).cloned());
         if matches!(event.kind, EventKind::Unreachable { .. }) {
-            let settings = node.settings();
+            let settings = node.effective_settings();
             record.tolerance_ms = settings.outage_tolerance.as_millis().try_into().ok();
             // Half the gap between two exchanges, and a failed probe that takes about as long.
             let gap = settings.period.as_millis() / (2 * settings.rings as u128 + 2);

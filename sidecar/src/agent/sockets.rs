@@ -420,12 +420,17 @@ fn mapped(addr: SocketAddr) -> SocketAddr {
 
 /// The addresses of this host's interfaces that are up, in the order of the interfaces.
 pub(crate) fn own_addresses() -> Vec<IpAddr> {
+    own_interfaces().into_iter().map(|(_, ip)| ip).collect()
+}
+
+/// The same, each with the name of its interface.
+pub(crate) fn own_interfaces() -> Vec<(String, IpAddr)> {
     let Ok(interfaces) = getifaddrs() else {
         return Vec::new();
     };
     let up = interfaces.filter(|interface| interface.flags.contains(InterfaceFlags::IFF_UP));
-    let addresses = up.filter_map(|interface| socket_addr(interface.address.as_ref()?));
-    addresses.map(|addr| addr.ip()).collect()
+    up.filter_map(|of| Some((of.interface_name, socket_addr(of.address.as_ref()?)?.ip())))
+        .collect()
 }
 
 /// Whether a socket that is bound to `bound` can send to IPv4 addresses, and to IPv6 addresses.

@@ -1169,6 +1169,12 @@ paths:
         is two clusters with the same name. This agent becomes the only voter at first, the history continues under a
         new lineage, and all members receive `quorum-regained` with `recovered`. The request is rejected unless the
         quorum is lost and all responding members are listed.
+      query:
+        wait:
+          description: >-
+            How long to wait for earlier leases before a lock or shard is granted, up to `12m`. It is at least
+            `longest_lease_ms` of the status. Set it if this member may have missed an increase of the timing.
+          schema: { type: string, pattern: '^([0-9]{1,5}ms|[1-6]?[0-9]{1,2}s|([0-9]|1[0-2])m)$' }
       requestBody:
         description: *form_is_json
         required: true

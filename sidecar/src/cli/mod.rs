@@ -317,7 +317,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
     let socket = socket.as_deref();
     match cli.command {
         Command::Agent(args) => Ok(daemon::run(settings::Settings::load(args)?)?),
-        Command::Settings(args) => show_settings::run(args),
+        Command::Settings(args) => show_settings::run(socket, args),
         Command::Dev(args) => Ok(dev::run(&args)?),
         Command::Simulate(args) => simulate::run(&args),
         Command::Janitor(args) => {

@@ -74,7 +74,7 @@ pub fn run(settings: Settings) -> Result<(), DaemonError> {
     result
 }
 
-/// Runs a member, and starts a new instance whenever its name becomes free again.
+/// Runs a member, and starts a new instance when its name is free again or its address changes.
 ///
 /// The caller drives `executor` and `reactor` on this thread. `serving` is called with the path of
 /// the local socket once it accepts connections. `log` is set if the agent owns the process, in
@@ -106,6 +106,7 @@ async fn run_member(
         );
         match member.await? {
             End::Left => return Ok(()),
+            End::NewAddress(tags) => (settings.tags, claim) = (tags, NameClaim::Held),
             End::NameFree { voters, tags } => {
                 tracing::info!(name = %settings.name, "name-free");
                 let voters = voters.into_iter();
@@ -131,7 +132,7 @@ enum NameClaim {
 
 /// Runs one instance of the member.
 async fn run_instance(
-    settings: Settings,
+    mut settings: Settings,
     executor: Rc<LocalExecutor<'static>>,
     reactor: &Reactor,
     signals: Receiver<Signal>,
@@ -140,12 +141,18 @@ async fn run_instance(
     claim: NameClaim,
 ) -> Result<End, DaemonError> {
     let clock = Clock::start();
-    let sockets = Sockets::open(settings.bind, reactor).map_err(AgentError::from)?;
     let step = async {
+        agent::select_addresses(&mut settings).await?;
+        let sockets = Sockets::open(settings.bind, reactor)?;
         let identity = agent::identify(&settings, sockets.addr).await?;
-        Ok((identity, agent::load_keys(&settings, &clock).await?))
+        Ok((
+            sockets,
+            identity,
+            agent::load_keys(&settings, &clock).await?,
+        ))
     };
-    let Some(((identity, (key_manager, ring)), missed)) = unless_stopped(step, &signals).await?
+    let Some(((sockets, identity, (key_manager, ring)), missed)) =
+        unless_stopped(step, &signals).await?
     else {
         tracing::info!("ended-before-start");
         return Ok(End::Left);

@@ -76,6 +76,9 @@ impl Settings {
         // For these settings the table describes the default in words instead of showing a value.
         let text = match setting.name {
             "name" => self.name.to_string(),
+            "advertise" if self.advertise_selector.is_some() => {
+                self.advertise_selector.as_ref()?.to_string()
+            }
             "advertise" => self.advertise.map(|advertise| match advertise.port {
                 Some(port) => SocketAddr::new(advertise.ip, port).to_string(),
                 None => advertise.ip.to_string(),

@@ -7,6 +7,7 @@ mod document;
 mod effective;
 mod file;
 mod flags;
+mod interface;
 mod layer;
 mod lookalikes;
 mod misplaced;
@@ -50,6 +51,7 @@ pub(crate) use effective::Effective;
 pub(crate) use file::misplaced_in_file;
 pub(crate) use file::{Scope, from_table};
 pub(crate) use flags::ProtocolFlags;
+pub(crate) use interface::Selector;
 pub(crate) use layer::Layer;
 pub(crate) use misplaced::setting_named_by_tag;
 pub(crate) use protocol::{merge_protocol, protocol_of_file, protocol_of_flags};
@@ -73,6 +75,10 @@ pub struct Settings {
     pub bind: SocketAddr,
     /// The address at which other members reach this one, if it differs from `bind`.
     pub advertise: Option<Advertise>,
+    /// Set if `bind` or `advertise` names an interface or a subnet. The agent then fills in the
+    /// address when it starts.
+    pub(crate) bind_selector: Option<Selector>,
+    pub(crate) advertise_selector: Option<Selector>,
     /// The seeds to join through, each as `host:port` with the default port filled in.
     pub seeds: Vec<String>,
     /// The file with the cluster's keys. `None` disables encryption.
@@ -85,7 +91,7 @@ pub struct Settings {
     pub tags: Tags,
     /// The directory for this member's persistent state, or `None` if it is not set.
     pub data_dir: Option<PathBuf>,
-    /// Whether this member never votes. If so, `data_dir` is `None`.
+    /// Whether this member never votes.
     pub non_voting: bool,
     /// An app that must be attached for this member to be in the cluster.
     pub require: Option<String>,
@@ -305,6 +311,11 @@ impl Settings {
                     | "plaintext"
                     | "restart_grace"
                     | "service_dir"
+                    | "outage_tolerance"
+                    | "termination_grace"
+                    | "lease"
+                    | "stall_timeout"
+                    | "suspicion"
             )
         };
         let fixed = fixed.filter(|name| !is_reloadable(name));
@@ -390,6 +401,8 @@ impl Settings {
             name: known("unnamed"),
             bind: SocketAddr::from((Ipv4Addr::LOCALHOST, DEFAULT_PORT)),
             advertise: None,
+            bind_selector: None,
+            advertise_selector: None,
             seeds: Vec::new(),
             key_file: None,
             key_grace: Duration::from_secs(24 * 3600),
@@ -442,18 +455,6 @@ fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
             Err(error) => problems.push(Problem::HostName(error)),
         }
     }
-    if let (true, Some(_), Some(given)) = (
-        settings.non_voting,
-        &settings.data_dir,
-        origins.get("non_voting"),
-    ) {
-        problems.push(Problem::Other {
-            place: given.place.clone(),
-            text: "non_voting and data_dir cannot be combined, because a non-voting member stores \
-                no state; remove one of them"
-                .to_owned(),
-        });
-    }
     let open = settings.key_file.is_none() && settings.plaintext.is_none();
     if let (true, Some(given)) = (open, origins.get("bind"))
         && !settings.bind.ip().is_loopback()
@@ -464,7 +465,7 @@ fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
                 "bind is {}, which other hosts can reach, but there is no key, so anyone could \
                  join. Give all members the same --key-file (create one with `muster keys \
                  generate`), or pass --plaintext send if you trust everyone who can reach the port",
-                settings.bind
+                settings.shown_bind()
             ),
         });
     }

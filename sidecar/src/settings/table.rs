@@ -112,10 +112,11 @@ pub static TABLE: &[Setting] = &[
         value_name: "IP:PORT",
         form: Form::Text,
         allowed: Allowed::Words(
-            "an IP address with an optional port, such as 10.0.0.5:7946, [::]:7946 or 10.0.0.5",
+            "an IP address with an optional port, such as 10.0.0.5:7946, [::]:7946 or 10.0.0.5; or \
+             an interface or a subnet, such as eth1 or 10.0.0.0/24:7946",
         ),
-        take: |s, text| put(&mut s.bind, values::bind(text)),
-        show: |s| s.bind.to_string(),
+        take: Settings::take_bind,
+        show: Settings::shown_bind,
     },
     Setting {
         name: "advertise",
@@ -124,9 +125,9 @@ pub static TABLE: &[Setting] = &[
         form: Form::Text,
         allowed: Allowed::Words(
             "an IP address other than 0.0.0.0, [::] or link-local (fe80::), with an optional \
-             non-zero port",
+             non-zero port; or an interface or a subnet, as for bind",
         ),
-        take: |s, text| put(&mut s.advertise, values::advertise(text).map(Some)),
+        take: Settings::take_advertise,
         show: |_| {
             "the bind address, or else the local address on the route to the first seed, or else \
              an address of the host"
@@ -211,7 +212,7 @@ pub static TABLE: &[Setting] = &[
             must join one",
         value_name: "true|false",
         form: Form::Switch,
-        allowed: Allowed::Words("true or false; true cannot be combined with data_dir"),
+        allowed: Allowed::Words("true or false"),
         take: |s, text| put(&mut s.non_voting, text.parse().ok()),
         show: |s| s.non_voting.to_string(),
     },
@@ -476,7 +477,7 @@ pub static TABLE: &[Setting] = &[
     Setting {
         name: "outage_tolerance",
         doc: "The longest silence of a host that has no lasting effect: no verdict, and no lost \
-              lock or shard. Use the same value on all members",
+              lock or shard. The cluster uses the highest value among its members",
         value_name: "DURATION",
         form: Form::Duration,
         allowed: Allowed::Core,
@@ -491,7 +492,8 @@ pub static TABLE: &[Setting] = &[
     Setting {
         name: "termination_grace",
         doc: "How long before its lease expires the holder of a lock or shard is asked to stop; a \
-              command gets TERM then, and KILL shortly before the end",
+              command gets TERM then, and KILL shortly before the end. The cluster uses the \
+              highest value among its members",
         value_name: "DURATION",
         form: Form::Duration,
         allowed: Allowed::Core,

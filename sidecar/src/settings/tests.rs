@@ -164,8 +164,6 @@ fn a_switch_needs_no_value_and_can_be_turned_off_again() {
     let settings = load(&["--non-voting=false", "--voters", "auto"], &variables);
     let settings = settings.expect("valid settings");
     assert_eq!((settings.non_voting, settings.swim.voters), (false, 0));
-    let error = load(&["--data-dir", "/d"], &variables).expect_err("a contradiction");
-    assert!(error.to_string().contains("MUSTER_NON_VOTING: "), "{error}");
 }
 
 #[test]
@@ -281,17 +279,11 @@ fn bad_files_are_refused_with_line_column_field_and_range() {
         ),
         (
             "non_voting = \"yes\"",
-            "1:14: non_voting is \"yes\", but must be true or false; true cannot be combined with \
-             data_dir",
+            "1:14: non_voting is \"yes\", but must be true or false",
         ),
         (
             "data_dir = \"\"",
             "1:12: data_dir is \"\", but must be a path, which is created if it does not exist",
-        ),
-        (
-            "data_dir = \"/d\"\nnon_voting = true",
-            "2:14: non_voting and data_dir cannot be combined, because a non-voting member stores \
-             no state; remove one of them",
         ),
         (
             "socket_mode = 660",
@@ -316,7 +308,8 @@ fn bad_files_are_refused_with_line_column_field_and_range() {
         (
             "advertise = \"0.0.0.0\"",
             "1:13: advertise is \"0.0.0.0\", but must be an IP address other than 0.0.0.0, [::] \
-             or link-local (fe80::), with an optional non-zero port",
+             or link-local (fe80::), with an optional non-zero port; \
+             or an interface or a subnet, as for bind",
         ),
         (
             "join = [\"a:1\",\n  \"b:0\"]",

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Output;
 
-use muster_tests::{Agent, TestDir, muster, output, signal, stdout};
+use muster_tests::{Agent, TestDir, muster, output, signal, stdout, wait_for};
 use rustix::process::Signal;
 
 /// Runs an agent that must fail to start on the directory `data`, and returns its error.
@@ -105,12 +105,22 @@ fn corrupt_store_fails_without_a_panic_and_is_left_unchanged() {
 }
 
 #[test]
-fn non_voting_member_takes_no_data_directory() {
+fn non_voting_member_finds_its_cluster_again_without_seeds() {
     let dir = TestDir::new();
-    let (output, text) = refused(&dir, "muster", "n1", &["--non-voting"]);
-    assert_eq!(output.status.code(), Some(2), "{text}");
-    assert!(text.contains("cannot be combined"), "{text}");
-    assert!(!dir.path().join("data").exists());
-    let agent = Agent::start_with(&dir, "n1", &["--non-voting"]);
-    assert!(stdout(&mut agent.ask(&["status"])).contains("non-voting"));
+    let voter = Agent::start(&dir, "n1");
+    let (data, seed) = (dir.join("spot"), voter.status_field("addr"));
+    for join in [&["--join", &seed][..], &[]] {
+        let flags = [&["--non-voting", "--data-dir", &data], join].concat();
+        let mut agent = Agent::start_with(&dir, "n2", &flags);
+        let status = || stdout(&mut agent.ask(&["status"]));
+        wait_for("its admission", status, || {
+            output(&mut agent.ask(&["status", "--quiet"]))
+                .status
+                .success()
+                .then_some(())
+        });
+        assert!(status().contains("non-voting"));
+        signal(agent.running.pid(), Signal::TERM);
+        agent.running.wait();
+    }
 }

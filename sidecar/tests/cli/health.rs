@@ -357,3 +357,19 @@ fn shards_leave_a_worker_on_which_they_fail_or_hang() {
     assert!(metrics.contains(r#"muster_shard_failures_total{group="hangs",reason="stalled"}"#));
     assert!(metrics.contains(r#"muster_shard_group_failing_shards{group="hangs"}"#));
 }
+
+#[test]
+fn a_drained_member_starts_no_server_and_reports_a_cron_job_that_nobody_ran() {
+    let pair = Pair::new();
+    stdout(&mut pair.muster(0, "drain"));
+    let standby = pair.standby(0, " --port 5432");
+    logs(&standby, "this member is drained");
+    stdout(&mut pair.muster(0, "drain --locks"));
+    assert_fails(
+        &mut pair.muster(0, "lock report --min-hold 1s -- true"),
+        125,
+        "drained",
+    );
+    stdout(&mut pair.muster(0, "drain --off"));
+    prints(&standby, "runs");
+}

@@ -32,5 +32,6 @@ mod settings;
 mod shard_runner;
 mod shards;
 mod simulate;
+mod timing;
 mod tool;
 mod watch;

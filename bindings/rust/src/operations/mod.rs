@@ -353,6 +353,18 @@ pub fn recover<S: AsRef<str>>(survivors: &[S]) -> Operation<'static, ()> {
     Operation::new("POST", "/v1/recover".to_owned(), ignore_body).with(&Recover { survivors })
 }
 
+/// `POST /v1/recover`, after which no lock or shard is granted for at least `wait`.
+///
+/// ```
+/// # use muster_client::operations;
+/// let operation = operations::recover_after(&["n1"], std::time::Duration::from_secs(60));
+/// assert!(operation.request().target().starts_with("/v1/recover?wait="));
+/// ```
+pub fn recover_after<S: AsRef<str>>(survivors: &[S], wait: Duration) -> Operation<'static, ()> {
+    let (survivors, query) = (texts(survivors), query(&[("wait", &written(wait))]));
+    Operation::new("POST", target("/v1/recover", &query), ignore_body).with(&Recover { survivors })
+}
+
 /// `GET /v1/apps`.
 ///
 /// ```

@@ -103,8 +103,8 @@ impl EventLoop {
         self.watch_keys();
     }
 
-    /// Applies the log level, tags, keys and services, or nothing if there is an error. Returns the
-    /// changed settings that need a restart.
+    /// Applies the log level, tags, timing, keys and services, or nothing if there is an error.
+    /// Returns the changed settings that need a restart.
     fn apply_settings(
         &mut self,
         reloaded: Settings,
@@ -117,6 +117,11 @@ impl EventLoop {
         let has_room = self.handle.read(|node| node.check_tags(&changed));
         has_room.map_err(|error| error.to_string())?;
         self.handle.check_services(&reloaded)?;
+        let timed = self
+            .handle
+            .change(|node| node.set_timing(&reloaded.protocol(), now));
+        self.drain_once();
+        timed.map_err(|error| error.to_string())?;
         self.handle.configure_services(&reloaded);
         if changed != tags {
             self.handle.change(|node| node.set_tags(changed, now));

@@ -1,8 +1,11 @@
 //! Executes client commands. Some are answered immediately, others when the cluster responds.
 
+use std::time::Duration;
+
 use muster_swim::{Lifecycle, Name, Node, Ticket, Time};
 
 use super::{Command, CommandError, EventLoop, Outcome, Request};
+use crate::agent::Handle;
 use crate::agent::command::{Answer, reply};
 use crate::agent::report;
 
@@ -50,7 +53,9 @@ impl EventLoop {
                     .handle
                     .change(|node| node.join(&seeds, now))
                     .map_err(CommandError::Seed),
-                Command::Recover { survivors } => self.recover(&survivors, now),
+                Command::Recover { survivors } => {
+                    self.handle.recover(&survivors, Duration::ZERO, now)
+                }
             },
             Lifecycle::Leaving if command == Command::Leave => return self.leaving.push(answer),
             Lifecycle::Removed if command == Command::Leave => return self.leave(answer, now),
@@ -69,21 +74,36 @@ impl EventLoop {
         self.asked.insert(ticket, answer);
     }
 
+    fn leave(&mut self, answer: Answer, now: Time) {
+        report::leaving("command", None, self.log.is_some());
+        self.leaving.push(answer);
+        self.handle.change(|node| node.retire(now));
+    }
+}
+
+impl Handle {
+    /// Recovers with a longer wait for earlier leases, which [`Command::Recover`] cannot carry.
+    pub(crate) async fn recover_after(
+        &self,
+        survivors: Vec<Name>,
+        wait: Duration,
+    ) -> Result<(), CommandError> {
+        self.run_in_loop(move |handle, now| {
+            handle.check_running()?;
+            handle.recover(&survivors, wait, now)
+        })
+        .await
+    }
+
     /// Logs a warning either way: a decision forced by a minority must be easy to find afterwards.
-    fn recover(&mut self, survivors: &[Name], now: Time) -> Result<(), CommandError> {
+    fn recover(&self, survivors: &[Name], wait: Duration, now: Time) -> Result<(), CommandError> {
         let names: Vec<&str> = survivors.iter().map(Name::as_str).collect();
         let survivors_text = names.join(",");
-        let recovered = self.handle.change(|node| node.recover(survivors, now));
+        let recovered = self.change(|node| node.recover_after(survivors, wait, now));
         match &recovered {
             Ok(()) => tracing::warn!(survivors = survivors_text, "quorum-recovered-by-operator"),
             Err(error) => tracing::warn!(survivors = survivors_text, %error, "recover-refused"),
         }
         Ok(recovered?)
-    }
-
-    fn leave(&mut self, answer: Answer, now: Time) {
-        report::leaving("command", None, self.log.is_some());
-        self.leaving.push(answer);
-        self.handle.change(|node| node.retire(now));
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hyper::{Response, StatusCode};
-use muster_swim::{Agreement, Node, Quorum, View};
+use muster_swim::{Agreement, Node, Quorum, View, limits};
 
 use super::handler::{Handler, Result, json, unknown_parameter};
 use super::state::no_such_member;
@@ -18,6 +18,26 @@ const COORDINATOR: Duration = Duration::from_secs(30);
 
 /// An upper bound on the time for a removal. The core times out earlier.
 const REMOVAL: Duration = Duration::from_secs(60);
+
+/// Parses the parameters of a recovery.
+pub(super) fn recovery_wait(query: &[(String, String)]) -> Result<Option<Duration>> {
+    let mut wait = None;
+    for (key, value) in query {
+        if key != "wait" {
+            return Err(unknown_parameter(key, "wait"));
+        }
+        let parsed = humantime::parse_duration(value).ok();
+        let text = format!(
+            "`wait` must be a duration of up to 12m, the longest possible lease, not {value:?}"
+        );
+        wait = Some(
+            parsed
+                .filter(|wait| *wait <= limits::LOCK_LEASE)
+                .ok_or(Problem::invalid(text))?,
+        );
+    }
+    Ok(wait)
+}
 
 impl Handler {
     pub(super) async fn coordinator(

@@ -18,6 +18,7 @@ mod services;
 mod shards;
 mod state;
 mod table;
+mod timing;
 mod version;
 mod waiting;
 
@@ -175,6 +176,7 @@ impl Handler {
             | Endpoint::Services
             | Endpoint::Service
             | Endpoint::PrometheusTargets
+            | Endpoint::Recover
             | Endpoint::Apps => false,
             Endpoint::Drain => deletes,
             Endpoint::Key => !deletes,
@@ -191,7 +193,6 @@ impl Handler {
             | Endpoint::Begin
             | Endpoint::Join
             | Endpoint::Leave
-            | Endpoint::Recover
             | Endpoint::Reload
             | Endpoint::Keys
             | Endpoint::PrimaryKey
@@ -280,8 +281,12 @@ impl Handler {
                 self.status(StatusCode::OK)
             }
             Endpoint::Recover => {
+                let wait = agreed::recovery_wait(&query)?;
                 let survivors = self.survivors(&head.headers, body).await?;
-                self.command(Command::Recover { survivors }).await?;
+                match wait {
+                    Some(wait) => self.handle.recover_after(survivors, wait).await?,
+                    None => _ = self.command(Command::Recover { survivors }).await?,
+                }
                 self.status(StatusCode::ACCEPTED)
             }
             Endpoint::Reload => {

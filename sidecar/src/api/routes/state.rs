@@ -18,7 +18,6 @@ use crate::api::body::member_list::MemberList;
 use crate::api::body::{Chunked, EventStream, ResponseBody};
 use crate::api::problem::{Kind, Problem};
 use crate::clock::Clock;
-use crate::settings;
 use crate::shapes::{self, Cursor, STATES};
 
 /// How long a status request waits for new voters to report their protocol versions.
@@ -246,38 +245,8 @@ fn status(
     report.removed = removed;
     report.draining = node.is_draining();
     report.draining_locks = node.is_draining_locks();
-    report.lease_ms = u64::try_from(node.settings().lease.as_millis()).ok();
-    report.outage_tolerance_ms = u64::try_from(node.settings().outage_tolerance.as_millis()).ok();
+    super::timing::describe(&mut report, node, clock.now());
     report
-        .tolerance_warnings
-        .extend(settings::undercut(node.settings()));
-    report.tolerance_warnings.extend(disagreement(node));
-    report
-}
-
-/// Names the first few members whose outage tolerance differs from this one's.
-fn disagreement(node: &Node) -> Option<String> {
-    const LISTED: usize = 4;
-    let others = node.other_tolerances();
-    let mut listed: Vec<String> = others
-        .iter()
-        .take(LISTED)
-        .map(|(name, of)| match of {
-            Some(tolerance) => format!("{} on {name}", settings::human(*tolerance)),
-            None => format!("unknown on {name}, which may run an earlier release"),
-        })
-        .collect();
-    listed.extend(
-        (others.len() > LISTED).then(|| format!("different on {} more", others.len() - LISTED)),
-    );
-    (!listed.is_empty()).then(|| {
-        format!(
-            "outage_tolerance is {} here, but {}: verdicts follow the coordinator's value, and \
-             leases are limited by the lowest among the voters; give all members the same",
-            settings::human(node.settings().outage_tolerance),
-            listed.join("; ")
-        )
-    })
 }
 
 /// Describes what the agent is blocked on.

@@ -1,17 +1,22 @@
 //! `muster settings`.
 
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
 use clap::{Args, ValueEnum};
+use muster_client::AsyncClient;
 use serde_json::json;
 
 use crate::cli::Failure;
 use crate::cli::output::table::printable;
 use crate::cli::output::{print_json, print_lines};
-use crate::settings::{Effective, Flags, Settings};
+use crate::settings::{Effective, Flags, Settings, human};
 
 const EXAMPLES: &str = "\
 Takes the same flags, environment variables and file as `muster agent`, and prints the settings that
-an agent would start with. It does not contact a running agent. The TOML output is a valid settings
-file.
+an agent would start with. The TOML output is a valid settings file. If the agent runs, and its
+cluster uses another outage_tolerance, termination_grace or lease, that value is shown too.
 
 Exit status: 0 if the settings are valid (there may be warnings), 2 if they are not.
 
@@ -21,6 +26,9 @@ Examples:
 
 /// The column at which the source starts, unless the value is too long.
 const SOURCE_COLUMN: usize = 40;
+
+/// The output must not depend on an agent that hangs.
+const AGENT_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -40,15 +48,24 @@ enum Format {
     Json,
 }
 
-pub(crate) fn run(args: SettingsArgs) -> Result<(), Failure> {
+pub(crate) fn run(socket: Option<&Path>, args: SettingsArgs) -> Result<(), Failure> {
     let settings = Settings::load(args.flags)?;
     let (effective, warnings) = (settings.effective(), settings.doubts());
     let services = settings.effective_services();
+    let agreed = timing_of_cluster(settings.socket.as_deref().or(socket)).unwrap_or_default();
+    let in_effect = |entry: &Effective| {
+        let value = human(Duration::from_millis(*agreed.get(entry.setting.name)?));
+        (entry.value.as_ref()?.as_str() != Some(&value)).then_some(value)
+    };
     match args.output {
         Format::Toml => {
             let warnings = warnings.iter();
             let warnings = warnings.map(|text| format!("# warning: {}", printable(text)));
-            let mut lines: Vec<String> = warnings.chain(effective.iter().map(toml_line)).collect();
+            let line = |entry| match in_effect(entry) {
+                Some(value) => format!("{}; the running cluster uses {value}", toml_line(entry)),
+                None => toml_line(entry),
+            };
+            let mut lines: Vec<String> = warnings.chain(effective.iter().map(line)).collect();
             for (table, source) in &services {
                 lines.push(format!(
                     "\n{:<SOURCE_COLUMN$} # {}",
@@ -65,7 +82,11 @@ pub(crate) fn run(args: SettingsArgs) -> Result<(), Failure> {
                     Some(key) => format!("{}.{key}", entry.setting.name),
                     None => entry.setting.name.to_owned(),
                 };
-                (name, json!({"value": entry.value, "source": entry.source}))
+                let mut shown = json!({"value": entry.value, "source": entry.source});
+                if let Some(value) = in_effect(entry) {
+                    shown["effective"] = value.into();
+                }
+                (name, shown)
             });
             let entries: serde_json::Map<_, _> = entries.collect();
             let services = services
@@ -75,6 +96,11 @@ pub(crate) fn run(args: SettingsArgs) -> Result<(), Failure> {
             print_json(&json!({"settings": entries, "services": services, "warnings": warnings}))
         }
     }
+}
+
+fn timing_of_cluster(socket: Option<&Path>) -> Option<BTreeMap<String, u64>> {
+    let client = AsyncClient::find(socket).ok()?.with_timeout(AGENT_TIMEOUT);
+    Some(smol::block_on(client.status_report()).ok()?.timing_ms)
 }
 
 fn toml_line(entry: &Effective) -> String {

@@ -100,8 +100,10 @@ pub(crate) fn holder(lock: &Lock) -> Option<&str> {
     lock.holder.as_ref().map(|holder| &*holder.member)
 }
 
-/// A holder that does not stop in time loses the lock when its lease expires.
+/// A holder that does not stop in time loses the lock when its lease expires. Its notice may take
+/// as long again.
 async fn time_limit(client: &AsyncClient, timeout: Duration) -> Result<Duration, Failure> {
-    let tolerance = client.status_report().await?.outage_tolerance_ms;
-    Ok(timeout + Duration::from_millis(tolerance.unwrap_or_default()) + MARGIN)
+    let report = client.status_report().await?;
+    let lease = report.longest_lease_ms.or(report.outage_tolerance_ms);
+    Ok(timeout + Duration::from_millis(lease.unwrap_or_default()) * 2 + MARGIN)
 }

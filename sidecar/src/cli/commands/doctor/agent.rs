@@ -123,7 +123,8 @@ pub(super) fn voters(report: &StatusReport) -> Option<Finding> {
     let tolerance = FaultTolerance::of(report)?;
     let found = format!("{}; {tolerance}", report.status.voters.join(", "));
     let advice = "restart the voters that are down, or add a member, which replaces one within \
-                  seconds; `muster members` shows their states";
+                  seconds; `muster members` shows their states. A voter that is alive also needs \
+                  a working disk, and UDP to and from the coordinator";
     Some(match (tolerance.is_reduced(), tolerance.full) {
         (true, _) => Finding::warn("voters", found, advice),
         (false, 0) => Finding::ok(

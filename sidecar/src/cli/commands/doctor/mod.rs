@@ -12,6 +12,7 @@ mod path;
 mod reach;
 mod seeds;
 mod services;
+mod zones;
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -158,6 +159,13 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
         agent::cluster(status, agent.unready.as_deref()),
     ];
     findings.extend(agent::voters(&agent.report));
+    let zoned = agent
+        .alive
+        .iter()
+        .filter_map(|of| Some((&of.name, of.tags.get("zone")?)));
+    findings.extend(zones::check(&status.voters, zoned));
+    let differences = agent.report.timing_differences.iter();
+    findings.extend(differences.map(|text| Finding::ok("timing", text)));
     findings.extend(agent::outages(&agent.report));
     findings.extend(outages::check(
         &agent.incidents,
@@ -264,7 +272,7 @@ fn without_agent(socket: Option<&Path>, server: Server, config: Option<PathBuf>)
             };
             findings.extend(seeds::check(&seeds.collect::<Vec<_>>(), &own));
             let usual = settings::usual_data_directories(&settings.name);
-            let usual = usual.filter(|_| !settings.non_voting && !settings.bind.ip().is_loopback());
+            let usual = usual.filter(|_| !settings.bind.ip().is_loopback());
             let data = settings.data_dir.or_else(|| usual?.into_iter().next());
             findings.extend(disk::check(data.as_deref(), None));
             let path = settings.key_file.as_deref();

@@ -7,18 +7,21 @@ use muster_client::{AsyncClient, AsyncLockLines, Error, WantedLock};
 use smol::Timer;
 use smol::future::{or, pending};
 
-use super::LockArgs;
+use super::{LockArgs, cron};
 use crate::cli::output::messages;
 use crate::cli::output::notice;
 use crate::cli::output::table::printable;
 use crate::cli::support::retry::{AGENT_START, RETRY_INTERVAL, is_transient};
 use crate::cli::support::unit;
 use crate::cli::wrapper::supervisor::Lease;
-use crate::shapes::LockLine;
+use crate::shapes::{DRAINED, LockLine};
 
-/// How long `--min-hold` retries while it is unknown whether the lock is free. That covers an
-/// election and the leases of the previous coordinator.
+/// How long `--min-hold` retries while it is unknown whether the lock is free, in addition to
+/// the times that follow from the cluster's settings.
 const UNDECIDED: Duration = Duration::from_secs(15);
+
+/// How often a waiter with `--port` checks whether its member is drained.
+const DRAIN_CHECK: Duration = Duration::from_millis(500);
 
 /// A lock that is held.
 pub(super) struct Acquired {
@@ -41,6 +44,8 @@ enum Failed {
     Restarting(String),
     /// The timeout passed, and no coordinator could say whether the lock is free.
     Undecided(String),
+    /// This member is drained.
+    Drained(String),
     Final(NotAcquired),
 }
 
@@ -56,6 +61,7 @@ impl From<Error> for Failed {
         match problem.kind.trim_start_matches("urn:muster:problem:") {
             "stopping" | "not-ready" => Failed::Restarting(text),
             "no-coordinator" => Failed::Undecided(text),
+            "lock-held" if problem.detail == DRAINED => Failed::Drained(text),
             "lock-held" => Failed::Final(NotAcquired::TimedOut(text)),
             _ => Failed::Final(NotAcquired::Refused(text)),
         }
@@ -84,15 +90,45 @@ async fn request(
 ) -> Result<Acquired, NotAcquired> {
     let timeout = args.timeout.or(args.min_hold.map(|_| Duration::ZERO));
     let left = || timeout.map(|all| all.saturating_sub(since.elapsed()));
-    // If every host skipped a job because none knew of another holder, it would not run at all.
-    let needs_answer = || args.min_hold.is_some() && since.elapsed() < UNDECIDED;
-    let mut waiting = Waiting::default();
+    let (mut waiting, mut longest_delay) = (Waiting::default(), None);
+    // A cron job that no host may have run must not end like one that another host ran.
+    let not_started = match args.min_hold {
+        Some(_) => NotAcquired::Refused,
+        None => NotAcquired::TimedOut,
+    };
     loop {
-        match waiting.attempt(socket, args, left()).await {
+        let outcome = waiting.attempt_unless_drained(socket, args, left()).await;
+        if let (Some(_), Err(Failed::Undecided(_))) = (args.min_hold, &outcome)
+            && let Ok(client) = AsyncClient::find(socket)
+        {
+            longest_delay = longest_delay.max(cron::longest_delay(&client).await);
+        }
+        // If every host skipped a job because none knew of another holder, it would not run at all.
+        let needs_answer = || {
+            args.min_hold.is_some()
+                && since.elapsed() < UNDECIDED + longest_delay.unwrap_or_default()
+        };
+        match outcome {
+            Ok(acquired) if args.timeout.is_none() && longest_delay.is_some() => {
+                return match cron::holder_within(since.elapsed(), &args.name, &acquired.client)
+                    .await
+                {
+                    Some(member) => Err(NotAcquired::TimedOut(format!(
+                        "it has run on {} meanwhile",
+                        printable(&member)
+                    ))),
+                    None => Ok(acquired),
+                };
+            }
             Ok(acquired) => return Ok(acquired),
             Err(Failed::Expired) => {}
             Err(Failed::Undecided(_)) if needs_answer() => {}
-            Err(Failed::Undecided(why)) => return Err(NotAcquired::TimedOut(why)),
+            Err(Failed::Drained(why)) if left() != Some(Duration::ZERO) => {
+                waiting.report(format!("waiting for {}: {why}", printable(&args.name)));
+                unit::ready();
+                Timer::after(DRAIN_CHECK).await;
+            }
+            Err(Failed::Undecided(why) | Failed::Drained(why)) => return Err(not_started(why)),
             Err(Failed::Final(why)) => return Err(why),
             Err(Failed::Restarting(why)) => {
                 let is_over = left() == Some(Duration::ZERO) && !needs_answer();
@@ -100,7 +136,7 @@ async fn request(
                     return Err(NotAcquired::Refused(why));
                 }
                 if is_over {
-                    return Err(NotAcquired::TimedOut(why));
+                    return Err(not_started(why));
                 }
                 let name = printable(&args.name);
                 waiting.report(match waiting.has_seen_agent {
@@ -129,6 +165,34 @@ impl Waiting {
             }
             self.last_report = what;
         }
+    }
+
+    /// A drained member lists no endpoint, so a holder with `--port` could not serve there.
+    async fn attempt_unless_drained(
+        &mut self,
+        socket: Option<&Path>,
+        args: &LockArgs,
+        left: Option<Duration>,
+    ) -> Result<Acquired, Failed> {
+        if args.endpoint.port.is_none() {
+            return self.attempt(socket, args, left).await;
+        }
+        let client = AsyncClient::find(socket)?;
+        // With `--locks`, the coordinator passes the request over.
+        let check = async || match client.status_report().await {
+            Ok(report) if report.draining && !report.draining_locks => {
+                Err(Failed::Drained(DRAINED.to_owned()))
+            }
+            Ok(_) | Err(_) => Ok(()),
+        };
+        check().await.inspect_err(|_| self.has_seen_agent = true)?;
+        let drained = async {
+            loop {
+                Timer::after(DRAIN_CHECK).await;
+                check().await?;
+            }
+        };
+        or(self.attempt(socket, args, left), drained).await
     }
 
     async fn attempt(
@@ -171,6 +235,7 @@ impl Waiting {
                     let why = line.detail.unwrap_or_default();
                     return Err(match line.reason.as_deref() {
                         Some("leaving") => Failed::Restarting(why),
+                        Some("drained") => Failed::Drained(why),
                         Some("unsure" | "no-coordinator") => Failed::Undecided(why),
                         Some(_) | None => Failed::Final(NotAcquired::TimedOut(why)),
                     });
@@ -191,8 +256,8 @@ fn describe_wait(name: &str, line: &LockLine) -> String {
         }
         (Some(holder), _) => format!("waiting for {name}, which is held on {}", printable(holder)),
         (None, Some(_)) => format!(
-            "waiting for {name}: the coordinator is new, and needs a few seconds to learn whether \
-             it is held"
+            "waiting for {name}: the coordinator is new, and needs up to a lease to learn whether \
+             it is held, or this member waits for its readmission"
         ),
         (None, None) => {
             format!("waiting for {name}: no coordinator answers yet; see `muster status`")

@@ -18,6 +18,7 @@ use crate::cli::commands::attach::{LOCK_TOKEN, Link, drain, report_end};
 use crate::cli::output::messages;
 use crate::cli::output::notice;
 use crate::cli::output::table::printable;
+use crate::cli::support::switchover::STOP_TIMEOUT;
 use crate::cli::support::unit;
 use crate::cli::wrapper::health::Subject;
 use crate::cli::wrapper::supervisor::{
@@ -87,8 +88,17 @@ pub(super) async fn hold(
     let (started, causes) = (Instant::now(), Causes::default());
     let ((moves, move_asked), (passes, passed)) = (bounded(1), bounded(1));
     let renewals = async {
+        let mut last_notice = None;
         let why = until_lost(&mut lock.lines, |renewed, is_moving| {
             lease.renew(renewed);
+            last_notice = is_moving.then(Instant::now).or(last_notice);
+            // All agents that knew of the move have restarted, so nobody would revoke the lock.
+            if last_notice
+                .take_if(|at| at.elapsed() >= STOP_TIMEOUT)
+                .is_some()
+            {
+                command.terminate_as_failed();
+            }
             if is_moving && !causes.is_moving.replace(true) {
                 let _ = moves.try_send(());
             }

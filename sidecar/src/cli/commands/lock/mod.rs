@@ -1,6 +1,7 @@
 //! `muster lock`: runs a command while holding a lock.
 
 mod acquire;
+mod cron;
 mod endpoint;
 mod hold;
 
@@ -39,9 +40,9 @@ Waits for the lock, runs the command while holding it, and stops the command if 
 The command's environment has MUSTER_LOCK, MUSTER_SOCKET and the fencing token MUSTER_TOKEN. Your
 storage should reject older tokens: that is the only protection against a host that was frozen.
 
-The lock survives an outage, or a restart of the agent, that is shorter than the agent's
+The lock survives an outage, or a restart of the agent, that is shorter than the cluster's
 outage_tolerance. If it cannot be renewed, the command and all its descendants get TERM when the
-agent's termination_grace is left, and KILL before the lease expires, even if `muster lock` itself
+termination_grace is left, and KILL before the lease expires, even if `muster lock` itself
 is killed or suspended. Processes that the command leaves running are terminated before the lock is
 released.
 
@@ -63,7 +64,8 @@ Exit status: that of the command, or 128 plus the number of the signal that kill
 if the lock was lost, moved or given up and the command exited with 0, 124 if the lock was not
 acquired in time, 125 if the request failed, 126 if the command cannot be run, 127 if it was not
 found. After Ctrl-C or a forwarded TERM, and as the main process of a systemd unit, `muster lock`
-instead dies by the signal that killed the command, unless it had stopped the command itself.";
+instead dies by the signal that killed the command, unless it had stopped the command itself.
+With --min-hold, 124 means that another host has run the job, and 125 that none may have.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]

@@ -10,7 +10,8 @@ use crate::cli::Failure;
 use crate::cli::output::messages;
 use crate::cli::output::table::{Cell, Style, Table, Tone, printable};
 use crate::cli::output::{print_line, print_lines, tone_of};
-use crate::shapes::{Member, Status};
+use crate::settings::human;
+use crate::shapes::{Member, Status, StatusReport};
 
 const EXAMPLES: &str = "\
 Use this only if a majority of the voters is permanently lost, for example with their disks. The
@@ -21,8 +22,13 @@ clusters with the same name, each with its own coordinator.
 The command fails if the cluster has quorum, if a listed survivor does not respond, if a member that
 responds is not listed, or if another member has a later view.
 
-Example:
-  muster recover --survivors n1,n2";
+Jobs on the lost hosts may use the rest of their leases, so no lock or shard is granted until those
+have ended. The command shows how long that takes. If outage_tolerance, termination_grace or lease
+was raised while this member was away, it cannot know: give a longer time with --wait.
+
+Examples:
+  muster recover --survivors n1,n2
+  muster recover --survivors n1 --wait 1m";
 
 /// How long to wait for the new coordinator.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -34,13 +40,28 @@ pub(crate) struct RecoverArgs {
     #[arg(long, required = true, value_delimiter = ',', value_name = "NAMES")]
     survivors: Vec<String>,
 
+    /// How long to wait for earlier leases, up to 12m [default: the longest that this member knows]
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    wait: Option<Duration>,
+
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
 
 pub(crate) async fn run(client: &AsyncClient, args: &RecoverArgs) -> Result<(), Failure> {
-    let status: Status = client.ask(&operations::status()).await?;
+    let report: StatusReport = client.ask(&operations::status_report()).await?;
+    let (status, known) = (
+        report.status,
+        report.longest_lease_ms.map(Duration::from_millis),
+    );
+    if let Some(known) = known.filter(|known| args.wait.is_some_and(|wait| wait < *known)) {
+        return Err(Failure::Message(format!(
+            "nothing was changed: earlier leases may last {}; give at least that with --wait, or \
+             omit it",
+            human(known)
+        )));
+    }
     let members = client.members(&[]).await?.members;
     print_lines(&plan(
         &status,
@@ -48,10 +69,24 @@ pub(crate) async fn run(client: &AsyncClient, args: &RecoverArgs) -> Result<(), 
         &args.survivors,
         Style::of_stdout(),
     ))?;
+    if let Some(wait) = args.wait.or(known) {
+        print_line(format!(
+            "New locks and shards wait {} for earlier leases to end. If this member may have \
+             missed an increase of the timing, give a longer time with --wait.",
+            human(wait)
+        ))?;
+    }
     if !args.yes {
         confirm(&status.cluster)?;
     }
-    client.recover(&args.survivors).await?;
+    match args.wait {
+        Some(wait) => {
+            client
+                .ask(&operations::recover_after(&args.survivors, wait))
+                .await?
+        }
+        None => client.recover(&args.survivors).await?,
+    }
     match client.coordinator(Some(ELECTION_TIMEOUT)).await {
         Ok(coordinator) => print_line(format!(
             "Quorum is restored: {} is the coordinator, in epoch {}.",

@@ -93,6 +93,12 @@ fn status_lines(report: &StatusReport, style: Style) -> Vec<String> {
             false => fact("tolerance", text),
         }
     }
+    for difference in &report.timing_differences {
+        fact("timing", printable(difference));
+    }
+    for warning in &report.tolerance_warnings {
+        fact("timing", style.paint(&printable(warning), Tone::Warning));
+    }
     fact("coordinator", coordinator(status));
     fact("view", view(status));
     if let Some(conflict) = &status.conflict {

@@ -1,0 +1,45 @@
+//! The part of the status that describes the agreed timing.
+
+use std::time::Duration;
+
+use muster_swim::{AgreedSetting, Node, Time};
+
+use crate::settings::{human, undercut};
+use crate::shapes::StatusReport;
+
+pub(super) fn describe(report: &mut StatusReport, node: &Node, now: Time) {
+    let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    let effective = node.effective_settings();
+    report.lease_ms = Some(millis(node.settings().lease));
+    report.outage_tolerance_ms = Some(millis(effective.outage_tolerance));
+    report.longest_lease_ms = Some(millis(node.recovery_wait(now)));
+    report.tolerance_warnings.extend(undercut(effective));
+    for setting in node.agreed_settings() {
+        report
+            .timing_ms
+            .insert(setting.name.to_owned(), millis(setting.effective));
+        report.timing_differences.extend(difference(&setting));
+    }
+    report
+        .tolerance_warnings
+        .extend(node.lease_limit(now).map(|(longest, voter)| {
+            format!(
+                "the voter {voter} runs an earlier release, and limits leases to {}, which is too \
+             short for outage_tolerance ({}) and termination_grace ({}); upgrade it",
+                human(longest),
+                human(effective.outage_tolerance),
+                human(effective.termination_grace)
+            )
+        }));
+}
+
+fn difference(setting: &AgreedSetting) -> Option<String> {
+    let source = match (&setting.source, setting.is_source_absent) {
+        (Some(name), true) => format!("the absent member {name}; `muster remove {name}` ends that"),
+        (Some(name), false) => name.to_string(),
+        (None, _) => "another member".to_owned(),
+    };
+    let (name, own, effective) = (setting.name, human(setting.own), human(setting.effective));
+    (own != effective)
+        .then(|| format!("{name} is {own} here, but {effective} is in effect, as on {source}"))
+}
