@@ -5,7 +5,8 @@
  * Left out:
  * - Consensus. One coordinator decides at a time, and each has a new epoch. Its answers may still arrive later.
  * - Without LATE: renewals by a coordinator that has been replaced, and leases of different lengths.
- * - Merges and recoveries, changes of the set of voters, and the handover of a coordinator that stops gracefully.
+ * - Changes of the bound and of the voters, and recoveries, which are in bound.pml.
+ * - Merges, and the handover of a coordinator that stops gracefully.
  * - The queue of waiters, shards, and the time that a holder needs to stop.
  */
 
