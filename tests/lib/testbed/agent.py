@@ -52,7 +52,7 @@ class Agent(Child):
 
     def spawn(self) -> None:
         """Starts the process, and does not wait for it."""
-        command = self.command("agent", f"--name={self.name}", *self.flags)
+        command = self.command("agent", *with_defaults(self.flags, f"--name={self.name}"))
         if self.host:
             self.process = self.host.start("agent", *command)
         else:

@@ -3,75 +3,222 @@
 import unittest
 
 from chaos_run import checks
-from chaos_run.history import Entry
+from chaos_run.checks.apps import untaken_jobs
+from chaos_run.checks.harms import Effect
+from chaos_run.checks.progress import missing_progress
+
+HOSTS = ["h1", "h2", "h3"]
 
 
 def entry(op, t, host="h1", **fields):
     return {"op": op, "t": t, "host": host, **fields}
 
 
-def holds(host, token, *times):
-    return [entry("write", t, host, resource="lock", token=token, holder=token) for t in times]
+def holds(host, token, *times, resource="register"):
+    return [entry("write", t, host, resource=resource, token=token, holder=token) for t in times]
 
 
 def event(t, host="h1", **fields):
-    usual = {"type": "coordinator-changed", "stream": host, "epoch": 7, "view": 2, "cursor": f"1.{t}", "subject": "h1/1"}
-    return entry("event", t, host, **{**usual, **fields})
+    usual = {"type": "coordinator-changed", "stream": host, "epoch": 7, "view": 2, "subject": "h1/1"}
+    return entry("event", t, host, **usual | {"cursor": f"1.{t}"} | fields)
 
 
-def slow(round_trip: float, *hosts: str) -> Entry:
-    return entry("slow", 20, began=10, round_trip=round_trip, hosts=hosts, members=["h1/2", "h2/2", "h3/2"])
+def view(t, number, *up, host="h1", **fields):
+    usual = {"epoch": 7, "view": number, "cursor": f"1.{t}", "up": dict.fromkeys(up, 1), "gone": [], "joining": []}
+    return entry("view", t, host, **usual | fields)
 
 
-def dead(t: int, subject: str) -> Entry:
+def listed(t, *ports, service="worker"):
+    return entry("listed", t, service=service, ports=ports)
+
+
+def fault(kind, seconds, *hosts, began=10, **details):
+    roles = {"members": HOSTS, "voters": HOSTS, "coordinator": "h1", "candidates": HOSTS}
+    return entry("disturbance", began + seconds, kind=kind, hosts=hosts, began=began, **roles | details)
+
+
+def slow(round_trip, *hosts, lease=2.4):
+    return fault("slow", 10, *hosts, round_trip=round_trip, lease=lease)
+
+
+def move(seconds, holder="h2"):
+    return fault("move", seconds, holder=holder, timeout=3)
+
+
+def settings(host, tolerance, t=-90, grace=1, is_earlier=False):
+    return entry("settings", t, host, timing=[tolerance, grace, 2.4], is_earlier=is_earlier)
+
+
+def status(t, tolerance=2, voters=3):
+    return entry("status", t, tolerance=tolerance, voters=voters)
+
+
+def dead(t, subject="h2/1"):
     return event(t, type="member-dead", subject=subject)
 
 
-def terminated(t: int, host: str) -> Entry:
-    return entry("terminated", t, host, wrapper="lock")
+def up(t, subject, number=3):
+    return event(t, type="member-up", subject=subject, view=number)
+
+
+def daemon(op, t, host="h2", job="lock"):
+    return entry(op, t, host, job=job, port=80, pid=5)
+
+
+def terminated(t, host="h2", job="lock"):
+    return daemon("terminated", t, host, job)
+
+
+def vacant(first, last):
+    return holds("h2", 1, first, resource="go lock") + holds("h3", 2, last, resource="go lock")
 
 
 EXECUTED = entry("execute", 1, call="c")
-SPLIT = entry("fault", 3, name="reinstall-alone", hosts=["h2"], voids=["one cluster"], began=1.5)
-KEPT = entry("write", 4, resource="lock", token=1, holder="restarted")
+SPLIT = entry("step", 3, name="reinstall-alone", hosts=["h2"], voids=["one cluster"], began=1.5)
+KEPT = entry("write", 4, resource="register", token=1, holder="restarted")
 STORED = entry("stored", 1, job="j", step=2)
-ENDED = entry("ended", 0, port=80)
-SEEN = entry("view", 1, epoch=7, view=3, up={"h1/1": 2})
+KILLED = fault("kill", 1, "h2")
+SKIPPED = entry("cron", 14, due=13, status=124)
+GROWTH = [event(1), view(2, 2, "h1/1"), view(4, 3, "h1/1", "h2/1"), event(5, view=3)]
+DEATH = [KILLED, event(1), view(2, 1, "h2/1"), view(12, 2, gone=["h2/1"]), event(13)]
+# The cluster's tolerance is that of h3.
+TOLERANT = [settings("h1", 2), settings("h3", 8), entry("steady", -80)]
+RETIRED = [entry("retired", -70, "h3"), entry("steady", -60)]
+END = entry("steady", 100)
 
-# The rule, what both histories begin with, the correct end, and the wrong end.
-CASES = [
-    ("one holder", holds("h1", 1, 1, 3), holds("h2", 2, 4), holds("h2", 2, 2)),
-    ("one holder", holds("h1", 1, 1, 5) + [SPLIT], holds("h2", 2, 2), holds("h2", 2, 4)),
-    ("tokens increase", holds("h1", 9, 2) + [SPLIT], holds("h2", 10, 4), holds("h2", 8, 4)),
-    ("tokens increase", holds("h1", 1, 1) + holds("h2", 9, 2) + [SPLIT], [KEPT], [{**KEPT, "token": 2}]),
-    ("tokens increase", holds("h1", 1, 1), holds("h2", 2, 2), holds("h2", 1, 2)),
-    ("true outcomes", [entry("call", 2, call="c", outcome="not-done")], [], [EXECUTED]),
-    ("true outcomes", [entry("call", 2, call="c", outcome="answered", answer="c")], [EXECUTED], []),
-    ("true outcomes", [entry("call", 2, call="c", outcome="unknown"), EXECUTED], [], [EXECUTED]),
-    ("no write is lost", [STORED], [entry("taken", 2, job="j", step=3)], [entry("taken", 2, job="j", step=1)]),
-    ("true lists", [ENDED], [entry("listed", 1, ports=[80])], [entry("listed", 99, ports=[80])]),
-    ("same views", [SEEN], [SEEN], [{**SEEN, "t": 2, "up": {"h1/1": 3}}]),
-    ("same views", [event(1)], [event(2, "h2")], [event(2, "h2", subject="h2/1")]),
-    ("events in order", [event(1)], [event(2)], [event(2, view=1)]),
-    ("events in order", [event(1)], [event(2, cursor="2.1")], [event(2, cursor="1.1")]),
-    ("slow is not dead", [dead(15, "h2/2")], [slow(1.6, "h2")], [slow(1.5, "h2")]),
-    ("slow is not dead", [slow(1.6, "h2")], [], [dead(15, "h3/2")]),
-    ("slow is not dead", [slow(1.4, "h1", "h2", "h3")], [dead(15, "h2/1")], [dead(15, "h2/2")]),
-    ("slow is not dead", [slow(0.3, "h2")], [dead(9, "h2/2"), dead(21, "h3/2")], [dead(11, "h2/2")]),
-    ("jobs survive slow links", [terminated(15, "h2")], [slow(1.1, "h2")], [slow(1, "h2")]),
-    ("jobs survive slow links", [terminated(15, "h3")], [slow(1.4, "h1", "h2")], [slow(1.4, "h2")]),
-    ("jobs survive slow links", [slow(0.9, "h1", "h2", "h3")], [terminated(9, "h2")], [terminated(11, "h2")]),
-]
+# For each rule: what both histories begin with, the correct end, and the wrong end.
+CASES = {
+    "one holder": [
+        (holds("h1", 1, 1, 3), holds("h2", 2, 4), holds("h2", 2, 2)),
+        (holds("h1", 1, 1, 5) + [SPLIT], holds("h2", 2, 2), holds("h2", 2, 4)),
+    ],
+    "tokens increase": [
+        (holds("h1", 9, 2) + [SPLIT], holds("h2", 10, 4), holds("h2", 8, 4)),
+        (holds("h1", 1, 1) + holds("h2", 9, 2) + [SPLIT], [KEPT], [KEPT | {"token": 2}]),
+        (holds("h1", 1, 1), holds("h2", 2, 2), holds("h2", 1, 2)),
+    ],
+    "true outcomes": [
+        ([entry("call", 2, call="c", outcome="not-done")], [], [EXECUTED]),
+        ([entry("call", 2, call="c", outcome="answered", answer="c")], [EXECUTED], []),
+        ([entry("call", 2, call="c", outcome="unknown"), EXECUTED], [], [EXECUTED]),
+    ],
+    "no write is lost": [([STORED], [entry("taken", 2, job="j", step=3)], [entry("taken", 2, job="j", step=1)])],
+    "true lists": [([entry("ended", 0, port=80)], [listed(1, 80)], [listed(99, 80)])],
+    "one listed leader": [([], [listed(1, 80, service="leader")], [listed(1, 80, 81, service="leader")])],
+    "no crash": [([], [], [entry("crash", 1, trace="")])],
+    "same views": [
+        ([view(1, 3, "h1/1")], [view(2, 4, "h1/1")], [view(2, 4, up={"h1/1": 3})]),
+        ([view(1, 3, "h1/1")], [view(2, 4, "h1/1", "h2/1", host="h2")], [view(2, 3, "h1/1", "h2/1", host="h2")]),
+        ([view(1, 3, "h1/1", "h2/1")], [view(2, 3, "h1/1", joining=["h2"])], [view(2, 3, "h1/1", joining=["h3"])]),
+        ([event(1)], [event(2, "h2")], [event(2, "h2", subject="h2/1")]),
+    ],
+    "verdicts are final": [
+        ([KILLED, dead(11)], [up(12, "h2/2")], [up(12, "h2/1")]),
+        ([KILLED, dead(11)], [view(12, 1, "h2/1", host="h3")], [view(12, 3, "h2/1", host="h3")]),
+    ],
+    "epochs increase": [
+        ([event(1)], [event(2, epoch=8)], [event(2, epoch=6)]),
+        ([view(1, 2)], [view(2, 1, epoch=6, host="h2")], [view(2, 3, epoch=6)]),
+    ],
+    "events in order": [
+        ([event(1)], [event(2)], [event(2, view=1)]),
+        ([event(1)], [event(2)], [event(2, cursor="1.1")]),
+    ],
+    "no event is lost": [
+        (GROWTH, [up(3, "h2/1")], []),
+        (DEATH, [dead(11)], []),
+        (DEATH, [event(11, type="reset")], []),
+        ([event(1), event(3, cursor="2.2")], [event(2, type="reset", cursor="2.1")], []),
+    ],
+    "one timing": [
+        (TOLERANT, [status(1, 8)], [status(1, 2)]),
+        ([*TOLERANT, settings("h1", 8, -85), settings("h1", 2, 11), status(20)], [fault("kill", 30, "h3")], []),
+        (TOLERANT + RETIRED, [status(-65, 8), status(1, 2)], [status(1, 8)]),
+    ],
+    "moves end": [([], [move(9)], [move(20)])],
+    "unexplained verdict": [
+        ([dead(11)], [KILLED], [fault("kill", 1, "h3")]),
+        ([dead(13)], [fault("outage", 2.1, "h2")], [fault("outage", 1.8, "h2")]),
+        ([fault("outage", 9, "h2")], [dead(13)], [dead(11)]),
+        ([fault("outage", 3, "h2"), dead(18)], [], [entry("steady", 17)]),
+        ([dead(16)], [fault("pause-agent", 7, "h2")], [fault("pause-agent", 5, "h2")]),
+        ([dead(15)], [fault("loss", 6, "h2", percent=60)], [fault("loss", 6, "h2", percent=10)]),
+        ([*TOLERANT, fault("outage", 5, "h2"), dead(13)], RETIRED, [fault("power-off", 50, "h3", began=0)]),
+        ([dead(15)], [slow(1.6, "h2")], [slow(1.5, "h2")]),
+        ([slow(1.6, "h2")], [], [dead(15, "h3/1")]),
+    ],
+    "unexplained terminated lock job": [
+        ([terminated(13)], [fault("stop", 3, "h2")], [fault("stop", 1, "h2")]),
+        ([terminated(13), fault("power-off", 9, "h1", began=9)], [fault("disk", 9, "h3")], []),
+        ([terminated(13), fault("outage", 1.5, "h2")], [fault("outage", 1, "h2", began=11.6)], []),
+        ([terminated(13)], [entry("starved", 13, began=10)], [entry("starved", 13, began=12)]),
+        ([*TOLERANT, terminated(13), fault("outage", 5, "h2")], [settings("h1", 2, 0, is_earlier=True)], []),
+        ([terminated(13), fault("stop", 2.6, "h2")], [entry("exited", 10.1, "h2")], [entry("exited", 12.5, "h2")]),
+        ([daemon("started", 1)], [], [daemon("started", 2)]),
+        ([terminated(15)], [slow(1.1, "h2")], [slow(1, "h2")]),
+        ([terminated(15, "h3")], [slow(1.4, "h1", "h2")], [slow(1.4, "h2")]),
+        ([terminated(15)], [slow(0.9, *HOSTS, lease=1.2)], [slow(0.9, *HOSTS)]),
+    ],
+    "unexplained terminated shard job": [
+        ([terminated(11, job="shard")], [fault("drain", 3, "h2", has_standby=False)], [fault("leave", 3, "h3")]),
+    ],
+    "unexplained terminated leader": [
+        ([terminated(11, job="leader")], [move(3)], [move(3, "h3")]),
+        ([terminated(11, job="leader")], [fault("hang", 3, "h2")], [fault("hang", 3, "h3")]),
+        (
+            [terminated(11, job="leader")],
+            [fault("drain", 3, "h2", has_standby=True)],
+            [fault("drain", 3, "h2", has_standby=False)],
+        ),
+    ],
+    "unexplained shortened grace": [
+        (
+            [settings("h2", 2, grace=10), fault("outage", 30, "h2"), terminated(13)],
+            [daemon("stopping", 22.5)],
+            [daemon("stopping", 14.4)],
+        ),
+    ],
+    "unexplained skipped cron job": [
+        ([SKIPPED], [entry("cron-ran", 13, "h2", due=13)], []),
+        ([SKIPPED, fault("outage", 5, *HOSTS)], [], TOLERANT),
+        ([SKIPPED], [fault("power-off", 9, "h2", began=13)], [fault("power-off", 9, "h2")]),
+    ],
+    "unexplained vacant lock": [
+        ([], vacant(10, 11), vacant(10, 14)),
+        ([fault("power-off", 60, "h2")], vacant(10, 15), vacant(10, 40)),
+        (vacant(10, 60), [fault("power-off", 50, "h2", "h3")], [fault("power-off", 50, "h2")]),
+    ],
+    "unexplained empty service": [
+        ([listed(11)], [KILLED], []),
+        ([listed(11), listed(60)], [fault("programs", 50, *HOSTS)], [fault("programs", 50, "h2")]),
+    ],
+    "unexplained lost quorum": [
+        ([event(13, type="quorum-lost")], [fault("outage", 9, "h1")], [fault("outage", 9, "h2")]),
+        ([event(13, type="quorum-lost")], [fault("kill", 9, "h2", "h3")], [fault("leave", 9, "h2", "h3")]),
+    ],
+    "unexplained reduction to one voter": [
+        ([status(1), status(80, voters=1)], [fault("leave", 1, "h2")], [fault("disk", 75, "h2")]),
+    ],
+}
 
 
 class Checks(unittest.TestCase):
-    def test_each_rule_tells_a_wrong_history_from_a_correct_one(self):
-        for rule, start, correct, wrong in CASES:
-            with self.subTest(rule=rule, wrong=wrong):
-                self.assertEqual(checks.violations(start + correct), [])
-                self.assertEqual([found.rule for found in checks.violations(start + wrong)], [rule])
+    def test_each_rule_distinguishes_a_wrong_history_from_a_correct_one(self):
+        for rule, cases in CASES.items():
+            for index, (start, correct, wrong) in enumerate(cases):
+                with self.subTest(rule=rule, index=index):
+                    self.assertEqual(checks.violations([*start, *correct, END]), [])
+                    self.assertEqual([found.rule for found in checks.violations([*start, *wrong, END])], [rule])
+
+    def test_each_check_and_each_harm_has_a_wrong_history(self):
+        histories = [[*start, *wrong, END] for cases in CASES.values() for start, _, wrong in cases]
+        for check in checks.CHECKS:
+            self.assertTrue(any(list(check(history)) for history in histories), check.__name__)
+        for effect in Effect:
+            self.assertIn(f"unexplained {effect.value}", CASES)
 
     def test_a_job_that_was_given_up_must_be_taken_over(self):
-        history = [STORED, entry("stored", 2, job="next", step=0)]
-        self.assertIn("a takeover of job j", checks.missing_progress(history, 0, {"h1": 80}, []))
-        self.assertEqual(checks.untaken_jobs([*history, entry("taken", 3, job="j", step=2)]), [])
+        history = [STORED, entry("stored", 2, job="next", step=0), KILLED]
+        self.assertIn("a takeover of job j", missing_progress(history, 0, {"h1": 80}, []))
+        self.assertEqual(untaken_jobs([*history, entry("taken", 3, job="j", step=2)]), [])
+        self.assertEqual(untaken_jobs([*history, fault("power-off", 1, *HOSTS)]), [])

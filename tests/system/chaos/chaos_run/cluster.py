@@ -1,120 +1,104 @@
-"""Five hosts, each with an agent, a disk of its own, and the programs."""
+"""The hosts that belong to the cluster, which change as an operator adds and retires them."""
 
 import contextlib
 import itertools
-import os
-import shutil
-import signal
-import subprocess
-import sys
-from pathlib import Path
-from typing import Any
+from collections import Counter
+from collections.abc import Iterable
 
-from testbed.agent import Agent, new_key
-from testbed.http import Server
-from testbed.links import Link
-from testbed.processes import Process, kill_group, output_of
-from testbed.wait import Unavailable
+from testbed.agent import new_key
+from testbed.links import adjustable_link
+from testbed.network import Host
+from testbed.processes import output_of
+from testbed.report import log
 
-from .history import Recorder, Sabotage
-
-HERE = Path(__file__).parent
-RESOURCES = [f"{kind} lock" for kind in ("muster", "library", "go", "node")]
-RESOURCES += [f"{kind} shard {number}" for kind in ("muster", "library") for number in range(3)]
-PORTS = itertools.count(10_000)
+from .history import host_of
+from .machine import Deployment, Machine
+from .settings import Fleet
+from .timing import Timing, combine
 
 
-class Machine:
-    agent: Agent
-
-    def __init__(self, link: Link, cluster: "Cluster") -> None:
-        self.link, host = link, link.host
-        self.host, self.cluster, self.name = host, cluster, host.name
-        self.disk = host.folder / "disk"
-        self.record = Recorder(cluster.history, host.name)
-        self.sabotage = Sabotage(cluster.history, host.name)
-        self.programs: list[Process] = []
-        self.port = 0
-        image = host.folder / "disk.img"
-        self.disk.mkdir()
-        output_of("mkfs.ext4", "-q", "-m0", "-F", image, "32M")
-        output_of("mount", "-o", "loop", image, self.disk)
-        image.unlink()
-
-    def start_agent(self, binary: str | None = None, has_seeds: bool = True) -> None:
-        seeds, binary = self.cluster.hosts if has_seeds else [], binary or self.cluster.binary
-        self.agent = Agent.on(self.host, self.cluster.key, seeds, f"--data-dir={self.disk}/muster", binary=binary)
-        self.agent.spawn()
-
-    def stop_agent(self, number: int) -> None:
-        if (status := self.agent.process.poll()) is not None:
-            self.record("crash", trace=f"the agent exited by itself with status {status}")
-        self.agent.stop(number)
-
-    def start_programs(self) -> None:
-        self.port, known = next(PORTS), [str(self.cluster.history), self.name]
-        job = [sys.executable, "-S", str(HERE / "job.py"), *known]
-        forever = ["sh", "-c", 'while :; do "$@"; sleep 0.2; done', "sh", self.cluster.binary]
-        forever.append(f"--socket={self.agent.socket}")
-        arguments = [*known, self.agent.socket, str(self.port)]
-        self.programs = [
-            self.host.start("program", sys.executable, HERE / "program.py", *arguments, *self.cluster.names),
-            self.host.start("go", os.environ["MUSTER_GO_WORKLOAD"], *arguments),
-            self.host.start("node", "node", HERE.parent / "workloads/lock.mjs", *arguments),
-            self.host.start("lock", *forever, "lock", "wrapped", "--watchdog=3s", "--", *job, "5"),
-            self.host.start("shard", *forever, "shard", "wrapped", "--count=3", "--watchdog=3s", "--", *job, "inf"),
-        ]
-
-    def signal_programs(self, number: int) -> None:
-        for program in self.programs:
-            os.killpg(program.pid, number)
-
-    def kill_programs(self) -> None:
-        for program in self.programs:
-            kill_group(program)
-            program.wait()
-        self.record("ended", port=self.port)
-
-    def power_off(self) -> None:
-        self.host.disconnect()
-        self.kill_programs()
-        self.stop_agent(signal.SIGKILL)
-
-    def power_on(self) -> None:
-        self.host.connect()
-        self.start_agent()
-        self.start_programs()
-
-    def wipe_disk(self) -> None:
-        shutil.rmtree(self.disk / "muster")
-
-    def status(self) -> dict[str, Any]:
-        """Empty if the agent does not answer."""
-        with contextlib.suppress(Unavailable):
-            status: dict[str, Any] = Server(self.agent.socket, timeout=2).get("/v1/status")
-            return status
-        return {}
+def names(machines: Iterable[Machine]) -> list[str]:
+    return [machine.name for machine in machines]
 
 
 class Cluster:
-    def __init__(self, links: list[Link], history: Path, binary: str) -> None:
-        self.history, self.binary = history, binary
-        self.key = new_key()
-        self.hosts, self.names = [link.host for link in links], [link.host.name for link in links]
-        self.machines = [Machine(link, self) for link in links]
-        for machine in self.machines:
-            machine.power_on()
+    def __init__(self, fleet: Fleet, deployment: Deployment) -> None:
+        self.fleet, self.deployment = fleet, deployment
+        self.machines: list[Machine] = []
+        # The victims of the faults that are in progress.
+        self.impaired: list[Machine] = []
+        self.numbers = itertools.count(1)
+        self.links: dict[Machine, contextlib.ExitStack] = {}
 
-    def is_whole(self) -> bool:
-        """Whether all hosts are working voters of one cluster, so that it can take the next fault."""
-        statuses = [machine.status() for machine in self.machines]
-        agreed = {(one.get("lineage"), one.get("view"), one.get("epoch")) for one in statuses}
-        return len(agreed) == 1 and all(
-            one.get("role") == "voter" and one["quorum"] == "held" and one["members"]["alive"] == len(statuses)
-            for one in statuses
-        ) and not any(one["memory_failed"] for one in statuses)
+    def add(self, is_essential: bool = False) -> Machine:
+        """The new host is still switched off."""
+        number, cleanup = next(self.numbers), contextlib.ExitStack()
+        link = cleanup.enter_context(adjustable_link(Host(number, self.deployment.history.parent)))
+        keys = self.healthy()[0].key_file.read_text() if self.machines else new_key()
+        machine = Machine(link, self.deployment, self.fleet.draw_member(number, is_essential), keys)
+        log(f"  {machine.name}: {machine.settings}")
+        self.links[machine] = cleanup
+        self.machines.append(machine)
+        self.update_seeds()
+        return machine
 
-    def thaw(self) -> None:
-        """A process that waits for a frozen disk cannot even be killed."""
-        for machine in self.machines:
-            subprocess.run(["fsfreeze", "--unfreeze", machine.disk], capture_output=True, check=False)
+    def discard(self, machine: Machine) -> None:
+        self.machines.remove(machine)
+        self.update_seeds()
+        self.links.pop(machine).close()
+        machine.host.remove()
+        output_of("umount", "--lazy", machine.disk)
+
+    def update_seeds(self) -> None:
+        self.deployment.seeds = [machine.host.address for machine in self.eligible()]
+
+    def healthy(self) -> list[Machine]:
+        return [machine for machine in self.machines if machine not in self.impaired]
+
+    def eligible(self) -> list[Machine]:
+        return [machine for machine in self.machines if not machine.settings.non_voting]
+
+    def timing(self) -> Timing:
+        return combine(max, (machine.settings.timing for machine in self.machines))
+
+    def roles(self) -> tuple[str, list[str]]:
+        """The hosts of the coordinator and of the voters, in the latest view that a healthy host has."""
+        statuses = [machine.status() for machine in self.healthy() if machine.programs]
+        latest = max(statuses, key=lambda status: status.get("view", 0), default={})
+        return host_of(latest.get("coordinator") or ""), [host_of(voter) for voter in latest.get("voters", [])]
+
+    def has_quorum_without(self, victims: list[Machine]) -> bool:
+        _, voters = self.roles()
+        return 2 * sum(one.name in voters and one not in victims for one in self.healthy()) > len(voters)
+
+    def defect(self) -> str | None:
+        """Why the hosts are not one working cluster, with the voters that the manual promises."""
+        if defect := self.defect_of_members():
+            return defect
+        voters = [machine for machine in self.machines if machine.status().get("role") == "voter"]
+        return defect_of_voters(voters, len(self.machines[0].status().get("voters", [])), self.eligible())
+
+    def defect_of_members(self) -> str | None:
+        statuses = {machine.name: machine.status() for machine in self.machines}
+        for name, status in statuses.items():
+            if status.get("quorum") != "held" or status["lifecycle"] != "member" or status["memory_failed"]:
+                return f"{name} is not a working member: {status.get('awaits')}"
+            if status["members"]["alive"] != len(statuses):
+                return f"{name} counts {status['members']}"
+        if len(views := {(one["lineage"], one["view"], one["epoch"]) for one in statuses.values()}) > 1:
+            return f"the hosts have the views {views}"
+        return None
+
+
+def defect_of_voters(voters: list[Machine], slots: int, eligible: list[Machine]) -> str | None:
+    available, used = (Counter(one.settings.tags.get("zone") for one in group) for group in (eligible, voters))
+    is_spread = len(available) >= 3
+
+    def can_fill(count: int) -> bool:
+        return sum(min(size, count // 2 if is_spread else count) for size in available.values()) >= count
+
+    if len(voters) < max(filter(can_fill, (3, 5)), default=1) or not set(voters) <= set(eligible):
+        return f"the voters are {names(voters)}, and {names(eligible)} may vote"
+    if is_spread and 2 * max(used.values()) > slots:
+        return f"one zone has a majority of the voters: {dict(used)}"
+    return None

@@ -6,10 +6,20 @@ All hosts share the kernel, so `time.monotonic` orders the entries of different 
 import json
 import os
 import time
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
 Entry = dict[str, Any]
+
+
+def having(op: str, history: Iterable[Entry]) -> list[Entry]:
+    return sorted((entry for entry in history if entry["op"] == op), key=lambda entry: entry["t"])
+
+
+def host_of(member: str) -> str:
+    """The host of a member's name, or of an instance in the form `NAME/NUMBER`."""
+    return member.partition("/")[0].partition("-")[0]
 
 
 class Recorder:
@@ -37,9 +47,15 @@ class Reader:
         self.entries += map(json.loads, text.splitlines())
         return self.entries
 
+    def since(self, t: float, op: str) -> list[Entry]:
+        """The entries of one kind since a recent time."""
+        return [entry for entry in having(op, self.read()[-5000:]) if entry["t"] >= t]
+
 
 class Sabotage:
-    """While one of these files exists, the work of a host hangs, or its shards fail."""
+    """While one of these files exists, the work of a host hangs, its shards fail, or its leader ignores TERM."""
 
     def __init__(self, history: Path, host: str) -> None:
-        self.hangs, self.fails = (history.with_name(f"{host}.{what}") for what in ("hangs", "fails"))
+        self.hangs = history.with_name(f"{host}.hangs")
+        self.fails = history.with_name(f"{host}.fails")
+        self.lingers = history.with_name(f"{host}.lingers")

@@ -1,6 +1,8 @@
 """The program on each host. It uses every feature through the Python library, and records what it sees.
 
-Usage: program.py HISTORY HOST SOCKET PORT HOST...
+Usage: library.py HISTORY HOST SOCKET PORT ENDPOINT
+
+PORT identifies this run of the program. ENDPOINT is the port that it publishes, or 0.
 """
 
 import contextlib
@@ -16,12 +18,13 @@ from collections.abc import Callable
 from pathlib import Path
 
 import muster
-from chaos_run.history import Recorder, Sabotage
+from chaos_run.history import Recorder, Sabotage, host_of
 from testbed.schedule import pause
 
-history, me, socket, port, *hosts = sys.argv[1:]
+history, me, socket, port, endpoint = sys.argv[1:]
 record, numbers = Recorder(Path(history), me), itertools.count()
 sabotage = Sabotage(Path(history), me)
+callees = [me]
 
 
 def unique() -> str:
@@ -55,9 +58,10 @@ def own_shards(client: muster.Client) -> None:
 
 
 def call(client: muster.Client) -> None:
+    pause(len(callees) / 25)
     number = unique()
     try:
-        answer = client.call(random.choice(hosts), "echo", number, deadline=2).answer
+        answer = client.call(random.choice(callees), "echo", number, deadline=2).answer
         record("call", call=number, outcome="answered", answer=answer.decode())
     except muster.NotDone:
         record("call", call=number, outcome="not-done")
@@ -75,7 +79,7 @@ def answer(client: muster.Client) -> None:
 
 def keep_ledger(client: muster.Client) -> None:
     """A job is a sequence of numbered steps. It ends when its ledger was taken over."""
-    with client.attach("worker", port=int(port), check="none"):
+    with client.attach("worker", port=int(endpoint), check="none") if int(endpoint) else client.attach("worker"):
         job, steps = unique(), itertools.count()
         while True:
             pause(random.choice([0.2, 0.2, 0.2, 5]))
@@ -99,28 +103,41 @@ def take_over(client: muster.Client) -> None:
         client.drop_ledger(left.member, left.name, **which)
 
 
-def list_service(client: muster.Client) -> None:
+def list_services(client: muster.Client) -> None:
     pause(0.5)
-    now, service = time.monotonic(), client.service("worker")
-    if not service.stale:
-        record("listed", t=now, ports=sorted(endpoint.port for endpoint in service.endpoints))
+    for name in "worker", "leader":
+        now, service = time.monotonic(), client.service(name)
+        if not service.stale:
+            record("listed", t=now, service=name, ports=sorted(one.port for one in service.endpoints))
+
+
+def instance_of(member: muster.Member) -> str:
+    return f"{host_of(member.name)}/{member.instance}"
 
 
 def watch(client: muster.Client) -> None:
     stream = unique()
-    with client.watch(types=["member-up", "member-dead", "member-left", "coordinator-changed"]) as events:
+    with client.watch() as events:
         for event in events:
-            if (member := event.member) is not None and not isinstance(event, muster.Reset):
-                subject = f"{member.name}/{member.instance}"
-                fields = {"epoch": event.epoch, "view": event.view, "cursor": event.cursor}
-                record("event", stream=stream, type=event.raw["type"], subject=subject, **fields)
+            subject = instance_of(event.member) if event.member else None
+            fields = {"epoch": event.epoch, "view": event.view, "cursor": event.cursor}
+            record("event", stream=stream, type=event.raw["type"], subject=subject, **fields)
 
 
 def list_members(client: muster.Client) -> None:
     pause(0.5)
     now, members = time.monotonic(), client.members()
-    up = {f"{member.name}/{member.instance}": member.view for member in members if member.verdict == "up"}
-    record("view", t=now, epoch=members.epoch, view=members.view, up=up)
+    callees[:] = [member.name for member in members if member.state != "left"] or callees
+    record(
+        "view",
+        t=now,
+        epoch=members.epoch,
+        view=members.view,
+        cursor=members.cursor,
+        up={instance_of(member): member.view for member in members if member.verdict == "up"},
+        gone=[instance_of(member) for member in members if member.verdict in ("dead", "left")],
+        joining=[host_of(member.name) for member in members if member.verdict is None],
+    )
 
 
 def repeat(workload: Callable[[muster.Client], None]) -> None:
@@ -137,5 +154,5 @@ def repeat(workload: Callable[[muster.Client], None]) -> None:
         pause(0.1)
 
 
-for workload in lead, own_shards, call, answer, keep_ledger, take_over, list_service, watch, list_members:
+for workload in lead, own_shards, call, answer, keep_ledger, take_over, list_services, watch, list_members:
     threading.Thread(target=repeat, args=[workload]).start()

@@ -1,0 +1,27 @@
+"""Judges a history. It shares no code with Muster, and knows only what the programs and the steps recorded."""
+
+from ..history import Entry
+from . import apps, causes, deadlines, events, holders, views
+from .base import Violation
+
+CHECKS = [
+    holders.check_holders,
+    apps.check_calls,
+    apps.check_ledgers,
+    apps.check_services,
+    apps.check_crashes,
+    views.check_admissions,
+    views.check_members,
+    views.check_coordinators,
+    views.check_finality,
+    views.check_epochs,
+    events.check_order,
+    events.check_completeness,
+    deadlines.check_tolerance,
+    deadlines.check_moves,
+    causes.check_causes,
+]
+
+
+def violations(history: list[Entry]) -> list[Violation]:
+    return sorted((found for check in CHECKS for found in check(history)), key=lambda found: found.t)

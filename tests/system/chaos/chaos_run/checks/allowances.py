@@ -1,0 +1,135 @@
+"""The harm that the manual allows for each disturbance."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from .deadlines import TAKEOVER
+from .disturbances import AGENT_DOWN, HOST_DOWN, NOT_VOTING, SILENT, Disturbance
+from .harms import JOBS, Effect
+
+EVERYWHERE = None
+TERMINATION = set(JOBS.values())
+VACANCY = {Effect.VACANT_LOCK, Effect.EMPTY_SERVICE}
+
+# The lowest `stall_timeout` of the presets, and the time that a restarted agent takes to renew its leases.
+STALL_TIMEOUT = 6
+RESUMPTION = 0.5
+
+
+@dataclass(frozen=True)
+class Allowance:
+    effects: set[Effect]
+    hosts: set[str] | None
+    first: float
+    last: float
+
+
+def silent_since(one: Disturbance) -> float:
+    """An outage continues the one before it, if a host or the quorum has not been back in between."""
+    ended = [other for other in one.earlier if other.kind in {*NOT_VOTING, "slow"} and other.last <= one.first]
+    continued = [other for other in ended if other.hosts & one.hosts or other.breaks_quorum]
+    return min([one.onset, *map(silent_since, continued)])
+
+
+def beyond(limit: float, one: Disturbance, end: float, effects: set[Effect], hosts: set[str] | None) -> list[Allowance]:
+    """These effects are allowed once the disturbance has lasted for `limit`."""
+    exceeded = silent_since(one) + 0.95 * limit
+    return [Allowance(effects, hosts, max(one.first, exceeded), one.horizon)] if exceeded <= end else []
+
+
+def is_light_loss(one: Disturbance) -> bool:
+    """Heavier loss can silence a host for the whole tolerance by chance."""
+    return one.kind == "loss" and one.facts["percent"] <= 10 and one.lowest.outage_tolerance >= 2
+
+
+def verdicts(one: Disturbance) -> Iterator[Allowance]:
+    """docs/events.md, "Detection time"."""
+    tolerance = one.lowest.outage_tolerance
+    if one.kind in AGENT_DOWN:
+        yield Allowance({Effect.VERDICT}, one.hosts, one.first, one.steady)
+    elif one.kind in ("pause-agent", "pause-host"):
+        yield from beyond(max(tolerance, STALL_TIMEOUT), one, one.last, {Effect.VERDICT}, one.hosts)
+    elif one.kind in SILENT and not is_light_loss(one):
+        yield from beyond(tolerance, one, one.last, {Effect.VERDICT}, EVERYWHERE if one.breaks_quorum else one.hosts)
+
+
+def lost_leases(one: Disturbance) -> Iterator[Allowance]:
+    """docs/locks.md, "Which outages terminate a job"."""
+    tolerance, effects = one.lowest.outage_tolerance, {*TERMINATION, Effect.SKIPPED_CRON}
+    end = one.last + RESUMPTION if one.kind in AGENT_DOWN else one.last
+    if is_light_loss(one):
+        return
+    if one.kind in {*HOST_DOWN, "programs"}:
+        yield Allowance({*TERMINATION, Effect.SHORT_GRACE}, one.hosts, one.first, one.horizon)
+    elif one.kind in {*SILENT, "pause-programs"}:
+        yield from beyond(tolerance, one, end, TERMINATION, one.hosts)
+    if one.kind in ("pause-host", "pause-programs"):
+        yield Allowance({Effect.SHORT_GRACE}, one.hosts, one.first, one.back)
+    if one.kind in NOT_VOTING and one.breaks_quorum:
+        abstains = one.kind == "disk" or (one.kind in AGENT_DOWN - {"stop"} and len(one.facts["voters"]) > 1)
+        yield from beyond(tolerance, one, one.back if abstains else end, effects, EVERYWHERE)
+
+
+def interrupted_cron_jobs(one: Disturbance) -> Iterator[Allowance]:
+    """A host can fail between the grant of the lock and the start of the job."""
+    is_long = one.last - silent_since(one) >= 0.95 * one.lowest.outage_tolerance
+    if one.kind in {*AGENT_DOWN, "programs"} or (one.kind in {*SILENT, "pause-programs"} and is_long):
+        last = one.last if one.kind == "loss" else one.first + 1
+        yield Allowance({Effect.SKIPPED_CRON}, EVERYWHERE, one.first - 0.5, last)
+    if one.kind in ("join", "drain") and one.affected() >= set(one.facts["members"]):
+        yield Allowance({Effect.SKIPPED_CRON}, EVERYWHERE, one.first, one.back)
+
+
+def slow_links(one: Disturbance) -> Iterator[Allowance]:
+    """docs/events.md, "Slow links"."""
+    if one.kind != "slow":
+        return
+    round_trip, tolerance = one.facts["round_trip"], one.lowest.outage_tolerance
+    hosts = EVERYWHERE if one.breaks_quorum else one.hosts
+    if round_trip > 0.75 * tolerance:
+        yield Allowance({Effect.VERDICT}, hosts, one.first, one.horizon)
+    if round_trip > min(tolerance, one.facts["lease"]) / 2:
+        yield Allowance({Effect.LOST_QUORUM}, hosts, one.first, one.horizon)
+    if round_trip > tolerance / 2 or (one.breaks_quorum and round_trip > one.facts["lease"] / 2):
+        yield Allowance({*TERMINATION, Effect.SKIPPED_CRON}, hosts, one.first, one.horizon)
+
+
+def lost_quorums(one: Disturbance) -> Iterator[Allowance]:
+    """docs/cluster.md, "Voters"."""
+    if one.kind in NOT_VOTING:
+        yield Allowance({Effect.LOST_QUORUM}, EVERYWHERE if one.breaks_quorum else one.hosts, one.first, one.horizon)
+    if one.kind in ("leave", "remove", "recovery") or (one.kind == "stop" and one.breaks_quorum):
+        yield Allowance({Effect.SOLE_VOTER}, EVERYWHERE, one.first, one.horizon)
+
+
+def planned_stops(one: Disturbance) -> Iterator[Allowance]:
+    """docs/locks.md, "Replace a leader that hangs" and "Planned moves"."""
+    if one.kind == "hang" or (one.kind == "drain" and one.facts["has_standby"]):
+        yield Allowance({Effect.LEADER_JOB}, one.hosts, one.first, one.back)
+    if one.kind == "drain":
+        yield Allowance({Effect.SHARD_JOB}, one.hosts, one.first, one.back)
+    if one.kind == "move":
+        yield Allowance({Effect.LEADER_JOB}, {one.facts["holder"]}, one.first, one.last)
+
+
+def vacancies(one: Disturbance) -> Iterator[Allowance]:
+    """docs/locks.md, "Behavior during failures"."""
+    takeover = one.highest.longest_lock_lease + TAKEOVER
+    has_no_candidate = one.affected() >= set(one.facts["candidates"])
+    # Such a host keeps asking for locks, but uses them late or not at all.
+    is_limping = one.kind in ("hang", "pause-programs", "loss", "slow")
+    if has_no_candidate or is_limping or (one.kind in NOT_VOTING and one.breaks_quorum):
+        yield Allowance(VACANCY, EVERYWHERE, one.first, one.horizon)
+    elif one.kind in ("drain", "move"):
+        yield Allowance({Effect.EMPTY_SERVICE}, EVERYWHERE, one.first, one.back)
+        if one.kind == "move":
+            yield Allowance(VACANCY, EVERYWHERE, one.first, one.last)
+    else:
+        # The holder's lease runs out, and then that of a waiter which was granted the lock as it failed.
+        yield Allowance(VACANCY, EVERYWHERE, one.first, min(one.first + 2 * takeover, one.horizon))
+        # The coordinator can change when the hosts return.
+        yield Allowance(VACANCY, EVERYWHERE, one.last, min(one.back + takeover, one.horizon))
+        yield Allowance({Effect.EMPTY_SERVICE}, one.hosts, one.first, one.horizon)
+
+
+RULES = [verdicts, lost_leases, interrupted_cron_jobs, slow_links, lost_quorums, planned_stops, vacancies]

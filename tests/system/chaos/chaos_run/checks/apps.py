@@ -1,0 +1,65 @@
+"""Calls, ledgers, services and crashes."""
+
+from collections import Counter
+from collections.abc import Iterator
+
+from ..history import Entry, having
+from .base import Violation, is_void, windows
+from .disturbances import disturbances
+
+# The seconds after which an endpoint whose program was killed must have left every list.
+UNLISTED_WITHIN = 30
+
+# A ledger whose last write is this close before a fault that loses copies may be lost too.
+LEDGER_AT_RISK = 60
+
+
+def check_calls(history: list[Entry]) -> Iterator[Violation]:
+    executions = Counter(entry["call"] for entry in having("execute", history))
+    allowed = {"answered": [1], "not-done": [0], "unknown": [0, 1]}
+    for call in having("call", history):
+        times = executions[call["call"]]
+        if times not in allowed[call["outcome"]] or call.get("answer", call["call"]) != call["call"]:
+            detail = f"{call['call']} is {call['outcome']} ({call.get('answer')}), and was executed {times} times"
+            yield Violation(call["t"], "true outcomes", detail)
+
+
+def check_ledgers(history: list[Entry]) -> Iterator[Violation]:
+    """A takeover reads the last step that is ever acknowledged, or a later one."""
+    stored = {entry["job"]: entry for entry in having("stored", history)}
+    for taken in having("taken", history):
+        if (last := stored.get(taken["job"])) and last["step"] > taken["step"]:
+            detail = f"job {taken['job']} was taken over at step {taken['step']}, but {last['step']} was acknowledged"
+            yield Violation(taken["t"], "no write is lost", detail)
+
+
+def untaken_jobs(history: list[Entry]) -> list[str]:
+    """The jobs that their hosts have given up, and that no takeover has read."""
+    faults, stored = windows(history), having("stored", history)
+    ends = {entry["job"]: entry["t"] for entry in stored}
+    settled = {entry["job"] for entry in [*{one["host"]: one for one in stored}.values(), *having("taken", history)]}
+    losses = [one for one in disturbances(history) if one.may_lose_ledgers]
+
+    def may_be_lost(t: float) -> bool:
+        until = t + LEDGER_AT_RISK
+        return is_void("copies", faults, t, until) or any(one.first <= until and t <= one.horizon for one in losses)
+
+    return [job for job, t in ends.items() if job not in settled and not may_be_lost(t)]
+
+
+def check_services(history: list[Entry]) -> Iterator[Violation]:
+    ended = {entry["port"]: entry["t"] for entry in having("ended", history)}
+    reported: set[int] = set()
+    for listed in having("listed", history):
+        t, host, ports = listed["t"], listed["host"], listed["ports"]
+        if listed["service"] == "leader" and len(ports) > 1:
+            yield Violation(t, "one listed leader", f"{host} lists the ports {ports}")
+        for port in set(ports) & ended.keys() - reported:
+            if (age := t - ended[port]) > UNLISTED_WITHIN:
+                reported.add(port)
+                yield Violation(t, "true lists", f"{host} lists port {port} {age:.0f} s after its end")
+
+
+def check_crashes(history: list[Entry]) -> Iterator[Violation]:
+    for crash in having("crash", history):
+        yield Violation(crash["t"], "no crash", f"{crash['host']}: {crash['trace']}")

@@ -1,0 +1,137 @@
+"""Finds everything in a history that an operator would count as harm."""
+
+import itertools
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass
+from enum import Enum
+
+from ..history import Entry, having, host_of
+from .events import instances_gone
+from .timeline import Timeline
+
+# The seconds that a lock or the leader's endpoint may take to pass from one healthy program to the next.
+HANDOVER = 2
+
+
+class Effect(Enum):
+    VERDICT = "verdict"
+    LOCK_JOB = "terminated lock job"
+    SHARD_JOB = "terminated shard job"
+    LEADER_JOB = "terminated leader"
+    SHORT_GRACE = "shortened grace"
+    SKIPPED_CRON = "skipped cron job"
+    VACANT_LOCK = "vacant lock"
+    EMPTY_SERVICE = "empty service"
+    LOST_QUORUM = "lost quorum"
+    SOLE_VOTER = "reduction to one voter"
+
+
+JOBS = {"lock": Effect.LOCK_JOB, "shard": Effect.SHARD_JOB, "leader": Effect.LEADER_JOB}
+
+
+@dataclass(frozen=True)
+class Harm:
+    effect: Effect
+    # The affected host, unless the harm is to the whole cluster.
+    host: str | None
+    first: float
+    last: float
+    detail: str
+
+
+def verdicts(history: list[Entry]) -> Iterator[Harm]:
+    """Only the first report counts, because a host that was cut off learns of a verdict late."""
+    known: set[str] = set()
+    for entry in sorted(having("event", history) + having("view", history), key=lambda entry: entry["t"]):
+        for subject in instances_gone(entry) - known:
+            known.add(subject)
+            yield Harm(Effect.VERDICT, host_of(subject), entry["t"], entry["t"], subject)
+
+
+def terminated_jobs(history: list[Entry]) -> Iterator[Harm]:
+    """A job that is killed without TERM shows only by its next start."""
+    running: set[tuple[int, str]] = set()
+    for entry in sorted(having("started", history) + having("terminated", history), key=lambda entry: entry["t"]):
+        job, host, t = (entry["port"], entry["job"]), entry["host"], entry["t"]
+        if entry["op"] == "terminated":
+            running.discard(job)
+            yield Harm(JOBS[entry["job"]], host, t, t, f"on {host}")
+        elif job in running:
+            yield Harm(JOBS[entry["job"]], host, t, t, f"on {host}, without TERM")
+        # The leader's next start on the same host can be much later. Its lock shows as vacant instead.
+        elif entry["job"] != "leader":
+            running.add(job)
+
+
+def short_graces(history: list[Entry]) -> Iterator[Harm]:
+    """KILL comes shortly before the end of the grace."""
+    timeline, end = Timeline(history), max(entry["t"] for entry in history)
+    kills = {entry["pid"]: entry["t"] for entry in having("stopping", history)}
+    for entry in having("terminated", history):
+        host, t = entry["host"], entry["t"]
+        if (killed := kills.get(entry["pid"], end)) < end - 1:
+            grace = timeline.lowest(t - timeline.highest(t, t).longest_lock_lease, t).termination_grace
+            if killed - t < 0.8 * grace - 0.4:
+                yield Harm(Effect.SHORT_GRACE, host, t, killed + 0.2, f"{killed - t:.1f} s of {grace} s on {host}")
+
+
+def skipped_cron_jobs(history: list[Entry]) -> Iterator[Harm]:
+    ran, end = {entry["due"] for entry in having("cron-ran", history)}, max(entry["t"] for entry in history)
+    attempts: dict[int, list[Entry]] = defaultdict(list)
+    for entry in having("cron", history):
+        attempts[entry["due"]].append(entry)
+    for due, exits in attempts.items():
+        if due not in ran and exits[-1]["t"] < end - HANDOVER:
+            statuses = {entry["host"]: entry["status"] for entry in exits}
+            yield Harm(Effect.SKIPPED_CRON, None, due, exits[-1]["t"], f"with the exit statuses {statuses}")
+
+
+def vacant_locks(history: list[Entry]) -> Iterator[Harm]:
+    """A vacancy that does not end is a lack of progress."""
+    latest: dict[str, float] = {}
+    for write in having("write", history):
+        lock, t = write["resource"], write["t"]
+        if lock.endswith(" lock") and t - latest.get(lock, t) > HANDOVER:
+            yield Harm(Effect.VACANT_LOCK, None, latest[lock], t, f"{lock}, for {t - latest[lock]:.1f} s")
+        latest[lock] = t
+
+
+def empty_services(history: list[Entry]) -> Iterator[Harm]:
+    answers: dict[tuple[str, str], list[Entry]] = defaultdict(list)
+    for listed in having("listed", history):
+        answers[listed["host"], listed["service"]].append(listed)
+    for (host, service), entries in answers.items():
+        for has_endpoints, group in itertools.groupby(entries, lambda entry: bool(entry["ports"])):
+            if not has_endpoints:
+                times = [entry["t"] for entry in group]
+                first, last = times[0], times[-1]
+                yield Harm(Effect.EMPTY_SERVICE, host, first, last, f"{service} on {host}, for {last - first:.1f} s")
+
+
+def lost_quorums(history: list[Entry]) -> Iterator[Harm]:
+    for event in having("event", history):
+        if event["type"] == "quorum-lost":
+            yield Harm(Effect.LOST_QUORUM, event["host"], event["t"], event["t"], f"on {event['host']}")
+
+
+def sole_voters(history: list[Entry]) -> Iterator[Harm]:
+    for before, after in itertools.pairwise(having("status", history)):
+        if before["voters"] > after["voters"] == 1:
+            yield Harm(Effect.SOLE_VOTER, None, before["t"], after["t"], f"from {before['voters']}")
+
+
+FINDERS = [
+    verdicts,
+    terminated_jobs,
+    short_graces,
+    skipped_cron_jobs,
+    vacant_locks,
+    empty_services,
+    lost_quorums,
+    sole_voters,
+]
+
+
+def harms(history: list[Entry]) -> list[Harm]:
+    return [harm for find in FINDERS for harm in find(history)]

@@ -1,0 +1,157 @@
+"""One host, with an agent, a disk of its own, and the programs."""
+
+import contextlib
+import itertools
+import os
+import shlex
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from testbed.agent import Agent
+from testbed.http import Server
+from testbed.links import Link
+from testbed.processes import Process, kill_group, output_of
+from testbed.wait import Unavailable
+
+from .history import Recorder, Sabotage
+from .settings import Settings
+
+PROGRAMS = Path(__file__).with_name("programs")
+CANDIDATE_LOCKS = ["leader lock", "go lock", "node lock"]
+LOCKS = ["muster lock", "library lock", *CANDIDATE_LOCKS]
+RESOURCES = LOCKS + [f"{kind} shard {number}" for kind in ("muster", "library") for number in range(3)]
+PORTS = itertools.count(10_000)
+
+
+@dataclass
+class Deployment:
+    """What all hosts share."""
+
+    history: Path
+    binary: str
+    # The binary of the previous release.
+    earlier: str | None
+    # The checker does not know of these flags of the agents.
+    flags: list[str]
+    seeds: list[str] = field(default_factory=list)
+
+
+class Machine:
+    agent: Agent
+    # The instance and the `lease` with which the agent has started.
+    first_instance: int
+    first_lease: float
+
+    def __init__(self, link: Link, deployment: Deployment, settings: Settings, keys: str) -> None:
+        self.link, self.deployment, self.settings = link, deployment, settings
+        self.host, self.name = link.host, link.host.name
+        self.key_file, self.disk = self.host.write("keys", keys), self.host.folder / "disk"
+        self.record = Recorder(deployment.history, self.name)
+        self.sabotage = Sabotage(deployment.history, self.name)
+        self.binary = deployment.binary
+        self.programs: list[Process] = []
+        self.port = 0
+        self.disk.mkdir()
+        # The image is in RAM, so that other users of the real disk cannot delay a write.
+        with tempfile.NamedTemporaryFile(dir="/dev/shm") as image:
+            output_of("mkfs.ext4", "-q", "-m0", "-F", image.name, "32M")
+            output_of("mount", "-o", "loop", image.name, self.disk)
+
+    @property
+    def endpoint(self) -> int:
+        return self.port if self.settings.has_services else 0
+
+    def write_settings(self) -> Path:
+        self.record("settings", timing=self.settings.timing, is_earlier=self.binary != self.deployment.binary)
+        return self.host.write("muster.toml", self.settings.toml())
+
+    def start_agent(self, has_seeds: bool = True) -> None:
+        flags = [f"--name={self.settings.name}", f"--config={self.write_settings()}", f"--bind={self.host.address}"]
+        flags += [f"--key-file={self.key_file}", f"--data-dir={self.disk}/muster", *self.deployment.flags]
+        flags += [f"--join={seed}" for seed in self.deployment.seeds if has_seeds]
+        self.agent = Agent(self.name, self.host.folder, *flags, host=self.host, binary=self.binary)
+        self.agent.start()
+        self.first_instance, self.first_lease = self.status().get("instance", 0), self.settings.timing.lease
+
+    def stop_agent(self, number: int) -> None:
+        if (status := self.agent.process.poll()) is not None:
+            self.record("crash", trace=f"the agent exited by itself with status {status}")
+        self.agent.stop(number)
+        self.record("exited")
+
+    def muster(self, *arguments: str) -> str:
+        return output_of(self.binary, f"--socket={self.agent.socket}", *arguments, timeout=120)
+
+    def start_programs(self) -> None:
+        self.port = next(PORTS)
+        self.programs = [self.host.start(name, *command) for name, command in self.workloads().items()]
+
+    def workloads(self) -> dict[str, list[str]]:
+        port, known = str(self.port), [str(self.deployment.history), self.name]
+        python = [sys.executable, "-S"]
+        job, daemon, cron = ([*python, f"{PROGRAMS}/{one}.py", *known] for one in ("job", "daemon", "cron"))
+        muster = [self.deployment.binary, f"--socket={self.agent.socket}"]
+        forever = ["sh", "-c", 'while :; do "$@"; sleep 0.2; done', "sh", *muster]
+        arguments = [*known, self.agent.socket, port]
+        commands = {
+            "library": [sys.executable, f"{PROGRAMS}/library.py", *arguments, str(self.endpoint)],
+            "lock": [*forever, "lock", "wrapped", "--watchdog=3s", "--", *job, "5"],
+            "shard": [*forever, "shard", "wrapped", "--count=3", "--watchdog=3s", "--", *job, "inf"],
+            "own-lock": [*forever, "lock", f"own-{port}", "--", *daemon, port, "lock"],
+            "own-shard": [*forever, "shard", f"own-{port}", "--count=1", "--", *daemon, port, "shard"],
+            "cron": [*cron, *muster],
+        }
+        if self.settings.is_candidate:
+            check = f"--check=exec:test ! -e {shlex.quote(str(self.sabotage.hangs))}"
+            options = [f"--port={port}", check, "--check-failures=2", "--start-timeout=3s"]
+            commands["leader"] = [*forever, "lock", "leader", *options, "--", *daemon, port, "leader"]
+            commands["go"] = [os.environ["MUSTER_GO_WORKLOAD"], *arguments]
+            commands["node"] = ["node", f"{PROGRAMS.parents[1]}/workloads/lock.mjs", *arguments]
+        return commands
+
+    def signal_programs(self, number: int) -> None:
+        for program in self.programs:
+            os.killpg(program.pid, number)
+
+    def kill_programs(self) -> None:
+        for program in self.programs:
+            kill_group(program)
+        for program in self.programs:
+            program.wait()
+        self.record("ended", port=self.port)
+
+    def power_off(self) -> None:
+        self.host.disconnect()
+        self.kill_programs()
+        self.stop_agent(signal.SIGKILL)
+
+    def power_on(self) -> None:
+        self.host.connect()
+        self.start_agent()
+        self.start_programs()
+
+    def wipe_disk(self) -> None:
+        shutil.rmtree(self.disk / "muster")
+
+    def thaw_disk(self) -> None:
+        subprocess.run(["fsfreeze", "--unfreeze", self.disk], capture_output=True, check=False)
+
+    def status(self) -> dict[str, Any]:
+        """Empty if the agent does not answer."""
+        with contextlib.suppress(Unavailable):
+            status: dict[str, Any] = Server(self.agent.socket, timeout=2).get("/v1/status")
+            return status
+        return {}
+
+    def has_suspended_voting(self) -> bool:
+        return "voting-suspended" in self.host.log("agent").read_text().rpartition("agent-started")[2]
+
+    def is_ready(self) -> bool:
+        """The check between two hosts of a rolling restart."""
+        return self.agent.api.request("GET", "/readyz").status == 200

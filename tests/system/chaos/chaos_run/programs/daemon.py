@@ -1,0 +1,39 @@
+"""A command that runs until its wrapper terminates it.
+
+Usage: daemon.py HISTORY HOST PORT leader|lock|shard
+
+Several hosts compete to run the `leader`. Nothing competes for the `lock` and the `shard` of a host.
+"""
+
+import os
+import signal
+import sys
+from pathlib import Path
+
+from chaos_run.history import Recorder, Sabotage
+from testbed.schedule import pause
+
+history, host, port, job = sys.argv[1:]
+record, sabotage = Recorder(Path(history), host), Sabotage(Path(history), host)
+identity = {"job": job, "port": int(port), "pid": os.getpid()}
+
+
+def write() -> None:
+    if not sabotage.hangs.exists():
+        record("write", resource="leader lock", token=int(os.environ["MUSTER_TOKEN"]), holder=os.getpid())
+
+
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+record("started", **identity)
+while job == "leader" and signal.SIGTERM not in signal.sigpending():
+    write()
+    pause(0.1)
+signal.sigwait([signal.SIGTERM])
+record("terminated", **identity)
+while job == "leader" and sabotage.lingers.exists():
+    write()
+    pause(0.1)
+# The last of these entries shows how much grace it got.
+while job == "lock":
+    record("stopping", **identity)
+    pause(0.1)

@@ -1,0 +1,105 @@
+"""Faults of agents, programs and whole hosts."""
+
+import contextlib
+import signal
+import time
+
+from testbed.wait import eventually
+
+from ..checks.disturbances import Kind
+from ..cluster import names
+from ..machine import CANDIDATE_LOCKS, RESOURCES
+from ..scene import RECOVERY, Scene, Victims
+from ..settings import MOST_MEMBERS
+from .step import Action, Step, minority, up_to
+
+
+def restart_agents(number: int) -> Action:
+    def run(scene: Scene, victims: Victims) -> None:
+        with scene.disturbing("stop" if number == signal.SIGTERM else "kill", victims):
+            for victim in victims:
+                victim.stop_agent(number)
+            scene.hold()
+            for victim in victims:
+                victim.start_agent()
+
+    return run
+
+
+def restart_programs(scene: Scene, victims: Victims) -> None:
+    with scene.disturbing("programs", victims):
+        for victim in victims:
+            victim.kill_programs()
+        scene.hold()
+        for victim in victims:
+            victim.start_programs()
+
+
+def suspend(kind: Kind) -> Action:
+    def run(scene: Scene, victims: Victims) -> None:
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(scene.disturbing(kind, victims))
+            for victim in victims:
+                if kind != "pause-programs":
+                    stack.enter_context(victim.agent.paused())
+                if kind != "pause-agent":
+                    victim.signal_programs(signal.SIGSTOP)
+                    stack.callback(victim.signal_programs, signal.SIGCONT)
+            scene.hold()
+
+    return run
+
+
+def sabotage(hangs: bool) -> Action:
+    """The work hangs or fails, while its processes keep running. Other hosts must take it over meanwhile."""
+
+    def run(scene: Scene, victims: Victims) -> None:
+        others = scene.others(victims)
+        has_candidate = any(machine.settings.is_candidate for machine in others)
+        # Only the shards fail, so the leader then has no reason to move.
+        staying = CANDIDATE_LOCKS if not has_candidate else [] if hangs else ["leader lock"]
+        waiting, began = set(RESOURCES).difference(staying), time.monotonic()
+
+        def is_taken_over() -> bool:
+            writes = scene.history.since(began, "write")
+            waiting.difference_update(one["resource"] for one in writes if one["host"] in names(others))
+            return not waiting
+
+        with contextlib.ExitStack() as stack:
+            if hangs:
+                stack.enter_context(scene.disturbing("hang", victims))
+            for victim in victims:
+                file = victim.sabotage.hangs if hangs else victim.sabotage.fails
+                file.touch()
+                stack.callback(file.unlink)
+            eventually(is_taken_over, lambda: f"other hosts to take over {waiting}", RECOVERY, 0.2)
+
+    return run
+
+
+def power_cycle(wipes: bool) -> Action:
+    def run(scene: Scene, victims: Victims) -> None:
+        with scene.disturbing("power-off", victims):
+            for victim in victims:
+                victim.power_off()
+            scene.hold()
+            for victim in victims:
+                if wipes:
+                    victim.wipe_disk()
+                victim.power_on()
+
+    return run
+
+
+STEPS = {
+    "kill-agent": Step(restart_agents(signal.SIGKILL), up_to(2), is_background=True),
+    "stop-agent": Step(restart_agents(signal.SIGTERM), up_to(2), is_background=True),
+    "kill-programs": Step(restart_programs, up_to(MOST_MEMBERS)),
+    "pause-agent": Step(suspend("pause-agent"), up_to(2), removes=True),
+    "pause-programs": Step(suspend("pause-programs"), up_to(MOST_MEMBERS)),
+    "pause-host": Step(suspend("pause-host"), up_to(2), removes=True, is_background=True),
+    "hang-work": Step(sabotage(hangs=True), up_to(2, spare=1)),
+    "fail-work": Step(sabotage(hangs=False), up_to(2, spare=1)),
+    "power-off": Step(power_cycle(wipes=False), up_to(2), is_background=True),
+    "lose-disk": Step(power_cycle(wipes=True), minority),
+}
