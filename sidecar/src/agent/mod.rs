@@ -64,7 +64,7 @@ pub(crate) use keys::render as render_keys;
 pub(crate) use keys::{generate as generate_key, parse as parse_keys, read as read_keys};
 pub(crate) use report::AcceptErrorLog;
 pub use sockets::SocketsError;
-pub(crate) use sockets::own_addresses;
+pub(crate) use sockets::{own_addresses, own_interfaces};
 pub use storage::MemoryError;
 pub(crate) use storage::StoreMetrics;
 

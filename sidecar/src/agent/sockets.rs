@@ -423,13 +423,28 @@ pub(crate) fn own_addresses() -> Vec<IpAddr> {
     own_interfaces().into_iter().map(|(_, ip)| ip).collect()
 }
 
-/// The same, each with the name of its interface.
+/// The same, each with the name of its interface. Addresses on loopback or without a subnet come
+/// last, because they often float between hosts.
 pub(crate) fn own_interfaces() -> Vec<(String, IpAddr)> {
     let Ok(interfaces) = getifaddrs() else {
         return Vec::new();
     };
     let up = interfaces.filter(|interface| interface.flags.contains(InterfaceFlags::IFF_UP));
-    up.filter_map(|of| Some((of.interface_name, socket_addr(of.address.as_ref()?)?.ip())))
+    let mut up: Vec<_> = up.collect();
+    up.sort_by_key(|of| {
+        let mask = of
+            .netmask
+            .as_ref()
+            .and_then(socket_addr)
+            .map(|mask| mask.ip());
+        let full: [IpAddr; 2] = [Ipv4Addr::BROADCAST.into(), Ipv6Addr::from(u128::MAX).into()];
+        (
+            of.flags.contains(InterfaceFlags::IFF_LOOPBACK),
+            mask.is_some_and(|mask| full.contains(&mask)),
+        )
+    });
+    up.into_iter()
+        .filter_map(|of| Some((of.interface_name, socket_addr(of.address.as_ref()?)?.ip())))
         .collect()
 }
 

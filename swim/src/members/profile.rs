@@ -85,6 +85,10 @@ impl Profile {
         &self.text
     }
 
+    pub(crate) fn protocol(&self) -> u8 {
+        self.protocol
+    }
+
     /// Whether the member runs release 0.5 or later.
     pub(crate) fn follows_agreed_timing(&self) -> bool {
         self.protocol >= Profile::AGREES_SINCE

@@ -119,3 +119,16 @@ fn a_stopping_coordinator_names_no_successor_that_was_not_agreed() {
     let mut changes = events.filter(|event| event.kind == EventKind::CoordinatorChanged);
     assert_eq!(changes.next(), None);
 }
+
+#[test]
+fn a_sole_voter_hands_over_while_shards_are_in_use() {
+    for stop in [Cluster::leave, Cluster::retire] {
+        let mut jobs = crate::jobs::Jobs::new(1, 2, &Default::default());
+        let leader = jobs.coordinator();
+        jobs.may_fail(leader);
+        stop(&mut jobs.cluster, leader);
+        jobs.run(secs(10));
+        assert_ne!(jobs.coordinator(), leader);
+        jobs.assert_no_harm("after the handover");
+    }
+}

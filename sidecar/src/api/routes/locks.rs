@@ -168,7 +168,7 @@ impl Handler {
                 let place = to.map_or(String::new(), |to| format!(" on {to}"));
                 let detail = format!(
                     "lock {of:?} has no waiter{place} that could take it, so it was not moved; \
-                     start a standby, or undo its member's drain"
+                     start a standby, or check that its member is reachable and not drained"
                 );
                 Err(Problem::new(Kind::NoWaiter, detail))
             }

@@ -23,6 +23,9 @@ use crate::shapes::{self, Cursor, STATES};
 /// How long a status request waits for new voters to report their protocol versions.
 const VOTERS: Duration = Duration::from_millis(300);
 
+/// Until how long after the start a list of the members waits for their records.
+const RECORDS: Duration = Duration::from_millis(1_500);
+
 /// How long an event stream waits for the coordinator's list of locks or shards.
 const WATCH_START: std::time::Duration = std::time::Duration::from_millis(800);
 
@@ -98,6 +101,7 @@ impl Handler {
             }
         }
         self.wait_until_fresh(&freshness).await?;
+        self.wait_for_records().await;
         let mut listing = MemberList::members(&self.handle, |info| filter.passes(info));
         let first = listing.next_chunk().unwrap_or_default();
         if listing.is_done() {
@@ -105,6 +109,23 @@ impl Handler {
         }
         let body = ResponseBody::Chunked(Chunked::new(first, listing));
         Ok(with_type(StatusCode::OK, "application/json", body))
+    }
+
+    /// An agent that has just restarted has its stored view, but lists a member only once its
+    /// record has arrived.
+    async fn wait_for_records(&self) {
+        let left = RECORDS.saturating_sub(self.handle.clock().now().since(Time::ZERO));
+        let has_all = |node: &Node| {
+            node.standings()
+                .all(|of| node.member(of.name.as_str()).is_some())
+        };
+        if !left.is_zero() && !self.handle.read(has_all) {
+            let late = || Problem::new(Kind::Unanswered, "not all records arrived in time");
+            drop(
+                self.wait(left, self.until(|node| has_all(node).then_some(())), late)
+                    .await,
+            );
+        }
     }
 
     pub(super) async fn member(

@@ -25,7 +25,8 @@ pub(super) fn describe(report: &mut StatusReport, node: &Node, now: Time) {
         .extend(node.lease_limit(now).map(|(longest, voter)| {
             format!(
                 "the voter {voter} runs an earlier release, and limits leases to {}, which is too \
-             short for outage_tolerance ({}) and termination_grace ({}); upgrade it",
+             short for outage_tolerance ({}) and termination_grace ({}). As the coordinator, it \
+             also times verdicts by its own settings; upgrade it",
                 human(longest),
                 human(effective.outage_tolerance),
                 human(effective.termination_grace)

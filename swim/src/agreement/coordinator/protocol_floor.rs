@@ -8,7 +8,7 @@ use super::Coordinator;
 use super::voter_slots::VotersChecked;
 use crate::agreement::{RoleContext, Timer};
 use crate::base::Time;
-use crate::members::{Instance, Name};
+use crate::members::{Instance, Name, Profile, Record};
 
 /// After this long, a member that has not answered is asked again.
 const ASK_AGAIN: Duration = Duration::from_secs(5);
@@ -30,11 +30,17 @@ struct Asked {
 
 impl ProtocolFloor {
     /// Whether a member may become a voter, or `None` if that is not known yet.
-    pub(super) fn allows(&self, name: &Name, instance: Instance, now: Time) -> Option<bool> {
+    pub(super) fn allows(
+        &self,
+        record: &Record,
+        profile: Option<&Profile>,
+        now: Time,
+    ) -> Option<bool> {
         let Some((required, _)) = self.required.filter(|(_, until)| now < *until) else {
             return Some(true);
         };
-        Some(self.version(name, instance, now)? >= required)
+        let asked = || self.version(&record.name, record.instance, now);
+        Some(profile.map(Profile::protocol).or_else(asked)? >= required)
     }
 
     pub(super) fn version(&self, name: &Name, instance: Instance, now: Time) -> Option<u8> {

@@ -210,7 +210,11 @@ impl ActiveTerm<'_> {
         let mut pending: Vec<Name> = new.clone().filter(is_pending).cloned().collect();
         let records =
             new.filter_map(|name| Some(&*cx.members.get(name.as_str())?.statement.record));
-        let is_unknown = |of: &&Record| self.floor.allows(&of.name, of.instance, cx.now).is_none();
+        let is_unknown = |of: &&Record| {
+            self.floor
+                .allows(of, self.learner.profile_of(of), cx.now)
+                .is_none()
+        };
         let unknown: Vec<&Record> = records.filter(is_unknown).collect();
         if pending.is_empty() && unknown.is_empty() {
             return false;
@@ -344,7 +348,9 @@ impl ActiveTerm<'_> {
             return None;
         }
         if !votes && entry.name != cx.me.name {
-            let allowed = self.floor.allows(&entry.name, held.record.instance, cx.now);
+            let allowed =
+                self.floor
+                    .allows(&held.record, self.learner.profile_of(&held.record), cx.now);
             // A handover cannot wait for the answer.
             if !allowed.unwrap_or(!self.gives_up_the_lead(cx)) {
                 return None;

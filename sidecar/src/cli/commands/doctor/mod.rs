@@ -28,7 +28,7 @@ use self::files::Server;
 use self::finding::{Finding, Grade, Report};
 use self::host::ClockReading;
 use self::reach::Buddy;
-use crate::agent::own_addresses;
+use crate::agent::{own_addresses, own_interfaces};
 use crate::cli::output::messages;
 use crate::cli::output::table::Style;
 use crate::cli::output::{Format, print_json, print_lines};
@@ -252,6 +252,22 @@ fn without_agent(socket: Option<&Path>, server: Server, config: Option<PathBuf>)
                 let advice = "an agent would still start; correct this if it is not intended";
                 Finding::warn("settings", warning, advice)
             }));
+            let selectors = settings
+                .bind_selector
+                .iter()
+                .chain(&settings.advertise_selector);
+            findings.extend(
+                selectors
+                    .filter(|of| of.select(&own_interfaces()).is_none())
+                    .map(|of| {
+                        let advice = "bring that network up, or correct bind or advertise";
+                        Finding::fail(
+                            "address",
+                            format!("this host has no address on {of}"),
+                            advice,
+                        )
+                    }),
+            );
             let place = settings
                 .socket
                 .clone()

@@ -7,7 +7,8 @@ use muster_client::{AsyncClient, AsyncLockLines, Error, WantedLock};
 use smol::Timer;
 use smol::future::{or, pending};
 
-use super::{LockArgs, cron};
+use super::LockArgs;
+use super::cron::Delayed;
 use crate::cli::output::messages;
 use crate::cli::output::notice;
 use crate::cli::output::table::printable;
@@ -90,7 +91,7 @@ async fn request(
 ) -> Result<Acquired, NotAcquired> {
     let timeout = args.timeout.or(args.min_hold.map(|_| Duration::ZERO));
     let left = || timeout.map(|all| all.saturating_sub(since.elapsed()));
-    let (mut waiting, mut longest_delay) = (Waiting::default(), None);
+    let (mut waiting, mut delayed) = (Waiting::default(), None::<Delayed>);
     // A cron job that no host may have run must not end like one that another host ran.
     let not_started = match args.min_hold {
         Some(_) => NotAcquired::Refused,
@@ -101,26 +102,29 @@ async fn request(
         if let (Some(_), Err(Failed::Undecided(_))) = (args.min_hold, &outcome)
             && let Ok(client) = AsyncClient::find(socket)
         {
-            longest_delay = longest_delay.max(cron::longest_delay(&client).await);
+            waiting.has_seen_agent = true;
+            delayed
+                .get_or_insert_with(|| Delayed::by(since.elapsed()))
+                .update(&args.name, &client)
+                .await;
         }
+        let longest_delay = delayed.as_ref().map(|of| of.longest);
         // If every host skipped a job because none knew of another holder, it would not run at all.
         let needs_answer = || {
             args.min_hold.is_some()
                 && since.elapsed() < UNDECIDED + longest_delay.unwrap_or_default()
         };
         match outcome {
-            Ok(acquired) if args.timeout.is_none() && longest_delay.is_some() => {
-                return match cron::holder_within(since.elapsed(), &args.name, &acquired.client)
-                    .await
+            Ok(acquired) => {
+                if let (Some(delayed), Some(min_hold), None) =
+                    (&delayed, args.min_hold, args.timeout)
+                    && let Ok(lock) = acquired.client.held_lock(&args.name).await
+                    && let Some(objection) = delayed.objection(&lock, min_hold)
                 {
-                    Some(member) => Err(NotAcquired::TimedOut(format!(
-                        "it has run on {} meanwhile",
-                        printable(&member)
-                    ))),
-                    None => Ok(acquired),
-                };
+                    return Err(objection);
+                }
+                return Ok(acquired);
             }
-            Ok(acquired) => return Ok(acquired),
             Err(Failed::Expired) => {}
             Err(Failed::Undecided(_)) if needs_answer() => {}
             Err(Failed::Drained(why)) if left() != Some(Duration::ZERO) => {

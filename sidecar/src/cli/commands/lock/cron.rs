@@ -2,26 +2,96 @@
 
 use std::time::{Duration, SystemTime};
 
+use humantime::parse_rfc3339;
 use muster_client::AsyncClient;
+use muster_client::shapes::Lock;
 
-/// How long an outage and the leases of the previous coordinator can leave it unknown whether a
-/// lock is free. `None` if the agent does not answer.
-pub(super) async fn longest_delay(client: &AsyncClient) -> Option<Duration> {
-    let report = client.status_report().await.ok()?;
-    let tolerance = report.outage_tolerance_ms.unwrap_or_default();
-    Some(Duration::from_millis(
-        tolerance + report.longest_lease_ms.unwrap_or(tolerance),
-    ))
+use super::acquire::NotAcquired;
+use crate::cli::output::table::printable;
+
+/// A member that is connected hears from a new coordinator within this time.
+const CONTACT: Duration = Duration::from_secs(3);
+
+/// A job for which it was unknown at first whether its lock is free.
+pub(super) struct Delayed {
+    due: SystemTime,
+    /// How long an outage and the leases of the previous coordinator can delay it.
+    pub(super) longest: Duration,
+    /// When a coordinator first answered.
+    contact: Option<SystemTime>,
 }
 
-/// The member that has held the lock during the last `delay`, if the coordinator knows of one.
-pub(super) async fn holder_within(
-    delay: Duration,
-    name: &str,
-    client: &AsyncClient,
-) -> Option<String> {
-    let began = SystemTime::now() - delay;
-    let last = client.held_lock(name).await.ok()?.past.into_iter().next()?;
-    let ended = humantime::parse_rfc3339(&last.until).ok()?;
-    (ended > began).then_some(last.member)
+impl Delayed {
+    pub(super) fn by(delay: Duration) -> Delayed {
+        Delayed {
+            due: SystemTime::now() - delay,
+            longest: Duration::ZERO,
+            contact: None,
+        }
+    }
+
+    pub(super) async fn update(&mut self, name: &str, client: &AsyncClient) {
+        if let Ok(report) = client.status_report().await {
+            let tolerance = report.outage_tolerance_ms.unwrap_or_default();
+            let longest =
+                Duration::from_millis(tolerance + report.longest_lease_ms.unwrap_or(tolerance));
+            self.longest = self.longest.max(longest);
+        }
+        if self.contact.is_none() && client.held_lock(name).await.is_ok() {
+            self.contact = Some(SystemTime::now());
+        }
+    }
+
+    /// Why the job must not run now that it has the lock, if it must not.
+    pub(super) fn objection(&self, lock: &Lock, min_hold: Duration) -> Option<NotAcquired> {
+        let last = lock.past.first();
+        if let Some(last) = last.filter(|of| parse_rfc3339(&of.until).is_ok_and(|at| at > self.due))
+        {
+            return Some(NotAcquired::TimedOut(format!(
+                "it has run on {} meanwhile",
+                printable(&last.member)
+            )));
+        }
+        // A holder stays until a coordinator has renewed its lock after `min_hold`. So a run is
+        // missing from the records only if the cluster has worked without this member.
+        let known_since = parse_rfc3339(&lock.known_since).ok()?;
+        let was_cut_off = known_since + CONTACT < self.contact.unwrap_or_else(SystemTime::now);
+        let gap = known_since.duration_since(self.due).ok()?;
+        let why = "this member was cut off, and the new coordinator does not know whether the job \
+                   has run meanwhile; a --min-hold above outage_tolerance avoids that";
+        (was_cut_off && gap > min_hold).then(|| NotAcquired::Refused(why.to_owned()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_delayed_job_runs_unless_another_host_may_have_run_it() {
+        let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
+        let text = |seconds| humantime::format_rfc3339_millis(at(seconds)).to_string();
+        let delayed = Delayed {
+            due: at(100),
+            longest: Duration::ZERO,
+            contact: Some(at(125)),
+        };
+        let objection = |known_since, until| {
+            let past = json!({"member": "n1", "token": 1, "since": text(0), "until": text(until), "reason": "freed"});
+            let lock = json!({"name": "job", "state": "held", "value": "", "waiting": 0, "past": [past], "known_since": text(known_since)});
+            delayed.objection(
+                &serde_json::from_value(lock).unwrap(),
+                Duration::from_secs(5),
+            )
+        };
+        assert!(
+            [0, 102, 124]
+                .into_iter()
+                .all(|since| objection(since, 50).is_none())
+        );
+        assert!(matches!(objection(0, 105), Some(NotAcquired::TimedOut(_))));
+        assert!(matches!(objection(110, 50), Some(NotAcquired::Refused(_))));
+    }
 }

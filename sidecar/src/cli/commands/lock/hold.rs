@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use muster_client::{AsyncLockLines, shapes};
 use muster_swim::FailureKind;
 use rustix::process::Signal;
-use smol::Timer;
 use smol::channel::{Receiver, bounded};
 use smol::future::{or, pending};
 
@@ -106,6 +105,9 @@ pub(super) async fn hold(
         let why = why.await;
         causes.is_lost.set(true);
         command.abort();
+        if causes.is_moving.get() {
+            command.terminate_as_failed();
+        }
         notice!("the lock {name} is lost: {why}; stopping the command");
         pending().await
     };
@@ -170,12 +172,15 @@ pub(super) async fn hold(
         return Err(Failure::Signalled(Signal::INT));
     }
     let is_cut_short = outcome.was_aborted || causes.is_moving.get();
-    if !(is_cut_short || causes.is_lost.get() || outcome.was_asked_to_stop) {
-        let left = args
-            .min_hold
-            .unwrap_or_default()
-            .saturating_sub(started.elapsed());
-        hold_for(left, (&mut lock.lines, &name), signals).await?;
+    if !(is_cut_short || causes.is_lost.get() || outcome.was_asked_to_stop)
+        && let Some(min_hold) = args.min_hold
+    {
+        hold_for(
+            min_hold.saturating_sub(started.elapsed()),
+            (&mut lock.lines, &name),
+            signals,
+        )
+        .await?;
     }
     let is_own_doing = is_cut_short && !outcome.was_asked_to_stop;
     let exit = match outcome.end.code() {
@@ -200,18 +205,25 @@ async fn publish<T>(link: Option<&mut Link>, passed: &Receiver<()>) -> T {
     }
 }
 
-/// Holds the lock for the rest of `--min-hold`.
+/// Holds the lock for the rest of `--min-hold`, and until the next renewal. A coordinator that was
+/// elected during an outage of this host must learn that the job has run.
 async fn hold_for(
     time: Duration,
     (lines, name): (&mut AsyncLockLines, &str),
     signals: &mut Signals,
 ) -> Result<(), Failure> {
+    let (began, (ends, ended)) = (Instant::now(), bounded(1));
     let lost = async {
-        let why = until_lost(lines, |_, _| ()).await;
+        let why = until_lost(lines, |_, _| {
+            if began.elapsed() >= time {
+                let _ = ends.try_send(());
+            }
+        })
+        .await;
         notice!("the command finished, but the lock {name} was lost during --min-hold: {why}");
     };
-    let held = or(lost, async { _ = Timer::after(time).await });
-    match !time.is_zero() && signals.unless_terminated(held).await == Err(Signal::INT) {
+    let held = or(lost, async { _ = ended.recv().await });
+    match signals.unless_terminated(held).await == Err(Signal::INT) {
         true => Err(Failure::Signalled(Signal::INT)),
         false => Ok(()),
     }

@@ -41,12 +41,18 @@ pub(crate) struct RecoverArgs {
     survivors: Vec<String>,
 
     /// How long to wait for earlier leases, up to 12m [default: the longest that this member knows]
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_wait)]
     wait: Option<Duration>,
 
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
+}
+
+fn parse_wait(text: &str) -> Result<Duration, &'static str> {
+    let wait = humantime::parse_duration(text).ok();
+    wait.filter(|wait| *wait <= muster_swim::limits::LOCK_LEASE)
+        .ok_or("give a duration of up to 12m, such as 45s")
 }
 
 pub(crate) async fn run(client: &AsyncClient, args: &RecoverArgs) -> Result<(), Failure> {

@@ -50,7 +50,7 @@ When a shard moves, its command gets TERM, and so do the processes that it leave
 them get KILL shortly before --release-timeout. The shard is released when the last one has exited.
 If the lease cannot be renewed, all commands are stopped as under `muster lock`, even if `muster
 shard` itself is killed or suspended, and the worker joins again. An outage, or a restart of the
-agent, that is shorter than the agent's outage_tolerance moves no shard.
+agent, that is shorter than the cluster's outage_tolerance moves no shard.
 
 TERM and INT stop all commands and leave the group; a second signal kills the commands. HUP, USR1
 and USR2 are forwarded to every command.
