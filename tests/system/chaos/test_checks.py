@@ -180,6 +180,7 @@ CASES = {
     ],
     "unexplained skipped cron job": [
         ([SKIPPED], [entry("cron-ran", 13, "h2", due=13)], []),
+        ([SKIPPED, *TOLERANT], [fault("stop", 6, *HOSTS)], [fault("stop", 4, *HOSTS)]),
         ([SKIPPED, fault("outage", 5, *HOSTS)], [], TOLERANT),
         ([SKIPPED], [fault("power-off", 9, "h2", began=13)], [fault("power-off", 9, "h2")]),
     ],

@@ -89,7 +89,7 @@ class Scene:
     def leader(self) -> Machine | None:
         writes = self.history.since(time.monotonic() - 0.5, "write")
         hosts = [write["host"] for write in writes if write["resource"] == "leader lock"]
-        return next((machine for machine in self.cluster.healthy() if machine.name in hosts[-1:]), None)
+        return next((machine for machine in self.cluster.machines if machine.name in hosts[-1:]), None)
 
     def await_ready(self, machine: Machine) -> None:
         eventually(machine.is_ready, f"the readiness of {machine.name}", RECOVERY, 0.2)

@@ -15,6 +15,9 @@ VACANCY = {Effect.VACANT_LOCK, Effect.EMPTY_SERVICE}
 STALL_TIMEOUT = 6
 RESUMPTION = 0.5
 
+# `muster lock` fails if no agent answers for these seconds.
+WAIT_FOR_AGENT = 5
+
 
 @dataclass(frozen=True)
 class Allowance:
@@ -71,12 +74,14 @@ def lost_leases(one: Disturbance) -> Iterator[Allowance]:
 
 
 def interrupted_cron_jobs(one: Disturbance) -> Iterator[Allowance]:
-    """A host can fail between the grant of the lock and the start of the job."""
+    """A host can fail between the grant of the lock and the start of the job, or no host can run it."""
     is_long = one.last - silent_since(one) >= 0.95 * one.lowest.outage_tolerance
     if one.kind in {*AGENT_DOWN, "programs"} or (one.kind in {*SILENT, "pause-programs"} and is_long):
         last = one.last if one.kind == "loss" else one.first + 1
         yield Allowance({Effect.SKIPPED_CRON}, EVERYWHERE, one.first - 0.5, last)
-    if one.kind in ("join", "drain") and one.affected() >= set(one.facts["members"]):
+    cannot_run = one.kind in {*HOST_DOWN, "programs", "join", "drain"}
+    has_no_agent = one.kind in AGENT_DOWN and one.last - one.onset > WAIT_FOR_AGENT
+    if (cannot_run or has_no_agent) and one.affected() >= set(one.facts["members"]):
         yield Allowance({Effect.SKIPPED_CRON}, EVERYWHERE, one.first, one.back)
 
 

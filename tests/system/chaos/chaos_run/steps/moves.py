@@ -15,6 +15,10 @@ from .step import Step, everyone
 MOVE_TIMEOUT = 3
 
 
+def healthy_leader(scene: Scene) -> Machine | None:
+    return None if (leader := scene.leader()) in scene.cluster.impaired else leader
+
+
 def standbys(scene: Scene, holder: Machine) -> Victims:
     return [machine for machine in scene.others([holder]) if machine.settings.is_candidate]
 
@@ -27,12 +31,12 @@ def drain(scene: Scene, victims: Victims) -> None:
         victim.muster("drain", "--locks")
         pause(scene.dice.uniform(1, 5))
         if standbys(scene, victim):
-            eventually(scene.leader, f"a leader on another host than {victim.name}", RECOVERY, 0.2)
+            eventually(lambda: scene.leader() not in (None, victim), "a leader on another host", RECOVERY, 0.2)
         victim.muster("drain", "--off")
 
 
 def usually_the_leader(scene: Scene) -> Victims:
-    leader = scene.leader()
+    leader = healthy_leader(scene)
     return [leader] if leader and scene.dice.random() < 0.7 else everyone(scene)[:1]
 
 
@@ -68,7 +72,7 @@ def move(scene: Scene, victims: Victims) -> None:
 
 def leader_and_standby(scene: Scene) -> Victims:
     """Requires that both are on healthy hosts."""
-    leader = scene.leader()
+    leader = healthy_leader(scene)
     return [leader, scene.dice.choice(targets)] if leader and (targets := standbys(scene, leader)) else []
 
 
