@@ -113,7 +113,12 @@ impl EventLoop {
         let key_manager = key_manager.map_err(system("start the thread of the key file"))?;
         let (clock, accepted) = (handle.clock().clone(), sender.clone());
         let accepting = executor.spawn(input::accept(sockets.listener, accepted, clock));
-        let watch = super::interfaces::watch(settings.clone(), handle.clone(), sender.clone());
+        let watch = super::interfaces::watch(
+            settings.clone(),
+            sockets.host_addresses,
+            handle.clone(),
+            sender.clone(),
+        );
         Ok(EventLoop {
             has_new_address: false,
             _address_watch: executor.spawn(watch),

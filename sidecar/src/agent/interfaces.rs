@@ -63,14 +63,19 @@ async fn wait_for(setting: &str, selector: &Selector) -> Result<IpAddr, AgentErr
 
 /// Notifies the loop if the address was chosen automatically, does not work, and the route to the
 /// seeds now uses one that the host did not have at the start.
-pub(super) async fn watch(settings: Settings, handle: Handle, inputs: Sender<Input>) {
+pub(super) async fn watch(
+    settings: Settings,
+    at_start: Vec<IpAddr>,
+    handle: Handle,
+    inputs: Sender<Input>,
+) {
     if settings.advertise.is_some()
         || !settings.bind.ip().is_unspecified()
         || settings.seeds.is_empty()
     {
         return;
     }
-    let (at_start, mut works_since) = (own_addresses(), Instant::now());
+    let mut works_since = Instant::now();
     while works_since.elapsed() < PATIENCE {
         Timer::after(POLL_INTERVAL * 2).await;
         let (works, is_alone) = handle.read(|node| {
@@ -96,7 +101,10 @@ pub(super) async fn watch(settings: Settings, handle: Handle, inputs: Sender<Inp
             |_| None,
             || false,
         );
-        let is_new = |addr: &SocketAddr| !at_start.contains(&addr.ip()) && !addr.ip().is_loopback();
+        let own = handle.read(|node| node.me().addr.ip());
+        let is_new = |addr: &SocketAddr| {
+            addr.ip() != own && !at_start.contains(&addr.ip()) && !addr.ip().is_loopback()
+        };
         if let Some(addr) = choice.await.ok().filter(is_new) {
             tracing::warn!(ip = %addr.ip(), "address-changed");
             let _ = inputs.send(Input::NewAddress).await;

@@ -67,6 +67,8 @@ pub(crate) struct Sockets {
     pub(crate) listener: Listener,
     /// The bound address, with the actual port.
     pub(crate) addr: SocketAddr,
+    /// With a wildcard: the addresses that the host had before one was chosen to advertise.
+    pub(crate) host_addresses: Vec<IpAddr>,
 }
 
 /// The UDP socket. Callers see plain IPv4 addresses, even on a dual-stack socket.
@@ -173,6 +175,11 @@ impl Sockets {
             is_dual: is_dual(addr.ip()),
         };
         Ok(Sockets {
+            host_addresses: if wanted.ip().is_unspecified() {
+                own_addresses()
+            } else {
+                Vec::new()
+            },
             datagrams,
             listener,
             addr,

@@ -4,6 +4,7 @@
 //! Timeouts are generous. These tests check that something happens, and the benchmarks measure how
 //! soon.
 
+mod addresses;
 mod apps;
 mod coordinator;
 mod crash;

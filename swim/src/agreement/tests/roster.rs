@@ -313,3 +313,26 @@ fn a_cut_whose_numbers_jump_cannot_follow() {
     assert!(!roster.can_follow(&with(None, Some(0))));
     assert!(!roster.can_follow(&with(None, Some(u32::MAX))));
 }
+
+#[test]
+fn the_timing_is_transferred_and_is_repeated_before_it_is_forgotten() {
+    use crate::history::{AgreedTiming, Note, ShortName};
+
+    let mut roster = genesis();
+    let timing = AgreedTiming {
+        timing: crate::base::config::Timing::from_millis([u64::MAX; 3]),
+        bound: limits::LOCK_LEASE,
+        kept_for: [Some(ShortName::of(&name("a"))); 3],
+    };
+    let note = |roster: &Roster| Note::Timing(timing).changes(roster.head.view.next());
+    assert_eq!(roster.apply(&cut(note(&roster).into())), []);
+    for at in 0..2 * limits::REMOVALS {
+        let mut changes = vec![up(&at.to_string(), 10), dead(&at.to_string(), 10)];
+        if roster.may_forget_timing(&changes) {
+            changes.extend(note(&roster));
+        }
+        roster.apply(&cut(changes));
+        assert_eq!(roster.timing(), Some(timing));
+    }
+    assert_eq!(adopted(&roster), Some(roster));
+}
