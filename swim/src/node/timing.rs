@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Node;
 use crate::agreement::{self, Input as ToReplica, RecoverError};
 use crate::base::config::TIMING_SETTINGS;
-use crate::base::{ConfigError, ProtocolSettings, Time};
+use crate::base::{ConfigError, LockTiming, ProtocolSettings, Time};
 use crate::history::ShortName;
 use crate::members::Name;
 
@@ -21,6 +21,7 @@ use crate::members::Name;
 /// let tolerance = &node.agreed_settings()[0];
 /// assert_eq!((tolerance.name, tolerance.effective.as_secs()), ("outage_tolerance", 10));
 /// assert!(node.recovery_wait(now) > node.effective_settings().lock_lease());
+/// assert_eq!(node.grace_of(patient.lock_lease()), patient.termination_grace);
 /// assert_eq!(node.lease_limit(now), None);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
@@ -88,6 +89,16 @@ impl Node {
     pub fn lease_limit(&self, now: Time) -> Option<(Duration, Name)> {
         let limit = agreement::ceiling(&self.replica, &self.around(now));
         limit.filter(|(longest, _)| *longest < self.shared.config.lock_lease())
+    }
+
+    /// How long before the end of a lease of this length its holder must begin to stop. See the
+    /// example of [`AgreedSetting`].
+    pub fn grace_of(&self, lease: Duration) -> Duration {
+        let timing = LockTiming::of(&self.shared.config);
+        match self.lease_limit(self.shared.now) {
+            Some(_) => timing.grace_within(lease),
+            None => timing.agreed_grace_within(lease),
+        }
     }
 
     /// Takes `outage_tolerance`, `termination_grace`, `lease`, `stall_timeout` and `suspicion` from

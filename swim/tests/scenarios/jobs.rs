@@ -157,11 +157,7 @@ impl Jobs {
     }
 
     fn renew(&mut self, (pid, what): (Pid, Option<LockId>), until: Time, lease: Duration) {
-        let grace = self
-            .cluster
-            .node(pid)
-            .effective_settings()
-            .grace_within(lease);
+        let grace = self.cluster.node(pid).grace_of(lease);
         let stop = Time::ZERO + until.since(Time::ZERO + grace);
         self.stops_at
             .insert((pid, what), self.cluster.world_time(pid, stop));

@@ -184,3 +184,38 @@ fn a_lock_waits_for_the_readmission_of_its_member() {
     acquire(&mut cluster, pids[2]);
     assert!(cluster.is_unanimous());
 }
+
+#[test]
+fn a_holder_on_a_coordinator_that_is_cut_off_keeps_its_grace() {
+    let (mut cluster, pids) = agreed(1, 3);
+    let mut settings = ProtocolSettings::default();
+    settings.termination_grace = secs(5);
+    cluster.set_timing(pids[1], &settings);
+    let lock = cluster
+        .lock(pids[0], lock_of(pids[0]))
+        .expect("a valid request");
+    let mut grace = None;
+    for step in 0..40 {
+        cluster.set_silent(&pids[..1], step >= 20);
+        cluster.run_for(ms(100));
+        if let Some((.., LockUpdate::Held { lease, .. })) = cluster.take_lock_news(pids[0]).pop() {
+            grace = Some(cluster.node(pids[0]).grace_of(lease));
+            cluster.note_lock_read(pids[0], lock);
+        }
+    }
+    assert_eq!(grace, Some(secs(5)));
+}
+
+#[test]
+fn a_handover_right_after_a_downgrade_does_not_wait() {
+    let (mut cluster, pids) = agreed(1, 3);
+    cluster.crash(pids[1]);
+    let mut launch = cluster.launched(pids[1]).clone();
+    launch.config.protocol = 5;
+    cluster.launch(launch);
+    cluster.run_for(ms(500));
+    cluster.leave(pids[0]);
+    must(&mut cluster, ms(300), "a successor decides", |cluster| {
+        coordinator(cluster).is_some_and(|pid| pid != pids[0])
+    });
+}

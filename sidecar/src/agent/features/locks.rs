@@ -122,7 +122,7 @@ impl Handle {
     /// The part of a lease in which the holder of a lock or shard stops.
     pub(crate) fn grace_ms(&self, lease_ms: Option<u64>) -> Option<u64> {
         let lease = Duration::from_millis(lease_ms?);
-        let grace = self.read(|node| node.effective_settings().grace_within(lease));
+        let grace = self.read(|node| node.grace_of(lease));
         u64::try_from(grace.as_millis()).ok()
     }
 

@@ -281,7 +281,7 @@ impl Leases {
             true => self.lock_leases.length_for(self.longest, round_trip),
             false => Duration::ZERO,
         };
-        self.lock_leases.record(Some(lock_window), now);
+        self.lock_leases.record_own(lock_window, now);
         self.rounds.push_back(Round {
             number: self.last_round,
             asked: now,

@@ -27,7 +27,7 @@ impl LocalVoter {
         self.follow_timing(learner, cx);
         let voting = self.voting.as_ref();
         voting.map_or(Duration::ZERO, |of| {
-            of.consensus.until_locks_within(bound, cx.now)
+            of.consensus.until_granted_within(bound, cx.now)
         })
     }
 }

@@ -189,6 +189,18 @@ impl LockTiming {
         self.grace.min(spare.max(lease / 3))
     }
 
+    /// The same if no voter limits the leases. They are then short only while the coordinator is
+    /// losing its majority, which is when a grace that the operator has raised is needed.
+    pub(crate) fn agreed_grace_within(self, lease: Duration) -> Duration {
+        let kept = self
+            .grace
+            .min(lease.saturating_sub(PACE.renewal * 3 + lease / 50));
+        match self.grace > LockTiming::default_grace(self.setting) {
+            true => kept.max(self.grace_within(lease)),
+            false => self.grace_within(lease),
+        }
+    }
+
     fn pace(self) -> Pace {
         match is_short_lease(self.setting) {
             true => PACE_SHORT,

@@ -66,10 +66,7 @@ impl Jobs {
             for (at, _, update) in cluster.take_lock_news(job.pid) {
                 job.was_terminated |= job.stops_at.is_some_and(|stop| stop <= at);
                 if let LockUpdate::Held { until, lease, .. } = update {
-                    let grace = cluster
-                        .node(job.pid)
-                        .effective_settings()
-                        .grace_within(lease);
+                    let grace = cluster.node(job.pid).grace_of(lease);
                     let stop = Time::ZERO + until.since(Time::ZERO + grace);
                     job.stops_at = Some(cluster.world_time(job.pid, stop));
                     cluster.note_lock_read(job.pid, job.lock);

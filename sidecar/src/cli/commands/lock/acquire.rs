@@ -133,6 +133,11 @@ async fn request(
                 Timer::after(DRAIN_CHECK).await;
             }
             Err(Failed::Undecided(why) | Failed::Drained(why)) => return Err(not_started(why)),
+            Err(Failed::Final(NotAcquired::TimedOut(_)))
+                if delayed.is_some()
+                    && args.timeout.is_none()
+                    && needs_answer()
+                    && !Delayed::is_running(&args.name, socket).await => {}
             Err(Failed::Final(why)) => return Err(why),
             Err(Failed::Restarting(why)) => {
                 let is_over = left() == Some(Duration::ZERO) && !needs_answer();

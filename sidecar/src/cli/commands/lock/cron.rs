@@ -1,16 +1,20 @@
 //! What `--min-hold` needs, so that a job runs once although its start is delayed.
 
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use humantime::parse_rfc3339;
 use muster_client::AsyncClient;
-use muster_client::shapes::Lock;
+use muster_client::shapes::{Lock, PastLock};
 
 use super::acquire::NotAcquired;
 use crate::cli::output::table::printable;
 
 /// A member that is connected hears from a new coordinator within this time.
 const CONTACT: Duration = Duration::from_secs(3);
+
+/// A holder that does not run the job releases the lock sooner than this.
+const SETTLED: Duration = Duration::from_millis(500);
 
 /// A job for which it was unknown at first whether its lock is free.
 pub(super) struct Delayed {
@@ -42,11 +46,27 @@ impl Delayed {
         }
     }
 
+    /// Whether the lock's holder runs the job. When a wait ends, the lock may first pass through
+    /// requests that are being withdrawn.
+    pub(super) async fn is_running(name: &str, socket: Option<&Path>) -> bool {
+        let held_for = async {
+            let lock = AsyncClient::find(socket).ok()?.held_lock(name).await.ok()?;
+            parse_rfc3339(&lock.since?).ok()?.elapsed().ok()
+        };
+        held_for.await >= Some(SETTLED)
+    }
+
     /// Why the job must not run now that it has the lock, if it must not.
     pub(super) fn objection(&self, lock: &Lock, min_hold: Duration) -> Option<NotAcquired> {
-        let last = lock.past.first();
-        if let Some(last) = last.filter(|of| parse_rfc3339(&of.until).is_ok_and(|at| at > self.due))
+        // A request that has just timed out, or a job that is skipped, holds the lock for a moment.
+        let is_run = |past: &&PastLock| match [&past.since, &past.until].map(|at| parse_rfc3339(at))
         {
+            [Ok(since), Ok(until)] => {
+                until > self.due && (past.reason != "freed" || until >= since + min_hold / 10 * 9)
+            }
+            _ => false,
+        };
+        if let Some(last) = lock.past.iter().find(is_run) {
             return Some(NotAcquired::TimedOut(format!(
                 "it has run on {} meanwhile",
                 printable(&last.member)
@@ -79,7 +99,7 @@ mod tests {
             contact: Some(at(125)),
         };
         let objection = |known_since, until| {
-            let past = json!({"member": "n1", "token": 1, "since": text(0), "until": text(until), "reason": "freed"});
+            let past = json!({"member": "n1", "token": 1, "since": text(u64::min(until, 100)), "until": text(until), "reason": "freed"});
             let lock = json!({"name": "job", "state": "held", "value": "", "waiting": 0, "past": [past], "known_since": text(known_since)});
             delayed.objection(
                 &serde_json::from_value(lock).unwrap(),
@@ -91,6 +111,7 @@ mod tests {
                 .into_iter()
                 .all(|since| objection(since, 50).is_none())
         );
+        assert!(objection(0, 101).is_none());
         assert!(matches!(objection(0, 105), Some(NotAcquired::TimedOut(_))));
         assert!(matches!(objection(110, 50), Some(NotAcquired::Refused(_))));
     }

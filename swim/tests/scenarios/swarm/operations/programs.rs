@@ -123,7 +123,7 @@ impl Program {
                     secret: node.lock_secret(*lock),
                     renewed: cluster.now(),
                     until: cluster.world_time(pid, *until),
-                    grace: node.effective_settings().grace_within(*lease),
+                    grace: node.grace_of(*lease),
                     releases_at: self.hold.as_ref().and_then(|of| of.releases_at),
                 });
                 true
