@@ -110,6 +110,7 @@ CASES = {
         ([view(1, 3, "h1/1")], [view(2, 4, "h1/1")], [view(2, 4, up={"h1/1": 3})]),
         ([view(1, 3, "h1/1")], [view(2, 4, "h1/1", "h2/1", host="h2")], [view(2, 3, "h1/1", "h2/1", host="h2")]),
         ([view(1, 3, "h1/1", "h2/1")], [view(2, 3, "h1/1", joining=["h2"])], [view(2, 3, "h1/1", joining=["h3"])]),
+        ([view(1, 3, "h1/1", "h2/1"), view(2, 3, "h1/1")], [settings("h1", 2, is_earlier=True)], [settings("h1", 2)]),
         ([event(1)], [event(2, "h2")], [event(2, "h2", subject="h2/1")]),
     ],
     "verdicts are final": [
