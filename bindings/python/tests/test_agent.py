@@ -58,7 +58,7 @@ def test_an_agent_joins_publishes_its_tags_and_leaves(tmp_path: Path, sidecar: A
 @pytest.mark.short_timeouts
 def test_a_killed_agent_is_declared_dead(tmp_path: Path, sidecar: Any) -> None:
     with watch_from_now(sidecar.client()) as events:
-        agent = Agent(**settings(tmp_path, "a"), join=[sidecar.addr])
+        agent = Agent(**{**settings(tmp_path, "a"), "outage_tolerance": "2s"}, join=[sidecar.addr])
         await_event(events, EventType.MEMBER_UP, "a")
         agent.kill()
         assert await_event(events, EventType.MEMBER_DEAD, "a").cause == "convicted"

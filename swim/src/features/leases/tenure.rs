@@ -63,6 +63,11 @@ impl Tenure {
         now < self.known_from
     }
 
+    /// Whether an earlier coordinator issued this token.
+    pub(crate) fn is_earlier(&self, token: Token) -> bool {
+        token.0 / TOKENS < self.first_epoch.0
+    }
+
     /// The next token, or `None` if the voters must commit a new epoch first.
     pub(crate) fn token(&mut self) -> Option<Token> {
         self.tokens += 1;

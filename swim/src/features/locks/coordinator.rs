@@ -127,6 +127,9 @@ impl Locks {
                     stands: wants.into_iter().map(stand).collect(),
                 }
             }
+            Request::Renew { tokens, .. } if self.table().awaits_claims(&tokens, cx.now) => {
+                Response::Refused(Refusal::NotLeading)
+            }
             Request::Renew { from, tokens } => Response::Renewed {
                 lease_ms,
                 lost: self.on_renew(&from, tokens, cx),

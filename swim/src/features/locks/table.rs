@@ -282,6 +282,15 @@ impl Table {
         Some(held.collect())
     }
 
+    /// Whether a member renews these tokens because it does not know of this term yet. That happens
+    /// when the same member is the coordinator again.
+    pub(super) fn awaits_claims(&self, tokens: &[Token], now: Time) -> bool {
+        let mut held = self.locks.values().filter_map(|lock| lock.holder.as_ref());
+        self.tenure.accepts_claims(now)
+            && tokens.iter().all(|token| self.tenure.is_earlier(*token))
+            && !held.any(|holder| tokens.contains(&holder.token))
+    }
+
     /// The earliest time at which a free lock may be granted.
     pub(super) fn free_from(&self, lock: &Lock) -> Time {
         match lock.is_known {

@@ -92,3 +92,8 @@ impl Run {
 fn operations_do_no_harm() {
     seeds(3_000..3_004).into_iter().for_each(run);
 }
+
+#[test]
+fn a_renewal_that_reaches_a_restarted_coordinator_before_the_claim_loses_no_lock() {
+    run(303);
+}
