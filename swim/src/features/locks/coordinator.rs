@@ -319,7 +319,14 @@ impl Locks {
             self.timers.set(Timer::Ends(name.clone()), free_from);
             return None;
         }
-        let Some(place) = table.next_waiter(name, cx) else {
+        // An offer needs the member's record, which may arrive after its request.
+        let can_reach = |place: &u64| {
+            asks == Some(*place)
+                || cx
+                    .record(&table.locks[name].waiting[place].requester.name)
+                    .is_some()
+        };
+        let Some(place) = table.next_waiter(name, cx).filter(can_reach) else {
             if table.locks[name].waiting.values().any(|of| !of.is_drained) {
                 // Its member may be readmitted or restored at any moment.
                 self.timers.set(Timer::Ends(name.clone()), cx.now + RETRY);
