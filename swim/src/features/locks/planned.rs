@@ -24,8 +24,9 @@ pub(super) struct PlannedMove {
     deadline: Time,
     /// The epoch in which it began.
     began: Epoch,
-    /// The last epoch whose coordinator has been told, and the attempts that are left for it.
-    told: (Epoch, u32),
+    /// The last epoch for which it was sent, and the attempts that are left in that epoch.
+    sent_in: Epoch,
+    attempts: u32,
 }
 
 impl Locks {
@@ -54,7 +55,8 @@ impl Locks {
                     to,
                     deadline,
                     began: epoch,
-                    told: (epoch, 0),
+                    sent_in: epoch,
+                    attempts: 0,
                 },
             );
             self.timers.set(Timer::Move(token), deadline + REVOCATION);
@@ -63,16 +65,20 @@ impl Locks {
 
     pub(super) fn repeat_moves(&mut self, cx: &LeaseContext<'_>) {
         for (token, planned) in &mut self.planned {
-            if planned.told.0 != cx.agreed.epoch() {
-                planned.told = (cx.agreed.epoch(), ATTEMPTS);
+            if planned.sent_in != cx.agreed.epoch() {
+                (planned.sent_in, planned.attempts) = (cx.agreed.epoch(), ATTEMPTS);
                 self.timers.set(Timer::Move(*token), cx.now);
             }
         }
     }
 
     pub(super) fn on_move_repeated(&mut self, token: Token, epoch: Epoch) {
-        if let Some(planned) = self.planned.get_mut(&token).filter(|of| of.told.0 == epoch) {
-            planned.told.1 = 0;
+        if let Some(planned) = self
+            .planned
+            .get_mut(&token)
+            .filter(|of| of.sent_in == epoch)
+        {
+            planned.attempts = 0;
         }
     }
 
@@ -90,10 +96,10 @@ impl Locks {
             }
             return;
         }
-        let Some(left) = planned.told.1.checked_sub(1) else {
+        let Some(left) = planned.attempts.checked_sub(1) else {
             return self.timers.set(Timer::Move(token), end);
         };
-        planned.told.1 = left;
+        planned.attempts = left;
         self.timers.set(
             Timer::Move(token),
             end.min(cx.now + RETRY + cx.time_to_coordinator()),
