@@ -31,6 +31,8 @@ pub(crate) struct TableSync {
     /// The last pull that was not from a seed, and its stream while that is open.
     last_pull: Option<(Time, Option<StreamId>)>,
     deferred: Option<Deferred>,
+    /// A pull of a missing record that came too soon after another one.
+    postponed: Option<(Time, SocketAddr)>,
     pulls: BTreeMap<StreamId, Pull>,
     /// The peers that pull from this node.
     pullers: BTreeMap<StreamId, Name>,
@@ -71,6 +73,7 @@ impl TableSync {
             differs_since: None,
             last_pull: None,
             deferred: None,
+            postponed: None,
             pulls: BTreeMap::new(),
             pullers: BTreeMap::new(),
             next_push_pull: config
@@ -82,7 +85,13 @@ impl TableSync {
 
     pub(crate) fn handle(&mut self, input: ToSync, cx: &mut Context<'_>) {
         match input {
-            ToSync::Pull(from) => self.pull(from, cx),
+            ToSync::Pull(from) => {
+                self.postponed = self
+                    .next_pull(cx)
+                    .filter(|_| self.pulls.is_empty())
+                    .map(|at| (at, from));
+                self.pull(from, cx);
+            }
             ToSync::PullOn(stream) => {
                 self.pulls.insert(
                     stream,
@@ -101,14 +110,17 @@ impl TableSync {
     }
 
     pub(crate) fn next_timer(&self) -> Option<Deadline> {
-        self.next_push_pull.map(|at| Deadline {
-            at,
-            reason: "push-pull",
-        })
+        let postponed = self.postponed.map(|(at, _)| (at, "pull"));
+        let periodic = self.next_push_pull.map(|at| (at, "push-pull"));
+        let first = postponed.into_iter().chain(periodic).min();
+        first.map(|(at, reason)| Deadline { at, reason })
     }
 
-    /// Compares tables with a random member, whether they differ or not.
+    /// Starts a postponed pull, or else compares tables with a random member.
     pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+        if let Some((_, from)) = self.postponed.take_if(|(at, _)| *at <= cx.now) {
+            return self.pull(from, cx);
+        }
         self.next_push_pull = cx
             .config
             .parts
@@ -318,11 +330,16 @@ impl TableSync {
         }
     }
 
-    /// Pulls unless a pull has just begun. One that hangs delays the next by half a period at most.
+    /// When a pull may start, if not now. One that hangs delays the next by half a period at most.
+    fn next_pull(&self, cx: &Context<'_>) -> Option<Time> {
+        let (at, running) = self.last_pull?;
+        Some(at + cx.config.period / if running.is_some() { 2 } else { 8 })
+            .filter(|at| cx.now < *at)
+    }
+
+    /// Pulls unless a pull has just begun.
     fn pull(&mut self, from: SocketAddr, cx: &mut Context<'_>) {
-        if let Some((at, running)) = self.last_pull
-            && cx.now.since(at) < cx.config.period / if running.is_some() { 2 } else { 8 }
-        {
+        if self.next_pull(cx).is_some() {
             return;
         }
         cx.stats.pulls += 1;

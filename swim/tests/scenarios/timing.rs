@@ -5,7 +5,7 @@ use std::time::Duration;
 use muster_swim::sim::{Cluster, Launch, Pid};
 use muster_swim::{LockUpdate, ProtocolSettings, Time, limits};
 
-use crate::jobs::lock_of;
+use crate::jobs::{Jobs, lock_of};
 use crate::support::*;
 use crate::verdicts::{agreed, agreed_with, coordinator};
 
@@ -218,4 +218,32 @@ fn a_handover_right_after_a_downgrade_does_not_wait() {
     must(&mut cluster, ms(300), "a successor decides", |cluster| {
         coordinator(cluster).is_some_and(|pid| pid != pids[0])
     });
+}
+
+#[test]
+fn a_coordinator_whose_handover_must_wait_keeps_renewing() {
+    let mut jobs = Jobs::new(1, 3, &ProtocolSettings::default());
+    let first = jobs.coordinator();
+    jobs.may_fail(first);
+    jobs.cluster.leave(first);
+    while jobs.cluster.up().contains(&first) {
+        jobs.run(ms(10));
+    }
+    let mut launch = jobs.cluster.launched(first).clone();
+    launch.config.protocol = 5;
+    jobs.cluster.launch(launch);
+    jobs.run(ms(200));
+    let second = jobs.coordinator();
+    jobs.may_fail(second);
+    jobs.cluster.leave(second);
+    jobs.run(secs(1));
+    let me = jobs.cluster.node(second).me();
+    assert_eq!(
+        me.state,
+        muster_swim::State::Alive,
+        "it can still be called"
+    );
+    jobs.run(secs(8));
+    assert_ne!(jobs.coordinator(), second);
+    jobs.assert_no_harm("after the handover");
 }

@@ -89,6 +89,7 @@ impl Learner {
         let blind = !vote.is_in_configuration && self.quorum(vote, cx) != Quorum::Held;
         self.check_voter_presence(vote, cx);
         let missed = self.catch_up_state.voters_missing_since;
+        self.outdated_view = missed.map(|_| self.view());
         let gone = missed.is_some_and(|since| cx.now.since(since) > self.quorum_timeout(vote, cx));
         self.has_looked(vote, cx) && (blind || gone)
     }

@@ -43,6 +43,8 @@ pub(crate) struct Learner {
     /// Set while this node waits for the first sign of the quorum of a history that it has loaded
     /// or adopted: when it reports the quorum as lost.
     quorum_due: Option<Time>,
+    /// This node's view when it last refused a later roster while its own voters were missing.
+    outdated_view: Option<View>,
     /// Whether `Output::QuorumLost` was emitted and still applies.
     announced_lost: bool,
     /// A conflicting history under the same cluster name, and when a member of it was last heard.

@@ -30,6 +30,12 @@ impl Learner {
         2 * lease + cx.config.period * 3 / 2
     }
 
+    /// The same for reporting. A voter that has probably been replaced gets no lease requests.
+    fn reporting_timeout(&self, vote: VoteStatus, cx: &NodeState<'_>) -> Duration {
+        let votes = vote.votes && self.outdated_view != Some(self.view());
+        self.quorum_timeout(VoteStatus { votes, ..vote }, cx)
+    }
+
     /// How long ago the quorum was last known to be held. For the lease holder, that is zero.
     pub(crate) fn quorum_age(&self, vote: VoteStatus, cx: &NodeState<'_>) -> Option<Duration> {
         if vote.leads {
@@ -43,7 +49,7 @@ impl Learner {
             return Quorum::Forming;
         }
         match self.quorum_age(vote, cx) {
-            Some(age) if age <= self.quorum_timeout(vote, cx) => Quorum::Held,
+            Some(age) if age <= self.reporting_timeout(vote, cx) => Quorum::Held,
             Some(_) | None => Quorum::Lost,
         }
     }
@@ -69,7 +75,7 @@ impl Learner {
     /// Sets the timer to the moment from which the quorum is reported as lost.
     pub(crate) fn set_quorum_timer(&mut self, vote: VoteStatus, cx: &mut RoleContext<'_>) {
         let lapses = self.quorum_heard.map(|(at, age)| {
-            at + self.quorum_timeout(vote, cx).saturating_sub(age) + Duration::from_nanos(1)
+            at + self.reporting_timeout(vote, cx).saturating_sub(age) + Duration::from_nanos(1)
         });
         if let Some(at) = self.quorum_due.or(lapses).filter(|_| !self.announced_lost) {
             cx.set_timer(Timer::Quorum, at.max(cx.now));

@@ -10,6 +10,19 @@ use crate::history::Voter;
 use crate::members::{Name, Profile, Statement};
 
 impl LocalVoter {
+    /// Whether this node leads, and could not hand over yet. It renews leases only until it leaves.
+    pub(crate) fn must_keep_leading(&self, learner: &Learner, cx: &NodeState<'_>) -> bool {
+        let leading = self.voting.as_ref().filter(|_| self.leads(cx));
+        leading
+            .zip(ceiling(learner, cx))
+            .is_some_and(|(voting, (bound, _))| {
+                !voting
+                    .consensus
+                    .until_granted_within(bound, cx.now)
+                    .is_zero()
+            })
+    }
+
     /// Shortens the leases as far as the next voters need it, which are none if no change is
     /// planned. Returns how long their appointment must wait for longer leases to run down.
     pub(crate) fn prepare_lock_leases(

@@ -46,7 +46,7 @@ pub(crate) const RELEASE_TIME: Duration = Duration::from_secs(2);
 const SHORTENED: Duration = Duration::from_millis(250);
 
 /// A lease is shortened by 1/50 to allow for clock drift, like the coordinator's own lease.
-const DRIFT_DIVISOR: u32 = 50;
+pub(crate) const DRIFT_DIVISOR: u32 = 50;
 
 /// A holder is notified that it has lost its lease when 1/24 of it is left, but no earlier than
 /// this before its end.

@@ -41,9 +41,11 @@ impl Locks {
         };
         if let Some(last) = self.inherited.take_if(of_last) {
             let ends = table.tenure.known_from;
-            for name in table.inherit(last.held, cx.now) {
+            for name in table.inherit(last, cx.now) {
                 self.timers.set(Timer::Ends(name), ends);
             }
+            self.timers
+                .set(Timer::Known, table.settled_from.max(cx.now));
         }
         let table = self.table.insert(table);
         if is_over {
@@ -66,11 +68,7 @@ impl Locks {
         let Some(table) = &mut self.table else {
             return;
         };
-        let epoch = table.tenure.epoch;
-        let Some(held) = table.hand_over(cx.now) else {
-            return;
-        };
-        let hand_over = Request::HandOver { epoch, held };
+        let hand_over = table.hand_over(cx.now);
         if super::message::encode(&hand_over).len() <= limits::CALL_BYTES {
             self.call(
                 Purpose::Notification,
@@ -165,6 +163,7 @@ impl Locks {
             | Request::WatchExplained { .. }
             | Request::Published { .. }
             | Request::HandOver { .. }
+            | Request::HandOverEarly { .. }
             | Request::Watch { .. } => {
                 unreachable!("`handle_request` answers these itself")
             }

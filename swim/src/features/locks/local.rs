@@ -236,16 +236,23 @@ impl Locks {
             .map(|(id, held)| (held.place.unwrap_or(u64::MAX), *id))
             .collect();
         unknown.sort_unstable();
-        let mut first: Vec<LockId> = unknown.into_iter().map(|(_, id)| id).collect();
-        if first.is_empty() {
-            return;
+        // The coordinator refuses a request as a whole, and may not accept waiters yet.
+        let (holders, mut waiters): (Vec<LockId>, Vec<LockId>) = unknown
+            .into_iter()
+            .map(|(_, id)| id)
+            .partition(|id| matches!(self.local.wanted[id].stage, Stage::Held(_)));
+        for (at, ids) in holders.chunks(WANTS).enumerate() {
+            let urgency = if at == 0 {
+                Urgency::Change
+            } else {
+                Urgency::Claim
+            };
+            self.send_wants(ids.to_vec(), resumes, urgency, cx);
         }
-        // Further waiters follow in later requests. Holders cannot wait that long.
-        let mut holders = first.split_off(first.len().min(WANTS));
-        holders.retain(|id| matches!(self.local.wanted[id].stage, Stage::Held(_)));
-        self.send_wants(first, resumes, Urgency::Change, cx);
-        for ids in holders.chunks(WANTS) {
-            self.send_wants(ids.to_vec(), resumes, Urgency::Claim, cx);
+        // Further waiters follow in later requests.
+        waiters.truncate(WANTS);
+        if !waiters.is_empty() {
+            self.send_wants(waiters, resumes, Urgency::Change, cx);
         }
     }
 

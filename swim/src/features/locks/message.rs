@@ -109,6 +109,16 @@ pub(super) enum Request {
         to: Option<Name>,
         left_ms: u32,
     },
+    /// `HandOver`, from a coordinator that still waits for earlier leases. A lock that is in neither
+    /// list may be held for `wait_ms`.
+    HandOverEarly {
+        epoch: Epoch,
+        #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
+        held: Vec<Held>,
+        #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
+        free: Vec<Name>,
+        wait_ms: u32,
+    },
 }
 
 impl Request {
@@ -127,6 +137,7 @@ impl Request {
             | Request::List { .. }
             | Request::Waiters { .. }
             | Request::HandOver { .. }
+            | Request::HandOverEarly { .. }
             | Request::Fail { .. }
             | Request::Move { .. }
             | Request::Moving { .. }

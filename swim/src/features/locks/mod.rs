@@ -33,7 +33,7 @@ use crate::agreement::Ticket;
 use crate::base::{Binding, Time, Timers, limits};
 use crate::features::calls::{CallOutcome, OfferId};
 use crate::features::feature::{Feature, FeatureContext};
-use crate::features::leases::{LeaseContext, RELEASE_TIME, RESPONSE_TIMEOUT, RETRY};
+use crate::features::leases::{DRIFT_DIVISOR, LeaseContext, RELEASE_TIME, RESPONSE_TIMEOUT, RETRY};
 use crate::history::Epoch;
 use crate::members::{Instance, Name};
 use crate::runtime::{Change, Deadline, Topic, Urgency};
@@ -521,7 +521,28 @@ impl Locks {
                 token,
             }) => self.on_offer(&name, request, token, cx),
             Some(Request::HandOver { epoch, held }) => {
-                self.inherited = Some(Inherited { epoch, held });
+                self.inherited = Some(Inherited {
+                    epoch,
+                    held,
+                    free: Vec::new(),
+                    known_from: cx.now,
+                });
+                Response::Done
+            }
+            Some(Request::HandOverEarly {
+                epoch,
+                held,
+                free,
+                wait_ms,
+            }) => {
+                let wait = Duration::from_millis(wait_ms.into());
+                let known_from = cx.now + wait + wait / DRIFT_DIVISOR;
+                self.inherited = Some(Inherited {
+                    epoch,
+                    held,
+                    free,
+                    known_from,
+                });
                 Response::Done
             }
             Some(Request::Published { name, token, value }) => {

@@ -182,6 +182,7 @@ impl Locks {
             | Request::Offer { .. }
             | Request::Published { .. }
             | Request::HandOver { .. }
+            | Request::HandOverEarly { .. }
             | Request::Watch { .. } => None,
         };
         let refused = |error: fn(Name) -> LockError| match name.clone() {

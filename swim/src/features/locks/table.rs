@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use super::change_log::ChangeLog;
 use super::local::REMIND;
-use super::message::{Change, Held, PAST, Value, Want};
+use super::message::{Change, Held, PAST, Request, Value, Want};
 use super::{LockEnding, LostCause, Token};
 use crate::base::Time;
 use crate::features::leases::PendingPolls;
-use crate::features::leases::{Leading, Requester, Tenure};
+use crate::features::leases::{Leading, Requester, Tenure, millis};
 use crate::history::Epoch;
 use crate::members::Name;
 
@@ -125,6 +125,9 @@ pub(super) struct Past {
 pub(super) struct Inherited {
     pub(super) epoch: Epoch,
     pub(super) held: Vec<Held>,
+    pub(super) free: Vec<Name>,
+    /// From this time, all other locks are free too.
+    pub(super) known_from: Time,
 }
 
 /// The member that sent a request, and whether its locks are drained.
@@ -242,9 +245,12 @@ impl Table {
     }
 
     /// Adds the locks that the previous coordinator handed over. No other lock can then be held.
-    pub(super) fn inherit(&mut self, held: Vec<Held>, now: Time) -> Vec<Name> {
-        let names = held.iter().map(|held| held.name.clone()).collect();
-        for held in held {
+    pub(super) fn inherit(&mut self, last: Inherited, now: Time) -> Vec<Name> {
+        let names = last.held.iter().map(|held| held.name.clone()).collect();
+        for name in last.free {
+            self.locks.entry(name).or_default().is_known = true;
+        }
+        for held in last.held {
             let lock = self.locks.entry(held.name.clone()).or_default();
             lock.is_known = true;
             // If the holder has already reported, its own information is more accurate.
@@ -259,17 +265,16 @@ impl Table {
             let holder = Holder::new(by, held.token, self.tenure.known_from, now);
             lock.holder.get_or_insert(holder);
         }
-        self.tenure.known_from = self.settled_from;
+        self.tenure.known_from = last
+            .known_from
+            .min(self.tenure.known_from)
+            .max(self.settled_from);
         names
     }
 
-    /// Freezes the table and returns the held locks for the next coordinator, or `None` if some may
-    /// still be unknown.
-    pub(super) fn hand_over(&mut self, now: Time) -> Option<Vec<Held>> {
+    /// Freezes the table, and returns what the next coordinator needs of it.
+    pub(super) fn hand_over(&mut self, now: Time) -> Request {
         self.tenure.is_handed_over = true;
-        if now < self.tenure.known_from {
-            return None;
-        }
         let held = self.locks.iter().filter_map(|(name, lock)| {
             let holder = lock.holder.as_ref().filter(|holder| !holder.is_offered)?;
             Some(Held {
@@ -279,7 +284,19 @@ impl Table {
                 token: holder.token,
             })
         });
-        Some(held.collect())
+        let (epoch, held) = (self.tenure.epoch, held.collect());
+        if now >= self.tenure.known_from {
+            return Request::HandOver { epoch, held };
+        }
+        let is_free =
+            |lock: &Lock| lock.is_known && lock.holder.as_ref().is_none_or(|of| of.is_offered);
+        let free = self.locks.iter().filter(|(_, lock)| is_free(lock));
+        Request::HandOverEarly {
+            epoch,
+            held,
+            free: free.map(|(name, _)| name.clone()).collect(),
+            wait_ms: millis(self.tenure.known_from.since(now)).saturating_add(1),
+        }
     }
 
     /// Whether a member renews these tokens because it does not know of this term yet. That happens

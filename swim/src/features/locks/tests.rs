@@ -137,7 +137,13 @@ fn request_after(request: &Request) -> Option<Request> {
             token: TOKEN,
             left_ms: 30_000,
         },
-        Request::MovingTo { .. } => return None,
+        Request::MovingTo { .. } => Request::HandOverEarly {
+            epoch: Epoch(7),
+            held: Vec::new(),
+            free: vec![lock],
+            wait_ms: 2_500,
+        },
+        Request::HandOverEarly { .. } => return None,
     })
 }
 

@@ -66,7 +66,10 @@ impl Participation {
         else {
             return;
         };
-        if cx.now.since(since) < needed.min(cx.config.leave_timeout) {
+        let waited = cx.now.since(since);
+        let is_needed =
+            waited < needed || cx.agreed.voter().must_keep_leading(cx.agreed, &cx.around());
+        if is_needed && waited < cx.config.leave_timeout {
             return self.set_timer(Timer::Leave, cx.now + POLL);
         }
         let may_return = self.departure.retires_until.is_none();

@@ -227,7 +227,9 @@ impl Run {
         self.jobs.crash_host(victim);
         // On any link, the wait for the next heartbeat alone may take half a period.
         let fast = self.settings.period / 2 + self.settings.probe_timeout_min * 4;
-        let limit = self.settings.outage_tolerance + fast.max(secs(1) + round_trip * 6);
+        // If the voters are slow too, committing the verdict takes another round trip.
+        let round_trips = round_trip * (6 + u32::from(self.scope == Scope::All));
+        let limit = self.settings.outage_tolerance + fast.max(secs(1) + round_trips);
         self.within(limit, "the verdict came", |cluster| {
             cluster.state(leader, victim) == Some(State::Dead)
         });

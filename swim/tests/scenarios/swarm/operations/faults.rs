@@ -39,7 +39,12 @@ impl Run {
     pub(super) fn end_lasting_fault(&mut self, fault: Option<Lasting>) {
         match fault {
             Some(Lasting::HostDown(at)) if self.dice.chance(0.7) => {
+                let is_needed = self.candidates().is_empty();
                 self.start(at);
+                if is_needed && !self.knows_a_running_voter(at) {
+                    // It waits before it accepts a view that it cannot verify.
+                    self.harms.allow([Harm::VacantLock]);
+                }
                 self.within(secs(60), "the host is back", |run| {
                     run.cluster.is_unanimous()
                 });
@@ -63,6 +68,17 @@ impl Run {
             None => return,
         }
         self.settle();
+    }
+
+    fn knows_a_running_voter(&self, at: usize) -> bool {
+        let pid = self.hosts[at].pid;
+        let known = self
+            .cluster
+            .node(pid)
+            .agreement(self.cluster.clock(pid))
+            .voters;
+        let mut others = self.running().into_iter().filter(|other| *other != at);
+        known.is_empty() || others.any(|other| known.contains(&self.hosts[other].launch.name))
     }
 
     pub(super) fn power_off(&mut self, at: usize) {

@@ -97,3 +97,23 @@ fn operations_do_no_harm() {
 fn a_renewal_that_reaches_a_restarted_coordinator_before_the_claim_loses_no_lock() {
     run(303);
 }
+
+#[test]
+fn a_record_that_is_announced_just_after_a_pull_is_fetched() {
+    run(304);
+}
+
+#[test]
+fn a_handover_soon_after_a_failover_passes_on_the_free_locks() {
+    run(694);
+}
+
+#[test]
+fn a_refused_waiter_does_not_hold_up_the_claims_of_its_member() {
+    run(810);
+}
+
+#[test]
+fn a_voter_that_was_replaced_with_all_others_reports_no_lost_quorum() {
+    run(915);
+}
