@@ -40,6 +40,12 @@ impl Consensus {
         let bound = settings.bound(self.facts);
         if self.until_locks_within(bound, now).is_zero() {
             self.store_bound(bound);
+            if self.log.lock().lease() > settings.lease
+                && self.leases.bound_for(now) <= settings.lease
+            {
+                self.log.lock().limit_lease(settings.lease);
+                self.save_changes();
+            }
         }
     }
 

@@ -145,6 +145,12 @@ impl Leases {
         now < self.silent_until
     }
 
+    /// How long this voter's grants, including those before its restart, may still be valid.
+    pub(super) fn bound_for(&self, now: Time) -> Duration {
+        let until = self.granted.map_or(now, |granted| granted.until);
+        until.max(self.silent_until).since(now)
+    }
+
     /// The lease length that the last majority granted.
     pub(super) fn length(&self) -> Duration {
         self.length

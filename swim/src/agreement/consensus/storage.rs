@@ -120,11 +120,17 @@ impl LogState {
         self.lease
     }
 
-    /// Records that this voter may grant leases of this length. The value never decreases within a
-    /// configuration, because the voter may restart again before it has waited out the longer one.
+    /// Records that this voter may grant leases of this length. A longer one stays, because the
+    /// voter may restart again before it has waited that out.
     pub(super) fn allow_lease(&mut self, lasts: Duration) {
         self.changed.lease |= lasts > self.lease;
         self.lease = self.lease.max(lasts);
+    }
+
+    /// Records that no grant of this voter lasts longer than this any more.
+    pub(super) fn limit_lease(&mut self, lasts: Duration) {
+        self.changed.lease |= lasts < self.lease;
+        self.lease = self.lease.min(lasts);
     }
 
     /// The longest lock lease that an earlier instance may have allowed.

@@ -20,6 +20,8 @@ pub(super) struct TimingReview {
     checked: Option<(u64, View, Timing)>,
     /// When the bound may fall.
     pub(super) until: Option<Time>,
+    /// When a lower `lease` takes effect.
+    lease_falls: Option<Time>,
     /// The absent members that an operator has removed since the last review.
     dismissed: Vec<ShortName>,
 }
@@ -58,6 +60,14 @@ impl ActiveTerm<'_> {
         }
         let present = roster.timing().unwrap_or_default();
         let mut next = self.values_after(changes, present, cx);
+        // A voter that has restarted to lower `lease` elects nobody for the longer one.
+        let ([.., lease], [.., longer]) = (&mut next.timing.values, present.timing.values);
+        let falls = &mut self.term.timing.lease_falls;
+        *falls = (*lease < longer).then(|| falls.unwrap_or(cx.now + longer));
+        let falls = falls.filter(|at| cx.now < *at);
+        if falls.is_some() {
+            *lease = longer;
+        }
         let needed = next.timing.longest_lease();
         let wait = consensus.until_locks_within(needed, cx.now);
         // Leases are granted by the present values until this cut is committed.
@@ -70,7 +80,8 @@ impl ActiveTerm<'_> {
                 .min(limits::LOCK_LEASE),
         };
         let review = &mut self.term.timing;
-        review.until = (next.bound > needed).then(|| cx.now + wait.max(RECHECK));
+        let bound_falls = (next.bound > needed).then(|| cx.now + wait.max(RECHECK));
+        review.until = bound_falls.into_iter().chain(falls).min();
         review.dismissed.clear();
         if next == present && !roster.may_forget_timing(changes) {
             return None;

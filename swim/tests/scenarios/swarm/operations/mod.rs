@@ -117,3 +117,8 @@ fn a_refused_waiter_does_not_hold_up_the_claims_of_its_member() {
 fn a_voter_that_was_replaced_with_all_others_reports_no_lost_quorum() {
     run(915);
 }
+
+#[test]
+fn a_failover_after_restarts_that_lower_the_lease_keeps_the_quorum() {
+    run(1017);
+}
