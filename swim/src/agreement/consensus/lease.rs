@@ -12,7 +12,8 @@
 //!   its lease as soon as it has the new ballot, or a later instance, which starts only after the
 //!   previous one has ended.
 //! - A grant ends early only if the process that received it is known to have exited
-//!   ([`Leases::release`]).
+//!   ([`Leases::release`]), or if it is a voter's grant to itself and no lease can rest on it any
+//!   more ([`Leases::forget_own`]).
 //! - Grants are not saved, but the promise that precedes them is. So a restarted voter keeps
 //!   granting to the voter that it promised, and promises nobody else until any grant from before
 //!   the restart has expired.
@@ -53,6 +54,8 @@ pub(super) struct Leases {
     longest: Duration,
     /// When this voter's own lease expires.
     held_until: Option<Time>,
+    /// When all of its own leases, and all of its grants to others, have expired.
+    obliged_until: Time,
     distances: Distances,
     pub(super) lock_leases: LockLeases,
 }
@@ -114,6 +117,7 @@ impl Leases {
             length: lasts,
             longest: lasts,
             held_until: None,
+            obliged_until: now,
             distances: Distances::default(),
             lock_leases,
         }
@@ -223,6 +227,7 @@ impl Leases {
             }
         }
         self.grant_to(ballot, instance, held, now);
+        self.obliged_until = self.obliged_until.max(now + self.lasts);
         Some(self.lasts)
     }
 
@@ -333,6 +338,7 @@ impl Leases {
             let until = round.asked + round.shortest / 100 * 98;
             self.length = round.shortest;
             self.held_until = Some(self.held_until.map_or(until, |held| held.max(until)));
+            self.obliged_until = self.obliged_until.max(until);
             if begins {
                 self.lock_leases.begin();
             }
@@ -366,8 +372,12 @@ impl Leases {
         self.held_until
     }
 
-    /// Drops this voter's own lease, because it no longer leads or has a new ballot.
+    /// Drops this voter's own lease, because it no longer leads or has a new ballot. Its
+    /// unanswered requests no longer keep it from electing another voter.
     pub(super) fn forget_own(&mut self) {
+        if let Some(granted) = &mut self.granted {
+            granted.until = granted.until.min(self.obliged_until);
+        }
         self.rounds.clear();
         self.lock_leases.forget_own();
         self.held_until = None;

@@ -183,6 +183,8 @@ impl Run {
             self.allow_loss_of(at);
             self.cluster.crash_host(self.hosts[at].pid);
         }
+        // No host boots before its last datagrams have arrived.
+        self.run(ms(50));
         let host = &mut self.hosts[survivor];
         (
             host.settings.outage_tolerance,

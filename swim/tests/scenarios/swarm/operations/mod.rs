@@ -122,3 +122,8 @@ fn a_voter_that_was_replaced_with_all_others_reports_no_lost_quorum() {
 fn a_failover_after_restarts_that_lower_the_lease_keeps_the_quorum() {
     run(1017);
 }
+
+#[test]
+fn a_coordinator_that_has_lost_its_lease_does_not_block_the_election() {
+    run(1533);
+}
