@@ -3,6 +3,7 @@
 
 mod agreed;
 mod apps;
+mod conflict;
 mod events;
 mod keys;
 mod locks;
@@ -18,6 +19,7 @@ use muster_swim::{ContactInfo, LinkInfo, LinkState, MemberInfo, Node, RingPlace,
 pub(crate) use agreed::case;
 pub use agreed::{coordinator, evidence, lineage_word};
 pub use apps::{app, apps_of, ending, health, signal_name};
+pub(crate) use conflict::{CONFLICT_ADVICE, describe_conflict};
 pub use events::event;
 pub use keys::keys;
 pub(crate) use locks::{DRAINED, annotate_lock_line, lock_report};

@@ -123,13 +123,14 @@ function figure(name, value, detail) {
 function warnings(status, failing) {
   const { conflict, memory_failed, awaits, waits_for, name, held_back_by = [] } = status;
   const disk = "A write to the data directory failed. This member does not vote until that works.";
-  const twin = "This agent found a separate cluster with the same name. Dissolve one of the two.";
+  const twin = `${conflict} at ${status.conflict_addr ?? "an unknown address"}`;
+  const remedy = [". ", code("muster doctor"), " shows how to end the conflict."];
   const drained = status.draining_locks ? "its endpoints and locks" : "its endpoints";
   const older = "Some features are disabled until these voters are upgraded: ";
   const isAlone = cluster.members.size === 1 && cluster.members.get(name);
   return [
     memory_failed && notice("dead", disk),
-    conflict && notice("dead", twin),
+    conflict && notice("dead", "A separate cluster has the same name: ", text(twin), ...remedy),
     waits_for && notice("warning", "This agent joins once the app ", text(waits_for), " attaches."),
     awaits && notice("warning", "This agent is waiting ", text(awaits)),
     failing.length > 0 && notice("warning", "An app is failing on ", nameList(failing), "."),

@@ -12,6 +12,7 @@
  * @property {string[]} voters
  * @property {number} [fault_tolerance]
  * @property {string | null} conflict
+ * @property {string} [conflict_addr]
  * @property {boolean} memory_failed
  * @property {Record<string, number>} members
  * @property {string} lifecycle

@@ -225,13 +225,13 @@ pub struct Status<S = Counters> {
     /// The names of the voters, sorted.
     #[serde(default)]
     pub voters: Vec<String>,
-    /// The ID of the cluster's history: 16 random hexadecimal digits chosen when it formed,
+    /// The cluster's ID: 16 hexadecimal digits chosen when it formed,
     /// followed by the number of quorum recoveries. `None` if the agent is not in a cluster.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(pattern(schema::LINEAGE)))]
     pub lineage: Option<String>,
-    /// The lineage of another cluster with the same name that this agent has met, or `None`. The
-    /// two clusters are never merged.
+    /// The ID of another cluster with the same name that this agent has met, or `None`. The
+    /// two clusters stay separate.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(pattern(schema::LINEAGE)))]
     pub conflict: Option<String>,
@@ -363,6 +363,14 @@ pub struct StatusReport<S = Counters> {
     /// Present and true if `read_users` or `read_groups` limits read access to the socket.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub read_restricted: bool,
+    /// The address of a member of the cluster in `conflict`. Absent without a conflict, and before
+    /// release 0.5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub conflict_addr: Option<String>,
+    /// The absent members for which this agent keeps a removed key, sorted. Absent if there are
+    /// none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keys_kept_for: Vec<String>,
     /// Why a shorter outage may have a lasting effect: settings that undercut the tolerance, and
     /// voters of an earlier release that limit it. The texts are for humans.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -391,6 +399,8 @@ impl<S> From<Status<S>> for StatusReport<S> {
             sessions: None,
             access: None,
             read_restricted: false,
+            conflict_addr: None,
+            keys_kept_for: Vec::new(),
             tolerance_warnings: Vec::new(),
             removed: Vec::new(),
         }

@@ -78,8 +78,8 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} found another cluster with the same name and key"
-          description: "Keep one cluster. Stop the members of the other, move their data directories away, and start them so that they join the first."
-          manual: docs/cluster.md#how-hosts-find-each-other
+          description: "The two stay separate. `muster status` on that host shows the other's address, and how to end the conflict."
+          manual: docs/cluster.md#two-clusters
 
       # Agents before release 0.3 have only muster_memory_failed. `or` yields one alert for an agent that has both.
       - alert: MusterStorageFailed

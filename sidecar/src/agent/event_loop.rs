@@ -49,6 +49,7 @@ pub(crate) struct EventLoop {
     publisher: Publisher,
     resolver: Resolver,
     seeds: SeedLog,
+    conflict: report::ConflictLog,
     waits: WaitLog,
     sending: SendErrorLog,
     rejections: RejectionLog,
@@ -130,6 +131,7 @@ impl EventLoop {
             publisher: Publisher::default(),
             resolver: Resolver::new(Rc::clone(&executor), sender.clone()),
             seeds: SeedLog::default(),
+            conflict: report::ConflictLog::default(),
             waits: WaitLog::default(),
             sending: SendErrorLog::default(),
             rejections: RejectionLog::default(),
@@ -449,6 +451,7 @@ impl EventLoop {
         let now = self.handle.clock().now();
         self.handle.read(|node| {
             self.seeds.observe(node.seed_errors());
+            self.conflict.observe(node, now);
             self.waits.observe(node.awaits(now), now);
         });
     }

@@ -3,8 +3,8 @@
 //!
 //! Each line has one key in base64, and the first key encrypts. A key may be followed by
 //! `until=SECONDS`, the Unix time at which it expires, or by `new`, meaning that it was added but
-//! has never been used to encrypt. Lines that start with `#` are comments, except for `# generation
-//! N`, which counts the changes.
+//! has never been used to encrypt, or by `private`, which stops the exchange of keys. Lines that
+//! start with `#` are comments, except for `# generation N`, which counts the changes.
 
 pub(super) mod file;
 #[cfg(test)]
@@ -87,7 +87,7 @@ pub enum KeyFileError {
     },
     /// A key is followed by unexpected text.
     #[error(
-        "{path}:{line}: a key may be followed only by `new` or by `until=SECONDS` (a Unix time)"
+        "{path}:{line}: a key may be followed only by `new`, `private` or `until=SECONDS` (a Unix time)"
     )]
     Words {
         /// The file.
@@ -143,6 +143,7 @@ pub(crate) struct Parsed {
 /// Parses the text of a key file. `path` is used only in errors.
 pub(crate) fn parse(path: &Path, text: &str, clock: &Clock) -> Result<Parsed, KeyFileError> {
     let (mut generation, mut keys, mut new) = (None, Vec::new(), Vec::new());
+    let mut private = Vec::new();
     // Some editors put a byte order mark before the first line.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     for (at, line) in text.lines().enumerate() {
@@ -170,6 +171,10 @@ pub(crate) fn parse(path: &Path, text: &str, clock: &Clock) -> Result<Parsed, Ke
                 new.push(key.id());
                 None
             }
+            (Some(word), None) if word.eq_ignore_ascii_case("private") => {
+                private.push(key.id());
+                None
+            }
             (Some(word), more) => {
                 let until = until(word, clock).filter(|_| more.is_none());
                 Some(until.ok_or_else(|| KeyFileError::Words {
@@ -186,7 +191,7 @@ pub(crate) fn parse(path: &Path, text: &str, clock: &Clock) -> Result<Parsed, Ke
         line: 0,
         error,
     })?;
-    let ring = ring.with_new(&new);
+    let ring = ring.with_new(&new).with_private(&private);
     Ok(Parsed { ring, generation })
 }
 
@@ -226,6 +231,9 @@ pub(crate) fn render(ring: &Keyring, clock: &Clock) -> Zeroizing<String> {
         }
         if info.is_new {
             text.push_str(" new");
+        }
+        if ring.private().contains(&info.id) {
+            text.push_str(" private");
         }
         text.push('\n');
     }

@@ -120,8 +120,8 @@ pub(super) fn storage_recovered() {
 /// Logs that this member had to accept agreed state that it could not verify.
 pub(super) fn voting_suspended() {
     tracing::warn!(
-        consequence = "all voters changed while this member was away, so it could not verify the \
-                       agreed state and does not vote",
+        consequence = "all voters changed while this member was away, or its disk was restored, so it \
+                       could not verify the agreed state and does not vote",
         advice = "restart this agent to let it vote again",
         "voting-suspended"
     );
@@ -151,6 +151,27 @@ impl SeedLog {
                     }
                 }
             }
+        }
+    }
+}
+
+/// Logs the beginning and the end of a conflict with another cluster.
+#[derive(Debug, Default)]
+pub(crate) struct ConflictLog(bool);
+
+impl ConflictLog {
+    pub(crate) fn observe(&mut self, node: &muster_swim::Node, now: Time) {
+        let addr = node.conflict_address(now);
+        match (std::mem::replace(&mut self.0, addr.is_some()), addr) {
+            (false, Some(addr)) => {
+                let id = node
+                    .agreement(now)
+                    .conflict
+                    .map(crate::shapes::lineage_word);
+                tracing::warn!(id, %addr, advice = crate::shapes::CONFLICT_ADVICE, "conflict");
+            }
+            (true, None) => tracing::info!("conflict-ended"),
+            (false, None) | (true, Some(_)) => {}
         }
     }
 }

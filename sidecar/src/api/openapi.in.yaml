@@ -1233,7 +1233,8 @@ paths:
         grace:
           description: >-
             How long members still decrypt with the key, such as `90m` or `12h`, up to `30d`. The default is the agent's
-            `key_grace` setting. `0s` deletes the key immediately.
+            `key_grace` setting. If that is not set either, and without `force`, the key is kept only
+            while an absent member may return with it, for up to a day. `0s` deletes the key immediately.
           schema: { type: string, pattern: '^(0|[0-9]{1,3}ms|[0-9]{1,5}s|[0-9]{1,4}m|[0-9]{1,2}h|[12]?[0-9]d)$' }
         force:
           description: Remove the key even if a member encrypts with it or does not respond.

@@ -52,6 +52,14 @@ impl Settings {
             .collect()
     }
 
+    /// Whether the operator has set this setting.
+    pub(crate) fn is_given(&self, name: &str) -> bool {
+        let layers = [&self.given.flags, &self.given.variables, &self.given.file];
+        layers
+            .iter()
+            .any(|layer| layer.texts(name).next().is_some())
+    }
+
     fn source(&self, setting: &Setting, tag: Option<&str>) -> String {
         let layers = [&self.given.flags, &self.given.variables, &self.given.file];
         let mut values = layers.iter().flat_map(|layer| layer.values(setting.name));

@@ -177,7 +177,8 @@ pub static TABLE: &[Setting] = &[
     },
     Setting {
         name: "key_grace",
-        doc: "How long a removed key still decrypts, so that members that are offline can rejoin",
+        doc: "How long a removed key still decrypts, so that members that are offline can rejoin. \
+              Unless this is set, the key is deleted as soon as none needs it",
         value_name: "DURATION",
         form: Form::Duration,
         allowed: Allowed::Words("0s to 30d; 0s deletes the key immediately"),

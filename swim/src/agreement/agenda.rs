@@ -46,6 +46,8 @@ pub(crate) enum Timer {
     Quorum,
     /// An unacknowledged profile is resent.
     Profile,
+    /// A sole voter that has restarted checks whether it may decide.
+    Restart,
 }
 
 impl Timer {
@@ -60,6 +62,7 @@ impl Timer {
             Timer::Disk => "disk",
             Timer::Quorum => "quorum",
             Timer::Profile => "profile",
+            Timer::Restart => "restart",
         }
     }
 }

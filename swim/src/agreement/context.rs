@@ -43,6 +43,11 @@ pub(crate) trait SeedHosts {
     /// Whether any seed has not responded.
     fn is_any_silent(&self) -> bool;
 
+    /// Whether the first attempt to reach any seed or remembered member is still under way.
+    fn is_any_pending(&self) -> bool {
+        false
+    }
+
     /// What each seed resolves to; `None` if one does not resolve.
     fn listings(&self) -> Option<Vec<&Listing>> {
         None

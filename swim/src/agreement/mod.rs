@@ -41,7 +41,7 @@ pub(crate) use coordinator::readmission_wait;
 pub(crate) use formation::FORMS_BY_LIST;
 #[cfg(test)]
 pub(crate) use learner::encode_roster;
-pub(crate) use learner::{RosterParts, state_with_verdict};
+pub(crate) use learner::{Encounter, RosterParts, state_with_verdict};
 pub(crate) use output::{Adopted, Applied, Outcome, Output, VisibleState};
 pub(crate) use replica::{Input, Replica};
 #[cfg(test)]

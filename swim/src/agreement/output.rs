@@ -57,6 +57,8 @@ pub(crate) enum Output {
     LaterInstance { voter: Name, instance: Instance },
     /// The removal that this member's operator asked for is committed.
     Dismissed(Name),
+    /// Join through the member at this address, whose cluster this member now belongs to.
+    Approach(SocketAddr),
     /// Announce this voter id, which is [`VoterId::NEVER`] while this member cannot vote.
     VoterId(VoterId),
     /// One more of the voters that take over from this member has learned of its appointment.

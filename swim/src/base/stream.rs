@@ -70,4 +70,6 @@ pub(crate) enum Role {
     CallsOut,
     /// Carries a peer's calls.
     CallsIn,
+    /// Introduces this member to one of another cluster.
+    Meeting,
 }

@@ -47,6 +47,8 @@ pub(crate) struct SilentVoters {
 pub(crate) enum Note {
     Timing(AgreedTiming),
     Silent(SilentVoters),
+    /// An operator has removed this member, so it is not expected back.
+    Dismissed(ShortName),
 }
 
 impl Note {
@@ -63,7 +65,7 @@ impl Note {
         ]
     }
 
-    fn name(self) -> Name {
+    pub(super) fn name(self) -> Name {
         let text = match self {
             Note::Timing(AgreedTiming {
                 timing,
@@ -75,6 +77,7 @@ impl Note {
                 format!("timing {tolerance} {grace} {lease} {bound} {a} {b} {c}")
             }
             Note::Silent(SilentVoters { epoch, places }) => format!("silent {epoch} {places}"),
+            Note::Dismissed(ShortName(hash)) => format!("dismissed {hash}"),
         };
         Name::new(&format!("{NOTE_PREFIX}{text}")).expect("a note is short and printable")
     }
@@ -131,7 +134,7 @@ impl Notes {
         match Note::parse(name) {
             Some(Note::Timing(_)) => self.timing = self.timing.filter(|old| old.0 != view),
             Some(Note::Silent(_)) => self.silent = self.silent.filter(|old| old.0 != view),
-            None => {}
+            Some(Note::Dismissed(_)) | None => {}
         }
     }
 }

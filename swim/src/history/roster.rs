@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::Epoch;
 use super::cut::{Change, Cut, Leader, Lineage, Verdict, Voter, Voters};
 use super::index::Index;
-use super::notes::{AgreedTiming, Note, Notes, is_note};
+use super::notes::{AgreedTiming, Note, Notes, ShortName, is_note};
 use crate::base::{View, limits};
 use crate::members::{Instance, Name};
 
@@ -212,6 +212,22 @@ impl Roster {
             .silent
             .filter(|(view, of)| *view > self.head.base && of.epoch == self.epoch());
         current.map_or(0, |(_, of)| of.places)
+    }
+
+    /// The members that have died or stopped, and that no operator has removed.
+    pub(crate) fn absent(&self) -> impl Iterator<Item = &Name> {
+        let is_out = |of: &&Removal| {
+            !is_note(&of.name) && self.entry(of.name.as_str()).is_none() && !self.is_dismissed(of)
+        };
+        self.removed().filter(is_out).map(|of| &of.name)
+    }
+
+    /// Whether an operator has made this removal, or confirmed it since.
+    pub(crate) fn is_dismissed(&self, removal: &Removal) -> bool {
+        let note = Note::Dismissed(ShortName::of(&removal.name)).name();
+        self.removed
+            .get(&note)
+            .is_some_and(|of| of.view >= removal.view)
     }
 
     /// Records a note without a cut, in a roster that begins a generation.

@@ -556,6 +556,37 @@ impl Node {
         self.replica.voter().memory_failed()
     }
 
+    /// The address of a member of the cluster in [`Agreement::conflict`](crate::Agreement).
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
+    /// assert_eq!(node.conflict_address(now), None);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn conflict_address(&self, now: Time) -> Option<std::net::SocketAddr> {
+        Some(self.replica.conflict(&self.around(now))?.1)
+    }
+
+    /// When the view arrived, if the record of one of its members has not. The list of members
+    /// lacks that one until then.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
+    /// assert_eq!(node.lacks_records_since(), None);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn lacks_records_since(&self) -> Option<Time> {
+        let is_missing = |of: &crate::RosterEntry| {
+            let held = self.membership.table().get(of.name.as_str());
+            held.is_none_or(|held| held.statement.record.instance < of.instance)
+        };
+        self.standings()
+            .any(is_missing)
+            .then(|| self.replica.view_since())
+    }
+
     /// Whether this node stopped voting because it had to accept agreed state that none of the
     /// voters known to it had signed. It votes again after a restart.
     pub fn is_unverified(&self) -> bool {
@@ -711,6 +742,32 @@ impl Node {
     pub fn change_keys(&mut self, change: KeyChange, now: Time) -> Ticket {
         self.enter(now);
         step!(self.keys.change(change))
+    }
+
+    /// Removes a key like [`KeyChange::Remove`], but keeps it only while a member that is absent
+    /// now may return, and for at most `longest`. If this node stops, that whole time applies.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
+    /// let id = muster_swim::Key::new([1; 32]).id();
+    /// node.retire_key(id, std::time::Duration::from_secs(3600), now);
+    /// assert!(node.key_kept_for(id).is_empty());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn retire_key(
+        &mut self,
+        id: crate::KeyId,
+        longest: std::time::Duration,
+        now: Time,
+    ) -> Ticket {
+        self.enter(now);
+        step!(self.keys.retire(id, longest))
+    }
+
+    /// The absent members for which this node keeps a key. See the example of [`Node::retire_key`].
+    pub fn key_kept_for(&self, id: crate::KeyId) -> Vec<Name> {
+        self.keys.awaited(id).cloned().collect()
     }
 
     /// Reports whether the keyring of an [`Action::KeepKeys`](crate::Action::KeepKeys) was stored.

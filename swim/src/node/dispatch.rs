@@ -139,6 +139,7 @@ impl Node {
                 }
             }
             Output::AskProtocol { name } => self.queue(Recheck::Member(name)),
+            Output::Approach(addr) => self.queue(ToParticipation::Approach(addr)),
             Output::ResolveSeeds => self.queue(ToParticipation::ResolveSeeds),
             Output::Applied(applied) => {
                 self.follow_agreed_timing();

@@ -65,6 +65,7 @@ use crate::history::{NOTE_PREFIX, VoterId, is_note};
 use crate::members::{Apps, Incarnation, Instance, Intent, Name, Profile, Record, Tags};
 pub use crate::protocol::detection::ContactInfo;
 use crate::protocol::detection::Detection;
+use crate::protocol::entrance::Entrance;
 use crate::protocol::gossip::Gossip;
 use crate::protocol::keys::Keys;
 use crate::protocol::links::Links;
@@ -140,6 +141,7 @@ pub struct Node {
     shared: Shared,
     membership: Membership,
     detection: Detection,
+    entrance: Entrance,
     links: Links,
     gossip: Gossip,
     sync: TableSync,
@@ -232,6 +234,7 @@ impl Node {
         let mut node = Node {
             membership: Membership::new(me, shared.config.rings, now),
             detection: Detection::new(&shared.config, &mut shared.rng, now),
+            entrance: Entrance::default(),
             links: Links::default(),
             gossip: Gossip::new(&shared.cluster),
             sync: TableSync::new(&shared.config, &mut shared.rng, now),

@@ -5,13 +5,14 @@ use std::net::SocketAddr;
 use super::Node;
 use crate::base::{Role, StreamEnd, StreamId, Time};
 use crate::members::{Name, NameHash, Profile, RecordRef, Status};
+use crate::protocol::entrance::Passage;
 use crate::protocol::sync::{self, TablePart, TableSync};
 use crate::protocol::{detection, replication, versions};
 use crate::runtime::{Endpoints, StreamEvent, inbound};
 use crate::wire::encryption::{Fault, Origin};
 use crate::wire::{
     CallMessage, CallPart, CoordinatorMessage, Datagram, DropReason, Entry, Frame, FrameKind,
-    Header, Message,
+    Header, Message, Refusal,
 };
 
 impl Node {
@@ -46,7 +47,7 @@ impl Node {
         }
         let mut plaintext = std::mem::take(&mut self.plaintext);
         let decoded = inbound::decode(datagram, &mut plaintext, &mut context!(self));
-        match decoded.and_then(|(decoded, origin)| self.admit(decoded, origin)) {
+        match decoded.and_then(|(decoded, origin)| self.admit(decoded, origin, from)) {
             Ok(decoded) => {
                 self.shared.stats.datagrams_received += 1;
                 self.shared.stats.bytes_received += datagram.len() as u64;
@@ -242,7 +243,7 @@ impl Node {
         let is_ready = streams.connected(stream, crypto);
         self.on_stream(stream, StreamEvent::Connected);
         if is_ready {
-            self.on_stream(stream, StreamEvent::Ready);
+            self.on_handshake(stream);
         }
     }
 
@@ -255,7 +256,7 @@ impl Node {
             return;
         };
         if received.is_ready {
-            self.on_stream(stream, StreamEvent::Ready);
+            self.on_handshake(stream);
         }
         let rosters = self.replica.rosters();
         while let Some(role) = self.shared.transport.role(stream) {
@@ -263,7 +264,7 @@ impl Node {
                 .reader
                 .next_of(&rosters, self.shared.config.protocol)
             {
-                Ok(Some(frame)) => self.on_frame(stream, role, frame),
+                Ok(Some(frame)) => self.admit_frame(stream, role, frame),
                 Ok(None) => break,
                 Err(reason) => context!(self).streams().drop_for(stream, reason),
             }
@@ -310,6 +311,11 @@ impl Node {
             }
             Role::LinkOut | Role::LinkIn => deliver!(self.links.handle_stream(role, stream, event)),
             Role::KeyOffer(_) => deliver!(self.keys.handle_stream(stream, event)),
+            Role::Meeting => deliver!(self.entrance.handle_stream(
+                stream,
+                &event,
+                self.participation.seeds()
+            )),
             Role::Version => deliver!(self.versions.handle_stream(stream, event)),
             Role::CallsOut | Role::CallsIn => deliver!(
                 self.features
@@ -326,6 +332,7 @@ impl Node {
         &mut self,
         datagram: Datagram<'a>,
         origin: Option<Origin>,
+        from: SocketAddr,
     ) -> Result<Datagram<'a>, DropReason> {
         if self
             .participation
@@ -333,6 +340,11 @@ impl Node {
         {
             return Err(DropReason::Stale);
         }
+        // Before the replay check, whose windows belong to the names of this cluster.
+        step!(
+            self.entrance
+                .check_datagram(&datagram, from, self.participation.seeds())
+        )?;
         if let Some(origin) = origin {
             inbound::check_replay(origin, &datagram.header, &mut context!(self))?;
         }
@@ -361,7 +373,7 @@ impl Node {
         }
         if let Message::Coordinator(message) = datagram.message {
             if !is_superseded || matches!(message, CoordinatorMessage::Consensus { .. }) {
-                let tag = header.view_header.lineage;
+                let tag = header.view_header.history();
                 self.with_replica(|replica, cx| {
                     replica.on_message(message, header.from, tag, from, cx)
                 });
@@ -420,9 +432,33 @@ impl Node {
         }
     }
 
+    fn on_handshake(&mut self, stream: StreamId) {
+        let is_anonymous = self.participation.asks_for_name(stream);
+        if deliver!(
+            self.entrance
+                .greet(stream, is_anonymous, self.participation.seeds())
+        ) {
+            self.on_stream(stream, StreamEvent::Ready);
+        }
+    }
+
+    fn admit_frame(&mut self, stream: StreamId, role: Role, frame: Frame<RecordRef<'_>>) {
+        context!(self).streams().note_frame(stream);
+        match step!(
+            self.entrance
+                .check_frame((stream, role), &frame, self.participation.seeds())
+        ) {
+            Passage::Frame => self.on_frame(stream, role, frame),
+            Passage::Ready => self.on_stream(stream, StreamEvent::Ready),
+            Passage::Refusal => {
+                self.on_stream(stream, StreamEvent::Frame(Frame::Refuse(Refusal::Cluster)))
+            }
+            Passage::Nothing => {}
+        }
+    }
+
     /// A frame goes to the owner of its stream. These are the exceptions.
     fn on_frame(&mut self, stream: StreamId, role: Role, frame: Frame<RecordRef<'_>>) {
-        context!(self).streams().note_frame(stream);
         deliver!(self.detection.note_traffic(None));
         match (role, frame) {
             (

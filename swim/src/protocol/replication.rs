@@ -101,7 +101,9 @@ impl Replication {
         match event {
             StreamEvent::Connected | StreamEvent::KeyRejected => {}
             StreamEvent::Ready => {
-                let (lineage, view) = (cx.agreed.lineage(), cx.agreed.view());
+                // A node that was rolled back may have views that the others do not have.
+                let lineage = cx.agreed.lineage().filter(|_| !cx.agreed.is_rolled_back());
+                let view = cx.agreed.view();
                 let frame = Frame::Catch {
                     cluster: cx.cluster.clone(),
                     lineage,

@@ -143,6 +143,13 @@ impl TableSync {
             StreamEvent::Connected => {}
             StreamEvent::Ready => send_request(stream, cx),
             StreamEvent::Frame(Frame::Refuse(refusal)) if self.pulls.contains_key(&stream) => {
+                let peer = cx
+                    .transport()
+                    .peer(stream)
+                    .filter(|_| !self.pulls[&stream].is_from_seed);
+                if let Some(peer) = peer.filter(|_| refusal == Refusal::Instance) {
+                    cx.emit(ToParticipation::NameRefused(peer));
+                }
                 self.end_pull(stream, PullEnd::Refused(refusal), cx);
             }
             StreamEvent::Frame(_) => cx.streams().reject(stream),

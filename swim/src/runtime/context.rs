@@ -7,8 +7,8 @@ use crate::agreement::{self, NodeState, Replica, SeedHosts, Ticket};
 use crate::base::{Lifecycle, ProtocolSettings, Rng, Role, Seed, StreamId, Time};
 use crate::members::{Name, NameHash, Record, RoundTrip, Status, Table};
 use crate::runtime::{
-    Action, Answer, Effect, Event, EventKind, Health, MemberInfo, Outgoing, Outputs, Streams,
-    Transport,
+    Action, Affiliation, Answer, Effect, Event, EventKind, Health, MemberInfo, Outgoing, Outputs,
+    Streams, Transport,
 };
 use crate::wire::encryption::{Crypto, Keyring};
 use crate::wire::rates::{RateKey, RateLimiter};
@@ -299,10 +299,13 @@ impl<Me, Members> Context<'_, Me, Members> {
         cluster == self.cluster
     }
 
-    /// Sends the keyring, if the stream is encrypted.
+    /// Sends the keyring, if the stream is encrypted and stays within the cluster.
     pub(crate) fn send_keys(&mut self, stream: StreamId) {
-        let ring = self.crypto.keyring();
-        if let Some(ring) = ring.filter(|_| self.transport.key(stream).is_some()) {
+        let ring = self.crypto.keyring().zip(self.transport.key(stream));
+        if let Some((ring, key)) =
+            ring.filter(|_| self.transport.affiliation(stream) != Affiliation::Foreign)
+        {
+            let ring = ring.shown_under(key);
             let frame = Frame::Keys {
                 cluster: self.cluster.clone(),
                 generation: ring.generation(),

@@ -171,6 +171,10 @@ pub(crate) enum ToParticipation {
     MemberAdded,
     /// The pull on a stream to a seed is over.
     Pulled(StreamId, PullEnd),
+    /// This node now belongs to the cluster of the member at this address.
+    Approach(SocketAddr),
+    /// The member at this address knows a live member with this node's name.
+    NameRefused(SocketAddr),
     /// Check that the seeds are still part of the cluster; after a lost quorum, all silent ones.
     CheckSeeds { retry_silent: bool },
     /// Resolve all seeds again, because DNS may have been out of date.
@@ -261,6 +265,11 @@ pub(crate) enum Change {
     Resigned(Name),
     /// This member continues as a new instance.
     NewInstance,
+    /// A new process listens at this address: this member, or else one of another cluster.
+    AddressTaken {
+        addr: SocketAddr,
+        by: Option<Name>,
+    },
     /// An app of this member has ended.
     AppGone(Attachment),
     /// The entry of a member that has or had a summary has changed. `from` sent its record.

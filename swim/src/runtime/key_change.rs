@@ -128,7 +128,7 @@ pub enum KeyRefusal {
     /// This member could not store the new keyring.
     #[error(
         "the key file could not be written, so nothing was changed; see this agent's log for the \
-         cause"
+         cause. A file with a `private` key is never written: edit it by hand"
     )]
     NotKept,
     /// These members do not have the key, or did not answer.

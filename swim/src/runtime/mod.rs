@@ -25,4 +25,4 @@ pub(crate) use event::{
 pub(crate) use key_change::{KeyChange, KeyHolder, KeyRefusal, KeyReport, KeyTicket};
 pub(crate) use local_health::Health;
 pub(crate) use outputs::Outputs;
-pub(crate) use transport::{Endpoints, Outgoing, StreamEvent, Streams, Transport};
+pub(crate) use transport::{Affiliation, Endpoints, Outgoing, StreamEvent, Streams, Transport};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::cluster::Cluster;
 use super::drive::SimEvent;
-use super::process::{Input, Pid};
+use super::process::{Input, Launch, Pid};
 use crate::base::Time;
 use crate::history::{VoterId, VoterKey};
 use crate::node::{PersistentState, SaveTicket, Write};
@@ -59,7 +59,52 @@ fn new_key(number: u64) -> VoterKey {
     VoterKey::from_seed(&seed)
 }
 
+/// The contents of a data directory at one moment.
+#[derive(Clone, Debug)]
+pub struct DiskImage {
+    key: Option<VoterKey>,
+    stored: BTreeMap<Vec<u8>, Vec<u8>>,
+}
+
+impl Launch {
+    /// An outsider does not share the data directory of the member whose name it has.
+    pub(super) fn disk(&self) -> String {
+        format!(
+            "{}{}",
+            self.name,
+            if self.stranger { "\noutsider" } else { "" }
+        )
+    }
+}
+
 impl Cluster {
+    /// Takes a snapshot of a process's data directory.
+    pub fn copy_disk(&mut self, pid: Pid) -> DiskImage {
+        let name = self.process(pid).launch.disk();
+        let disk = self.disks.disks.entry(name).or_default();
+        DiskImage {
+            key: disk.key.clone(),
+            stored: disk.stored.clone(),
+        }
+    }
+
+    /// Replaces the data directory that a process will start with. Without a quorum, the checks of
+    /// the agreement begin again, because decisions may be forgotten now.
+    pub fn restore_disk(&mut self, of: &Launch, image: &DiskImage) {
+        let DiskImage { key, stored } = image.clone();
+        self.disks.disks.insert(
+            of.disk(),
+            Disk {
+                key,
+                stored,
+                ..Disk::default()
+            },
+        );
+        if self.up().is_empty() || !self.has_quorum() {
+            self.agreement_check = Default::default();
+        }
+    }
+
     /// The stored state that a new process with this name starts with.
     pub(super) fn stored_state(&mut self, name: &str, keeping: Keeping) -> PersistentState {
         self.disks.last += 1;
@@ -84,20 +129,20 @@ impl Cluster {
 
     /// Erases a process's data directory. The next process with its name finds an empty one.
     pub fn wipe_disk(&mut self, pid: Pid) {
-        let name = self.process(pid).launch.name.to_string();
+        let name = self.process(pid).launch.disk();
         self.disks.disks.remove(&name);
     }
 
     /// Makes all writes to a process's data directory fail, or succeed again.
     pub fn fill_disk(&mut self, pid: Pid, full: bool) {
-        let name = self.process(pid).launch.name.to_string();
+        let name = self.process(pid).launch.disk();
         self.disks.disks.entry(name).or_default().full = full;
     }
 
     /// Makes a process's disk hang, or recover. On recovery, the pending writes complete in order.
     pub fn hang_disk(&mut self, pid: Pid, hangs: bool) {
         let now = self.now();
-        let name = self.process(pid).launch.name.to_string();
+        let name = self.process(pid).launch.disk();
         let disk = self.disks.disks.entry(name).or_default();
         if !std::mem::replace(&mut disk.hangs, hangs) || hangs {
             return;
@@ -112,7 +157,7 @@ impl Cluster {
 
     /// Adds `by` to the latency of each write to a process's data directory.
     pub fn slow_disk(&mut self, pid: Pid, by: Duration) {
-        let name = self.process(pid).launch.name.to_string();
+        let name = self.process(pid).launch.disk();
         self.disks.disks.entry(name).or_default().slow = by;
     }
 
@@ -120,7 +165,7 @@ impl Cluster {
     pub(super) fn save(&mut self, pid: Pid, ticket: SaveTicket, writes: Vec<Write>) {
         let now = self.now();
         let took = self.dice.duration(&FSYNC);
-        let name = self.process(pid).launch.name.to_string();
+        let name = self.process(pid).launch.disk();
         let disk = self.disks.disks.entry(name).or_default();
         let done = now.max(disk.busy_until) + took + disk.slow;
         disk.busy_until = done;
@@ -130,7 +175,7 @@ impl Cluster {
 
     /// Completes a write, successfully or not.
     pub(super) fn on_saved(&mut self, pid: Pid, ticket: SaveTicket) {
-        let name = self.process(pid).launch.name.to_string();
+        let name = self.process(pid).launch.disk();
         let is_whole = self.process(pid).node.replaces_storage(ticket);
         let Some(disk) = self.disks.disks.get_mut(&name) else {
             return;
@@ -163,7 +208,7 @@ impl Cluster {
 
     /// Handles the pending writes of a process that has exited: a random prefix reaches the disk.
     pub(super) fn finish_writes_at_exit(&mut self, pid: Pid) {
-        let name = self.process(pid).launch.name.to_string();
+        let name = self.process(pid).launch.disk();
         let Some(disk) = self.disks.disks.get_mut(&name) else {
             return;
         };

@@ -30,6 +30,6 @@ mod tests;
 pub use checks::{Property, Violation};
 pub use cluster::{ClockJump, Cluster, Options, Snapshot};
 pub use dice::Dice;
-pub use disks::Keeping;
+pub use disks::{DiskImage, Keeping};
 pub use network::{Bandwidth, Burst, FaultError, Faults, Latency, Network, Quantiles};
 pub use process::{Condition, Launch, Pid, Traffic};

@@ -180,6 +180,14 @@ pub(crate) fn owned_frame(frame: Frame<RecordRef<'_>>) -> Frame {
         Frame::KeysHeld(held) => Frame::KeysHeld(held),
         Frame::WhoHas { cluster, name } => Frame::WhoHas { cluster, name },
         Frame::Call(message) => Frame::Call(message),
+        Frame::Welcome {
+            view_header,
+            is_accepted,
+        } => Frame::Welcome {
+            view_header,
+            is_accepted,
+        },
+        Frame::Meet(introduction) => Frame::Meet(introduction),
         Frame::LinkEnd { own, other } => Frame::LinkEnd { own, other },
         Frame::Speaks { cluster, protocol } => Frame::Speaks { cluster, protocol },
         Frame::Catch {
@@ -275,6 +283,8 @@ fn assert_frame_within_limits(frame: &Frame) {
         | Frame::KeysHeld(_)
         | Frame::WhoHas { .. }
         | Frame::LinkEnd { .. }
+        | Frame::Welcome { .. }
+        | Frame::Meet(_)
         | Frame::Speaks { .. } => {}
         Frame::Call(CallMessage::Call { body, .. }) => {
             assert!(body.len() <= limits::FRAME_CALL_BYTES);

@@ -9,9 +9,10 @@ use super::VERSION;
 use super::calls::CallMessage;
 use super::datagram::{DropReason, append, reachable};
 use super::encryption::{HeldKeys, WireKey};
+use super::greeting::Introduction;
 use super::kind::{
-    ACK, CALL, CATCH, CONSENSUS, CUTS, FrameKind, KEYS, KEYS_HELD, LINK, LINK_END, LINKED, PING,
-    PULL, REFUSE, ROSTER, SPEAKS, STATE, UNLINK, WHO_HAS, limit,
+    ACK, CALL, CATCH, CONSENSUS, CUTS, FrameKind, KEYS, KEYS_HELD, LINK, LINK_END, LINKED, MEET,
+    PING, PULL, REFUSE, ROSTER, SPEAKS, STATE, UNLINK, WELCOME, WHO_HAS, limit,
 };
 use super::message::{Entry, LineageTag, Refusal, ViewHeader};
 use super::wiped::Wiped;
@@ -111,6 +112,14 @@ pub(crate) enum Frame<R = Record> {
     Call(CallMessage),
     /// Between voters: the addresses of both ends of this link, as the sender sees them.
     LinkEnd { own: SocketAddr, other: SocketAddr },
+    /// The answer to a [greeting](super::Greeting). The request that follows is served only if it
+    /// `is_accepted`.
+    Welcome {
+        view_header: ViewHeader,
+        is_accepted: bool,
+    },
+    /// To a member of another cluster, which replies with its own.
+    Meet(Box<Introduction>),
 }
 
 #[derive(Deserialize)]
@@ -319,6 +328,17 @@ pub(crate) fn encode_frame<R: Serialize>(frame: &Frame<R>) -> Wiped {
         Frame::LinkEnd { own, other } => {
             append(&(own, other), &mut bytes);
             LINK_END
+        }
+        Frame::Welcome {
+            view_header,
+            is_accepted,
+        } => {
+            append(&(view_header, is_accepted), &mut bytes);
+            WELCOME
+        }
+        Frame::Meet(introduction) => {
+            append(introduction, &mut bytes);
+            MEET
         }
     };
     let body = bytes.len() - HEAD;
@@ -561,6 +581,12 @@ fn decode_body<'a>(
         SPEAKS => whole(body).map(|(cluster, protocol)| Frame::Speaks { cluster, protocol }),
         CALL => whole(body).map(Frame::Call),
         LINK_END => whole(body).map(|(own, other)| Frame::LinkEnd { own, other }),
+        WELCOME => whole(body).map(|(view_header, is_accepted)| Frame::Welcome {
+            view_header,
+            is_accepted,
+        }),
+        MEET => whole(body)
+            .and_then(|of: Box<Introduction>| reachable(of.addr).map(|()| Frame::Meet(of))),
         _ => Err(DropReason::Malformed),
     }
 }

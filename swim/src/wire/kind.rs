@@ -23,6 +23,8 @@ pub(crate) enum FrameKind {
     Speaks,
     Call,
     LinkEnd,
+    Welcome,
+    Meet,
 }
 
 impl FrameKind {
@@ -46,6 +48,8 @@ impl FrameKind {
             SPEAKS => FrameKind::Speaks,
             CALL => FrameKind::Call,
             LINK_END => FrameKind::LinkEnd,
+            WELCOME => FrameKind::Welcome,
+            MEET => FrameKind::Meet,
             _ => return None,
         })
     }
@@ -69,6 +73,7 @@ impl FrameKind {
             | FrameKind::KeysHeld => 1,
             FrameKind::WhoHas | FrameKind::Speaks | FrameKind::Call => 2,
             FrameKind::LinkEnd => 3,
+            FrameKind::Welcome | FrameKind::Meet => 7,
         }
     }
 }
@@ -91,12 +96,14 @@ pub(super) const WHO_HAS: u8 = 15;
 pub(super) const SPEAKS: u8 = 16;
 pub(super) const CALL: u8 = 17;
 pub(super) const LINK_END: u8 = 18;
+pub(super) const WELCOME: u8 = 19;
+pub(super) const MEET: u8 = 20;
 
 /// The maximum body size for a kind, or `None` if the kind is unknown.
 pub(super) fn limit(kind: u8) -> Option<usize> {
     match kind {
         PING | ACK | REFUSE | CATCH | LINK | LINKED | UNLINK | KEYS | KEYS_HELD | WHO_HAS
-        | SPEAKS | LINK_END => Some(limits::FRAME_SMALL_BYTES),
+        | SPEAKS | LINK_END | WELCOME | MEET => Some(limits::FRAME_SMALL_BYTES),
         PULL => Some(limits::FRAME_PULL_BYTES),
         STATE | ROSTER => Some(limits::FRAME_STATE_BYTES),
         CUTS => Some(limits::FRAME_CUTS_BYTES),
@@ -109,4 +116,9 @@ pub(super) fn limit(kind: u8) -> Option<usize> {
 /// Whether a joining node asks its seeds which member has its name.
 pub(crate) fn checks_names(config: &crate::base::config::Config) -> bool {
     config.parts.verdicts && config.protocol >= FrameKind::WhoHas.since()
+}
+
+/// Whether a node begins its streams with a greeting, and answers one.
+pub(crate) fn greets(config: &crate::base::config::Config) -> bool {
+    config.parts.verdicts && config.protocol >= FrameKind::Welcome.since()
 }

@@ -48,6 +48,16 @@ pub(crate) struct ViewHeader {
     pub(crate) quorum_age: u8,
 }
 
+impl ViewHeader {
+    /// The history that the sender has. It shows the tag from the moment that it begins to join.
+    pub(crate) fn history(self) -> LineageTag {
+        match (self.view, self.quorum_age) {
+            (View(0), u8::MAX) => LineageTag::NONE,
+            _ => self.lineage,
+        }
+    }
+}
+
 impl Default for ViewHeader {
     /// The value for a member that belongs to no history yet.
     fn default() -> ViewHeader {
@@ -61,7 +71,7 @@ impl Default for ViewHeader {
 
 /// A short hash of a lineage, for datagrams. It is all zeros if there is no lineage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LineageTag([u8; 4]);
+pub(crate) struct LineageTag(pub(super) [u8; 4]);
 
 impl LineageTag {
     /// The tag of a member that belongs to no history yet.
@@ -74,6 +84,10 @@ impl LineageTag {
         let [a, b, c, d, ..] = xxh3_64(&bytes).to_le_bytes();
         // Set a bit, so that the tag never equals `NONE`.
         LineageTag([a | 1, b, c, d])
+    }
+
+    pub(crate) fn or(self, other: LineageTag) -> LineageTag {
+        if self.is_none() { other } else { self }
     }
 
     pub(crate) fn is_none(self) -> bool {
@@ -174,7 +188,7 @@ pub(crate) enum Refusal {
     Cluster,
     /// The table is full.
     Full,
-    /// The receiver is not the requested instance.
+    /// The receiver is not the requested instance, or a live member has the requester's name.
     Instance,
     /// This host has no route to the address family of the requester's advertised address.
     NoWay,

@@ -640,3 +640,89 @@ fn a_member_that_missed_a_key_change_requests_it() {
         cluster.check();
     }
 }
+
+fn have_key(cluster: &Cluster, number: u8) -> usize {
+    let rings = cluster
+        .up()
+        .into_iter()
+        .filter_map(|pid| cluster.node(pid).keyring());
+    rings
+        .filter(|ring| ring.keys().any(|of| *of == key(number)))
+        .count()
+}
+
+#[test]
+fn an_old_key_is_kept_only_while_a_member_may_return_with_it() {
+    let (mut cluster, pids) = encrypted(1, 6);
+    cluster.run_for(secs(15));
+    for (pid, stop) in pids[3..]
+        .iter()
+        .zip([Cluster::retire, Cluster::leave, Cluster::crash])
+    {
+        stop(&mut cluster, *pid);
+        cluster.run_for(secs(15));
+    }
+    let rotate = |cluster: &mut Cluster, new: u8| {
+        change(cluster, pids[1], KeyChange::Add(key(new)));
+        change(cluster, pids[1], KeyChange::Use(key(new).id()));
+        let ticket = cluster.retire_key(pids[1], key(new - 1).id(), HOUR);
+        assert_eq!(report(cluster, pids[1], ticket).refused, None);
+    };
+    rotate(&mut cluster, 2);
+    cluster.run_for(secs(30));
+    cluster.restart(pids[5]);
+    cluster.run_for(secs(30));
+    assert_eq!((have_key(&cluster, 1), have_key(&cluster, 2)), (4, 4));
+    let stopped = cluster.launched(pids[4]).name.clone();
+    assert_eq!(
+        cluster.node(pids[1]).key_kept_for(key(1).id()),
+        std::slice::from_ref(&stopped)
+    );
+    cluster.remove(pids[2], stopped.as_str(), false);
+    must(&mut cluster, secs(10), "the key is gone", |cluster| {
+        have_key(cluster, 1) == 0
+    });
+    cluster.run_for(secs(1));
+    rotate(&mut cluster, 3);
+    assert_eq!(have_key(&cluster, 2), 0, "nobody needs a grace");
+}
+
+#[test]
+fn a_leaked_key_is_replaced_host_by_host_and_a_running_member_is_left_out() {
+    for seed in seeds(0..60) {
+        let (mut cluster, pids) = encrypted(seed, 3 + seed as usize % 3);
+        cluster.run_for(secs(15));
+        let (left_out, pause) = (
+            *cluster.dice().pick(&pids),
+            *cluster.dice().pick(&[ms(50), secs(2), secs(12)]),
+        );
+        let mut jobs = crate::jobs::Jobs::on(cluster, pids);
+        jobs.may_fail(left_out);
+        let private = |keys| ring(keys).with_private(&[key(2).id()]);
+        for (pass, keys) in [private(&[1, 2]), private(&[2, 1]), ring(&[2])]
+            .into_iter()
+            .enumerate()
+        {
+            for pid in jobs.others(left_out) {
+                jobs.cluster
+                    .set_keys(pid, Some(keys.clone()), Plaintext::Refuse);
+                jobs.cluster.change_keys(pid, KeyChange::Look);
+                let own = if pass == 0 {
+                    KeyChange::Look
+                } else {
+                    KeyChange::Add(key(9))
+                };
+                jobs.cluster.change_keys(left_out, own);
+                jobs.run(pause);
+            }
+        }
+        jobs.run(secs(20));
+        assert_eq!(have_key(&jobs.cluster, 2), jobs.pids.len() - 1);
+        assert!(have_key(&jobs.cluster, 9) <= 1, "nobody accepts its keys");
+        assert_eq!(
+            jobs.cluster.state(jobs.coordinator(), left_out),
+            Some(State::Dead)
+        );
+        jobs.assert_no_harm("after the replacement");
+    }
+}

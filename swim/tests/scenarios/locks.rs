@@ -197,6 +197,8 @@ fn a_waiter_is_notified_when_the_coordinator_is_unreachable() {
     assert!(until_held(&mut cluster, pids[1], first, 100).is_some());
     let holder = Some(cluster.launched(pids[1]).name.clone());
     let waits = [(pids[2], None), (pids[3], Some(12_000))].map(|(pid, timeout)| {
+        // The order of arrival decides the places.
+        cluster.run_for(ms(20));
         (
             pid,
             cluster.lock(pid, new(timeout)).expect("a valid request"),

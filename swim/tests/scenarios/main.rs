@@ -29,6 +29,7 @@ mod links;
 mod locks;
 mod malicious;
 mod names;
+mod other_clusters;
 mod outages;
 mod outcomes;
 mod partitions;

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use muster_swim::sim::{Cluster, Condition, Keeping, Launch, Pid};
-use muster_swim::{Answer, AskError, Lineage, Quorum, State, Time, View};
+use muster_swim::{Answer, AskError, Quorum, State, Time, View};
 
+use crate::other_clusters::lineage;
 use crate::support::*;
 
 /// The process that is acting as coordinator.
@@ -574,10 +575,6 @@ fn rebuild(cluster: &mut Cluster, part: &[Pid]) {
     cluster
         .recover(part[0], &names)
         .expect("the quorum is lost");
-}
-
-fn lineage(cluster: &Cluster, pid: Pid) -> Option<Lineage> {
-    cluster.node(pid).mark().map(|mark| mark.lineage)
 }
 
 #[test]

@@ -108,8 +108,11 @@ impl Host {
     /// The id of the agent's cluster history.
     fn history(&self) -> String {
         let status = self.run("muster status");
-        let (_, history) = status.split_once(" of history ").expect("it has one");
-        history.lines().next().unwrap_or_default().to_owned()
+        let view = status.lines().find(|line| line.starts_with("  view "));
+        let id = view.and_then(|line| line.rsplit(' ').next());
+        id.filter(|id| id.len() >= 20)
+            .expect("it has one")
+            .to_owned()
     }
 }
 

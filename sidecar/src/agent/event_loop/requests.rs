@@ -6,6 +6,7 @@ use muster_swim::{Lifecycle, Name, Node, Ticket, Time};
 
 use super::{Command, CommandError, EventLoop, Outcome, Request};
 use crate::agent::Handle;
+use crate::agent::KeyCommand;
 use crate::agent::command::{Answer, reply};
 use crate::agent::report;
 
@@ -24,6 +25,14 @@ impl EventLoop {
                     return self.ask(answer, |node| node.remove(&name, force, now));
                 }
                 Command::Protocols => return self.ask(answer, |node| node.ask_protocols(now)),
+                Command::Keys(KeyCommand::Remove {
+                    id,
+                    grace: None,
+                    force: false,
+                }) if !self.current.is_given("key_grace") => {
+                    let longest = self.current.key_grace;
+                    return self.ask(answer, |node| node.retire_key(id, longest, now));
+                }
                 Command::Keys(command) => {
                     let change = command.with_grace(self.current.key_grace);
                     return self.ask(answer, |node| node.change_keys(change, now));

@@ -1,6 +1,6 @@
 //! Routes that read this agent's state: its status, members, rings and events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hyper::header::{CACHE_CONTROL, HeaderMap, HeaderValue};
@@ -23,7 +23,7 @@ use crate::shapes::{self, Cursor, STATES};
 /// How long a status request waits for new voters to report their protocol versions.
 const VOTERS: Duration = Duration::from_millis(300);
 
-/// Until how long after the start a list of the members waits for their records.
+/// Until how long after a new view a list of the members waits for their records.
 const RECORDS: Duration = Duration::from_millis(1_500);
 
 /// How long an event stream waits for the coordinator's list of locks or shards.
@@ -111,15 +111,14 @@ impl Handler {
         Ok(with_type(StatusCode::OK, "application/json", body))
     }
 
-    /// An agent that has just restarted has its stored view, but lists a member only once its
-    /// record has arrived.
+    /// A member is listed only once its record has arrived, which may be after its admission.
     async fn wait_for_records(&self) {
-        let left = RECORDS.saturating_sub(self.handle.clock().now().since(Time::ZERO));
-        let has_all = |node: &Node| {
-            node.standings()
-                .all(|of| node.member(of.name.as_str()).is_some())
+        let Some(since) = self.handle.read(Node::lacks_records_since) else {
+            return;
         };
-        if !left.is_zero() && !self.handle.read(has_all) {
+        let left = RECORDS.saturating_sub(self.handle.clock().now().since(since));
+        let has_all = |node: &Node| node.lacks_records_since().is_none();
+        if !left.is_zero() {
             let late = || Problem::new(Kind::Unanswered, "not all records arrived in time");
             drop(
                 self.wait(left, self.until(|node| has_all(node).then_some(())), late)
@@ -264,6 +263,12 @@ fn status(
     let mut report = shapes::StatusReport::from(status);
     report.fault_tolerance = Some(node.fault_tolerance(clock.now()) as u64);
     report.removed = removed;
+    report.conflict_addr = node
+        .conflict_address(clock.now())
+        .map(|addr| addr.to_string());
+    let keys = node.keyring().into_iter().flat_map(|ring| ring.infos());
+    let awaited: BTreeSet<_> = keys.flat_map(|key| node.key_kept_for(key.id)).collect();
+    report.keys_kept_for = awaited.iter().map(ToString::to_string).collect();
     report.draining = node.is_draining();
     report.draining_locks = node.is_draining_locks();
     super::timing::describe(&mut report, node, clock.now());

@@ -4,11 +4,11 @@
 //! outcome. One failed attempt is not final: the agent retries, a name can have several addresses,
 //! and the seed may still be starting.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueHint};
 use muster_client::{AsyncClient, Error, operations};
+use muster_swim::SeedError;
 use smol::Timer;
 
 use crate::cli::Failure;
@@ -17,7 +17,7 @@ use crate::cli::output::table::printable;
 use crate::cli::support::own_address::OwnAddress;
 use crate::cli::support::retry::{RETRY_INTERVAL, is_transient};
 use crate::settings;
-use crate::shapes::{Member, Members, Status};
+use crate::shapes::{CONFLICT_ADVICE, Status, StatusReport, describe_conflict};
 
 const EXAMPLES: &str = "\
 Waits until the agent has joined through at least one of the seeds. After a timeout, it prints the
@@ -32,9 +32,8 @@ Example:
 /// round trips later.
 const SETTLE: Duration = Duration::from_secs(1);
 
-/// The same if two clusters have met. Members compare their histories at most every 2 s, on the
-/// next probe, which takes up to 10 s with the `wan` preset.
-const SETTLE_CLUSTERS: Duration = Duration::from_secs(12);
+/// How long two clusters may take to merge. Their members meet at most every 2 s.
+const MERGE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -59,29 +58,16 @@ pub(crate) async fn run(client: &AsyncClient, args: &JoinArgs) -> Result<(), Fai
     // The agent rejects malformed seeds.
     let with_port = |seed: &String| settings::seed(seed).unwrap_or_else(|| seed.clone());
     let seeds: Vec<String> = args.seeds.iter().map(with_port).collect();
-    let before = client.members(&[]).await?;
     client.join(&seeds).await?;
     let seed = wait_for_seed(client, &seeds, args.timeout).await?;
-    let after = client.members(&[]).await.map_err(interrupted)?;
-    let settle = match may_conflict(&before, &after) {
-        true => SETTLE_CLUSTERS,
-        false => SETTLE,
-    };
     let answered = Instant::now();
-    while answered.elapsed() < settle {
+    while answered.elapsed() < SETTLE {
         Timer::after(RETRY_INTERVAL).await;
-        check_membership(&status(client).await?)?;
+        check_membership(&status(client).await?.status)?;
     }
     print_line(format!(
         "Joined through {seed}; `muster members` lists the members."
     ))
-}
-
-/// Whether a formed cluster of several members has met members that it did not know.
-fn may_conflict(before: &Members, after: &Members) -> bool {
-    let known: BTreeSet<&String> = before.members.iter().map(|member| &member.name).collect();
-    let is_new = |member: &Member| !known.contains(&member.name);
-    before.view > 0 && known.len() > 1 && after.members.iter().any(is_new)
 }
 
 /// Returns the first seed through which the agent has reached another member.
@@ -92,12 +78,12 @@ async fn wait_for_seed<'a>(
 ) -> Result<&'a str, Failure> {
     let started = Instant::now();
     loop {
-        let status = status(client).await?;
-        let mut errors = Vec::new();
+        let report = status(client).await?;
+        let (status, mut errors) = (&report.status, Vec::new());
         for seed in seeds {
             let known = status.seeds.iter().find(|known| known.seed == *seed);
             let error = match known.map(|known| (known.joined, known.last_error.as_deref())) {
-                Some((true, _)) if is_other_member(client, &status, seed).await? => {
+                Some((true, _)) if is_other_member(client, status, seed).await? => {
                     return Ok(seed);
                 }
                 Some((true, _)) => "it is this member itself: name another member",
@@ -105,6 +91,16 @@ async fn wait_for_seed<'a>(
                 Some((false, None)) | None => "no answer yet",
             };
             errors.push(format!("{seed}: {}", printable(error)));
+        }
+        // An earlier conflict may end in a merge, now that a seed asks for one.
+        let foreign = SeedError::OtherCluster.to_string();
+        let is_foreign = |error: &String| error.ends_with(&foreign);
+        let is_final = started.elapsed() >= MERGE && errors.iter().all(is_foreign)
+            || started.elapsed() >= timeout && errors.iter().any(is_foreign);
+        if let Some(conflict) = describe_conflict(&report).filter(|_| is_final) {
+            return Err(Failure::Message(format!(
+                "not joined: {conflict}; {CONFLICT_ADVICE}"
+            )));
         }
         if started.elapsed() >= timeout {
             return Err(Failure::Message(format!(
@@ -136,26 +132,23 @@ async fn is_other_member(
 
 /// Fails if a seed has answered, but this agent cannot be a member of the seed's cluster.
 fn check_membership(status: &Status) -> Result<(), Failure> {
-    let cause = match (&*status.lifecycle, &status.conflict) {
-        ("removed", _) => format!(
+    let cause = match &*status.lifecycle {
+        "removed" => format!(
             "another member has the name {:?}. Stop that member, or restart this agent with another \
              --name",
             status.name
         ),
-        ("leaving" | "left", _) => "the agent is stopping. Restart it and try again".to_owned(),
-        (_, Some(_)) => format!(
-            "this member has met a separate cluster that is also named {:?}, and the two cannot \
-             merge. Stop the members of one cluster, move their data directories away, and restart \
-             them with seeds of the other",
-            status.cluster
-        ),
-        (_, None) => return Ok(()),
+        "leaving" | "left" => "the agent is stopping. Restart it and try again".to_owned(),
+        _ => return Ok(()),
     };
     Err(Failure::Message(format!("not joined: {cause}")))
 }
 
-async fn status(client: &AsyncClient) -> Result<Status, Failure> {
-    client.ask(&operations::status()).await.map_err(interrupted)
+async fn status(client: &AsyncClient) -> Result<StatusReport, Failure> {
+    client
+        .ask(&operations::status_report())
+        .await
+        .map_err(interrupted)
 }
 
 /// An error from an agent that has already accepted the seeds.

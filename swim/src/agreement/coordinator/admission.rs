@@ -71,7 +71,9 @@ impl ActiveTerm<'_> {
             (Some((Status::Alive | Status::Suspect, ..)), _) if condemned => {}
             (Some((status @ (Status::Alive | Status::Suspect), instance, returns)), entry) => {
                 let removals = removals.unwrap_or(0);
-                if self.may_be_of_another_history(name, entry.is_some(), cx) {
+                if self.may_be_of_another_history(name, entry.is_some(), cx)
+                    || entry.is_none() && self.awaits_epoch(name, is_ahead, cx)
+                {
                     absent = true;
                 } else if status == Status::Alive {
                     // Keep reviewing a returning member: arbitration may drop it as unreachable,

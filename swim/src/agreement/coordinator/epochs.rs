@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::{ActiveTerm, Coordinator};
 use crate::agreement::{Learner, LocalVoter, NodeState, Output, RoleContext};
 use crate::base::{ProtocolSettings, Time, limits};
-use crate::history::{Cut, Epoch, Leader};
-use crate::members::{Instance, Intent, Name, Profile, Status};
+use crate::history::{Cut, Epoch, Leader, Roster};
+use crate::members::{Instance, Intent, Name, Profile};
 
 /// What this node knows about epochs, beyond the current one.
 #[derive(Debug)]
@@ -83,7 +83,60 @@ pub(crate) fn vacancy(next: Epoch, cx: &NodeState<'_>) -> Leader {
     }
 }
 
+/// Whether all voters have restarted since this view, so that their disks may come from snapshots
+/// and later epochs may have been used. A formation or recovery has read the clock already.
+fn may_be_restored(roster: &Roster, cx: &NodeState<'_>) -> bool {
+    let has_survived = |name: &Name| {
+        let both = roster
+            .entry(name.as_str())
+            .zip(cx.members.get(name.as_str()));
+        both.is_some_and(|(entry, held)| entry.instance == held.statement.record.instance)
+    };
+    let leader = roster
+        .head
+        .leader
+        .as_ref()
+        .map_or(Instance(0), |of| of.instance);
+    Profile::agrees(cx.config)
+        && ![Instance(0), cx.me.instance].contains(&leader)
+        && !roster
+            .head
+            .voters
+            .voters
+            .iter()
+            .any(|of| has_survived(&of.name))
+        && !has_member_that_cannot_skip(roster, cx)
+}
+
+fn has_member_that_cannot_skip(roster: &Roster, cx: &NodeState<'_>) -> bool {
+    cx.members.iter().map(|of| &of.statement).any(|held| {
+        held.record.tags.predate_profiles()
+            && (held.status.is_present() || roster.is_voter(held.record.name.as_str()))
+    })
+}
+
 impl Coordinator {
+    /// Whether this member has merged, and the coordinator is about to pass the epoch that it has
+    /// left. A lease that it requested before that would have a lower token than its earlier ones.
+    pub(crate) fn awaits_higher_epoch(&self, learner: &Learner, cx: &NodeState<'_>) -> bool {
+        let is_ahead = |epoch: Epoch| (learner.epoch().0..limits::EPOCHS).contains(&epoch.0);
+        let Some(roster) = learner
+            .roster()
+            .filter(|_| self.epochs.abandoned.is_some_and(is_ahead))
+        else {
+            return false;
+        };
+        let leader = learner
+            .leader_name()
+            .and_then(|name| cx.members.get(name.as_str()));
+        // A coordinator of release 0.4 reads a profile only from the tags.
+        let learns_of_it = leader.is_some_and(|of| {
+            let theirs = of.statement.record.tags.profile();
+            cx.me.tags.profile().is_some() || theirs.is_none_or(Profile::follows_agreed_timing)
+        });
+        learns_of_it && !has_member_that_cannot_skip(roster, cx)
+    }
+
     /// What this member publishes about itself.
     pub(crate) fn profile(
         &self,
@@ -122,7 +175,15 @@ impl Coordinator {
         let before = roster.head.leader.as_ref().map(|leader| leader.epoch);
         let wanted_after = self.epochs.wanted_after.take();
         let epoch = match before {
-            Some(before) => before.max(wanted_after.unwrap_or_default()).next(),
+            Some(before) => {
+                let next = before.max(wanted_after.unwrap_or_default()).next();
+                let clock = self.epochs.wall_clock(cx);
+                let is_ahead = (next.0..limits::EPOCHS).contains(&Epoch::first(clock).0);
+                match is_ahead && may_be_restored(roster, cx) {
+                    true => self.epochs.take_from_clock(clock),
+                    false => next,
+                }
+            }
             None => self.epochs.take_from_clock(cx.me.instance),
         };
         let leader = Leader {
@@ -172,12 +233,15 @@ impl ActiveTerm<'_> {
         };
         let doubtful = all.find(|held| {
             let (name, instance) = (&held.record.name, held.record.instance);
-            let counts = matches!(held.status, Status::Alive | Status::Suspect) || is_voter(name);
+            let counts =
+                held.status.is_present() || is_voter(name) && held.record.tags.predate_profiles();
             let version = match *name == cx.me.name {
                 true => u8::try_from(cx.config.protocol).ok(),
                 false => self.floor.version(name, instance, cx.now),
             };
-            counts && held.record.tags.profile().is_none() && version < Some(Profile::SINCE)
+            counts
+                && self.learner.profile_of(&held.record).is_none()
+                && version < Some(Profile::SINCE)
         });
         let Some(held) = doubtful else {
             return true;

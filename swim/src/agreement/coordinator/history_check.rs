@@ -1,7 +1,7 @@
 //! Checks that a member belongs to this cluster's history, before it is admitted or may vote.
 //!
-//! Two clusters that meet share their member lists, but keep their own histories. A member of the
-//! other one does not obey this cluster's verdicts or locks (design: Voters).
+//! A member of a release before 0.5 passes on the records of another cluster. Their members never
+//! answer here, because the entrance drops their datagrams (design: Other clusters).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use super::ActiveTerm;
 use crate::agreement::{Output, RoleContext};
 use crate::base::Time;
 use crate::history::is_alone;
-use crate::members::Name;
+use crate::members::{Name, Profile};
 use crate::wire::LineageTag;
 
 /// How often a member is asked until it has answered.
@@ -36,7 +36,6 @@ struct Prospect {
 pub(super) enum Check {
     Pending,
     Confirmed,
-    Foreign,
     Unanswered,
 }
 
@@ -44,7 +43,6 @@ impl Prospects {
     pub(super) fn check(&self, name: &Name, ours: LineageTag, now: Time) -> Check {
         match self.0.get(name) {
             Some(prospect) if prospect.history == Some(ours) => Check::Confirmed,
-            Some(prospect) if prospect.history.is_some_and(|of| !of.is_none()) => Check::Foreign,
             Some(prospect) if now.since(prospect.since) >= ANSWER_TIMEOUT => Check::Unanswered,
             Some(_) | None => Check::Pending,
         }
@@ -56,13 +54,17 @@ impl Prospects {
         shown.is_some_and(LineageTag::is_none)
     }
 
-    /// Starts or continues the check of a member. Returns whether to probe it now.
-    pub(super) fn consider(&mut self, name: &Name, now: Time) -> bool {
-        let prospect = self.0.entry(name.clone()).or_insert(Prospect {
+    fn entry(&mut self, name: &Name, now: Time) -> &mut Prospect {
+        self.0.entry(name.clone()).or_insert(Prospect {
             since: now,
             probed: None,
             history: None,
-        });
+        })
+    }
+
+    /// Starts or continues the check of a member. Returns whether to probe it now.
+    pub(super) fn consider(&mut self, name: &Name, now: Time) -> bool {
+        let prospect = self.entry(name, now);
         let is_due = prospect.probed.is_none_or(|at| at + PROBE_INTERVAL <= now);
         if is_due {
             prospect.probed = Some(now);
@@ -82,6 +84,22 @@ impl Prospects {
 }
 
 impl ActiveTerm<'_> {
+    /// Whether the admission of a new member waits for a higher epoch: its profile `asks` for one,
+    /// or is still to be sent because its tags leave no room.
+    pub(super) fn awaits_epoch(&mut self, name: &Name, asks: bool, cx: &RoleContext<'_>) -> bool {
+        let record = cx.members.get(name.as_str()).map(|of| &of.statement.record);
+        let is_missing = record
+            .is_some_and(|of| of.tags.may_hide_profile() && self.learner.profile_of(of).is_none());
+        if !(asks || is_missing) || *name == cx.me.name || !Profile::agrees(cx.config) {
+            return false;
+        }
+        let until = self.term.prospects.entry(name, cx.now).since + ANSWER_TIMEOUT;
+        if cx.now < until {
+            self.term.next_review = self.term.next_review.min(cx.now + PROBE_INTERVAL);
+        }
+        cx.now < until
+    }
+
     /// Whether an instance outside the view may belong to another history. If so, it is asked.
     ///
     /// A member that does not answer, or `replaces` one of the view, gets the benefit of the doubt
@@ -111,7 +129,7 @@ impl ActiveTerm<'_> {
             Check::Pending => {
                 self.term.next_review = self.term.next_review.min(cx.now + PROBE_INTERVAL)
             }
-            Check::Foreign | Check::Unanswered => {}
+            Check::Unanswered => {}
         }
         if self.term.prospects.consider(name, cx.now) {
             cx.emit(Output::Ping { name: name.clone() });

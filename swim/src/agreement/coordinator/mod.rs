@@ -112,6 +112,8 @@ struct Term {
     /// The last finding that the voters need no change.
     voters_checked: VotersChecked,
     timing: TimingReview,
+    /// The members that an operator has removed, until that is in a cut.
+    dismissed: BTreeSet<Name>,
     /// Since when the grants of each voter have been overdue, although it is alive.
     overdue_since: [Option<Time>; limits::VOTERS],
 }
@@ -295,6 +297,7 @@ impl Coordinator {
             surplus_since: None,
             voters_checked: VotersChecked::default(),
             timing: TimingReview::default(),
+            dismissed: BTreeSet::new(),
             overdue_since: Default::default(),
         });
         let abandoned = std::mem::take(&mut self.abandoned);
@@ -304,6 +307,8 @@ impl Coordinator {
             for name in abandoned {
                 term.remove_on_request(&name, false, &me, cx);
             }
+            // They follow the recovery if they return.
+            term.term.dismissed.clear();
         }
     }
 

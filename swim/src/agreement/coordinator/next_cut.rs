@@ -6,7 +6,9 @@ use super::ActiveTerm;
 use super::arbitration::{Ruling, removals_after};
 use crate::agreement::{LocalVoter, NodeState, RoleContext};
 use crate::base::limits;
-use crate::history::{Change, Cut, Evidence, History, Impairment, Reason, is_note};
+use crate::history::{
+    Change, Cut, Evidence, History, Impairment, Note, Reason, ShortName, is_note,
+};
 use crate::members::{Instance, Name, Profile, Status};
 
 /// Every cut has room for one note, which takes this many changes.
@@ -82,6 +84,11 @@ impl ActiveTerm<'_> {
         if Profile::agrees(cx.config) && members < limits::MEMBERS {
             let note = self
                 .next_timing(changes, voter, cx)
+                .or_else(|| {
+                    Some(Note::Dismissed(ShortName::of(
+                        &self.term.dismissed.pop_first()?,
+                    )))
+                })
                 .or_else(|| self.next_silent_voters(voter, cx));
             changes.extend(
                 note.into_iter()

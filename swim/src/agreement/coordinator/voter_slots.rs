@@ -344,7 +344,7 @@ impl ActiveTerm<'_> {
                 .prospects
                 .check(&entry.name, self.learner.tag(), cx.now)
         });
-        if matches!(check, Some(Check::Foreign | Check::Unanswered)) {
+        if check == Some(Check::Unanswered) {
             return None;
         }
         if !votes && entry.name != cx.me.name {

@@ -4,7 +4,7 @@ use super::Learner;
 use super::quorum::VoteStatus;
 use super::transfer::encode_roster;
 use crate::agreement::{Quorum, RoleContext};
-use crate::history::{Meeting, Roster, Signature, SignedHash, meet};
+use crate::history::{Roster, Signature, SignedHash};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Adoption {
@@ -23,48 +23,31 @@ impl Learner {
         vote: VoteStatus,
         cx: &mut RoleContext<'_>,
     ) -> Adoption {
-        let Some(ours) = self.roster() else {
-            return Adoption::Yes;
-        };
-        let (our, their) = (ours.head.lineage, theirs.head.lineage);
-
-        if our.family == their.family && theirs.head.view.0 > self.max_plausible_view() {
+        let (our, their) = (self.lineage(), theirs.head.lineage);
+        if our.is_some_and(|our| our.family == their.family)
+            && theirs.head.view.0 > self.max_plausible_view()
+        {
             cx.stats.dropped.absurd += 1;
             return Adoption::No;
         }
-        let takes = if our == their {
-            let later = theirs.head.view > ours.head.view;
-            if later && !self.is_signed(theirs, signature) {
-                if !self.accepts_unsigned_roster(vote, cx) {
-                    cx.stats.dropped.forged += 1;
-                    self.ask_voter(cx);
-                    return Adoption::No;
-                }
-                return Adoption::Unverified;
-            }
-            later
-        } else if our.family == their.family {
-            // An operator has run a recovery. If this node has a quorum, the recovery was
-            // unnecessary and the decisions made here stand. Views must not go backwards either. A
-            // node that has just started follows immediately: if two old voters waited first, they
-            // would restore the old quorum.
-            let later = their > our;
-            let gives_up =
-                self.quorum(vote, cx) != Quorum::Held && theirs.head.view > ours.head.view;
-            if later && !gives_up {
-                self.conflict = Some((their, cx.now));
-            }
-            later && gives_up
-        } else if let Some(prefers) = self.prefers(theirs, vote, cx) {
-            prefers
+        if our != Some(their) {
+            return if self.yields_to(theirs, vote, cx) {
+                Adoption::Yes
+            } else {
+                Adoption::No
+            };
+        }
+        if theirs.head.view <= self.view() {
+            Adoption::No
+        } else if self.is_rolled_back || self.is_signed(theirs, signature) {
+            Adoption::Yes
+        } else if self.accepts_unsigned_roster(vote, cx) {
+            Adoption::Unverified
         } else {
-            let meeting = meet(ours, theirs);
-            if meeting == Meeting::Conflict {
-                self.conflict = Some((their, cx.now));
-            }
-            meeting == Meeting::Yields
-        };
-        if takes { Adoption::Yes } else { Adoption::No }
+            cx.stats.dropped.forged += 1;
+            self.ask_voter(cx);
+            Adoption::No
+        }
     }
 
     /// Whether a later roster of this history is signed by a voter that this node knows.

@@ -33,8 +33,7 @@ pub(crate) struct CatchUpState {
     /// Cuts that arrived in one batch and are not yet applied. The first produces the view `first`.
     cuts: VecDeque<Signed>,
     first: View,
-    /// The history that each member last advertised. It covers all members while this node has no
-    /// history or is alone in it, and otherwise only the voters.
+    /// The history that each member last advertised, while this node has none or is alone in it.
     tags: BTreeMap<Name, LineageTag>,
 }
 
@@ -56,20 +55,14 @@ impl CatchUpState {
         self.shown = None;
     }
 
-    /// Whether `lineage` is the history that this voter last advertised.
-    pub(crate) fn advertised(&self, lineage: Lineage, name: &Name) -> bool {
-        self.tags.get(name) == Some(&LineageTag::of(lineage))
-    }
-
     /// The history that this member last advertised, if it is recorded.
     pub(crate) fn tag_of(&self, name: &Name) -> Option<LineageTag> {
         self.tags.get(name).copied()
     }
 
-    /// Whether a pull is in progress, or the last one was too recent to start another.
+    /// Whether a pull is in progress that began within this time.
     fn is_throttled(&self, pause: Duration, now: Time) -> bool {
-        let recent = self.last.is_some_and(|last| now.since(last) < pause);
-        recent && (self.stream.is_some() || pause > PULL_TIMEOUT)
+        self.stream.is_some() && self.last.is_some_and(|last| now.since(last) < pause)
     }
 
     /// Whether this member's advertised views are currently ignored.
@@ -125,35 +118,16 @@ const PULL_TIMEOUT: Duration = Duration::from_secs(1);
 /// short, because the member may only have been unreachable.
 const IGNORE_FOR: Duration = Duration::from_secs(3);
 
-/// The minimum interval between pulls from members of another history.
-const FOREIGN_PULL_INTERVAL: Duration = Duration::from_secs(2);
-
-/// For how many periods a conflict is reported after the last message from the other cluster.
-const CONFLICT_PERIODS: u32 = 50;
-
 impl Learner {
     pub(crate) fn catch_up_state(&self) -> &CatchUpState {
         &self.catch_up_state
     }
 
-    /// Handles the header of a member whose history is another one.
-    pub(crate) fn on_other_history(
-        &mut self,
-        theirs: LineageTag,
-        at: SocketAddr,
-        cx: &mut RoleContext<'_>,
-    ) {
-        if let Some((other, heard)) = &mut self.conflict
-            && LineageTag::of(*other) == theirs
-        {
-            *heard = cx.now;
+    /// Fetches the history of the cluster that this node has begun to join.
+    pub(crate) fn fetch_history(&mut self, at: SocketAddr, cx: &mut RoleContext<'_>) {
+        if self.history.is_none() {
+            self.catch_up(at, PULL_TIMEOUT, cx);
         }
-        let pause = if self.history.is_some() {
-            FOREIGN_PULL_INTERVAL
-        } else {
-            PULL_TIMEOUT
-        };
-        self.catch_up(at, pause, cx);
     }
 
     /// Pulls from a member of this history if the view that it advertises is ahead.
@@ -191,12 +165,8 @@ impl Learner {
     pub(crate) fn note_tag(&mut self, tag: LineageTag, from: &str) -> Option<Name> {
         let roster = self.history.as_ref().map(crate::history::History::roster);
         let tags = &mut self.catch_up_state.tags;
-        if let Some(roster) = roster.filter(|roster| !is_alone(roster)) {
-            let voters = &roster.head.voters.voters;
-            tags.retain(|name, _| voters.iter().any(|voter| voter.name == *name));
-            if let Some(voter) = voters.iter().find(|voter| voter.name.as_str() == from) {
-                tags.insert(voter.name.clone(), tag);
-            }
+        if roster.is_some_and(|roster| !is_alone(roster)) {
+            tags.clear();
             return None;
         }
         if tags.get(from) == Some(&tag) {
@@ -215,12 +185,6 @@ impl Learner {
         };
         let mut shown = self.catch_up_state.tags.iter();
         shown.any(|(name, tag)| !tag.is_none() && present(name))
-    }
-
-    /// The conflicting history, unless its members have been silent for long.
-    pub(crate) fn conflict(&self, cx: &NodeState<'_>) -> Option<Lineage> {
-        let (other, heard) = self.conflict?;
-        (cx.now.since(heard) < cx.config.period * CONFLICT_PERIODS).then_some(other)
     }
 
     /// Starts a pull, unless one is in progress or was too recent. Returns whether it did.

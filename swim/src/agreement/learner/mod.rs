@@ -3,6 +3,7 @@
 mod adoption;
 mod catch_up;
 mod newcomer;
+mod other_clusters;
 mod profiles;
 mod queries;
 mod quorum;
@@ -22,6 +23,7 @@ use crate::history::{
 use crate::wire::LineageTag;
 
 pub(crate) use adoption::Adoption;
+pub(crate) use other_clusters::Encounter;
 pub(crate) use quorum::VoteStatus;
 pub(crate) use transfer::{RosterParts, decode_roster, encode_roster};
 pub(crate) use visible_state::state_with_verdict;
@@ -47,8 +49,12 @@ pub(crate) struct Learner {
     outdated_view: Option<View>,
     /// Whether `Output::QuorumLost` was emitted and still applies.
     announced_lost: bool,
-    /// A conflicting history under the same cluster name, and when a member of it was last heard.
-    conflict: Option<(Lineage, Time)>,
+    others: other_clusters::OtherClusters,
+    /// When the view last changed.
+    view_since: Time,
+    /// Whether this node's disk has turned out to be older than what it had decided. Only a whole
+    /// roster can correct that.
+    is_rolled_back: bool,
 }
 
 impl Learner {
@@ -56,6 +62,7 @@ impl Learner {
         Learner {
             sent_profiles: Default::default(),
             since: now,
+            view_since: now,
             ..Learner::default()
         }
     }
@@ -91,6 +98,18 @@ impl Learner {
     pub(crate) fn previous_epoch(&self) -> Epoch {
         let history = self.history.as_ref();
         history.map_or(Epoch(0), History::previous_epoch)
+    }
+
+    pub(crate) fn view_since(&self) -> Time {
+        self.view_since
+    }
+
+    pub(crate) fn is_rolled_back(&self) -> bool {
+        self.is_rolled_back
+    }
+
+    pub(crate) fn set_rolled_back(&mut self) {
+        self.is_rolled_back = true;
     }
 
     pub(crate) fn is_newcomer(&self) -> bool {

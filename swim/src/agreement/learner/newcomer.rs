@@ -7,10 +7,10 @@
 //! Silence does not show that a cluster is gone: it may be running behind a partition. So every
 //! address that the seeds resolve to must also belong to a live member that is not part of it.
 
-use super::Learner;
 use super::quorum::VoteStatus;
+use super::{Encounter, Learner};
 use crate::agreement::{NodeState, Quorum, SeedHosts};
-use crate::history::Roster;
+use crate::history::{Meeting, Roster};
 use crate::members::{Record, Status};
 
 /// Whether this instance is a member of the view, or has the storage of one of its voters.
@@ -56,19 +56,30 @@ impl Learner {
             })
     }
 
-    /// Whether to switch to an unrelated cluster; `None` if the usual rules decide that.
-    pub(super) fn prefers(
+    /// Whether only newcomers such as this node remember its cluster.
+    pub(crate) fn is_deserted(&self, cx: &NodeState<'_>) -> bool {
+        self.is_newcomer && self.roster().is_some_and(|ours| is_deserted(ours, cx))
+    }
+
+    /// The result of meeting an unrelated cluster; `None` if the usual rules decide it. The
+    /// newcomers of two deserted clusters gather in one, to form the next together.
+    pub(super) fn meet_as_newcomer(
         &self,
         theirs: &Roster,
+        met: Encounter,
         vote: VoteStatus,
         cx: &NodeState<'_>,
-    ) -> Option<bool> {
-        if cx.config.expect > 1 && is_deserted(theirs, cx) {
-            // Only newcomers remember it.
-            return Some(false);
+    ) -> Option<Meeting> {
+        let is_free = self.is_deserted(cx) && self.seeks_cluster(vote, cx);
+        // A member of an earlier release does not state it, but shares its member table.
+        let is_gone = met.is_deserted
+            || met.lineage.is_none() && cx.config.expect > 1 && is_deserted(theirs, cx);
+        match (is_free, is_gone) {
+            (true, false) => Some(Meeting::Yields),
+            (true, true) if self.lineage() < Some(theirs.head.lineage) => Some(Meeting::Yields),
+            (_, true) => Some(Meeting::Stays),
+            (false, false) => None,
         }
-        let is_gone = self.roster().is_some_and(|ours| is_deserted(ours, cx));
-        (is_gone && self.seeks_cluster(vote, cx)).then_some(true)
     }
 
     /// There is a new view. Returns whether it is the first that includes this node, which is bound

@@ -7,7 +7,7 @@ use crate::agreement::{CaseFile, NodeState, ViewPosition};
 use crate::history::Voter;
 #[cfg(feature = "sim")]
 use crate::history::{Verdict, View, Voters};
-use crate::members::{Instance, Name, Rank, Record, Status};
+use crate::members::{Instance, Name, Rank, Status};
 
 impl Learner {
     /// This node's position in its history, or `None` if it has none.
@@ -88,14 +88,6 @@ impl Learner {
         } else {
             rank.status
         }
-    }
-
-    /// Whether this member must get no traffic, because it may belong to a conflicting cluster.
-    pub(crate) fn may_be_foreign(&self, record: &Record, cx: &NodeState<'_>) -> bool {
-        let Record { name, instance, .. } = record;
-        self.conflict(cx).is_some()
-            && *name != cx.me.name
-            && !self.succeeds_a_member(name.as_str(), *instance)
     }
 
     /// The recently decided cases about a member, newest first, even if the member is forgotten.

@@ -135,6 +135,12 @@ impl Learner {
     /// have been to appoint other voters, and the remaining ones may be as far behind as this node.
     /// A sole voter never counts as missing, because nobody else can decide in its history.
     pub(crate) fn check_voter_presence(&mut self, vote: VoteStatus, cx: &mut RoleContext<'_>) {
+        let since = self.catch_up_state.voters_missing_since.unwrap_or(cx.now);
+        self.catch_up_state.voters_missing_since =
+            self.are_voters_missing(vote, cx).then_some(since);
+    }
+
+    pub(super) fn are_voters_missing(&self, vote: VoteStatus, cx: &NodeState<'_>) -> bool {
         let others = self.peer_voters(cx);
         let (others, present) = others.fold((0, 0), |(all, present), voter| {
             (all + 1, present + usize::from(self.is_present(voter, cx)))
@@ -142,9 +148,7 @@ impl Learner {
         // The only known voter may be an earlier instance of this node, or one whose storage is
         // lost.
         let own = usize::from(vote.votes);
-        let missed = 2 * (present + own) <= others + own;
-        let since = self.catch_up_state.voters_missing_since.unwrap_or(cx.now);
-        self.catch_up_state.voters_missing_since = missed.then_some(since);
+        2 * (present + own) <= others + own
     }
 
     /// How many more voters may fail before the quorum is lost, as far as this member knows.

@@ -16,7 +16,10 @@ impl Learner {
         cx: &mut RoleContext<'_>,
     ) -> Option<Arc<[u8]>> {
         let (cut, signature) = signed;
-        let Some(roster) = self.roster().filter(|roster| roster.can_follow(cut)) else {
+        let Some(roster) = self
+            .roster()
+            .filter(|roster| roster.can_follow(cut) && !self.is_rolled_back)
+        else {
             cx.stats.dropped.malformed += 1;
             return None;
         };
@@ -47,6 +50,7 @@ impl Learner {
             .flatten()
             .map(|id| self.visible_state(*id, cx))
             .collect();
+        self.view_since = cx.now;
         let history = self.history.as_mut()?;
         let transitions = history.apply((Arc::clone(cut), *signature), bytes, cx.now);
         if cut.voters.is_some() {
@@ -78,15 +82,16 @@ impl Learner {
         let members = cx.members.with_ids();
         let stands: Vec<VisibleState> = members.map(|(id, _)| self.visible_state(id, cx)).collect();
         let before = self.history.as_ref().map(History::snapshot);
-        let new_lineage = before.as_ref().map(|old| old.head.lineage) != Some(roster.head.lineage);
+        self.view_since = cx.now;
+        let new_lineage = std::mem::take(&mut self.is_rolled_back)
+            || before.as_ref().map(|old| old.head.lineage) != Some(roster.head.lineage);
         if before.as_ref().map(|old| old.head.lineage.family) != Some(roster.head.lineage.family) {
             self.is_newcomer = cx.config.expect > 1;
         }
         if new_lineage {
             self.quorum_heard = None;
             self.since = cx.now;
-            self.conflict = None;
-
+            self.others = Default::default();
             self.catch_up_state.forget_advertised();
         }
         match &mut self.history {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Replica;
-use crate::agreement::{Output, RoleContext, SaveTicket, Ticket, Timer};
+use crate::agreement::{Encounter, Output, RoleContext, SaveTicket, Ticket, Timer};
 use crate::base::{ProbeFailure, StreamId, Time, limits};
 use crate::history::{Cut, Finding, Lineage, MessageId, Roster, Signature, Signed, View, VoterId};
 use crate::members::{Instance, Name, NameHash, Profile};
@@ -48,6 +48,12 @@ pub(crate) enum Input {
     FollowView,
     /// A member at this address has shown how far it knows the history.
     PeerView(Name, SocketAddr, ViewHeader),
+    /// The same in the answer to a greeting.
+    Welcomed(SocketAddr, ViewHeader),
+    /// This node exchanges something with this cluster, and so joins no other.
+    Expect(LineageTag),
+    /// This node has met a member of another cluster.
+    Met(Encounter),
     /// Fetch the history from this address.
     CatchUp(SocketAddr),
     /// The stream for [`Output::CatchUp`], unless there was no room for
@@ -113,6 +119,9 @@ impl Replica {
                 voter.save_history(learner, cx);
             }
             Input::CatchUp(from) => drop(learner.catch_up(from, Duration::ZERO, cx)),
+            Input::Expect(tag) => learner.expect(tag, cx.now),
+            Input::Met(encounter) => learner.on_encounter(encounter, cx),
+            Input::Welcomed(addr, view_header) => self.check_restart(view_header, addr, cx),
             Input::CatchingUp(stream) => learner.on_catch_up_opened(stream),
             Input::Cuts(lineage, first, cuts) => learner.on_cuts(lineage, first, cuts, cx),
             Input::CaughtUp(stream) => learner.on_catch_up_closed(stream, cx),
@@ -158,12 +167,14 @@ impl Replica {
             coordinator,
             formation,
             client,
+            ..
         } = self;
         match timer {
             Timer::Quorum => learner.on_quorum_timeout(voter.status(cx), cx),
             Timer::Voting => voter.on_voting_timeout(learner, cx),
             Timer::Profile => client.send_profile(learner, cx),
             Timer::Disk => self.change_vote(|voter, learner| voter.on_disk_timeout(learner, cx)),
+            Timer::Restart => self.on_restart_timeout(cx),
             Timer::Govern => cx.schedule_work(),
             Timer::Found => {
                 if let Some(partners) = formation.on_found_timeout(learner, voter, cx) {
@@ -201,6 +212,11 @@ impl Replica {
         if !cx.config.parts.verdicts {
             return;
         }
+        let theirs = ViewHeader {
+            lineage: theirs.history(),
+            ..theirs
+        };
+        self.check_restart(theirs, at, cx);
         if let Some(name) = self.learner.note_tag(theirs.lineage, from) {
             self.in_term(|term| term.schedule_review(&name, cx));
         }
@@ -210,8 +226,9 @@ impl Replica {
         }
         let Replica { learner, voter, .. } = self;
         if theirs.lineage != learner.tag() {
-            return learner.on_other_history(theirs.lineage, at, cx);
+            return learner.fetch_history(at, cx);
         }
+        learner.end_conflict_at(at);
         if theirs.quorum_age < u8::MAX {
             let age = limits::QUORUM_AGE_STEP * u32::from(theirs.quorum_age);
             learner.on_quorum_heard(age, voter.status(cx), cx);

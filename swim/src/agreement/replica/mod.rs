@@ -3,6 +3,7 @@
 mod dispatch;
 mod new_history;
 mod queries;
+mod restart_check;
 
 use std::net::SocketAddr;
 use std::ops::Deref;
@@ -28,6 +29,7 @@ pub(crate) struct Replica {
     coordinator: Coordinator,
     formation: Formation,
     client: Client,
+    restart_check: Option<restart_check::RestartCheck>,
 }
 
 /// The other parts of a node read the agreed state from the learner.
@@ -50,6 +52,7 @@ impl Replica {
             coordinator: Coordinator::new(now),
             formation: Formation::default(),
             client: Client::default(),
+            restart_check: None,
         }
     }
 
@@ -59,7 +62,9 @@ impl Replica {
         saved: &PersistentState,
         cx: &mut RoleContext<'_>,
     ) -> Result<Vec<SocketAddr>, NewError> {
-        self.voter.restore(saved, &mut self.learner, cx)
+        let addresses = self.voter.restore(saved, &mut self.learner, cx)?;
+        self.begin_restart_check(cx);
+        Ok(addresses)
     }
 
     /// Whether [`Replica::step`] may have something to do.
@@ -81,6 +86,7 @@ impl Replica {
         let Some(round) = cx.agenda.round else {
             return false;
         };
+        let may_decide = !self.awaits_restart_check();
         let Replica {
             learner,
             voter,
@@ -100,7 +106,7 @@ impl Replica {
             learner.on_quorum_heard(cx.now.since(at), voter.status(cx), cx);
         }
         // Another round runs only if this one proposed a cut.
-        if coordinator.coordinate(learner, voter, cx) && round + 1 < ROUNDS {
+        if may_decide && coordinator.coordinate(learner, voter, cx) && round + 1 < ROUNDS {
             cx.agenda.round = Some(round + 1);
             return true;
         }

@@ -31,11 +31,16 @@ impl Replica {
             .learner
             .judge(&theirs, signature, self.voter.status(cx), cx)
         {
-            Adoption::No => return,
+            Adoption::No => return self.voter.save_separation(&self.learner, cx),
             Adoption::Unverified => self.change_vote(|voter, _| voter.stop_voting(&theirs, cx)),
+            Adoption::Yes if self.is_rolled_back() => self.end_rollback(&theirs, cx),
             Adoption::Yes => {}
         }
+        let met_at = self.met_at(theirs.head.lineage);
         self.adopt(theirs, cx);
+        if let Some(addr) = met_at {
+            cx.emit(Output::Approach(addr));
+        }
         cx.schedule_work();
     }
 
@@ -47,6 +52,7 @@ impl Replica {
             self.coordinator
                 .on_new_history(self.epoch(), roster.epoch());
         }
+        self.restart_check = None;
         let adopted = self.learner.adopt(roster, self.voter.status(cx), cx);
         self.formation.stop_founding(cx);
         if self.is_newcomer() {
@@ -166,14 +172,7 @@ impl Replica {
             return Err(RecoverError::NonVoting);
         }
         let voters = &roster.head.voters.voters;
-        // A voter that has moved to another cluster does not count, although it responds. One in a
-        // later generation of this history does count, because this node will follow it.
-        let ours = roster.head.lineage.family;
-        let other = self.conflict(cx).filter(|other| other.family != ours);
         let votes = |voter: &&Voter| {
-            if other.is_some_and(|other| self.catch_up_state().advertised(other, &voter.name)) {
-                return false;
-            }
             let member = cx.members.get(voter.name.as_str());
             member.is_some_and(|member| {
                 let held = &member.statement;

@@ -4,7 +4,7 @@ use super::Replica;
 use crate::agreement::{Agreement, Coordinator, Formation, LocalVoter, NodeState, Quorum, Role};
 use crate::base::{Lifecycle, limits};
 use crate::history::{Lineage, View, VoterId};
-use crate::members::Name;
+use crate::members::{Instance, Name, Record, Status};
 use crate::wire::ViewHeader;
 use crate::wire::wiped::Wiped;
 
@@ -40,6 +40,27 @@ impl Replica {
     pub(crate) fn expects_verdicts(&self, cx: &NodeState<'_>) -> bool {
         self.learner
             .expects_verdicts(self.decides(cx), self.voter.status(cx), cx)
+    }
+
+    /// The member that keeps its name against this later instance, unless that has its address: it
+    /// is in the view, and the voters have not failed to reach it (design: Names).
+    pub(crate) fn keeper_of_name<'a>(
+        &self,
+        name: &str,
+        later: Instance,
+        cx: &NodeState<'a>,
+    ) -> Option<&'a Record> {
+        let held = &cx.members.get(name)?.statement;
+        let instance = held.record.instance;
+        let keeps = instance < later
+            && self.admitted_instance(&held.record.name) == Some(instance)
+            && !self.is_unreachable(name, instance)
+            && match held.status {
+                Status::Alive => self.quorum(cx) == Quorum::Held,
+                Status::Suspect => self.expects_verdicts(cx),
+                Status::Unreachable | Status::Left => false,
+            };
+        keeps.then_some(&held.record)
     }
 
     pub(crate) fn catch_up_frames(
@@ -87,7 +108,7 @@ impl Replica {
                 Role::NonVoting
             },
             voters,
-            conflict: self.conflict(cx),
+            conflict: self.conflict(cx).map(|of| of.0),
             memory_failed: self.voter.memory_failed(),
         }
     }
@@ -111,7 +132,7 @@ impl Replica {
                 .div_ceil(limits::QUORUM_AGE_STEP.as_nanos().max(1))
         });
         ViewHeader {
-            lineage: self.tag(),
+            lineage: self.cluster_tag(),
             view: self.view(),
             quorum_age: steps.map_or(u8::MAX, |steps| u8::try_from(steps).unwrap_or(u8::MAX)),
         }

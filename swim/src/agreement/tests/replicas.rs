@@ -221,6 +221,7 @@ impl Cluster {
                 | Output::Answered { .. }
                 | Output::Probe { .. }
                 | Output::AskProtocol { .. }
+                | Output::Approach(_)
                 | Output::ResolveSeeds
                 | Output::VoterId(_)
                 | Output::SuccessorInformed
@@ -291,6 +292,8 @@ impl Cluster {
                 | Frame::WhoHas { .. }
                 | Frame::Speaks { .. }
                 | Frame::LinkEnd { .. }
+                | Frame::Welcome { .. }
+                | Frame::Meet(_)
                 | Frame::Call(_) => panic!("a pull returns only cuts and rosters"),
             }
         }

@@ -12,15 +12,17 @@ use crate::members::{Name, Profile, Statement};
 impl LocalVoter {
     /// Whether this node leads, and could not hand over yet. It renews leases only until it leaves.
     pub(crate) fn must_keep_leading(&self, learner: &Learner, cx: &NodeState<'_>) -> bool {
-        let leading = self.voting.as_ref().filter(|_| self.leads(cx));
-        leading
-            .zip(ceiling(learner, cx))
-            .is_some_and(|(voting, (bound, _))| {
+        let Some(voting) = self.voting.as_ref().filter(|_| self.leads(cx)) else {
+            return false;
+        };
+        lowest_bound(&voting.voters, learner, cx, |held| held.status.is_present()).is_some_and(
+            |(bound, _)| {
                 !voting
                     .consensus
                     .until_granted_within(bound, cx.now)
                     .is_zero()
-            })
+            },
+        )
     }
 
     /// Shortens the leases as far as the next voters need it, which are none if no change is

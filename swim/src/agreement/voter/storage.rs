@@ -114,6 +114,11 @@ impl LocalVoter {
         }
         self.saves.stored = Some(Essentials::of(&roster));
         learner.resume(roster, stored.contains_key(NEWCOMER), self.status(cx), cx);
+        learner.set_separate_recovery(
+            stored
+                .get(SEPARATE)
+                .and_then(|of| postcard::from_bytes(of).ok()),
+        );
         let log: Vec<(Vec<u8>, Vec<u8>)> = stored
             .iter()
             .filter_map(|(key, value)| {
@@ -153,10 +158,9 @@ impl LocalVoter {
     /// Saves the roster of a member that does not vote. Otherwise such members would form a second
     /// cluster if they restarted without the voters, or would not find theirs.
     pub(crate) fn save_history(&mut self, learner: &Learner, cx: &mut RoleContext<'_>) {
-        let Some(roster) = learner
-            .roster()
-            .filter(|of| self.saves.durable && self.only_follows(of, cx))
-        else {
+        let Some(roster) = learner.roster().filter(|of| {
+            self.saves.durable && !learner.is_rolled_back() && self.only_follows(of, cx)
+        }) else {
             return;
         };
         if self.saves.stored != Some(Essentials::of(roster)) {
@@ -208,6 +212,14 @@ impl LocalVoter {
                 key: key.to_vec(),
                 value: Some(value),
             })
+            .chain(separation_write(learner))
+    }
+
+    /// Records a recovery that this node must not follow, even just after a restart.
+    pub(crate) fn save_separation(&mut self, learner: &Learner, cx: &mut RoleContext<'_>) {
+        if let Some(write) = separation_write(learner).filter(|_| self.saves.durable) {
+            self.save(vec![write], None, learner, cx);
+        }
     }
 
     /// Saves the whole state, so that nothing depends on what is stored now.
@@ -310,6 +322,7 @@ impl LocalVoter {
     }
 
     /// The addresses of the other voters: from the member table if possible, otherwise as stored.
+    /// A sole voter remembers some other members instead.
     fn voters_addresses(&self, learner: &Learner, cx: &NodeState<'_>) -> Vec<(Name, SocketAddr)> {
         let known = |name: Name| {
             let held = cx.members.get(name.as_str());
@@ -319,11 +332,21 @@ impl LocalVoter {
             let addr = held.or_else(|| stored().map(|(_, addr)| *addr))?;
             Some((name, addr))
         };
-        learner
-            .other_voters(cx)
-            .into_iter()
-            .filter_map(known)
-            .collect()
+        let mut names = learner.other_voters(cx);
+        if names.is_empty() {
+            let members = learner
+                .roster()
+                .into_iter()
+                .flat_map(Roster::entries)
+                .map(|of| &of.name);
+            names.extend(
+                members
+                    .filter(|name| **name != cx.me.name)
+                    .take(limits::VOTERS)
+                    .cloned(),
+            );
+        }
+        names.into_iter().filter_map(known).collect()
     }
 
     /// Handles a finished save.
@@ -369,6 +392,16 @@ impl LocalVoter {
         participation
     }
 }
+
+fn separation_write(learner: &Learner) -> Option<Write> {
+    Some(Write {
+        key: SEPARATE.to_vec(),
+        value: postcard::to_allocvec(&learner.separate_recovery()?).ok(),
+    })
+}
+
+/// The key of a recovery that has become a cluster of its own. Earlier releases ignore it.
+const SEPARATE: &[u8] = b"separate";
 
 /// The key of the stored roster.
 pub(crate) const ROSTER: &[u8] = b"roster";

@@ -205,8 +205,7 @@ pub(super) fn choose(target: &Target, cx: &CallContext<'_>) -> Result<Vec<Name>,
     let there = |tag: Option<&(String, String)>| {
         let members = cx.members.iter().map(|member| &member.statement);
         let there = members.filter(|held| matches!(held.status, Status::Alive | Status::Suspect));
-        let ours = there.filter(|held| !cx.agreed.may_be_foreign(&held.record, &cx.around()));
-        let tagged = ours.filter(|held| {
+        let tagged = there.filter(|held| {
             tag.is_none_or(|(key, value)| held.record.tags.value(key) == Some(value))
         });
         let mut names: Vec<Name> = tagged.map(|held| held.record.name.clone()).collect();

@@ -259,6 +259,7 @@ impl Calls {
             Change::MemberUp
             | Change::Coordinator
             | Change::Resigned(_)
+            | Change::AddressTaken { .. }
             | Change::AppGone(_)
             | Change::Summary { .. }
             | Change::Manifest(_)

@@ -41,8 +41,12 @@ pub(crate) enum Barrier {
 
 impl LeaseContext<'_> {
     pub(crate) fn new<'a>(cx: &'a mut FeatureContext<'_>) -> LeaseContext<'a> {
-        let leader = cx.coordinator();
         let agreed = cx.agreed;
+        let leader = cx.coordinator().filter(|_| {
+            !agreed
+                .coordinator()
+                .awaits_higher_epoch(agreed, &cx.around())
+        });
         let limits = agreed
             .coordinator()
             .lock_limits(agreed, agreed.voter(), &cx.around());

@@ -448,6 +448,7 @@ impl Feature for Ledgers {
             | Change::Resigned(_)
             | Change::Summary { .. }
             | Change::Manifest(_)
+            | Change::AddressTaken { .. }
             | Change::Quorum
             | Change::Leaving { .. } => {}
         }

@@ -455,6 +455,7 @@ impl Feature for Locks {
             | Change::Summary { .. }
             | Change::Manifest(_)
             | Change::Quorum
+            | Change::AddressTaken { .. }
             | Change::AppGone(_) => {}
         }
     }

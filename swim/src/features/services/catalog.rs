@@ -2,6 +2,7 @@
 //! agent restarts.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ enum Timer {
     Unused(String),
     /// An unreachable member is examined again. Its instance can end without a change of its own
     /// entry: when its predecessor is removed, or when a whole roster is adopted. So is a member
-    /// outside the view, which may turn out to belong to another cluster.
+    /// outside the view, which waits for its readmission.
     Unreachable(Name),
 }
 
@@ -30,6 +31,8 @@ const RECHECK: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(super) struct Catalog {
     members: BTreeMap<Name, Entry>,
+    /// Those that have retained endpoints.
+    retaining: BTreeSet<Name>,
     /// The number of endpoints of each known service.
     counts: BTreeMap<String, usize>,
     /// The services that changed since they were last polled. `None` if nobody polls.
@@ -182,6 +185,21 @@ impl Catalog {
         self.members.get(name)?.published.as_ref()?.missing()
     }
 
+    /// Drops the retained endpoints of the members that had this address before `by`.
+    pub(super) fn vacate(&mut self, addr: SocketAddr, by: Option<&Name>, cx: &FeatureContext<'_>) {
+        let is_former =
+            |name: &&Name| Some(*name) != by && cx.record(name).is_some_and(|of| of.addr == addr);
+        for name in self
+            .retaining
+            .iter()
+            .filter(is_former)
+            .cloned()
+            .collect::<Vec<_>>()
+        {
+            self.change(&name, cx.now, |entry| entry.retained.clear());
+        }
+    }
+
     /// Adds an endpoint that another member has retained.
     pub(super) fn adopt_retained(&mut self, endpoint: Endpoint, left: Duration, now: Time) {
         if self.members.len() < limits::MEMBERS {
@@ -242,6 +260,10 @@ impl Catalog {
         let before: Vec<Endpoint> = entry.endpoints(None).collect();
         change(&mut entry);
         let after: Vec<Endpoint> = entry.endpoints(None).collect();
+        match entry.retained.is_empty() {
+            true => self.retaining.remove(name),
+            false => self.retaining.insert(name.clone()),
+        };
         match entry.retained.values().map(|(_, until)| *until).min() {
             Some(until) => self.timers.set(Timer::Retained(name.clone()), until),
             None => self.timers.cancel(&Timer::Retained(name.clone())),

@@ -133,6 +133,7 @@ impl Feature for Services {
                 self.own = Some(Arc::clone(manifest));
                 self.refresh(&me.name, None, cx);
             }
+            Change::AddressTaken { addr, by } => self.catalog.vacate(*addr, by.as_ref(), cx),
             Change::Coordinator | Change::Quorum => self.advance_startup(cx),
             Change::MemberUp
             | Change::MemberGone(..)

@@ -47,8 +47,7 @@ impl Published {
         let is_marked = is_other && cx.agreed.is_unreachable(name.as_str(), *instance);
         // The voters can mark only a member of the view, so a removed one must first be readmitted.
         self.is_admitted = cx.agreed.admitted_instance(name) == Some(*instance);
-        let is_out = is_other && held.record.returns > 0 && !self.is_admitted
-            || cx.agreed.may_be_foreign(&held.record, &cx.around());
+        let is_out = is_other && held.record.returns > 0 && !self.is_admitted;
         self.is_agreed_unreachable = is_marked || is_out;
         self.is_unreachable = held.status == Status::Unreachable
             || is_marked
@@ -168,7 +167,9 @@ impl Published {
             .iter()
             .find(|file| file.removed && file.instance == *instance)
         {
+            _ if is_address_taken(&self.record, cx) => false,
             _ if has_left => true,
+            Some(file) if !is_replaced && shows_another_host(&file.evidence) => false,
             Some(file) => shows_that_host_is_up(&file.evidence),
             // If its endpoints were left out already, the host may have rebooted.
             None => is_replaced && !was_avoided,
@@ -195,6 +196,26 @@ pub(super) fn is_over(held: &Statement, cx: &FeatureContext<'_>) -> bool {
         }
         None => false,
     }
+}
+
+/// Whether another member has started at this one's address since.
+fn is_address_taken(record: &Record, cx: &FeatureContext<'_>) -> bool {
+    (record.addr == cx.me.addr || cx.members.may_have_member_at(record.addr.ip()))
+        && cx.members.iter().map(|of| &of.statement).any(|held| {
+            let is_later = held.status.is_present() && held.record.instance > record.instance;
+            is_later && held.record.addr == record.addr && held.record.name != record.name
+        })
+}
+
+/// Whether another process answered at the member's address, and nobody saw the member exit.
+fn shows_another_host(evidence: &Evidence) -> bool {
+    let has = |silence| {
+        evidence
+            .testimonies
+            .iter()
+            .any(|of| of.finding == Finding::Unreached(silence))
+    };
+    has(ProbeFailure::Replaced) && !has(ProbeFailure::Refused)
 }
 
 /// Whether the member's kernel closed a link, which only its buddies can see, or answered most

@@ -225,6 +225,7 @@ impl Feature for Shards {
             | Change::Summary { .. }
             | Change::Manifest(_)
             | Change::Quorum
+            | Change::AddressTaken { .. }
             | Change::AppGone(_) => {}
         }
     }

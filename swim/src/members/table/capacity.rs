@@ -25,6 +25,16 @@ impl Table {
         Some(longest.statement.record.name.clone())
     }
 
+    /// False if no other member that is present has this IP address.
+    pub(crate) fn may_have_member_at(&self, at: IpAddr) -> bool {
+        self.addresses.at_most(at) > 0
+    }
+
+    /// Whether any member is unreachable or has left.
+    pub(crate) fn has_absent(&self) -> bool {
+        self.index.len() > self.present.len() + 1
+    }
+
     pub(super) fn is_crowded(&self, at: IpAddr) -> bool {
         self.addresses.at_most(at) >= limits::MEMBERS_AT_ADDRESS
     }

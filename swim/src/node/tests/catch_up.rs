@@ -85,10 +85,19 @@ pub(super) fn start_catch_up(
     node.wait(secs(3));
     node.actions();
     receive(node, from, view_header, &Message::Gossip);
-    let connects = node.connects();
-    let to = |(stream, to)| (to == from.addr).then_some(stream);
-    let stream = connects.into_iter().find_map(to).expect("it catches up");
-    node.connected(stream);
+    let connect = |node: &mut TestNode| {
+        let mut connects = node.connects().into_iter();
+        let (stream, _) = connects
+            .find(|of| of.1 == from.addr)
+            .expect("it catches up");
+        node.connected(stream);
+        stream
+    };
+    if node.node.replica.cluster_tag() != view_header.lineage {
+        // The meeting comes first.
+        connect(node);
+    }
+    let stream = connect(node);
     let asked = node.frames(stream).0.pop().expect("it asks");
     (stream, asked)
 }

@@ -14,7 +14,7 @@ use crate::runtime::{
     WitnessRequest,
 };
 use crate::wire::checks::{owned_frame, owned_update};
-use crate::wire::{ClusterId, Frame, FrameReader, Message, Update, decode};
+use crate::wire::{ClusterId, Frame, FrameReader, Greeting, Message, Refusal, Update, decode};
 
 /// A datagram that the node sent.
 #[derive(Clone, Debug, PartialEq)]
@@ -154,8 +154,10 @@ impl TestNode {
                 bytes: buffer.clone(),
             });
         }
+        let mut greeted = Vec::new();
         while let Some(action) = self.node.poll_action() {
             match action {
+                Action::Send { stream, bytes } if is_greeting(&bytes) => greeted.push(stream),
                 Action::Stopped(stop) => {
                     assert_eq!(self.stop, None, "it stops once");
                     self.stop = Some(stop);
@@ -173,6 +175,10 @@ impl TestNode {
             self.events.push(event);
         }
         self.node.check_invariants();
+        // The scripted peers answer as an earlier release does. The scenarios test the entrance.
+        for stream in greeted {
+            self.read(stream, &Frame::Refuse(Refusal::Instance));
+        }
         result
     }
 
@@ -282,6 +288,12 @@ impl TestNode {
             .member(of)
             .map_or("none", |member| member.state.as_str())
     }
+}
+
+fn is_greeting(bytes: &[u8]) -> bool {
+    let mut reader = FrameReader::default();
+    reader.push(bytes);
+    matches!(reader.next(), Ok(Some(frame)) if Greeting::of(&frame).is_some())
 }
 
 fn describe(event: &Event) -> String {

@@ -4,7 +4,7 @@ use super::harness::{TestNode, address, identity};
 use super::peers::{Peer, peer};
 use super::{ms, name, secs};
 use crate::Quorum;
-use crate::agreement::{ROSTER, encode_roster};
+use crate::agreement::{Encounter, Input, ROSTER, encode_roster};
 use crate::base::{Config, Role, limits};
 use crate::history::{
     Change, Cut, Lineage, Roster, Signature, SignedHash, View, Voter, Voters, key_of,
@@ -243,6 +243,10 @@ fn a_single_member_cluster_admits_nobody_from_another_history() {
     let bytes = other.datagram_with_outlook(view_header(7), digest, &Message::Gossip, &[record]);
     node.call(|node, now| node.handle_datagram(other.addr, &bytes, now));
     node.wait(ms(300));
+    assert_eq!(node.state("a"), "none");
+    // A member of an earlier release passes the record on.
+    node.receive(&free, Message::Gossip, &[Update::Record(other.record())]);
+    node.wait(ms(300));
     assert_eq!(node.state("a"), "alive");
     assert!(!node.is_in_view("a"), "it belongs to another history");
     node.meet(&[&free]);
@@ -445,6 +449,13 @@ fn of_another_history(family: u64, founder: &str, members: &[&Peer]) -> Roster {
     roster
 }
 
+/// A seed leads the node to the cluster of this roster.
+fn meet_cluster(node: &mut TestNode, roster: Roster) {
+    let (tag, at) = (LineageTag::of(roster.head.lineage), peer("a", 11).addr);
+    node.send(Input::Met(Encounter::with_earlier_release(tag, at, true)));
+    node.send(Input::Roster(Box::new((roster, None))));
+}
+
 /// A former sole voter that abandoned its history for a larger one, which has shrunk since. Also
 /// returns the roster of the abandoned history.
 fn after_abandoning_its_history() -> (TestNode, Roster) {
@@ -452,7 +463,7 @@ fn after_abandoning_its_history() -> (TestNode, Roster) {
     let own = node.node.replica.roster().expect("it founded one").clone();
     let (a, b) = (peer("a", 11), peer("b", 12));
     let larger = of_another_history(u64::MAX, "a", &[&a, &b]);
-    node.with_replica(|replica, cx| replica.consider(larger.clone(), None, cx));
+    meet_cluster(&mut node, larger.clone());
     let mut alone = larger;
     alone.apply(&Cut {
         changes: vec![Change::Left {
@@ -476,7 +487,7 @@ fn after_abandoning_its_history() -> (TestNode, Roster) {
 fn a_former_sole_voter_resumes_its_history() {
     let (mut node, own) = after_abandoning_its_history();
     let view = own.head.view;
-    node.with_replica(|replica, cx| replica.consider(own, None, cx));
+    meet_cluster(&mut node, own);
     assert_eq!(node.view(), view);
     node.wait(secs(3));
     let before = node.view();
@@ -498,7 +509,7 @@ fn a_former_voter_does_not_resume_an_older_or_shared_history() {
     let mut shared = own;
     shared.head.voters.voters.push(voter("x"));
     for roster in [older, shared] {
-        node.with_replica(|replica, cx| replica.consider(roster, None, cx));
+        meet_cluster(&mut node, roster);
         assert_eq!(node.node.replica.tag(), tag);
     }
 }

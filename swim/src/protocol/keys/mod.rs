@@ -5,6 +5,7 @@
 //! with a key that is no longer the primary one. A member that a change missed otherwise asks for
 //! it once peers use a key that it lacks.
 
+mod grace;
 mod rotation;
 
 use std::collections::BTreeMap;
@@ -34,6 +35,7 @@ pub(crate) struct Keys {
     offers: BTreeMap<StreamId, Offer>,
     /// One at a time.
     rotation: Option<Rotation>,
+    graces: grace::Graces,
     next_query: Time,
     next_expiry: Option<Time>,
 }
@@ -206,11 +208,16 @@ impl Keys {
     }
 
     pub(crate) fn next_timer(&self) -> Option<Deadline> {
-        self.next_expiry.map(|at| Deadline { at, reason: "keys" })
+        self.next_expiry
+            .into_iter()
+            .chain(self.graces.next_review)
+            .min()
+            .map(|at| Deadline { at, reason: "keys" })
     }
 
-    /// The grace period of a removed key is over.
+    /// The grace period of a removed key may be over.
     pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+        self.review_graces(cx);
         if cx.crypto.expire(cx.now)
             && let Some(ring) = cx.crypto.keyring().cloned()
         {

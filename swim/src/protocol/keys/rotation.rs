@@ -67,9 +67,15 @@ impl Rotation {
 impl Keys {
     pub(crate) fn change(&mut self, change: KeyChange, cx: &mut Context<'_>) -> Ticket {
         let ticket = cx.next_ticket();
+        if let KeyChange::Remove { id, .. } = change {
+            self.forget_grace(id);
+        }
         let refused = match cx.crypto.keyring() {
             None => Some(KeyRefusal::NoKeys),
             Some(_) if self.rotation.is_some() => Some(KeyRefusal::Busy),
+            Some(ring) if !ring.private().is_empty() && change != KeyChange::Look => {
+                Some(KeyRefusal::NotKept)
+            }
             // An impossible change is refused before anybody is asked.
             Some(ring) => changed(ring, &change, false, cx.now)
                 .err()
@@ -162,7 +168,7 @@ impl Keys {
         }
     }
 
-    fn start_rotation(
+    pub(super) fn start_rotation(
         &mut self,
         ticket: Option<Ticket>,
         change: KeyChange,
@@ -209,6 +215,7 @@ impl Keys {
         let ring = rotation
             .check()
             .and_then(|is_lacked| match cx.crypto.keyring() {
+                Some(ring) if !ring.private().is_empty() => Ok(None),
                 Some(ring) => Ok(changed(ring, &rotation.change, is_lacked, cx.now)?),
                 None => Ok(None),
             });

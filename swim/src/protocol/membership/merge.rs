@@ -11,7 +11,7 @@ use crate::history::Verdict;
 use crate::members::ring::RingSet;
 use crate::members::{MemberId, Merge, Name, NameRef, Rank, Record, RecordRef, Statement, Status};
 use crate::runtime::{
-    Priority, ToDetection, ToGossip, ToParticipation, ToSync, UnreachableCause, inbound,
+    Change, Priority, ToDetection, ToGossip, ToParticipation, ToSync, UnreachableCause, inbound,
 };
 use crate::wire::{Datagram, Entry, Header, Update};
 
@@ -178,6 +178,18 @@ impl Membership {
             cx.emit(ToReplica::Refuted(name.clone()));
         }
         notify_coordinator(&name, cx);
+        let (addr, is_new) = (
+            held.record.addr,
+            before
+                .as_ref()
+                .is_none_or(|of| of.record.instance != held.record.instance),
+        );
+        if is_new && status == Status::Alive && self.table.has_absent() {
+            cx.emit(Change::AddressTaken {
+                addr,
+                by: Some(name.clone()),
+            });
+        }
         let summary = held.record.tags.summary();
         match before.as_ref().filter(|_| summary.is_none()) {
             Some(before) => notify_catalog(&before.record, None, cx),
@@ -283,6 +295,13 @@ impl Membership {
         let held = known.map(|id| &self.table.member(id).statement);
         if held.is_some_and(|held| rank < held.rank() || record.matches(&held.record)) {
             return;
+        }
+        let keeper = held.and_then(|_| {
+            cx.agreed
+                .keeper_of_name(name, rank.instance, &self.around(cx))
+        });
+        if let Some(keeper) = keeper.filter(|of| of.addr != record.addr) {
+            return cx.emit(ToDetection::Probe(keeper.name.clone()));
         }
         let status = cx.agreed.status_under_verdict(name, rank);
         let record = self.records.of(record);

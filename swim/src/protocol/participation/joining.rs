@@ -10,7 +10,7 @@ use super::{Participation, SeedError, Timer};
 use crate::agreement::{Input as ToReplica, Quorum};
 use crate::base::{Lifecycle, Role, StreamEnd, StreamId, Time, limits};
 use crate::runtime::{Action, Context, Effect, PullEnd, StreamEvent, ToSync};
-use crate::wire::Frame;
+use crate::wire::{Frame, Refusal};
 
 /// How many addresses of one seed are tried first. A name may stand for a whole cluster.
 const SEED_STREAMS: usize = 2;
@@ -64,7 +64,7 @@ impl Participation {
         Ok(())
     }
 
-    /// Treats the stored addresses of the voters as seeds, so that restarted voters find each other
+    /// Treats the stored addresses of other members as seeds, so that restarted voters find each other
     /// even if no seed answers.
     pub(crate) fn remember_voters(&mut self, addresses: Vec<SocketAddr>, now: Time) {
         for addr in addresses.into_iter().take(limits::VOTERS) {
@@ -94,6 +94,7 @@ impl Participation {
         else {
             return;
         };
+        known.resolved = cx.now;
         known.host = host_of(addresses, cx.me.addr.is_ipv4());
         known
             .listing
@@ -155,6 +156,20 @@ impl Participation {
         self.try_addresses(seed, rest, if is_answering { 1 } else { SEED_BATCH }, cx);
     }
 
+    /// Joins once through a member that need not be a seed.
+    pub(super) fn approach(&mut self, addr: SocketAddr, cx: &mut Context<'_>) {
+        if self.lifecycle.stays() {
+            self.try_addresses("", vec![addr], 1, cx);
+        }
+    }
+
+    /// Whether this stream to a seed begins with the question who has this node's name.
+    pub(crate) fn asks_for_name(&self, stream: StreamId) -> bool {
+        self.attempts
+            .get(&stream)
+            .is_some_and(|attempt| attempt.asks_name)
+    }
+
     /// Tries `count` of the addresses now, and leaves the rest for later.
     fn try_addresses(
         &mut self,
@@ -191,7 +206,11 @@ impl Participation {
     pub(super) fn on_seed_timeout(&mut self, seed: &str, cx: &mut Context<'_>) {
         match self.seeds.known.get(seed).filter(|known| !known.joined) {
             // The voters have found each other, wherever they are now.
-            Some(known) if known.remembered && cx.agreed.quorum(&cx.around()) == Quorum::Held => {
+            Some(known)
+                if known.remembered
+                    && known.failures > 0
+                    && cx.agreed.quorum(&cx.around()) == Quorum::Held =>
+            {
                 self.seeds.known.remove(seed);
             }
             Some(_) => self.resolve(seed, cx),
@@ -255,6 +274,9 @@ impl Participation {
         let Some(attempt) = self.attempts.remove(&stream) else {
             return;
         };
+        if end == PullEnd::Refused(Refusal::Instance) {
+            self.doubt_name();
+        }
         let outcome = match (attempt.outcome, end) {
             (Some(outcome), _) => outcome,
             (None, PullEnd::Complete) => Outcome::Joined,

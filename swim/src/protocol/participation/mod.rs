@@ -17,7 +17,7 @@ pub use awaited::Awaited;
 use departure::Departure;
 use joining::Attempt;
 use name::{Claim, Holder, Namesake};
-use seeds::Seeds;
+pub(crate) use seeds::Seeds;
 pub use seeds::{SeedError, SeedInfo};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -94,6 +94,14 @@ impl Participation {
         match input {
             ToParticipation::MemberAdded => self.finish_joining(cx),
             ToParticipation::Pulled(stream, end) => self.on_attempt_over(stream, end, cx),
+            ToParticipation::Approach(addr) => {
+                self.retry_seeds(cx.now);
+                self.approach(addr, cx);
+            }
+            ToParticipation::NameRefused(addr) => {
+                self.doubt_name();
+                self.approach(addr, cx);
+            }
             ToParticipation::CheckSeeds { retry_silent } => self.check_seeds(retry_silent, cx),
             ToParticipation::ResolveSeeds => {
                 for (seed, _) in self.seeds.named() {

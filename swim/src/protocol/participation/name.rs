@@ -2,7 +2,8 @@
 //!
 //! So a joining node first asks a seed which member has its name, and then checks whether that one
 //! answers. Until then nobody hears of the newcomer. A running member that hears of a newer
-//! instance of its name pings it, and gives way if it answers.
+//! instance of its name pings it, and gives way if it answers. The entrance drops that answer while
+//! this member is in the view and in touch with its quorum.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -73,6 +74,14 @@ impl Participation {
     /// The answer also names the voters, which shows whether this host has a route to them.
     pub(super) fn must_ask_for_name(&self, cx: &Context<'_>) -> bool {
         wire::checks_names(cx.config) && self.is_newcomer(cx)
+    }
+
+    /// A member has refused this node's name, so the next attempt to join checks it again.
+    pub(super) fn doubt_name(&mut self) {
+        if self.claim == Claim::Own {
+            self.claim = Claim::Open;
+        }
+        self.insists |= self.lifecycle == Lifecycle::Member;
     }
 
     /// A seed has said who has this node's name, and where the voters are.

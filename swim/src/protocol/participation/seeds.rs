@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::agreement::{Listing, SeedHosts};
-use crate::base::limits;
+use crate::base::{Time, limits};
 use crate::wire::Refusal;
 
 /// A seed and its status.
@@ -94,7 +94,8 @@ pub enum SeedError {
     OtherKey,
     /// It is not accepting members.
     #[error(
-        "it is not accepting members: its member table is full, it has received too many requests, or it is leaving"
+        "it is not accepting members: its member table is full, it has received too many \
+         requests, it is leaving, or a live member has this member's name"
     )]
     Full,
 }
@@ -120,6 +121,7 @@ pub(super) struct Seed {
     /// resolved, and if there are several.
     pub(super) host: Option<SocketAddr>,
     pub(super) listing: Listing,
+    pub(super) resolved: Time,
     /// The addresses that are tried next, unless the node has joined by then.
     pub(super) untried: Vec<SocketAddr>,
     pub(super) failures: u32,
@@ -138,6 +140,9 @@ impl Seed {
         (Duration::from_secs(1) * 2u32.pow((self.failures - 1).min(16))).min(longest)
     }
 }
+
+/// For how long the addresses of a DNS name count as the operator's choice.
+const FRESH: Duration = Duration::from_secs(10);
 
 /// The seeds, by `host:port`.
 #[derive(Clone, Debug, Default)]
@@ -158,6 +163,22 @@ impl Seeds {
     pub(crate) fn errors(&self) -> impl Iterator<Item = (&str, Option<&SeedError>)> {
         self.named()
             .map(|(name, seed)| (name.as_str(), seed.last_error.as_ref()))
+    }
+
+    /// Whether the operator's seeds name this address now.
+    pub(crate) fn name(&self, addr: SocketAddr, now: Time) -> bool {
+        self.named().any(|(text, seed)| {
+            text.parse() == Ok(addr)
+                || seed.listing.addresses.contains(&addr) && now.since(seed.resolved) < FRESH
+        })
+    }
+
+    /// A seed that named this address when it was last resolved.
+    pub(crate) fn have_named(&self, addr: SocketAddr) -> Option<&str> {
+        let found = self
+            .named()
+            .find(|(_, seed)| seed.listing.addresses.contains(&addr));
+        found.map(|(text, _)| text.as_str())
     }
 
     /// Those that the user gave.
@@ -197,6 +218,12 @@ impl SeedHosts for Seeds {
 
     fn is_any_silent(&self) -> bool {
         self.silent().next().is_some()
+    }
+
+    fn is_any_pending(&self) -> bool {
+        self.known
+            .values()
+            .any(|seed| seed.is_silent() && seed.failures == 0)
     }
 
     fn listings(&self) -> Option<Vec<&Listing>> {

@@ -16,7 +16,7 @@ use crate::runtime::{Deadline, Outputs};
 use crate::wire::encryption::{Channel, KeyId};
 use crate::wire::stats::Stats;
 use crate::wire::updates::Notice;
-use crate::wire::{FrameKind, FrameReader, Message};
+use crate::wire::{FrameKind, FrameReader, LineageTag, Message};
 pub(crate) use streams::{StreamEvent, Streams};
 
 /// A datagram that is encoded only when the caller takes it, with the freshest gossip.
@@ -36,8 +36,23 @@ pub(crate) struct Endpoints {
     pub(crate) other: SocketAddr,
 }
 
+/// The cluster that a stream belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Affiliation {
+    /// There has been no greeting, or one of the two ends runs a release before 0.5.
+    Unstated,
+    /// This node has sent its greeting.
+    Awaited {
+        holds_request: bool,
+    },
+    /// The one that both ends belonged to at the greeting.
+    Cluster(LineageTag),
+    Foreign,
+}
+
 #[derive(Debug)]
 struct Stream {
+    affiliation: Affiliation,
     role: Role,
     peer: SocketAddr,
     channel: Channel,
@@ -60,6 +75,8 @@ pub(crate) struct Transport {
     /// Inbound streams on which no whole frame has arrived, oldest first.
     unproven: BTreeSet<StreamId>,
     last_stream: u64,
+    /// A member of another cluster, and a key that it has. It may lack the primary one.
+    meeting_key: Option<(SocketAddr, KeyId)>,
     datagrams: VecDeque<Outgoing>,
     is_halted: bool,
     timers: Timers<Timer>,
@@ -114,6 +131,12 @@ impl Transport {
     /// The address that a stream was opened to, or accepted from.
     pub(crate) fn peer(&self, stream: StreamId) -> Option<SocketAddr> {
         Some(self.open.get(&stream)?.peer)
+    }
+
+    pub(crate) fn affiliation(&self, stream: StreamId) -> Affiliation {
+        self.open
+            .get(&stream)
+            .map_or(Affiliation::Foreign, |open| open.affiliation)
     }
 
     /// The key with which a stream is encrypted.

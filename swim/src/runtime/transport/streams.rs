@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
-use super::{Stream, Timer, Transport};
+use super::{Affiliation, Stream, Timer, Transport};
 use crate::base::{Role, StreamEnd, StreamId, Time, limits};
 use crate::members::RecordRef;
 use crate::runtime::{Action, Effect, Outputs};
@@ -104,6 +104,17 @@ impl<'a> Streams<'a> {
         }
     }
 
+    pub(crate) fn affiliate(&mut self, stream: StreamId, affiliation: Affiliation) {
+        if let Some(open) = self.transport.open.get_mut(&stream) {
+            open.affiliation = affiliation;
+        }
+    }
+
+    /// Encrypts meetings with this stream's peer, and the fetching of its roster, as this stream.
+    pub(crate) fn meet_under_key_of(&mut self, stream: StreamId) {
+        self.transport.meeting_key = self.transport.peer(stream).zip(self.transport.key(stream));
+    }
+
     /// Lets a stream be idle indefinitely.
     pub(crate) fn keep_open(&mut self, stream: StreamId) {
         self.transport.timers.cancel(&Timer::Idle(stream));
@@ -171,6 +182,12 @@ impl Streams<'_> {
         };
         let key = if let Role::KeyOffer(position) = open.role {
             Some(position)
+        } else if let Some((_, id)) = self.transport.meeting_key.filter(|of| of.0 == open.peer)
+            && matches!(open.role, Role::Meeting | Role::CatchUp)
+        {
+            crypto
+                .keyring()
+                .and_then(|ring| ring.keys().position(|key| key.id() == id))
         } else {
             None
         };
@@ -228,7 +245,9 @@ impl Streams<'_> {
         let open = self.transport.open.get_mut(&stream)?;
         open.reader = reader;
         let kind = open.reader.begun()?;
-        if !open.role.expects(kind) {
+        let is_answer = matches!(open.affiliation, Affiliation::Awaited { .. })
+            && matches!(kind, FrameKind::Welcome | FrameKind::Refuse);
+        if !is_answer && !open.role.expects(kind) {
             self.reject(stream);
             return None;
         }
@@ -272,6 +291,7 @@ impl Streams<'_> {
         self.transport.last_stream += 1;
         let id = StreamId(self.transport.last_stream);
         let stream = Stream {
+            affiliation: Affiliation::Unstated,
             role,
             peer,
             // Replaced when a stream that this node opened is connected.

@@ -31,7 +31,8 @@ impl Cluster {
         };
         // Two running processes with the same name do not share a data directory, even while one of
         // them is waiting for the name.
-        let runs = |process: &&Process| process.is_up() && !process.launch.stranger;
+        let runs =
+            |process: &&Process| process.is_up() && process.launch.stranger == launch.stranger;
         let mut others = self.processes.iter().filter(runs);
         let taken = others.any(|process| process.launch.name == launch.name);
         let keeping = if taken && launch.keeping == Keeping::Disk {
@@ -39,7 +40,7 @@ impl Cluster {
         } else {
             launch.keeping
         };
-        let memory = self.stored_state(launch.name.as_str(), keeping);
+        let memory = self.stored_state(&launch.disk(), keeping);
         let seed = self.dice.seed();
         let read = clock.read(now);
         let tolerance = self.tolerance.clone();
@@ -180,6 +181,11 @@ impl Cluster {
     pub fn change_keys(&mut self, pid: Pid, change: KeyChange) -> Ticket {
         self.key_groups.on_change(pid, &change);
         self.command(pid, |node, now| node.change_keys(change, now))
+    }
+
+    /// Removes a key, with a grace only for absent members.
+    pub fn retire_key(&mut self, pid: Pid, id: crate::KeyId, longest: Duration) -> Ticket {
+        self.command(pid, |node, now| node.retire_key(id, longest, now))
     }
 
     /// Requests the removal of a member.

@@ -176,6 +176,8 @@ impl FromStr for KeyId {
 pub struct Keyring {
     generation: u64,
     held: Vec<Held>,
+    /// The keys that only the operator distributes.
+    private: Vec<KeyId>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -274,7 +276,11 @@ impl Keyring {
             held.push(Held { key, until, is_new });
         }
         let generation = generation.min(limits::KEY_CHANGES);
-        Ok(Keyring { generation, held })
+        Ok(Keyring {
+            generation,
+            held,
+            private: Vec::new(),
+        })
     }
 
     /// Marks the keys with these ids as new: added, but not yet used for encryption.
@@ -296,6 +302,38 @@ impl Keyring {
             held.is_new = held.until.is_none() && ids.contains(&held.key.id());
         }
         self
+    }
+
+    /// Marks keys that only the operator distributes, because another key has leaked. While a node
+    /// has one, it sends no key to other members, and accepts none from them.
+    ///
+    /// ```
+    /// use muster_swim::{Key, Keyring};
+    ///
+    /// let (leaked, new) = (Key::new([1; 32]), Key::new([2; 32]));
+    /// let ring = Keyring::new(0, vec![(leaked, None), (new.clone(), None)])?;
+    /// assert_eq!(ring.with_private(&[new.id()]).private(), [new.id()]);
+    /// # Ok::<(), muster_swim::KeyError>(())
+    /// ```
+    #[must_use]
+    pub fn with_private(mut self, ids: &[KeyId]) -> Keyring {
+        self.private = ids.to_vec();
+        self
+    }
+
+    /// The private keys. See the example of [`Keyring::with_private`].
+    pub fn private(&self) -> &[KeyId] {
+        &self.private
+    }
+
+    /// What a peer may see that has proved to have this key.
+    pub(crate) fn shown_under(&self, key: KeyId) -> Keyring {
+        let mut shown = self.clone();
+        if !self.private.is_empty() {
+            shown.generation = 0;
+            shown.held.retain(|held| held.key.id() == key);
+        }
+        shown
     }
 
     pub(crate) fn check_invariants(&self) {
@@ -404,7 +442,11 @@ impl Keyring {
 
     fn changed(&self, held: Vec<Held>) -> Keyring {
         let generation = (self.generation + 1).min(limits::KEY_CHANGES);
-        Keyring { generation, held }
+        Keyring {
+            generation,
+            held,
+            private: self.private.clone(),
+        }
     }
 
     fn place_of(&self, id: KeyId) -> Result<usize, KeyError> {
@@ -418,6 +460,7 @@ impl Keyring {
         let is_over = |held: &Held| held.until.is_some_and(|until| until <= now);
         self.held.iter().any(is_over).then(|| Keyring {
             generation: self.generation,
+            private: self.private.clone(),
             held: self
                 .held
                 .iter()
@@ -439,7 +482,9 @@ impl Keyring {
     pub(crate) fn outranks(&self, other: &Keyring) -> bool {
         let has = |key: &Key| self.lasting().any(|ours| ours == key);
         let is_more = self.lasting().count() > other.lasting().count() && other.lasting().all(has);
-        self.generation > other.generation || self.generation == other.generation && is_more
+        let is_later =
+            self.generation > other.generation || self.generation == other.generation && is_more;
+        is_later && self.private.is_empty() && other.private.is_empty()
     }
 
     fn lasting(&self) -> impl Iterator<Item = &Key> {

@@ -334,7 +334,20 @@ fn frame_after(frame: &Frame) -> Option<Frame> {
             own: "10.0.0.1:40123".parse().expect("it is an address"),
             other: "10.0.0.2:7946".parse().expect("it is an address"),
         }),
-        Frame::LinkEnd { .. } => None,
+        Frame::LinkEnd { .. } => Some(Frame::Welcome {
+            view_header: Default::default(),
+            is_accepted: true,
+        }),
+        Frame::Welcome { .. } => Some(Frame::Meet(Box::new(crate::wire::Introduction {
+            name: name("anna"),
+            instance: Instance(1_767_225_600_000_000),
+            addr: "10.0.0.1:7946".parse().expect("it is an address"),
+            lineage: Some(super::samples::lineage()),
+            is_to_seed: true,
+            has_quorum: true,
+            is_deserted: false,
+        }))),
+        Frame::Meet(_) => None,
     }
 }
 
@@ -398,6 +411,19 @@ fn frame_samples(frame: &Frame) -> Vec<(String, Frame)> {
         Frame::KeysHeld(_) => vec![("keys-held".to_owned(), frame.clone())],
         Frame::WhoHas { .. } => vec![("who-has".to_owned(), frame.clone())],
         Frame::Speaks { .. } => vec![("speaks".to_owned(), frame.clone())],
+        Frame::Welcome { .. } => {
+            let tag = crate::wire::LineageTag::of(super::samples::lineage());
+            let greeting = crate::wire::Greeting {
+                tag,
+                is_to_seed: true,
+            }
+            .frame(&name("muster"));
+            vec![
+                ("greeting".to_owned(), greeting),
+                ("welcome".to_owned(), frame.clone()),
+            ]
+        }
+        Frame::Meet(_) => vec![("meet".to_owned(), frame.clone())],
         Frame::LinkEnd { .. } => vec![("link-end".to_owned(), frame.clone())],
         Frame::Call(_) => chain(calls::first(), calls::after)
             .into_iter()

@@ -387,6 +387,8 @@ pub(super) fn frame_samples(frame: &Frame) -> Vec<(String, Frame)> {
         | Frame::WhoHas { .. }
         | Frame::Speaks { .. }
         | Frame::LinkEnd { .. }
+        | Frame::Welcome { .. }
+        | Frame::Meet(_)
         | Frame::Call(_) => Vec::new(),
     }
 }

@@ -10,7 +10,7 @@ use crate::cli::commands::status::FaultTolerance;
 use crate::cli::output::ago;
 use crate::cli::output::messages;
 use crate::settings::human;
-use crate::shapes::{Dropped, Member, Status, StatusReport};
+use crate::shapes::{CONFLICT_ADVICE, Dropped, Member, Status, StatusReport, describe_conflict};
 
 /// The local health score from which the `timers` check fails.
 const STARVED: u8 = 4;
@@ -69,7 +69,8 @@ pub(super) fn silent(error: &Error) -> Finding {
 }
 
 /// Checks that the agent is a member of a cluster that has quorum.
-pub(super) fn cluster(status: &Status, unready: Option<&str>) -> Finding {
+pub(super) fn cluster(report: &StatusReport, unready: Option<&str>) -> Finding {
+    let status = &report.status;
     let known: u64 = status.members.values().sum();
     let alive = status.members.get("alive").copied().unwrap_or_default();
     let found = format!(
@@ -80,13 +81,8 @@ pub(super) fn cluster(status: &Status, unready: Option<&str>) -> Finding {
         Some(awaited) => format!("{found}; waits {awaited}"),
         None => found,
     };
-    if let Some(conflict) = &status.conflict {
-        return Finding::fail(
-            "cluster",
-            format!("{found}; found a separate cluster with the same name (history {conflict})"),
-            "dissolve one of the two clusters: stop its members, move their data directories \
-             away, and restart them with seeds of the other",
-        );
+    if let Some(conflict) = describe_conflict(report) {
+        return Finding::fail("cluster", format!("{found}; {conflict}"), CONFLICT_ADVICE);
     }
     if status.lifecycle == "removed" {
         let advice =

@@ -156,7 +156,7 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
     let unheard = buddies.iter().any(|finding| finding.grade == Grade::Fail);
     let mut findings = vec![
         agent::answers(status, &agent.socket.display().to_string()),
-        agent::cluster(status, agent.unready.as_deref()),
+        agent::cluster(&agent.report, agent.unready.as_deref()),
     ];
     findings.extend(agent::voters(&agent.report));
     let zoned = agent

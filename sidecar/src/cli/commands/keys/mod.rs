@@ -32,8 +32,8 @@ Examples:
   muster keys rotate                         replace the cluster's key without downtime
 
 `rotate` has three steps, and all members finish each step before the next begins: add the new key,
-encrypt with it, and remove the old key. The old key still decrypts for --key-grace, so that members
-that are offline can rejoin. If a rotation is interrupted or fails, run it again to resume it.
+encrypt with it, and remove the old key. The old key still decrypts while a member that is offline
+needs it, or for --grace. If a rotation is interrupted or fails, run it again to resume it.
 `add`, `use` and `remove` perform the same steps one at a time.
 
 Never pass a key as an argument: `add` and `rotate` read it from a file, or from standard input with
@@ -108,7 +108,8 @@ enum KeysCommand {
 
 #[derive(Debug, Args)]
 struct Grace {
-    /// How long a removed key still decrypts, at most 30d [default: the agent's --key-grace]
+    /// How long a removed key still decrypts, at most 30d [default: the agent's --key-grace, or
+    /// else while an offline member needs it, for up to a day]
     #[arg(long, value_name = "DURATION", value_parser = parse_grace)]
     grace: Option<Duration>,
 }

@@ -12,7 +12,7 @@
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use muster_client::{AsyncClient, Error};
+use muster_client::{AsyncClient, Error, operations};
 use muster_swim::Key as Secret;
 use smol::Timer;
 
@@ -20,7 +20,7 @@ use super::show::names;
 use crate::cli::Failure;
 use crate::cli::output::messages::describe;
 use crate::cli::output::print_line;
-use crate::shapes::{Key, KeyMember, Keys};
+use crate::shapes::{Key, KeyMember, Keys, StatusReport};
 
 /// The interval at which the members are polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -335,6 +335,13 @@ impl Rotation {
                 ends.join(", ")
             ),
         })?;
+        let report: StatusReport = client.ask(&operations::status_report()).await?;
+        if !report.keys_kept_for.is_empty() {
+            print_line(format!(
+                "That ends earlier, once these have returned or `muster remove` has retired them: {}.",
+                names(report.keys_kept_for.iter().map(String::as_str))
+            ))?;
+        }
         Ok(None)
     }
 

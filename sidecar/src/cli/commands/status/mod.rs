@@ -9,7 +9,9 @@ use muster_client::{AsyncClient, operations};
 use crate::cli::output::table::{Style, Tone, printable};
 use crate::cli::output::{Format, print_json, print_lines, short_duration, tone_of};
 use crate::cli::{Failure, OutputArgs};
-use crate::shapes::{Dropped, STATES, Seed, Status, StatusReport};
+use crate::shapes::{
+    CONFLICT_ADVICE, Dropped, STATES, Seed, Status, StatusReport, describe_conflict,
+};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -101,11 +103,8 @@ fn status_lines(report: &StatusReport, style: Style) -> Vec<String> {
     }
     fact("coordinator", coordinator(status));
     fact("view", view(status));
-    if let Some(conflict) = &status.conflict {
-        let text = format!(
-            "found a separate cluster with the same name (history {conflict}); dissolve one of \
-             the two"
-        );
+    if let Some(conflict) = describe_conflict(report) {
+        let text = format!("{conflict}; {CONFLICT_ADVICE}");
         fact("conflict", style.paint(&text, Tone::Bad));
     }
     if status.memory_failed {
@@ -219,7 +218,7 @@ fn coordinator(status: &Status) -> String {
 
 fn view(status: &Status) -> String {
     match &status.lineage {
-        Some(lineage) => format!("{} of history {lineage}", status.view),
+        Some(lineage) => format!("{} of the cluster with ID {lineage}", status.view),
         None => "none yet".to_owned(),
     }
 }

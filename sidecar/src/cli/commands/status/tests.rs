@@ -26,7 +26,7 @@ fn status_shows_identity_quorum_and_counters() {
             "  phase       member, voter",
             "  quorum      held, 3 voters: n1, n2, n3",
             "  coordinator n2, epoch 3",
-            "  view        17 of history 00000000000000ab0000",
+            "  view        17 of the cluster with ID 00000000000000ab0000",
             "  members     7: 4 alive, 1 suspect, 2 dead",
             "  health      2 of 8, occasionally slow, so it waits longer before it suspects others",
             "  agent       muster 0.1.0, pid 99, up 3m 12s",
@@ -78,8 +78,11 @@ fn status_shows_lost_quorum_conflict_and_storage_failure() {
     assert_eq!(
         lines[5..7],
         [
-            "  conflict    found a separate cluster with the same name (history \
-             00000000000000cd0000); dissolve one of the two",
+            &format!(
+                "  conflict    found a separate cluster with the same name (ID \
+             00000000000000cd0000); {}",
+                crate::shapes::CONFLICT_ADVICE
+            ),
             "  storage     a write to the data directory failed; this member does not vote until \
              the disk works again (see its log)",
         ]

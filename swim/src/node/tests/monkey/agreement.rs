@@ -514,6 +514,8 @@ pub(super) fn fit_frame(frame: &mut Frame, node: &Node) {
         | Frame::WhoHas { .. }
         | Frame::Speaks { .. }
         | Frame::LinkEnd { .. }
+        | Frame::Welcome { .. }
+        | Frame::Meet(_)
         | Frame::Call(_) => {}
     }
 }

@@ -152,7 +152,7 @@ impl Run {
         hosts.iter().for_each(|at| self.start(*at));
     }
 
-    fn outage(&mut self) {
+    pub(super) fn outage(&mut self) {
         let (all, lasts) = (self.running(), self.tolerance() / 10 * 9);
         let count = self.dice.number(1..all.len() + 1);
         let silent: Vec<Pid> = self

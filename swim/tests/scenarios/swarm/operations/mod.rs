@@ -5,11 +5,13 @@ mod faults;
 mod harms;
 mod hosts;
 mod programs;
+mod second_cluster;
 mod steps;
 
 use std::time::Duration;
 
-use muster_swim::sim::{Cluster, Dice};
+use muster_swim::LockId;
+use muster_swim::sim::{Cluster, Dice, Pid};
 
 use self::harms::Harms;
 use self::hosts::{Fleet, Host};
@@ -26,6 +28,8 @@ struct Run {
     hosts: Vec<Host>,
     leadership: Leadership,
     harms: Harms,
+    /// The locks of the jobs in a second cluster.
+    foreign_locks: Vec<(Pid, LockId)>,
 }
 
 pub(super) fn run(seed: u64) {
@@ -37,15 +41,22 @@ pub(super) fn run(seed: u64) {
         hosts: Vec::new(),
         leadership: Leadership::default(),
         harms: Harms::default(),
+        foreign_locks: Vec::new(),
     };
     run.form();
-    for _ in 0..ROUNDS {
+    let mut second = Dice::of_topic(seed, "second cluster");
+    let meets_in = second.number(0..2 * ROUNDS);
+    for round in 0..ROUNDS {
         let fault = run.begin_lasting_fault();
         for _ in 0..run.dice.number(1..3) {
             run.operate();
             run.settle();
         }
-        run.short_fault();
+        if round == meets_in {
+            run.meet_second_cluster(&mut second);
+        } else {
+            run.short_fault();
+        }
         run.end_lasting_fault(fault);
     }
     run.cluster.check();
@@ -61,6 +72,9 @@ impl Run {
         while self.cluster.now() < end {
             self.cluster.run_for(TICK);
             self.run_programs();
+            for (pid, lock) in &self.foreign_locks {
+                self.cluster.note_lock_read(*pid, *lock);
+            }
             self.observe();
         }
     }

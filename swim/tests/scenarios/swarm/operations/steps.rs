@@ -32,6 +32,15 @@ impl Run {
         }
     }
 
+    pub(super) fn operate_on_the_same_hosts(&mut self) {
+        match self.dice.number(0..4) {
+            0 => self.roll_out(Run::restart),
+            1 => self.drain(),
+            _ if self.fleet.keys.is_some() => self.rotate_keys(),
+            _ => self.move_lock(),
+        }
+    }
+
     /// Gives the fleet's settings to one host after another. The rollout may stop halfway.
     fn roll_out(&mut self, apply: fn(&mut Run, usize)) {
         let mut all = self.running();
@@ -116,8 +125,13 @@ impl Run {
         self.log("rotate the keys");
         let pid = self.hosts[self.running()[0]].pid;
         let key = Key::new([self.dice.number(10..250) as u8; 32]);
-        for change in [KeyChange::Add(key.clone()), KeyChange::Use(key.id())] {
-            let ticket = self.cluster.change_keys(pid, change);
+        let old = self.fleet.keys.as_ref().expect("it is encrypted").primary();
+        for step in 0..3 {
+            let ticket = match step {
+                0 => self.cluster.change_keys(pid, KeyChange::Add(key.clone())),
+                1 => self.cluster.change_keys(pid, KeyChange::Use(key.id())),
+                _ => self.cluster.retire_key(pid, old, HOUR),
+            };
             self.within(secs(30), "the key change ends", |run| {
                 run.cluster.answers(pid).iter().any(|(of, _)| *of == ticket)
             });

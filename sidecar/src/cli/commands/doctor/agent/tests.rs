@@ -61,7 +61,7 @@ fn forming_warns_and_lost_quorum_or_conflict_fails() {
             conflict: conflict.map(str::to_owned),
             ..status()
         };
-        cluster(&status, None)
+        cluster(&status.into(), None)
     };
     assert_eq!(of("held", None).grade, Grade::Ok);
     assert!(
@@ -73,7 +73,7 @@ fn forming_warns_and_lost_quorum_or_conflict_fails() {
     assert_eq!(of("lost", None).grade, Grade::Fail);
     assert_eq!(of("held", Some("00ab")).grade, Grade::Fail);
     // For example, after it was removed because its address changed.
-    let outside = cluster(&status(), Some("it is not in the agreed view yet"));
+    let outside = cluster(&status().into(), Some("it is not in the agreed view yet"));
     assert_eq!(outside.grade, Grade::Fail);
     assert!(outside.found.ends_with("it is not in the agreed view yet"));
 }
@@ -137,7 +137,7 @@ fn silent_buddies_point_to_the_network_first() {
         quorum: "lost".into(),
         ..status()
     };
-    let advice = cluster(&lost, None).advice.expect("advice");
+    let advice = cluster(&lost.into(), None).advice.expect("advice");
     let place = |word| advice.find(word).expect("the advice mentions it");
     assert!(place("network") < place("muster recover"), "{advice}");
 }

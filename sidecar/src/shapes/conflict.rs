@@ -1,0 +1,21 @@
+//! The one report of a conflict, for the log, `status`, `doctor` and `join`.
+
+use super::StatusReport;
+
+/// How to end a conflict.
+pub(crate) const CONFLICT_ADVICE: &str = "to keep both clusters, restart each agent that has a host \
+    of the other as a seed, without that seed, and `muster remove` any dead member whose address the \
+    other now has; to unite them, stop the members of one, move their data directories away, and \
+    start them with seeds of the other";
+
+pub(crate) fn describe_conflict(report: &StatusReport) -> Option<String> {
+    let id = report.status.conflict.as_ref()?;
+    let at = report
+        .conflict_addr
+        .as_ref()
+        .map(|addr| format!(" at {addr}"));
+    Some(format!(
+        "found a separate cluster with the same name (ID {id}){}",
+        at.unwrap_or_default()
+    ))
+}

@@ -1,0 +1,209 @@
+//! Decides between merging into another cluster and reporting a conflict (design: Other clusters).
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::{Learner, VoteStatus};
+use crate::agreement::{NodeState, Output, Quorum, RoleContext};
+use crate::base::{Time, limits};
+use crate::history::{Lineage, Meeting, Roster, meet};
+use crate::wire::LineageTag;
+
+/// For how many of the intervals at which seeds and lost members are contacted a conflict is
+/// reported after the last meeting.
+const REPORTED_INTERVALS: u32 = 7;
+
+/// What a meeting has shown of another cluster.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Encounter {
+    pub(crate) tag: LineageTag,
+    pub(crate) lineage: Option<Lineage>,
+    pub(crate) addr: SocketAddr,
+    /// Whether the seeds of either member name the other, or that one has merged from this cluster.
+    pub(crate) is_asked: bool,
+    /// Whether this member's own seeds do.
+    pub(crate) is_own_seed: bool,
+    pub(crate) has_quorum: bool,
+    pub(crate) is_deserted: bool,
+}
+
+impl Encounter {
+    /// Such a member does not show its seeds, so they may ask for a merge.
+    pub(crate) fn with_earlier_release(
+        tag: LineageTag,
+        addr: SocketAddr,
+        is_own_seed: bool,
+    ) -> Encounter {
+        Encounter {
+            tag,
+            lineage: None,
+            addr,
+            is_asked: true,
+            is_own_seed,
+            has_quorum: false,
+            is_deserted: false,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Conflict {
+    lineage: Lineage,
+    addr: SocketAddr,
+    first: Time,
+    last: Time,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct OtherClusters {
+    /// The cluster that a node without a history has begun to join, and when.
+    expected: Option<(LineageTag, Time)>,
+    /// The meeting after which a roster is being fetched.
+    pending: Option<Encounter>,
+    conflict: Option<Conflict>,
+    /// A recovery beside which this history has kept its quorum. It is never followed.
+    pub(super) separate: Option<Lineage>,
+}
+
+impl Learner {
+    /// The cluster that this node belongs to, or has begun to join.
+    pub(crate) fn cluster_tag(&self) -> LineageTag {
+        self.tag()
+            .or(self.others.expected.map_or(LineageTag::NONE, |of| of.0))
+    }
+
+    /// Ties a node without a cluster to the first one that it exchanges anything with.
+    pub(crate) fn expect(&mut self, tag: LineageTag, now: Time) {
+        if self.cluster_tag().is_none() && !tag.is_none() {
+            self.others.expected = Some((tag, now));
+        }
+    }
+
+    /// The conflicting cluster and one of its addresses, unless it has been silent for long.
+    pub(crate) fn conflict(&self, cx: &NodeState<'_>) -> Option<(Lineage, SocketAddr)> {
+        let Conflict {
+            lineage,
+            addr,
+            last,
+            ..
+        } = self.others.conflict?;
+        let is_recent = cx.now.since(last) < cx.config.reconnect_interval * REPORTED_INTERVALS;
+        is_recent.then_some((lineage, addr))
+    }
+
+    /// A member of this cluster has been heard at this address.
+    pub(crate) fn end_conflict_at(&mut self, addr: SocketAddr) {
+        self.others.conflict.take_if(|of| of.addr == addr);
+        self.others.pending.take_if(|of| of.addr == addr);
+    }
+
+    /// Whether a stream to this address fetches the roster of another cluster.
+    pub(crate) fn has_met(&self, addr: SocketAddr) -> bool {
+        self.others.pending.is_some_and(|of| of.addr == addr)
+    }
+
+    pub(crate) fn separate_recovery(&self) -> Option<Lineage> {
+        self.others.separate
+    }
+
+    pub(crate) fn set_separate_recovery(&mut self, lineage: Option<Lineage>) {
+        self.others.separate = lineage;
+    }
+
+    /// Whether the quorum is held now. A non-voter's last sign of it can be many seconds old.
+    pub(crate) fn has_own_quorum(&self, vote: VoteStatus, cx: &NodeState<'_>) -> bool {
+        self.quorum(vote, cx) == Quorum::Held && (vote.votes || !self.are_voters_missing(vote, cx))
+    }
+
+    pub(crate) fn on_encounter(&mut self, met: Encounter, cx: &mut RoleContext<'_>) {
+        let Some(ours) = self.lineage() else {
+            return self.join_if_asked(met, cx);
+        };
+        let (may_merge, is_conflict) = match met.lineage {
+            _ if met.tag == self.tag() || met.tag.is_none() => return,
+            Some(theirs) if self.others.separate == Some(theirs) => (false, true),
+            Some(theirs) if theirs.family == ours.family => (theirs > ours, met.has_quorum),
+            Some(_) | None => (met.is_asked, !met.is_deserted && !self.is_deserted(cx)),
+        };
+        if may_merge {
+            self.others.pending = Some(met);
+            self.catch_up(met.addr, Duration::ZERO, cx);
+        } else if let Some(theirs) = met.lineage.filter(|_| is_conflict) {
+            self.report_conflict(theirs, met.addr, cx.now);
+        }
+    }
+
+    /// A node gives up the cluster that it has begun to join only if that has sent no history.
+    fn join_if_asked(&mut self, met: Encounter, cx: &mut RoleContext<'_>) {
+        let is_overdue = |(_, since)| cx.now.since(since) > limits::STREAM_IDLE;
+        if met.is_asked && self.others.expected.is_none_or(is_overdue) {
+            self.others.expected = Some((met.tag, cx.now));
+            cx.emit(Output::Approach(met.addr));
+        }
+    }
+
+    /// Whether this node leaves its history for the one of this roster.
+    pub(super) fn yields_to(
+        &mut self,
+        theirs: &Roster,
+        vote: VoteStatus,
+        cx: &NodeState<'_>,
+    ) -> bool {
+        let (their, tag) = (theirs.head.lineage, LineageTag::of(theirs.head.lineage));
+        let Some(ours) = self.roster() else {
+            return self.cluster_tag().or(tag) == tag;
+        };
+        let (our, has_quorum) = (ours.head.lineage, self.has_own_quorum(vote, cx));
+        let met = self.others.pending.filter(|of| of.tag == tag);
+        let is_recovery = our.family == their.family;
+        let meeting = match met {
+            _ if is_recovery && their < our => Meeting::Stays,
+            // With a quorum here, the recovery was unnecessary. Views must not go backwards either.
+            // A node that has just started follows immediately: if two old voters waited first,
+            // they would restore the old quorum.
+            _ if is_recovery => {
+                let is_separate = has_quorum || self.others.separate == Some(their);
+                match !is_separate && theirs.head.view > ours.head.view {
+                    true => Meeting::Yields,
+                    false => Meeting::Conflict,
+                }
+            }
+            Some(met) => self
+                .meet_as_newcomer(theirs, met, vote, cx)
+                .unwrap_or_else(|| {
+                    let is_new = self.conflict(cx).is_none_or(|of| of.0 != their);
+                    meet(ours, theirs, met.is_own_seed && is_new)
+                }),
+            None => Meeting::Stays,
+        };
+        if let Some(met) = met.filter(|_| meeting == Meeting::Conflict) {
+            let first = self.report_conflict(their, met.addr, cx.now);
+            if is_recovery && has_quorum && cx.now.since(first) > self.quorum_timeout(vote, cx) {
+                self.others.separate = Some(their);
+            }
+        }
+        meeting == Meeting::Yields
+    }
+
+    /// Where this node has met the cluster that it is about to merge into.
+    pub(crate) fn met_at(&self, lineage: Lineage) -> Option<SocketAddr> {
+        let met = self
+            .others
+            .pending
+            .filter(|of| of.tag == LineageTag::of(lineage));
+        met.map(|of| of.addr)
+    }
+
+    /// Returns when the conflict began.
+    fn report_conflict(&mut self, lineage: Lineage, addr: SocketAddr, now: Time) -> Time {
+        let known = self.others.conflict.filter(|of| of.lineage == lineage);
+        let first = known.map_or(now, |of| of.first);
+        self.others.conflict = Some(Conflict {
+            lineage,
+            addr,
+            first,
+            last: now,
+        });
+        first
+    }
+}

@@ -1,0 +1,149 @@
+//! A meeting: two members of different clusters introduce themselves on a stream of their own. Each
+//! then leaves it to its replica whether to merge.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::{Entrance, is_known};
+use crate::agreement::{Encounter, Input as ToReplica};
+use crate::base::{Role, StreamId, Time};
+use crate::protocol::participation::Seeds;
+use crate::runtime::{Action, Affiliation, Change, Context, StreamEvent};
+use crate::wire::rates::RateKey;
+use crate::wire::{self, Frame, FrameKind, Introduction, LineageTag};
+
+/// This node starts at most `MOST` meetings in this time, and one of each kind with one cluster.
+const INTERVAL: Duration = Duration::from_secs(2);
+const MOST: usize = 8;
+
+#[derive(Debug, Default)]
+pub(super) struct Meetings {
+    /// Each with whether it might lead to a merge, which no other meeting may hold up.
+    recent: Vec<(Time, LineageTag, bool)>,
+    open: BTreeMap<StreamId, (LineageTag, SocketAddr)>,
+}
+
+impl Meetings {
+    /// Meets the member of another cluster at this address, unless it is too soon.
+    pub(super) fn start(
+        &mut self,
+        (tag, at): (LineageTag, SocketAddr),
+        is_known: bool,
+        seeds: &Seeds,
+        cx: &mut Context<'_>,
+    ) {
+        let may_merge = is_known || seeds.have_named(at).is_some();
+        self.recent
+            .retain(|(since, ..)| cx.now.since(*since) < INTERVAL);
+        if self.recent.len() >= MOST
+            || self
+                .recent
+                .iter()
+                .any(|of| (of.1, of.2) == (tag, may_merge))
+        {
+            return;
+        }
+        self.recent.push((cx.now, tag, may_merge));
+        if !wire::greets(cx.config) {
+            return cx.emit(ToReplica::Met(Encounter::with_earlier_release(
+                tag,
+                at,
+                seeds.name(at, cx.now),
+            )));
+        }
+        let stream = cx.connect(at, Role::Meeting);
+        self.open.extend(stream.map(|stream| (stream, (tag, at))));
+    }
+
+    pub(super) fn on_introduction(
+        &mut self,
+        (stream, role): (StreamId, Role),
+        theirs: &Introduction,
+        seeds: &Seeds,
+        cx: &mut Context<'_>,
+    ) {
+        let is_greeted = cx.transport().affiliation(stream) != Affiliation::Unstated;
+        let peer = cx
+            .transport()
+            .peer(stream)
+            .filter(|_| is_greeted && role.expects(FrameKind::Meet));
+        if !peer.is_some_and(|peer| cx.may_ask(RateKey::Requests(peer.ip()))) {
+            return cx.streams().reject(stream);
+        }
+        let addr = self.open.get(&stream).map_or(theirs.addr, |(_, at)| *at);
+        if role == Role::Inbound {
+            introduce(stream, addr, seeds, cx);
+        }
+        cx.streams().close(stream);
+        let is_asked = theirs.is_to_seed
+            || seeds.name(addr, cx.now)
+            || is_known(theirs.name.as_str(), theirs.instance, cx);
+        let Some(lineage) = theirs.lineage.filter(|of| Some(*of) != cx.agreed.lineage()) else {
+            return;
+        };
+        if !is_asked {
+            cx.emit(Change::AddressTaken { addr, by: None });
+        }
+        cx.emit(ToReplica::Met(Encounter {
+            tag: LineageTag::of(lineage),
+            lineage: Some(lineage),
+            addr,
+            is_asked,
+            is_own_seed: seeds.name(addr, cx.now),
+            has_quorum: theirs.has_quorum,
+            is_deserted: theirs.is_deserted,
+        }));
+    }
+}
+
+impl Entrance {
+    /// Everything on the stream of a meeting but the peer's introduction.
+    pub(crate) fn handle_stream(
+        &mut self,
+        stream: StreamId,
+        event: &StreamEvent<'_>,
+        seeds: &Seeds,
+        cx: &mut Context<'_>,
+    ) {
+        let Some(&(tag, at)) = self.meetings.open.get(&stream) else {
+            return;
+        };
+        match event {
+            StreamEvent::Connected | StreamEvent::KeyRejected => {}
+            StreamEvent::Ready if cx.transport().affiliation(stream) == Affiliation::Unstated => {
+                cx.emit(ToReplica::Met(Encounter::with_earlier_release(
+                    tag,
+                    at,
+                    seeds.name(at, cx.now),
+                )));
+                cx.streams().close(stream);
+            }
+            StreamEvent::Ready => introduce(stream, at, seeds, cx),
+            StreamEvent::Frame(_) => cx.streams().reject(stream),
+            StreamEvent::Closed(_) => drop(self.meetings.open.remove(&stream)),
+        }
+    }
+}
+
+fn introduce(stream: StreamId, to: SocketAddr, seeds: &Seeds, cx: &mut Context<'_>) {
+    let is_to_seed = seeds.name(to, cx.now);
+    if let Some(seed) = seeds.have_named(to).filter(|_| !is_to_seed) {
+        // The address may have been given to another host since.
+        cx.act(Action::Resolve {
+            seed: seed.to_owned(),
+        });
+    }
+    let ours = Introduction {
+        name: cx.me.name.clone(),
+        instance: cx.me.instance,
+        addr: cx.me.addr,
+        lineage: cx.agreed.lineage(),
+        is_to_seed,
+        has_quorum: cx
+            .agreed
+            .has_own_quorum(cx.agreed.voter().status(&cx.around()), &cx.around()),
+        is_deserted: cx.agreed.is_deserted(&cx.around()),
+    };
+    cx.streams().send(stream, &Frame::Meet(Box::new(ours)));
+}

@@ -1,0 +1,74 @@
+//! The one check of whose traffic may reach the other parts (design: Other clusters).
+//!
+//! Traffic of another cluster only starts a [meeting](meetings). Traffic under the name of a live
+//! member, from another process at another address, only has that member probed.
+
+mod meetings;
+mod streams;
+
+use std::net::SocketAddr;
+
+use self::meetings::Meetings;
+use super::participation::Seeds;
+use crate::agreement::Input as ToReplica;
+use crate::members::{Instance, Record};
+use crate::runtime::{Context, ToDetection, inbound};
+use crate::wire::{Datagram, DropReason, Message};
+pub(crate) use streams::Passage;
+
+/// The part of a node that keeps other clusters out.
+#[derive(Debug, Default)]
+pub(crate) struct Entrance {
+    meetings: Meetings,
+}
+
+impl Entrance {
+    pub(crate) fn check_datagram(
+        &mut self,
+        datagram: &Datagram<'_>,
+        from: SocketAddr,
+        seeds: &Seeds,
+        cx: &mut Context<'_>,
+    ) -> Result<(), DropReason> {
+        let header = &datagram.header;
+        let (theirs, ours) = (header.view_header.lineage, cx.agreed.cluster_tag());
+        if theirs != ours && !theirs.is_none() {
+            let knows_me = matches!(
+                datagram.message,
+                Message::Ping { target, .. } | Message::Beat { target, .. } if target == cx.me.instance
+            );
+            let is_known = is_known(header.from, header.instance, cx);
+            if !(ours.is_none() && (knows_me || is_known || seeds.name(from, cx.now))) {
+                let at = inbound::stream_address(header, from, cx.members);
+                self.meetings.start((theirs, at), is_known, seeds, cx);
+                return Err(DropReason::Cluster);
+            }
+            cx.emit(ToReplica::Expect(theirs));
+        }
+        match is_namesake((header.from, header.instance), |of| of.addr == from, cx) {
+            true => Err(DropReason::Unexpected),
+            false => Ok(()),
+        }
+    }
+}
+
+/// Whether the table has this very process. It has then been in this node's cluster.
+fn is_known(name: &str, instance: Instance, cx: &Context<'_>) -> bool {
+    let held = cx.members.get(name);
+    held.is_some_and(|held| held.statement.record.instance == instance)
+}
+
+/// Whether the sender would take the name of a member that keeps it. That member is then probed,
+/// because the sender may be its successor.
+fn is_namesake(
+    (name, instance): (&str, Instance),
+    is_at_address: impl Fn(&Record) -> bool,
+    cx: &mut Context<'_>,
+) -> bool {
+    let keeper = cx.agreed.keeper_of_name(name, instance, &cx.around());
+    let keeper = keeper.filter(|of| !is_at_address(of));
+    if let Some(other) = keeper.filter(|of| of.name != cx.me.name) {
+        cx.emit(ToDetection::Probe(other.name.clone()));
+    }
+    keeper.is_some()
+}

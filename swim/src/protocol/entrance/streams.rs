@@ -1,0 +1,237 @@
+//! The check of streams. Each begins with a greeting and its answer, which tie it to one cluster.
+//! The request follows the greeting immediately, unless it would disclose something.
+
+use super::{Entrance, is_namesake};
+use crate::agreement::Input as ToReplica;
+use crate::base::{Role, StreamId};
+use crate::members::{Instance, RecordRef};
+use crate::protocol::participation::Seeds;
+use crate::runtime::{Affiliation, Context};
+use crate::wire::{self, CallMessage, DropReason, Frame, Greeting, Refusal, ViewHeader};
+
+/// What the owner of a stream gets in place of a frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Passage {
+    Frame,
+    Nothing,
+    /// It may send its request now.
+    Ready,
+    /// The peer belongs to another cluster.
+    Refusal,
+}
+
+impl Entrance {
+    /// Greets on a stream that this node has opened. Returns whether its owner may send now.
+    /// `is_anonymous`: a request to a seed does not show this member yet.
+    pub(crate) fn greet(
+        &mut self,
+        stream: StreamId,
+        is_anonymous: bool,
+        seeds: &Seeds,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        let open = cx.transport().role(stream).zip(cx.transport().peer(stream));
+        let Some((role, peer)) = open.filter(|_| wire::greets(cx.config)) else {
+            return true;
+        };
+        let tag = cx.agreed.cluster_tag();
+        let is_to_seed = role == Role::Seed && seeds.have_named(peer).is_some();
+        let greeting = Greeting { tag, is_to_seed }.frame(cx.cluster);
+        cx.streams().send(stream, &greeting);
+        // A member without a cluster must not show itself to the seeds of two.
+        let holds_request = matches!(role, Role::KeyOffer(_) | Role::Meeting)
+            || role == Role::Seed && tag.is_none() && !is_anonymous;
+        cx.streams()
+            .affiliate(stream, Affiliation::Awaited { holds_request });
+        !holds_request
+    }
+
+    pub(crate) fn check_frame(
+        &mut self,
+        (stream, role): (StreamId, Role),
+        frame: &Frame<RecordRef<'_>>,
+        seeds: &Seeds,
+        cx: &mut Context<'_>,
+    ) -> Passage {
+        let ours = cx.agreed.cluster_tag();
+        let is_ours = match cx.transport().affiliation(stream) {
+            Affiliation::Awaited { holds_request } => {
+                return self.on_answer((stream, role), frame, holds_request, seeds, cx);
+            }
+            Affiliation::Unstated
+                if role == Role::Inbound && answer_greeting(stream, frame, cx) =>
+            {
+                return Passage::Nothing;
+            }
+            Affiliation::Unstated => true,
+            // A link carries nothing of the cluster, so it may outlast a formation or a merge.
+            Affiliation::Cluster(tag) => {
+                tag == ours || matches!(role, Role::LinkIn | Role::LinkOut)
+            }
+            Affiliation::Foreign => false,
+        };
+        if let Frame::Meet(theirs) = frame {
+            self.meetings
+                .on_introduction((stream, role), theirs, seeds, cx);
+            return Passage::Nothing;
+        }
+        let may_pass = if let Frame::Ack { view_header, .. } = frame {
+            let theirs = view_header.lineage;
+            theirs == ours || theirs.is_none() || ours.is_none()
+        } else {
+            // These change nothing: cuts and rosters name their history, which the replica checks.
+            is_ours
+                || matches!(
+                    frame,
+                    Frame::Ping { .. }
+                        | Frame::Refuse(_)
+                        | Frame::Catch { .. }
+                        | Frame::Cuts { .. }
+                        | Frame::Roster { .. }
+                )
+        };
+        if !may_pass {
+            cx.streams().drop_for(stream, DropReason::Cluster);
+            return Passage::Nothing;
+        }
+        check_name(stream, frame, cx)
+    }
+
+    fn on_answer(
+        &mut self,
+        (stream, role): (StreamId, Role),
+        frame: &Frame<RecordRef<'_>>,
+        holds_request: bool,
+        seeds: &Seeds,
+        cx: &mut Context<'_>,
+    ) -> Passage {
+        let proceeds = if holds_request {
+            Passage::Ready
+        } else {
+            Passage::Nothing
+        };
+        let (
+            &Frame::Welcome {
+                view_header,
+                is_accepted,
+            },
+            Some(peer),
+        ) = (frame, cx.transport().peer(stream))
+        else {
+            cx.streams().affiliate(stream, Affiliation::Unstated);
+            let is_earlier_release = matches!(frame, Frame::Refuse(Refusal::Instance));
+            return if is_earlier_release {
+                proceeds
+            } else {
+                Passage::Frame
+            };
+        };
+        let (theirs, ours) = (view_header.lineage, cx.agreed.cluster_tag());
+        let is_same = theirs == ours || theirs.is_none() || ours.is_none();
+        // The peer may have merged meanwhile, but has yet to join.
+        let is_meeting = role == Role::Meeting || role == Role::CatchUp && cx.agreed.has_met(peer);
+        if is_accepted && is_same && !is_meeting {
+            accept(stream, view_header, cx);
+            return proceeds;
+        }
+        cx.streams().affiliate(stream, Affiliation::Foreign);
+        if matches!(role, Role::Meeting | Role::CatchUp) {
+            return proceeds;
+        }
+        cx.streams().meet_under_key_of(stream);
+        self.meetings.start((theirs, peer), false, seeds, cx);
+        if matches!(role, Role::Seed | Role::Pull) {
+            return Passage::Refusal;
+        }
+        // The answer to a probe shows whether its target has merged, or has been replaced.
+        if !matches!(role, Role::Probe(_)) {
+            cx.streams().drop_for(stream, DropReason::Cluster);
+        }
+        Passage::Nothing
+    }
+}
+
+/// Ties a stream that this node has opened to its cluster, or to the peer's if it has none.
+fn accept(stream: StreamId, theirs: ViewHeader, cx: &mut Context<'_>) {
+    let tag = cx.agreed.cluster_tag().or(theirs.lineage);
+    cx.streams().affiliate(stream, Affiliation::Cluster(tag));
+    cx.emit(ToReplica::Expect(tag));
+    if let Some(peer) = cx.transport().peer(stream) {
+        cx.emit(ToReplica::Welcomed(peer, theirs));
+    }
+}
+
+/// Returns false if the frame is no greeting for this cluster name.
+fn answer_greeting(stream: StreamId, frame: &Frame<RecordRef<'_>>, cx: &mut Context<'_>) -> bool {
+    let greeting = Greeting::of(frame).filter(|of| of.0 == cx.cluster && wire::greets(cx.config));
+    let Some((
+        _,
+        Greeting {
+            tag: theirs,
+            is_to_seed,
+        },
+    )) = greeting
+    else {
+        return false;
+    };
+    let ours = cx.agreed.cluster_tag();
+    let is_accepted = theirs == ours || theirs.is_none() || ours.is_none() && is_to_seed;
+    let affiliation = if is_accepted {
+        cx.emit(ToReplica::Expect(theirs));
+        Affiliation::Cluster(ours.or(theirs))
+    } else {
+        Affiliation::Foreign
+    };
+    let view_header = cx.agreed.view_header(&cx.around());
+    cx.streams().affiliate(stream, affiliation);
+    cx.streams().send(
+        stream,
+        &Frame::Welcome {
+            view_header,
+            is_accepted,
+        },
+    );
+    true
+}
+
+/// Refuses the request of a process that uses the name of a live member.
+fn check_name(stream: StreamId, frame: &Frame<RecordRef<'_>>, cx: &mut Context<'_>) -> Passage {
+    let host = cx.transport().peer(stream).map(|peer| peer.ip());
+    let is_refused = if let Frame::Pull { record, .. } = frame {
+        is_namesake(
+            (record.name.as_str(), record.instance),
+            |of| of.addr == record.addr,
+            cx,
+        )
+    } else if let Frame::WhoHas { name, .. } = frame {
+        // If the member is gone, that is known by the time that its successor pulls.
+        is_namesake(
+            (name.as_str(), Instance(u64::MAX)),
+            |of| Some(of.addr.ip()) == host,
+            cx,
+        );
+        false
+    } else {
+        sender(frame).is_some_and(|sender| is_namesake(sender, |of| Some(of.addr.ip()) == host, cx))
+    };
+    if is_refused {
+        cx.streams().refuse(stream, Refusal::Instance);
+        return Passage::Nothing;
+    }
+    Passage::Frame
+}
+
+fn sender<R>(frame: &Frame<R>) -> Option<(&str, Instance)> {
+    if let Frame::Link { from, instance, .. }
+    | Frame::Call(CallMessage::Hello { from, instance, .. }) = frame
+    {
+        Some((from.as_str(), *instance))
+    } else if let Frame::Consensus {
+        from, message_id, ..
+    } = frame
+    {
+        Some((from.as_str(), message_id.instance))
+    } else {
+        None
+    }
+}

@@ -1,0 +1,373 @@
+//! Two clusters with the same name and key never harm each other (design: Other clusters).
+
+use muster_swim::sim::{Cluster, Condition, Launch, Pid};
+use muster_swim::{Lineage, LockUpdate, ProtocolSettings, Quorum, SeedError, State, Token, limits};
+
+use crate::jobs::{Jobs, lock_of};
+use crate::services::{all_list, serving};
+use crate::support::*;
+use crate::verdicts::{agreed, agreed_with, coordinator, quorum};
+
+pub(crate) fn lineage(cluster: &Cluster, pid: Pid) -> Option<Lineage> {
+    cluster.node(pid).mark().map(|mark| mark.lineage)
+}
+
+pub(crate) fn conflict(cluster: &Cluster, pid: Pid) -> Option<Lineage> {
+    cluster.node(pid).agreement(cluster.clock(pid)).conflict
+}
+
+/// Fails if one of these processes has ever reported any other.
+pub(crate) fn assert_knows_only(cluster: &Cluster, pids: &[Pid]) {
+    for other in cluster.processes().filter(|pid| !pids.contains(pid)) {
+        let other = cluster.node(other).identity();
+        for event in pids.iter().flat_map(|pid| cluster.events(*pid)) {
+            let of = &event.member;
+            assert_ne!(
+                (of.addr, of.instance),
+                (other.addr, other.instance),
+                "{event:?}"
+            );
+        }
+    }
+}
+
+fn address(at: usize) -> String {
+    Launch::numbered(at).addr.to_string()
+}
+
+/// A member with the name of number `at` and a disk of its own, on the host `10 + at`.
+fn namesake(at: usize) -> Launch {
+    Launch {
+        addr: Launch::numbered(10 + at).addr,
+        stranger: true,
+        ..Launch::numbered(at)
+    }
+}
+
+fn staging(cluster: &mut Cluster) -> Vec<Pid> {
+    (0..3)
+        .map(|at| cluster.launch(namesake(at).seed(address(10))))
+        .collect()
+}
+
+/// Waits for the next grant on this member.
+fn next_token(cluster: &mut Cluster, pid: Pid) -> Token {
+    let granted = (0..1_000).find_map(|_| {
+        cluster.run_for(ms(20));
+        cluster
+            .take_lock_news(pid)
+            .into_iter()
+            .find_map(|(.., news)| {
+                let LockUpdate::Held { token, .. } = news else {
+                    return None;
+                };
+                Some(token)
+            })
+    });
+    granted.expect("a lock is granted")
+}
+
+fn token(cluster: &mut Cluster, pid: Pid) -> Token {
+    let lock = cluster.lock(pid, lock_of(Pid(0))).expect("a valid request");
+    let token = next_token(cluster, pid);
+    cluster.unlock(pid, lock);
+    token
+}
+
+#[test]
+fn a_mistaken_join_changes_nothing_and_both_sides_report_it() {
+    for seed in seeds(0..5) {
+        let mut jobs = Jobs::new(seed, 3, &ProtocolSettings::default());
+        let theirs = staging(&mut jobs.cluster);
+        jobs.run(secs(5));
+        jobs.cluster.join(theirs[0], &[address(1)]);
+        jobs.assert_no_lasting_effect("after the join");
+        let cluster = &jobs.cluster;
+        assert_knows_only(cluster, &jobs.pids);
+        assert_knows_only(cluster, &theirs);
+        for (at, of) in [(jobs.pids[1], theirs[0]), (theirs[0], jobs.pids[1])] {
+            assert_eq!(conflict(cluster, at), lineage(cluster, of));
+            assert_eq!(
+                cluster.node(at).conflict_address(cluster.clock(at)),
+                Some(cluster.launched(of).addr)
+            );
+        }
+        assert!(
+            cluster
+                .node(theirs[0])
+                .seed_errors()
+                .any(|of| of.1 == Some(&SeedError::OtherCluster))
+        );
+    }
+}
+
+#[test]
+fn hosts_that_have_been_restarted_do_not_count_as_former_members_of_their_namesakes() {
+    let (mut cluster, pids) = agreed(1, 3);
+    for pid in pids {
+        cluster.leave(pid);
+        cluster.run_for(secs(2));
+        cluster.restart(pid);
+        cluster.run_for(secs(5));
+    }
+    let theirs = staging(&mut cluster);
+    cluster.run_for(secs(5));
+    cluster.join(theirs[0], &[address(1)]);
+    cluster.run_for(secs(5));
+    assert_eq!(
+        conflict(&cluster, theirs[0]),
+        lineage(&cluster, cluster.up()[0])
+    );
+}
+
+#[test]
+fn a_cluster_of_two_does_not_merge_while_one_member_is_down() {
+    let (mut cluster, pids) = agreed(1, 2);
+    let (own, theirs) = (lineage(&cluster, pids[0]), staging(&mut cluster));
+    cluster.leave(pids[1]);
+    cluster.run_for(secs(5));
+    cluster.join(theirs[1], &[address(0)]);
+    cluster.run_for(secs(10));
+    assert_eq!(lineage(&cluster, pids[0]), own);
+}
+
+#[test]
+fn a_newcomer_with_seeds_in_both_clusters_joins_one_and_is_no_bridge() {
+    for seed in seeds(0..30) {
+        let (mut cluster, ours) = agreed(seed, 3);
+        let mut sides = [ours, staging(&mut cluster)];
+        cluster.run_for(secs(5));
+        let newcomer = cluster.launch(Launch::numbered(20).seed(address(1)).seed(address(11)));
+        cluster.run_for(secs(30));
+        let joined = sides
+            .iter_mut()
+            .find(|of| lineage(&cluster, of[0]) == lineage(&cluster, newcomer));
+        joined.expect("it has joined one").push(newcomer);
+        sides
+            .iter()
+            .for_each(|side| assert_knows_only(&cluster, side));
+    }
+}
+
+#[test]
+fn wiped_hosts_merge_back_only_once_a_seed_asks_for_it() {
+    for seed in seeds(0..10) {
+        let (mut cluster, pids) = agreed(seed, 6);
+        for pid in &pids[3..] {
+            cluster.crash_host(*pid);
+            cluster.wipe_disk(*pid);
+            cluster.run_for(secs(15));
+        }
+        let start = |at| {
+            let pid = cluster.launch((3..6).map(address).fold(Launch::numbered(at), Launch::seed));
+            cluster.run_for(secs(60));
+            pid
+        };
+        let moved: Vec<Pid> = (3..6).map(start).collect();
+        assert_knows_only(&cluster, &pids);
+        assert_knows_only(&cluster, &moved);
+        assert_eq!(quorum(&cluster, moved[0]), Quorum::Held);
+        let old = lineage(&cluster, pids[0]);
+        match seed % 2 {
+            0 => cluster.join(pids[1], &[address(4)]),
+            _ => cluster.join(moved[1], &[address(1)]),
+        }
+        must(&mut cluster, secs(30), "they merge", Cluster::is_unanimous);
+        assert_eq!(lineage(&cluster, moved[0]), old);
+        must(&mut cluster, secs(30), "the conflict ends", |cluster| {
+            cluster
+                .up()
+                .iter()
+                .all(|pid| conflict(cluster, *pid).is_none())
+        });
+    }
+}
+
+#[test]
+fn a_copy_of_a_voters_disk_takes_neither_its_name_nor_its_vote() {
+    for seed in seeds(0..6) {
+        let mut jobs = Jobs::new(seed, 3, &ProtocolSettings::default());
+        let at = seed as usize % 3;
+        let (original, launch) = (jobs.pids[at], namesake(at).seed(address((at + 1) % 3)));
+        let image = jobs.cluster.copy_disk(original);
+        jobs.cluster.restore_disk(&launch, &image);
+        let copy = jobs.cluster.launch(launch);
+        // So its own check finds the name free.
+        jobs.cluster.separate(&[original], &[copy]);
+        jobs.assert_no_lasting_effect("beside the copy");
+        assert_knows_only(&jobs.cluster, &jobs.pids);
+        jobs.cluster.network().heal();
+        jobs.run(secs(40));
+        jobs.assert_no_harm("after the two have met");
+        assert!(matches!(
+            jobs.cluster.condition(copy),
+            Condition::Stopped(..)
+        ));
+    }
+}
+
+#[test]
+fn a_single_member_that_merges_does_not_take_the_name_of_a_live_one() {
+    let mut jobs = Jobs::new(1, 3, &ProtocolSettings::default());
+    let alone = jobs.cluster.launch(namesake(1));
+    jobs.run(secs(2));
+    jobs.cluster.join(alone, &[address(2)]);
+    jobs.assert_no_lasting_effect("after the merge");
+    assert_knows_only(&jobs.cluster, &jobs.pids);
+}
+
+#[test]
+fn an_address_that_another_member_has_taken_lists_no_endpoint_of_the_former() {
+    for (stop, is_foreign) in [
+        (Cluster::leave as fn(&mut Cluster, Pid), false),
+        (Cluster::crash_host, false),
+        (Cluster::crash_host, true),
+    ] {
+        let (mut cluster, pids) = serving(1, 5);
+        stop(&mut cluster, pids[1]);
+        must(&mut cluster, secs(3), "it exits", |cluster| {
+            !cluster.up().contains(&pids[1])
+        });
+        let launch = Launch {
+            addr: Launch::numbered(1).addr,
+            stranger: true,
+            ..Launch::numbered(20)
+        };
+        cluster.launch(if is_foreign {
+            launch
+        } else {
+            launch.seed(address(0))
+        });
+        must(&mut cluster, secs(4), "its endpoint is gone", |cluster| {
+            all_list(cluster, "n2")
+        });
+    }
+}
+
+#[test]
+fn a_side_that_has_kept_its_quorum_never_follows_a_recovery() {
+    let (mut cluster, pids) = agreed(1, 3);
+    let (own, name) = (
+        lineage(&cluster, pids[0]),
+        cluster.launched(pids[2]).name.clone(),
+    );
+    cluster.partition(&pids[2..]);
+    cluster.run_for(secs(60));
+    assert_eq!(cluster.recover(pids[2], &[name]), Ok(()));
+    cluster.network().heal();
+    cluster.run_for(secs(120));
+    assert_eq!(conflict(&cluster, pids[2]), own);
+    pids[..2].iter().for_each(|pid| cluster.crash(*pid));
+    let again = [cluster.restart(pids[0]), cluster.restart(pids[1])];
+    cluster.run_for(secs(30));
+    for pid in again {
+        assert_eq!(
+            (lineage(&cluster, pid), quorum(&cluster, pid)),
+            (own, Quorum::Held)
+        );
+    }
+}
+
+#[test]
+fn tokens_rise_for_a_waiter_that_merges_and_for_all_after_its_admission() {
+    for seed in seeds(0..20) {
+        let (mut cluster, pids) = agreed(seed, 3);
+        let mut launch = Launch::numbered(10);
+        let filler = "x".repeat((seed as usize % 2) * (limits::TAGS_BYTES - 5));
+        launch.tags = launch.tags.with("f", &filler).expect("it fits");
+        let alone = cluster.launch(launch);
+        let first = cluster
+            .lock(alone, lock_of(alone))
+            .expect("a valid request");
+        let before = next_token(&mut cluster, alone);
+        cluster
+            .lock(alone, lock_of(alone))
+            .expect("a valid request");
+        cluster.join(alone, &[address(1)]);
+        must(&mut cluster, secs(5), "it merges", |cluster| {
+            lineage(cluster, alone) == lineage(cluster, pids[0])
+        });
+        cluster.unlock(alone, first);
+        cluster.take_lock_news(alone);
+        must(&mut cluster, secs(5), "it is admitted", |cluster| {
+            cluster.node(pids[0]).standings().count() == 4
+        });
+        assert!(token(&mut cluster, pids[0]) > before, "after the admission");
+        assert!(next_token(&mut cluster, alone) > before, "for the waiter");
+    }
+}
+
+#[test]
+fn tokens_rise_when_all_hosts_are_restored_from_snapshots() {
+    for count in [1, 3] {
+        let (mut cluster, pids) = agreed(1, count);
+        let images: Vec<_> = pids.iter().map(|pid| cluster.copy_disk(*pid)).collect();
+        for _ in 0..3 {
+            let leader = coordinator(&cluster).expect("there is one");
+            cluster.crash(leader);
+            cluster.restart(leader);
+            cluster.run_for(secs(10));
+        }
+        let up = cluster.up();
+        let before = token(&mut cluster, up[0]);
+        up.iter().for_each(|pid| cluster.crash_host(*pid));
+        cluster.run_for(secs(1));
+        for (pid, image) in pids.iter().zip(&images) {
+            cluster.restore_disk(&cluster.launched(*pid).clone(), image);
+            cluster.restart(*pid);
+        }
+        let first = cluster.up()[0];
+        assert!(token(&mut cluster, first) > before);
+    }
+}
+
+#[test]
+fn a_former_sole_voter_that_is_restored_does_not_elect_itself() {
+    for (has_seed, later_members) in [(true, 4), (false, 1), (false, 3)] {
+        let (mut cluster, pids) = agreed(1, if has_seed { 1 } else { 2 });
+        let image = cluster.copy_disk(pids[0]);
+        for at in 2..2 + later_members {
+            cluster.launch(Launch::numbered(at).seed(address(0)));
+        }
+        cluster.run_for(secs(20));
+        cluster.crash_host(pids[0]);
+        cluster.run_for(secs(20));
+        let launch = has_seed
+            .then(|| address(2))
+            .into_iter()
+            .fold(Launch::numbered(0), Launch::seed);
+        cluster.restore_disk(&launch, &image);
+        let restored = cluster.launch(launch);
+        must(&mut cluster, secs(5), "it is a member again", |cluster| {
+            assert!(!cluster.node(restored).decides(cluster.clock(restored)));
+            cluster.is_unanimous()
+        });
+    }
+}
+
+#[test]
+fn a_restored_member_that_is_still_the_sole_voter_continues_after_the_latest_view() {
+    let (mut cluster, pids) = agreed_with(1, 2, |at| {
+        if at == 0 {
+            Launch::numbered(0)
+        } else {
+            non_voting(at)
+        }
+    });
+    let image = cluster.copy_disk(pids[0]);
+    let third = cluster.launch(non_voting(2).seed(address(0)));
+    cluster.run_for(secs(10));
+    cluster.crash_host(pids[0]);
+    cluster.restore_disk(&Launch::numbered(0), &image);
+    let restored = cluster.restart(pids[0]);
+    must(&mut cluster, secs(5), "all agree", Cluster::is_unanimous);
+    assert_eq!(cluster.state(restored, third), Some(State::Alive));
+    cluster.crash(restored);
+    cluster.restart(restored);
+    must(
+        &mut cluster,
+        secs(5),
+        "all agree again",
+        Cluster::is_unanimous,
+    );
+}
