@@ -73,8 +73,23 @@ def vacant(first, last):
     return holds("h2", 1, first, resource="go lock") + holds("h3", 2, last, resource="go lock")
 
 
+def second(*history):
+    return entry("second-cluster", 50, history=history)
+
+
+def keys(*after):
+    return entry("keys", 1, before=["current", "old"], after=list(after))
+
+
+def conflict(*reports):
+    return entry("conflict", 1, source="h1", other={"id": "abc", "addresses": ["b:7946"]}, reports=reports)
+
+
 EXECUTED = entry("execute", 1, call="c")
 SPLIT = entry("step", 3, name="reinstall-alone", hosts=["h2"], voids=["one cluster"], began=1.5)
+# h2 has a cluster of its own, with higher tokens, until h1 admits it.
+MERGE = [SPLIT | {"t": 20}, *holds("h1", 2, 2), *holds("h2", 9, 3), up(10, "h2/2")]
+RAN_TWICE = [entry("cron-ran", 12, "h2", due=12), entry("cron-ran", 15, "h3", due=12)]
 KEPT = entry("write", 4, resource="register", token=1, holder="restarted")
 STORED = entry("stored", 1, job="j", step=2)
 KILLED = fault("kill", 1, "h2")
@@ -92,7 +107,22 @@ CASES = {
         (holds("h1", 1, 1, 3), holds("h2", 2, 4), holds("h2", 2, 2)),
         (holds("h1", 1, 1, 5) + [SPLIT], holds("h2", 2, 2), holds("h2", 2, 4)),
     ],
+    "separate clusters": [
+        ([second(view(1, 2, "h2/7"))], [up(2, "h2/1")], [up(2, "h2/7")]),
+        ([view(1, 2, "h2/1")], [second(view(2, 2, "h2/7"))], [second(view(2, 2, "h2/1"))]),
+        ([second(listed(1, 81))], [listed(2, 80)], [listed(2, 80, 81)]),
+        ([second(terminated(13))], [entry("starved", 13, began=10)], [fault("power-off", 9, *HOSTS)]),
+        ([], [keys("current", "old")], [keys("current", "old", "foreign")]),
+        ([], [keys("current")], [keys("old")]),
+    ],
+    "conflicts are reported": [
+        ([], [conflict("None at None", "abc at b:7946")], [conflict()]),
+        ([], [conflict("abc at b:7946")], [conflict("abc at None", "def at b:7946")]),
+    ],
     "tokens increase": [
+        (MERGE, holds("h3", 3, 9), holds("h3", 3, 11)),
+        (MERGE, holds("h2", 10, 9), holds("h2", 3, 9)),
+        (MERGE, holds("h3", 3, 5), holds("h3", 1, 5)),
         (holds("h1", 9, 2) + [SPLIT], holds("h2", 10, 4), holds("h2", 8, 4)),
         (holds("h1", 1, 1) + holds("h2", 9, 2) + [SPLIT], [KEPT], [KEPT | {"token": 2}]),
         (holds("h1", 1, 1), holds("h2", 2, 2), holds("h2", 1, 2)),
@@ -118,6 +148,7 @@ CASES = {
         ([KILLED, dead(11)], [view(12, 1, "h2/1", host="h3")], [view(12, 3, "h2/1", host="h3")]),
     ],
     "epochs increase": [
+        ([], [entry("restored", 1, before=7, after=8)], [entry("restored", 1, before=7, after=7)]),
         ([event(1)], [event(2, epoch=8)], [event(2, epoch=6)]),
         ([view(1, 2)], [view(2, 1, epoch=6, host="h2")], [view(2, 3, epoch=6)]),
     ],
@@ -155,6 +186,7 @@ CASES = {
         ([terminated(13)], [entry("starved", 13, began=10)], [entry("starved", 13, began=12)]),
         ([*TOLERANT, terminated(13), fault("outage", 5, "h2")], [settings("h1", 2, 0, is_earlier=True)], []),
         ([terminated(13), fault("stop", 2.6, "h2")], [entry("exited", 10.1, "h2")], [entry("exited", 12.5, "h2")]),
+        ([second()], [], [terminated(13)]),
         ([daemon("started", 1)], [], [daemon("started", 2)]),
         ([terminated(15)], [slow(1.1, "h2")], [slow(1, "h2")]),
         ([terminated(15, "h3")], [slow(1.4, "h1", "h2")], [slow(1.4, "h2")]),
@@ -184,6 +216,12 @@ CASES = {
         ([SKIPPED, *TOLERANT], [fault("stop", 6, *HOSTS)], [fault("stop", 4, *HOSTS)]),
         ([SKIPPED, fault("outage", 5, *HOSTS)], [], TOLERANT),
         ([SKIPPED], [fault("power-off", 9, "h2", began=13)], [fault("power-off", 9, "h2")]),
+    ],
+    "unexplained repeated cron job": [
+        (RAN_TWICE, [fault("power-off", 9, "h2", began=13)], [fault("power-off", 9, "h1", began=13)]),
+        (RAN_TWICE, [fault("pause-programs", 5, "h3")], [fault("pause-programs", 1, "h3", began=12)]),
+        (RAN_TWICE, [fault("reinstall", 5, "h3")], [fault("kill", 5, "h3")]),
+        (RAN_TWICE, [fault("outage", 5, "h2", began=12)], [fault("outage", 1, "h2", began=12)]),
     ],
     "unexplained vacant lock": [
         ([], vacant(10, 11), vacant(10, 14)),

@@ -16,6 +16,7 @@ from typing import Any
 from testbed.agent import Agent
 from testbed.http import Server
 from testbed.links import Link
+from testbed.network import Host
 from testbed.processes import Process, kill_group, output_of
 from testbed.wait import Unavailable
 
@@ -27,6 +28,11 @@ CANDIDATE_LOCKS = ["leader lock", "go lock", "node lock"]
 LOCKS = ["muster lock", "library lock", *CANDIDATE_LOCKS]
 RESOURCES = LOCKS + [f"{kind} shard {number}" for kind in ("muster", "library") for number in range(3)]
 PORTS = itertools.count(10_000)
+
+
+def keys_of(host: Host) -> list[str]:
+    """The lines of its key file. The first is the key that encrypts."""
+    return [line for line in (host.folder / "keys").read_text().splitlines() if line and not line.startswith("#")]
 
 
 @dataclass

@@ -55,7 +55,9 @@ def attempt(scene: Scene, name: str, foreground: list[str]) -> bool:
     step, settles = STEPS[name], scene.dice.random() < 0.8
     if step.removes:
         restart_readmitted(scene)
-    if step.is_background and foreground and scene.dice.random() < 0.7 and (victims := minority(scene)):
+    foreground = [other for other in foreground if other not in step.excludes]
+    choose = minority if step.impairs else step.choose
+    if step.is_background and foreground and scene.dice.random() < 0.7 and (victims := choose(scene)):
         scene.meanwhile = lambda: overlap(scene, foreground)
     elif not (victims := step.choose(scene)):
         return False

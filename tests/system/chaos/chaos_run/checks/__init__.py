@@ -1,11 +1,12 @@
 """Judges a history. It shares no code with Muster, and knows only what the programs and the steps recorded."""
 
 from ..history import Entry
-from . import apps, causes, deadlines, events, holders, views
+from . import apps, causes, deadlines, events, holders, isolation, views
 from .base import Violation
 
 CHECKS = [
     holders.check_holders,
+    holders.check_tokens,
     apps.check_calls,
     apps.check_ledgers,
     apps.check_services,
@@ -15,11 +16,16 @@ CHECKS = [
     views.check_coordinators,
     views.check_finality,
     views.check_epochs,
+    views.check_restores,
     events.check_order,
     events.check_completeness,
     deadlines.check_tolerance,
     deadlines.check_moves,
     causes.check_causes,
+    isolation.check_sightings,
+    isolation.check_second_cluster,
+    isolation.check_keys,
+    isolation.check_reports,
 ]
 
 

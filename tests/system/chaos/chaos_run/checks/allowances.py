@@ -18,6 +18,9 @@ RESUMPTION = 0.5
 # `muster lock` fails if no agent answers for these seconds.
 WAIT_FOR_AGENT = 5
 
+# The `--min-hold` of the cron jobs.
+MIN_HOLD = 2
+
 
 @dataclass(frozen=True)
 class Allowance:
@@ -25,6 +28,8 @@ class Allowance:
     hosts: set[str] | None
     first: float
     last: float
+    # Whether its hosts may repeat a cron job of another host.
+    is_for_repeater: bool = False
 
 
 def silent_since(one: Disturbance) -> float:
@@ -85,6 +90,18 @@ def interrupted_cron_jobs(one: Disturbance) -> Iterator[Allowance]:
         yield Allowance({Effect.SKIPPED_CRON}, EVERYWHERE, one.first, one.back)
 
 
+def repeated_cron_jobs(one: Disturbance) -> Iterator[Allowance]:
+    """The host that ran the job loses the lock, or another one starts late or has a cluster of its own."""
+    effects = {Effect.REPEATED_CRON}
+    if one.kind in {*HOST_DOWN, "programs"}:
+        yield Allowance(effects, one.hosts, one.first, one.last)
+    elif one.kind in {*SILENT, "pause-programs"} and not is_light_loss(one):
+        yield from beyond(one.lowest.outage_tolerance, one, one.last, effects, one.hosts)
+    starts_late = one.kind in ("pause-host", "pause-programs") and one.last - one.first >= 0.8 * MIN_HOLD
+    if starts_late or one.kind == "reinstall":
+        yield Allowance(effects, one.hosts, one.first, one.last, is_for_repeater=True)
+
+
 def slow_links(one: Disturbance) -> Iterator[Allowance]:
     """docs/events.md, "Slow links"."""
     if one.kind != "slow":
@@ -137,4 +154,13 @@ def vacancies(one: Disturbance) -> Iterator[Allowance]:
         yield Allowance({Effect.EMPTY_SERVICE}, one.hosts, one.first, one.horizon)
 
 
-RULES = [verdicts, lost_leases, interrupted_cron_jobs, slow_links, lost_quorums, planned_stops, vacancies]
+RULES = [
+    verdicts,
+    lost_leases,
+    interrupted_cron_jobs,
+    repeated_cron_jobs,
+    slow_links,
+    lost_quorums,
+    planned_stops,
+    vacancies,
+]

@@ -19,7 +19,8 @@ def check_causes(history: list[Entry]) -> Iterator[Violation]:
 
 
 def applies(allowance: Allowance, harm: Harm) -> bool:
-    has_host = allowance.hosts is None or harm.host is None or harm.host in allowance.hosts
+    host = harm.repeater if allowance.is_for_repeater else harm.host
+    has_host = allowance.hosts is None or host is None or host in allowance.hosts
     overlaps = allowance.first <= harm.last and harm.first <= allowance.last
     return overlaps and has_host and harm.effect in allowance.effects
 

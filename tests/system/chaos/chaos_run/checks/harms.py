@@ -21,6 +21,7 @@ class Effect(Enum):
     LEADER_JOB = "terminated leader"
     SHORT_GRACE = "shortened grace"
     SKIPPED_CRON = "skipped cron job"
+    REPEATED_CRON = "repeated cron job"
     VACANT_LOCK = "vacant lock"
     EMPTY_SERVICE = "empty service"
     LOST_QUORUM = "lost quorum"
@@ -38,6 +39,8 @@ class Harm:
     first: float
     last: float
     detail: str
+    # The host that ran a cron job again.
+    repeater: str | None = None
 
 
 def verdicts(history: list[Entry]) -> Iterator[Harm]:
@@ -87,6 +90,15 @@ def skipped_cron_jobs(history: list[Entry]) -> Iterator[Harm]:
             yield Harm(Effect.SKIPPED_CRON, None, due, exits[-1]["t"], f"with the exit statuses {statuses}")
 
 
+def repeated_cron_jobs(history: list[Entry]) -> Iterator[Harm]:
+    latest: dict[int, Entry] = {}
+    for run in having("cron-ran", history):
+        if before := latest.get(run["due"]):
+            detail = f"on {before['host']}, and {run['t'] - before['t']:.1f} s later on {run['host']}"
+            yield Harm(Effect.REPEATED_CRON, before["host"], run["due"], run["t"], detail, run["host"])
+        latest[run["due"]] = run
+
+
 def vacant_locks(history: list[Entry]) -> Iterator[Harm]:
     """A vacancy that does not end is a lack of progress."""
     latest: dict[str, float] = {}
@@ -126,6 +138,7 @@ FINDERS = [
     terminated_jobs,
     short_graces,
     skipped_cron_jobs,
+    repeated_cron_jobs,
     vacant_locks,
     empty_services,
     lost_quorums,

@@ -72,3 +72,9 @@ def check_epochs(history: list[Entry]) -> Iterator[Violation]:
         if entry["epoch"] < epochs.get(source, 0) and not is_void("one cluster", steps, t, t):
             yield Violation(t, "epochs increase", f"{entry['host']} reports {entry['epoch']} after {epochs[source]}")
         epochs[source] = entry["epoch"]
+
+
+def check_restores(history: list[Entry]) -> Iterator[Violation]:
+    for entry in having("restored", history):
+        if entry["after"] <= entry["before"]:
+            yield Violation(entry["t"], "epochs increase", f"a restore led from {entry['before']} to {entry['after']}")

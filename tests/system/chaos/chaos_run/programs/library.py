@@ -1,8 +1,8 @@
 """The program on each host. It uses every feature through the Python library, and records what it sees.
 
-Usage: library.py HISTORY HOST SOCKET PORT ENDPOINT
+Usage: library.py HISTORY HOST SOCKET PORT ENDPOINT [WORKLOAD...]
 
-PORT identifies this run of the program. ENDPOINT is the port that it publishes, or 0.
+PORT identifies this run of the program. ENDPOINT is the port that it publishes, or 0. By default, all workloads run.
 """
 
 import contextlib
@@ -21,7 +21,7 @@ import muster
 from chaos_run.history import Recorder, Sabotage, host_of
 from testbed.schedule import pause
 
-history, me, socket, port, endpoint = sys.argv[1:]
+history, me, socket, port, endpoint, *selected = sys.argv[1:]
 record, numbers = Recorder(Path(history), me), itertools.count()
 sabotage = Sabotage(Path(history), me)
 callees = [me]
@@ -155,4 +155,5 @@ def repeat(workload: Callable[[muster.Client], None]) -> None:
 
 
 for workload in lead, own_shards, call, answer, keep_ledger, take_over, list_services, watch, list_members:
-    threading.Thread(target=repeat, args=[workload]).start()
+    if not selected or workload.__name__ in selected:
+        threading.Thread(target=repeat, args=[workload]).start()

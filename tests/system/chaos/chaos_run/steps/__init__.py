@@ -1,10 +1,10 @@
 """The faults and the operations. Each begins in a whole cluster or during a fault, and ends what it has begun."""
 
-from . import disks, moves, network, processes, rollouts, scaling, slow_links
+from . import disks, moves, network, other_clusters, processes, rollouts, scaling, slow_links
 
-FAULTS = processes.STEPS | network.STEPS | slow_links.STEPS | disks.STEPS
+FAULTS = processes.STEPS | network.STEPS | slow_links.STEPS | disks.STEPS | other_clusters.STEPS
 OPERATIONS = rollouts.STEPS | scaling.STEPS | moves.STEPS
 STEPS = FAULTS | OPERATIONS
 
 # The steps that can happen during a fault.
-FOREGROUND = [name for name in OPERATIONS if name != "downgrade"] + ["short-outages"]
+FOREGROUND = [name for name in OPERATIONS if name not in ("downgrade", "replace-key")] + ["short-outages"]

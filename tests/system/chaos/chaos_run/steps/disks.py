@@ -9,6 +9,7 @@ from testbed.schedule import pause
 
 from ..scene import Scene, Victims
 from ..settings import MOST_MEMBERS
+from .rollouts import rolling_restart
 from .step import Step, everyone, minority, up_to
 
 # The number of voters shrinks only after a minute.
@@ -86,6 +87,27 @@ def recover_twice(scene: Scene, victims: Victims) -> None:
             machine.power_on()
 
 
+def restore_snapshots(scene: Scene, victims: Victims) -> None:
+    """All hosts return to an earlier state, so they forget the views and epochs of a rolling restart."""
+    scene.await_steady()
+    for victim in victims:
+        with scene.disturbing("pause-agent", [victim]), victim.agent.paused():
+            output_of("cp", "--archive", victim.disk / "muster", victim.disk / "snapshot")
+    rolling_restart(scene, victims)
+    scene.await_steady()
+    epoch = victims[0].status()["epoch"]
+    with scene.disturbing("power-off", victims):
+        for victim in victims:
+            victim.power_off()
+        scene.hold()
+        for victim in victims:
+            victim.wipe_disk()
+            (victim.disk / "snapshot").rename(victim.disk / "muster")
+            victim.power_on()
+    scene.await_steady()
+    scene.record("restored", before=epoch, after=victims[0].status()["epoch"])
+
+
 def two_voters(scene: Scene) -> Victims:
     """Requires more than one voter."""
     _, voters = scene.cluster.roles()
@@ -97,5 +119,6 @@ STEPS = {
     "stall-disk": Step(stall_disks, up_to(MOST_MEMBERS), is_background=True),
     "fill-disk": Step(fill_disks, up_to(2, spare=1)),
     "reinstall-alone": Step(reinstall_alone, able_to_form_a_cluster, voids=("one cluster", "copies")),
+    "restore-snapshots": Step(restore_snapshots, everyone, voids=("verdicts",)),
     "recover-twice": Step(recover_twice, two_voters, voids=("verdicts", "copies")),
 }

@@ -2,8 +2,11 @@
 
 import signal
 
-from testbed.report import log
+from testbed.agent import new_key
+from testbed.report import Failure, log
+from testbed.schedule import pause
 
+from ..machine import keys_of
 from ..scene import Scene, Victims
 from ..settings import MOST_MEMBERS, vary
 from ..timing import PRESETS, Timing
@@ -55,12 +58,32 @@ def able_to_rotate(scene: Scene) -> Victims:
     return up_to(1, spare=1 if scene.cluster.impaired else 0)(scene)
 
 
+def replace_key(scene: Scene, victims: Victims) -> None:
+    """The procedure for a leaked key in SECURITY.md. In each pass, the operator takes a break after one host."""
+    key, old = new_key(), keys_of(victims[0].host)
+    private = f"{key} private"
+    for lines in [*old, private], [private, *old], [key]:
+        last_before_break = scene.dice.choice(victims)
+        for victim in scene.dice.sample(victims, len(victims)):
+            if lines[-1] == private and key in victim.key_file.read_text():
+                raise Failure(f"the private key was sent to {victim.name}, which had only the leaked one")
+            victim.key_file.write_text("\n".join([*lines, ""]))
+            victim.muster("reload")
+            if victim is last_before_break:
+                scene.hold()
+    if differing := [victim.name for victim in victims if keys_of(victim.host) != [key]]:
+        raise Failure(f"the new key is not the only one on {differing}")
+
+
 def downgrade(scene: Scene, victims: Victims) -> None:
     """A rolling downgrade, a failure of some agent, and a rolling upgrade."""
     deployment = scene.cluster.deployment
 
     def install(binary: str) -> None:
         for victim in victims:
+            if victim.binary == deployment.earlier and victim.status().get("coordinator") == victim.settings.name:
+                # docs/operating.md, "To downgrade to the previous release".
+                pause(scene.cluster.timing().longest_lock_lease)
             victim.binary = binary
             scene.restart(victim)
             scene.await_whole()
@@ -86,5 +109,6 @@ STEPS = {
     "reload-timing": Step(change_timing(reloads=True), some_or_all),
     "restart-timing": Step(change_timing(reloads=False), some_or_all),
     "rotate-key": Step(rotate_key, able_to_rotate),
+    "replace-key": Step(replace_key, everyone),
     "downgrade": Step(downgrade, able_to_downgrade),
 }

@@ -20,6 +20,10 @@ class Step:
     removes: bool = False
     # Whether another step may happen while this one holds.
     is_background: bool = False
+    # Whether its victims are out of service meanwhile, so that they must be a minority.
+    impairs: bool = True
+    # The steps that must not happen meanwhile.
+    excludes: tuple[str, ...] = ()
 
 
 def everyone(scene: Scene) -> Victims:
