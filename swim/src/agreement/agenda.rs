@@ -48,6 +48,8 @@ pub(crate) enum Timer {
     Profile,
     /// A sole voter that has restarted checks whether it may decide.
     Restart,
+    /// The cluster that this node has begun to join has sent no history.
+    Join,
 }
 
 impl Timer {
@@ -63,6 +65,7 @@ impl Timer {
             Timer::Quorum => "quorum",
             Timer::Profile => "profile",
             Timer::Restart => "restart",
+            Timer::Join => "join",
         }
     }
 }

@@ -119,6 +119,9 @@ impl Formation {
         if learner.roster().is_some() {
             return learner.is_orphan(voter.status(cx), cx, seeds);
         }
+        if !learner.cluster_tag().is_none() {
+            return false;
+        }
         let is_sweeping = |listing: &&Listing| {
             let is_new = cx.now.since(listing.grew) < SWEEP;
             is_new && listing.addresses.len() > 1 && !listing.is_complete(cx)

@@ -88,8 +88,8 @@ impl Cluster {
         }
     }
 
-    /// Replaces the data directory that a process will start with. Without a quorum, the checks of
-    /// the agreement begin again, because decisions may be forgotten now.
+    /// Replaces the data directory that a process will start with. If no member runs, the checks
+    /// of the agreement begin again, because decisions may be forgotten now.
     pub fn restore_disk(&mut self, of: &Launch, image: &DiskImage) {
         let DiskImage { key, stored } = image.clone();
         self.disks.disks.insert(
@@ -100,7 +100,8 @@ impl Cluster {
                 ..Disk::default()
             },
         );
-        if self.up().is_empty() || !self.has_quorum() {
+        self.agreement_check.on_restore(&of.name);
+        if self.up().is_empty() {
             self.agreement_check = Default::default();
         }
     }

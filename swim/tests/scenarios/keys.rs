@@ -719,10 +719,8 @@ fn a_leaked_key_is_replaced_host_by_host_and_a_running_member_is_left_out() {
         jobs.run(secs(20));
         assert_eq!(have_key(&jobs.cluster, 2), jobs.pids.len() - 1);
         assert!(have_key(&jobs.cluster, 9) <= 1, "nobody accepts its keys");
-        assert_eq!(
-            jobs.cluster.state(jobs.coordinator(), left_out),
-            Some(State::Dead)
-        );
+        let in_view = jobs.cluster.node(jobs.coordinator()).standings().count();
+        assert_eq!(in_view, jobs.pids.len() - 1, "it is removed");
         jobs.assert_no_harm("after the replacement");
     }
 }

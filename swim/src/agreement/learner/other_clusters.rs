@@ -4,14 +4,17 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::{Learner, VoteStatus};
-use crate::agreement::{NodeState, Output, Quorum, RoleContext};
-use crate::base::{Time, limits};
+use crate::agreement::{NodeState, Output, Quorum, RoleContext, Timer};
+use crate::base::Time;
 use crate::history::{Lineage, Meeting, Roster, meet};
 use crate::wire::LineageTag;
 
 /// For how many of the intervals at which seeds and lost members are contacted a conflict is
 /// reported after the last meeting.
 const REPORTED_INTERVALS: u32 = 7;
+
+/// How long a node waits at least for the history of the cluster that it has begun to join.
+const SHORTEST_PATIENCE: Duration = Duration::from_secs(3);
 
 /// What a meeting has shown of another cluster.
 #[derive(Clone, Copy, Debug)]
@@ -56,8 +59,8 @@ struct Conflict {
 
 #[derive(Debug, Default)]
 pub(super) struct OtherClusters {
-    /// The cluster that a node without a history has begun to join, and when.
-    expected: Option<(LineageTag, Time)>,
+    /// The cluster that a node without a history has begun to join.
+    expected: LineageTag,
     /// The meeting after which a roster is being fetched.
     pending: Option<Encounter>,
     conflict: Option<Conflict>,
@@ -68,15 +71,21 @@ pub(super) struct OtherClusters {
 impl Learner {
     /// The cluster that this node belongs to, or has begun to join.
     pub(crate) fn cluster_tag(&self) -> LineageTag {
-        self.tag()
-            .or(self.others.expected.map_or(LineageTag::NONE, |of| of.0))
+        self.tag().or(self.others.expected)
     }
 
-    /// Ties a node without a cluster to the first one that it exchanges anything with.
-    pub(crate) fn expect(&mut self, tag: LineageTag, now: Time) {
-        if self.cluster_tag().is_none() && !tag.is_none() {
-            self.others.expected = Some((tag, now));
+    /// Ties a node without a history to the first cluster that it exchanges anything with, for as
+    /// long as that keeps answering.
+    pub(crate) fn expect(&mut self, tag: LineageTag, cx: &mut RoleContext<'_>) {
+        if self.history.is_none() && !tag.is_none() && self.others.expected.or(tag) == tag {
+            self.others.expected = tag;
+            let patience = SHORTEST_PATIENCE.max(cx.config.slowest_answer() * 3);
+            cx.set_timer(Timer::Join, cx.now + patience);
         }
+    }
+
+    pub(crate) fn stop_expecting(&mut self) {
+        self.others.expected = LineageTag::NONE;
     }
 
     /// The conflicting cluster and one of its addresses, unless it has been silent for long.
@@ -133,11 +142,9 @@ impl Learner {
         }
     }
 
-    /// A node gives up the cluster that it has begun to join only if that has sent no history.
     fn join_if_asked(&mut self, met: Encounter, cx: &mut RoleContext<'_>) {
-        let is_overdue = |(_, since)| cx.now.since(since) > limits::STREAM_IDLE;
-        if met.is_asked && self.others.expected.is_none_or(is_overdue) {
-            self.others.expected = Some((met.tag, cx.now));
+        if met.is_asked && self.others.expected.is_none() {
+            self.expect(met.tag, cx);
             cx.emit(Output::Approach(met.addr));
         }
     }

@@ -119,7 +119,7 @@ impl Replica {
                 voter.save_history(learner, cx);
             }
             Input::CatchUp(from) => drop(learner.catch_up(from, Duration::ZERO, cx)),
-            Input::Expect(tag) => learner.expect(tag, cx.now),
+            Input::Expect(tag) => learner.expect(tag, cx),
             Input::Met(encounter) => learner.on_encounter(encounter, cx),
             Input::Welcomed(addr, view_header) => self.check_restart(view_header, addr, cx),
             Input::CatchingUp(stream) => learner.on_catch_up_opened(stream),
@@ -175,6 +175,7 @@ impl Replica {
             Timer::Profile => client.send_profile(learner, cx),
             Timer::Disk => self.change_vote(|voter, learner| voter.on_disk_timeout(learner, cx)),
             Timer::Restart => self.on_restart_timeout(cx),
+            Timer::Join => learner.stop_expecting(),
             Timer::Govern => cx.schedule_work(),
             Timer::Found => {
                 if let Some(partners) = formation.on_found_timeout(learner, voter, cx) {
@@ -226,6 +227,7 @@ impl Replica {
         }
         let Replica { learner, voter, .. } = self;
         if theirs.lineage != learner.tag() {
+            learner.expect(theirs.lineage, cx);
             return learner.fetch_history(at, cx);
         }
         learner.end_conflict_at(at);

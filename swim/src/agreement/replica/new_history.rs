@@ -10,6 +10,7 @@ use crate::agreement::{Adoption, NodeState, Output, Quorum, RecoverError, RoleCo
 use crate::base::limits;
 use crate::history::{AgreedTiming, Epoch, Lineage, Note, Roster, Signature, View, Voter, VoterId};
 use crate::members::{Name, Profile, Status};
+use crate::wire::CoordinatorMessage;
 
 /// How far views skip ahead, to pass anything that the lost voters may have committed. It is
 /// multiplied by the member's position in the view, so that independent recoveries in two parts of
@@ -38,6 +39,10 @@ impl Replica {
         }
         let met_at = self.met_at(theirs.head.lineage);
         self.adopt(theirs, cx);
+        // The coordinator may be waiting for this, to appoint this member as a voter.
+        if let Some(leader) = self.leader_name().filter(|name| *name != cx.me.name) {
+            cx.send_to(&leader, CoordinatorMessage::View);
+        }
         if let Some(addr) = met_at {
             cx.emit(Output::Approach(addr));
         }
@@ -53,6 +58,7 @@ impl Replica {
                 .on_new_history(self.epoch(), roster.epoch());
         }
         self.restart_check = None;
+        cx.cancel_timer(Timer::Join);
         let adopted = self.learner.adopt(roster, self.voter.status(cx), cx);
         self.formation.stop_founding(cx);
         if self.is_newcomer() {

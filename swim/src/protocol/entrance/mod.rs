@@ -33,6 +33,10 @@ impl Entrance {
         let header = &datagram.header;
         let (theirs, ours) = (header.view_header.lineage, cx.agreed.cluster_tag());
         if theirs != ours && !theirs.is_none() {
+            // Members that are joining must not tie each other to a cluster that may be gone.
+            if header.view_header.history().is_none() {
+                return Err(DropReason::Cluster);
+            }
             let knows_me = matches!(
                 datagram.message,
                 Message::Ping { target, .. } | Message::Beat { target, .. } if target == cx.me.instance

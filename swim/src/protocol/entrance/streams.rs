@@ -127,7 +127,8 @@ impl Entrance {
             };
         };
         let (theirs, ours) = (view_header.lineage, cx.agreed.cluster_tag());
-        let is_same = theirs == ours || theirs.is_none() || ours.is_none();
+        let may_join = role == Role::Seed || !view_header.history().is_none();
+        let is_same = theirs == ours || theirs.is_none() || ours.is_none() && may_join;
         // The peer may have merged meanwhile, but has yet to join.
         let is_meeting = role == Role::Meeting || role == Role::CatchUp && cx.agreed.has_met(peer);
         if is_accepted && is_same && !is_meeting {
@@ -155,7 +156,9 @@ impl Entrance {
 fn accept(stream: StreamId, theirs: ViewHeader, cx: &mut Context<'_>) {
     let tag = cx.agreed.cluster_tag().or(theirs.lineage);
     cx.streams().affiliate(stream, Affiliation::Cluster(tag));
-    cx.emit(ToReplica::Expect(tag));
+    if cx.agreed.cluster_tag().is_none() || !theirs.history().is_none() {
+        cx.emit(ToReplica::Expect(tag));
+    }
     if let Some(peer) = cx.transport().peer(stream) {
         cx.emit(ToReplica::Welcomed(peer, theirs));
     }
@@ -177,7 +180,9 @@ fn answer_greeting(stream: StreamId, frame: &Frame<RecordRef<'_>>, cx: &mut Cont
     let ours = cx.agreed.cluster_tag();
     let is_accepted = theirs == ours || theirs.is_none() || ours.is_none() && is_to_seed;
     let affiliation = if is_accepted {
-        cx.emit(ToReplica::Expect(theirs));
+        if ours.is_none() {
+            cx.emit(ToReplica::Expect(theirs));
+        }
         Affiliation::Cluster(ours.or(theirs))
     } else {
         Affiliation::Foreign

@@ -43,6 +43,11 @@ pub(in crate::sim) struct AgreementCheck {
 }
 
 impl AgreementCheck {
+    /// The disk of this member has been restored from a snapshot.
+    pub(in crate::sim) fn on_restore(&mut self, name: &Name) {
+        self.logs.forget_sole(name);
+    }
+
     /// Checks a process after a step. `decides` returns whether another process is acting as
     /// coordinator now.
     pub(in crate::sim) fn on_step(

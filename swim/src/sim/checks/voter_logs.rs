@@ -32,6 +32,11 @@ impl Logs {
         }
     }
 
+    /// Forgets the logs that only this voter has had.
+    pub(super) fn forget_sole(&mut self, name: &Name) {
+        self.0.retain(|_, log| !log.voters.keys().eq([name]));
+    }
+
     /// Checks a voter's log after a step, and returns what is wrong with it, if anything.
     pub(super) fn see(
         &mut self,
