@@ -373,3 +373,15 @@ fn a_drained_member_starts_no_server_and_reports_a_cron_job_that_nobody_ran() {
     stdout(&mut pair.muster(0, "drain --off"));
     prints(&standby, "runs");
 }
+
+#[test]
+fn a_cron_job_whose_agent_was_paused_does_not_run_a_second_time() {
+    let pair = Pair::new();
+    let cron = "lock report --min-hold 1s -- true";
+    pair.agents[1].running.pause();
+    let mut late = Running::start(&mut pair.muster(1, cron));
+    stdout(&mut pair.muster(0, cron));
+    stdout(&mut pair.muster(0, "lock report -- true"));
+    pair.agents[1].running.signal(Signal::CONT);
+    assert_eq!(late.wait().code(), Some(124));
+}

@@ -105,6 +105,12 @@ fn clusters_that_cannot_merge_fail_the_join() {
     let (ours, theirs) = (pair(&dir, "a1", "a2"), pair(&dir, "b1", "b2"));
     let error = failure(&ours[1], &[&theirs[0].status_field("addr")], "1m");
     assert!(error.contains("cannot merge"), "{error}");
+    let describe = |agent: &Agent| {
+        let [id, addr] = ["lineage", "addr"].map(|field| agent.status_field(field));
+        format!("(ID {id}) at {addr}")
+    };
+    assert!(error.contains(&describe(&theirs[0])), "{error}");
+    assert!(stdout(&mut theirs[0].ask(&["status"])).contains(&describe(&ours[1])));
 }
 
 #[test]

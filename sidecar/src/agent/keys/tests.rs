@@ -101,3 +101,16 @@ fn an_invalid_key_file_is_rejected_without_quoting_it() {
         "{missing}"
     );
 }
+
+#[test]
+fn a_private_key_stays_private_when_the_file_is_rewritten() {
+    let (clock, path) = (Clock::start(), Path::new("keys"));
+    let [old, new] = [1, 2].map(|byte| Key::new([byte; 32]));
+    let text = format!("{}\tPrivate\r\n{}\r\n", *new.reveal(), *old.reveal());
+    let ring = parse(path, &text, &clock).unwrap().ring;
+    assert_eq!(ring.private(), [new.id()]);
+    assert_eq!(
+        parse(path, &render(&ring, &clock), &clock).unwrap().ring,
+        ring
+    );
+}

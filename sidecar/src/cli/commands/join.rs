@@ -99,7 +99,7 @@ async fn wait_for_seed<'a>(
             || started.elapsed() >= timeout && errors.iter().any(is_foreign);
         if let Some(conflict) = describe_conflict(&report).filter(|_| is_final) {
             return Err(Failure::Message(format!(
-                "not joined: {conflict}; {CONFLICT_ADVICE}"
+                "not joined: {conflict}, and the two cannot merge; {CONFLICT_ADVICE}"
             )));
         }
         if started.elapsed() >= timeout {

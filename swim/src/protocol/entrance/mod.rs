@@ -35,7 +35,7 @@ impl Entrance {
         if theirs != ours && !theirs.is_none() {
             // Members that are joining must not tie each other to a cluster that may be gone.
             if header.view_header.history().is_none() {
-                return Err(DropReason::Cluster);
+                return Err(DropReason::Unexpected);
             }
             let knows_me = matches!(
                 datagram.message,
@@ -45,7 +45,7 @@ impl Entrance {
             if !(ours.is_none() && (knows_me || is_known || seeds.name(from, cx.now))) {
                 let at = inbound::stream_address(header, from, cx.members);
                 self.meetings.start((theirs, at), is_known, seeds, cx);
-                return Err(DropReason::Cluster);
+                return Err(DropReason::Unexpected);
             }
             cx.emit(ToReplica::Expect(theirs));
         }

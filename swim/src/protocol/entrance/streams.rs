@@ -91,7 +91,7 @@ impl Entrance {
                 )
         };
         if !may_pass {
-            cx.streams().drop_for(stream, DropReason::Cluster);
+            cx.streams().drop_for(stream, DropReason::Unexpected);
             return Passage::Nothing;
         }
         check_name(stream, frame, cx)
@@ -146,7 +146,7 @@ impl Entrance {
         }
         // The answer to a probe shows whether its target has merged, or has been replaced.
         if !matches!(role, Role::Probe(_)) {
-            cx.streams().drop_for(stream, DropReason::Cluster);
+            cx.streams().drop_for(stream, DropReason::Unexpected);
         }
         Passage::Nothing
     }

@@ -209,6 +209,8 @@ pub(super) fn drops(status: &Status) -> Vec<Finding> {
     let other = SeedError::OtherCluster.to_string();
     let seeds = status.seeds.iter();
     let foreign_seeds: Vec<&str> = seeds
+        // A cluster with the same name has a finding of its own.
+        .filter(|_| status.conflict.is_none())
         .filter(|seed| !seed.joined && seed.last_error.as_ref() == Some(&other))
         .map(|seed| seed.seed.as_str())
         .collect();

@@ -116,6 +116,10 @@ async fn request(
         };
         match outcome {
             Ok(acquired) => {
+                // The agent has been down or paused, or its link is slow.
+                if args.min_hold.is_some_and(|hold| since.elapsed() > hold / 2) {
+                    delayed.get_or_insert_with(|| Delayed::by(since.elapsed()));
+                }
                 if let (Some(delayed), Some(min_hold), None) =
                     (&delayed, args.min_hold, args.timeout)
                     && let Ok(lock) = acquired.client.held_lock(&args.name).await
