@@ -925,9 +925,12 @@ type Status struct {
 	Cluster string `json:"cluster"`
 	// The path of the agent's settings file, or null if it has none.
 	Config string `json:"config"`
-	// The lineage of another cluster with the same name that this agent has met, or null. The two
-	// clusters are never merged.
+	// The ID of another cluster with the same name that this agent has met, or null. The two
+	// clusters stay separate.
 	Conflict string `json:"conflict"`
+	// The address of a member of the cluster in `conflict`. Absent without a conflict, and before
+	// release 0.5.
+	ConflictAddr string `json:"conflict_addr,omitempty"`
 	// The address of the listener for Consul's API, if there is one.
 	ConsulHTTP string `json:"consul_http,omitempty"`
 	// The coordinator's name, or null if there is none.
@@ -963,12 +966,15 @@ type Status struct {
 	Instance uint64 `json:"instance"`
 	// The path of the agent's key file, or null if it has none.
 	KeyFile string `json:"key_file"`
+	// The absent members for which this agent keeps a removed key, sorted. Absent if there are
+	// none.
+	KeysKeptFor []string `json:"keys_kept_for,omitempty"`
 	// The `lease` setting: the longest lease of the coordinator, in milliseconds.
 	LeaseMs uint64 `json:"lease_ms,omitempty"`
 	// The phase of the agent's lifecycle: `joining`, `member`, `leaving`, `left` or `removed`.
 	Lifecycle string `json:"lifecycle"`
-	// The ID of the cluster's history: 16 random hexadecimal digits chosen when it formed, followed
-	// by the number of quorum recoveries. Null if the agent is not in a cluster.
+	// The cluster's ID: 16 hexadecimal digits chosen when it formed, followed by the number of
+	// quorum recoveries. Null if the agent is not in a cluster.
 	Lineage string `json:"lineage"`
 	// The longest lease of a lock or shard that may be outstanding, in milliseconds. A recovery
 	// waits this long before it grants one.

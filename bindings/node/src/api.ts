@@ -1442,13 +1442,13 @@ export interface Status {
   /** The names of the voters, sorted. */
   voters: Array<string>;
   /**
-   * The ID of the cluster's history: 16 random hexadecimal digits chosen when it formed, followed
-   * by the number of quorum recoveries. Null if the agent is not in a cluster.
+   * The cluster's ID: 16 hexadecimal digits chosen when it formed, followed by the number of quorum
+   * recoveries. Null if the agent is not in a cluster.
    */
   lineage: string | null;
   /**
-   * The lineage of another cluster with the same name that this agent has met, or null. The two
-   * clusters are never merged.
+   * The ID of another cluster with the same name that this agent has met, or null. The two clusters
+   * stay separate.
    */
   conflict: string | null;
   /**
@@ -1503,6 +1503,11 @@ export interface Status {
   stats: Stats;
   /** The class of access of the client that sent `GET /v1/status`: `read`, `app` or `admin`. */
   access?: string;
+  /**
+   * The address of a member of the cluster in `conflict`. Absent without a conflict, and before
+   * release 0.5.
+   */
+  conflict_addr?: string;
   /** The address of the listener for Consul's API, if there is one. */
   consul_http?: string;
   /** The address of the DNS listener, if there is one. */
@@ -1518,6 +1523,10 @@ export interface Status {
   fault_tolerance?: number;
   /** The address of the read-only TCP listener and the web page, if there is one. */
   http?: string;
+  /**
+   * The absent members for which this agent keeps a removed key, sorted. Absent if there are none.
+   */
+  keys_kept_for?: Array<string>;
   /** The `lease` setting: the longest lease of the coordinator, in milliseconds. */
   lease_ms?: number;
   /**

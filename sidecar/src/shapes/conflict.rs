@@ -14,8 +14,12 @@ pub(crate) fn describe_conflict(report: &StatusReport) -> Option<String> {
         .conflict_addr
         .as_ref()
         .map(|addr| format!(" at {addr}"));
+    let origin = match report.status.lineage.as_ref() == Some(id) {
+        true => ", also this one's: one of them was started from copies of the other's disks",
+        false => "",
+    };
     Some(format!(
-        "found a separate cluster with the same name (ID {id}){}",
+        "found a separate cluster with the same name (ID {id}{origin}){}",
         at.unwrap_or_default()
     ))
 }

@@ -97,7 +97,7 @@ fn rotation_replaces_the_key_and_resumes_after_an_interruption() {
     let dir = TestDir::new();
     let (agent, _) = encrypted_agent(&dir);
     let first = id(&list(&agent), 0);
-    let printed = stdout(&mut agent.ask(&["keys", "rotate"]));
+    let printed = stdout(&mut agent.ask(&["keys", "rotate", "--grace", "1h"]));
     for line in [
         "1/3 added: all 1",
         "2/3 used: all 1",
@@ -195,7 +195,7 @@ fn a_file_that_an_operator_edits_is_not_overwritten() {
     signal(agent.running.pid(), Signal::HUP);
     line("settings-reloaded");
     assert_eq!(states(&list(&agent)), ["primary", "old"]);
-    stdout(&mut agent.ask(&["keys", "rotate"]));
+    stdout(&mut agent.ask(&["keys", "rotate", "--grace", "1h"]));
     let text = fs::read_to_string(&file).expect("a key file");
     assert!(text.contains(SECRET), "the edited key still decrypts");
     // A named pipe in place of the file is reported, and does not block the agent.

@@ -35,6 +35,21 @@ pub(crate) fn meet(ours: &Roster, theirs: &Roster, is_joining: bool) -> Meeting 
     }
 }
 
+/// Whether the single member of one history would find its name taken in the other.
+pub(crate) fn names_clash(ours: &Roster, theirs: &Roster) -> bool {
+    let (single, other) = if is_alone(ours) {
+        (ours, theirs)
+    } else {
+        (theirs, ours)
+    };
+    let [member] = single.entries() else {
+        return false;
+    };
+    other
+        .entry(member.name.as_str())
+        .is_some_and(|of| of.instance != member.instance)
+}
+
 /// Whether the view has at most one member.
 pub(crate) fn is_alone(roster: &Roster) -> bool {
     roster.entries().len() <= 1

@@ -16,7 +16,7 @@ pub(crate) use cut::{Change, Cut, Leader, Voter, Voters};
 pub use cut::{Lineage, Verdict};
 pub use evidence::{Evidence, Finding, OpenCase, Reason, Testimony};
 pub(crate) use log::{CatchUp, History, Impairment, Signed};
-pub(crate) use merge::{Meeting, is_alone, meet};
+pub(crate) use merge::{Meeting, is_alone, meet, names_clash};
 pub(crate) use notes::{AgreedTiming, NOTE_PREFIX, Note, ShortName, SilentVoters, is_note};
 pub use roster::RosterEntry;
 pub(crate) use roster::{Removal, Roster, RosterHead, Transition};

@@ -181,10 +181,10 @@ pub(crate) fn owned_frame(frame: Frame<RecordRef<'_>>) -> Frame {
         Frame::WhoHas { cluster, name } => Frame::WhoHas { cluster, name },
         Frame::Call(message) => Frame::Call(message),
         Frame::Welcome {
-            view_header,
+            position,
             is_accepted,
         } => Frame::Welcome {
-            view_header,
+            position,
             is_accepted,
         },
         Frame::Meet(introduction) => Frame::Meet(introduction),

@@ -115,7 +115,7 @@ pub(crate) enum Frame<R = Record> {
     /// The answer to a [greeting](super::Greeting). The request that follows is served only if it
     /// `is_accepted`.
     Welcome {
-        view_header: ViewHeader,
+        position: super::Position,
         is_accepted: bool,
     },
     /// To a member of another cluster, which replies with its own.
@@ -330,10 +330,10 @@ pub(crate) fn encode_frame<R: Serialize>(frame: &Frame<R>) -> Wiped {
             LINK_END
         }
         Frame::Welcome {
-            view_header,
+            position,
             is_accepted,
         } => {
-            append(&(view_header, is_accepted), &mut bytes);
+            append(&(position, is_accepted), &mut bytes);
             WELCOME
         }
         Frame::Meet(introduction) => {
@@ -581,8 +581,8 @@ fn decode_body<'a>(
         SPEAKS => whole(body).map(|(cluster, protocol)| Frame::Speaks { cluster, protocol }),
         CALL => whole(body).map(Frame::Call),
         LINK_END => whole(body).map(|(own, other)| Frame::LinkEnd { own, other }),
-        WELCOME => whole(body).map(|(view_header, is_accepted)| Frame::Welcome {
-            view_header,
+        WELCOME => whole(body).map(|(position, is_accepted)| Frame::Welcome {
+            position,
             is_accepted,
         }),
         MEET => whole(body)

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Frame, LineageTag};
+use super::{Frame, LineageTag, ViewHeader};
 use crate::history::Lineage;
 use crate::members::{Instance, Name};
 
@@ -47,17 +47,30 @@ impl Greeting {
     }
 }
 
+/// Where a member stands in its history. Copied disks give two clusters the same ID, and this tells
+/// them apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Position {
+    pub(crate) instance: Instance,
+    pub(crate) view_header: ViewHeader,
+    /// The number of the voters' configuration.
+    pub(crate) configuration: u32,
+    /// Set while the member is in touch with a quorum.
+    pub(crate) coordinator: Option<Instance>,
+}
+
 /// What members of two clusters exchange, to decide between a merge and a conflict.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Introduction {
     pub(crate) name: Name,
-    pub(crate) instance: Instance,
+    pub(crate) position: Position,
     pub(crate) addr: SocketAddr,
     /// `None` until the sender has the history of a cluster.
     pub(crate) lineage: Option<Lineage>,
     /// Whether the sender's seeds name the receiver.
     pub(crate) is_to_seed: bool,
-    pub(crate) has_quorum: bool,
+    /// Whether the sender remembers a member at the receiver's address.
+    pub(crate) knows_address: bool,
     /// Whether the sender was never admitted, and knows no running member of its cluster.
     pub(crate) is_deserted: bool,
 }

@@ -32,7 +32,7 @@ pub(crate) use calls::{CallMessage, CallPart, PartKind, Route};
 pub(crate) use coordinator::{CoordinatorMessage, CoordinatorRequest, Reply};
 pub(crate) use datagram::{Datagram, DropReason, decode, encode_head, encode_update, is_reachable};
 pub(crate) use frame::{ConsensusHead, Frame, FrameReader, encode_frame};
-pub(crate) use greeting::{Greeting, Introduction};
+pub(crate) use greeting::{Greeting, Introduction, Position};
 pub(crate) use kind::{FrameKind, checks_names, greets};
 pub(crate) use message::{
     ClusterId, Entry, Header, LineageTag, Message, Refusal, RelayTarget, Update, ViewHeader,

@@ -72,8 +72,22 @@ impl Jobs {
         jobs
     }
 
+    /// The one that decides, or else the one that most others follow while it raises its ballot.
     pub(crate) fn coordinator(&self) -> Pid {
-        coordinator(&self.cluster).expect("there is a coordinator")
+        let cluster = &self.cluster;
+        let is_followed = |pid: &Pid| {
+            let followers = self.others(*pid).into_iter().filter(|other| {
+                let named = cluster
+                    .node(*other)
+                    .agreement(cluster.clock(*other))
+                    .coordinator;
+                named.as_ref() == Some(&cluster.launched(*pid).name)
+            });
+            followers.count() >= self.pids.len() / 2
+        };
+        coordinator(cluster)
+            .or_else(|| self.pids.iter().copied().find(is_followed))
+            .expect("there is a coordinator")
     }
 
     pub(crate) fn others(&self, pid: Pid) -> Vec<Pid> {

@@ -61,9 +61,18 @@ fn next_news(cluster: &mut Cluster, pid: Pid, lock: LockId, limit_ms: u64) -> Op
 fn until_held(cluster: &mut Cluster, pid: Pid, lock: LockId, limit_ms: u64) -> Option<Token> {
     let end = cluster.now() + ms(limit_ms);
     while cluster.now() < end {
-        if let Some(LockUpdate::Held { token, .. }) = next_news(cluster, pid, lock, 1) {
-            return Some(token);
+        for (.., news) in cluster.take_lock_news(pid) {
+            if let LockUpdate::Held {
+                lock: of, token, ..
+            } = news
+            {
+                cluster.note_lock_read(pid, of);
+                if of == lock {
+                    return Some(token);
+                }
+            }
         }
+        cluster.run_for(ms(1));
     }
     None
 }

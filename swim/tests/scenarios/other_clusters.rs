@@ -1,12 +1,12 @@
 //! Two clusters with the same name and key never harm each other (design: Other clusters).
 
-use muster_swim::sim::{Cluster, Condition, Launch, Pid};
+use muster_swim::sim::{Cluster, Condition, Launch, Options, Pid};
 use muster_swim::{Lineage, LockUpdate, ProtocolSettings, Quorum, SeedError, State, Token, limits};
 
 use crate::jobs::{Jobs, lock_of};
 use crate::services::{all_list, serving};
 use crate::support::*;
-use crate::verdicts::{agreed, agreed_with, coordinator, quorum};
+use crate::verdicts::{agree, agreed, agreed_with, coordinator, quorum, view};
 
 pub(crate) fn lineage(cluster: &Cluster, pid: Pid) -> Option<Lineage> {
     cluster.node(pid).mark().map(|mark| mark.lineage)
@@ -48,6 +48,20 @@ fn staging(cluster: &mut Cluster) -> Vec<Pid> {
     (0..3)
         .map(|at| cluster.launch(namesake(at).seed(address(10))))
         .collect()
+}
+
+/// A cluster whose disks will be copied, so that two coordinators decide under one ID.
+fn with_diverging_copies(seed: u64, size: usize) -> (Cluster, Vec<Pid>) {
+    let mut cluster = Cluster::new(
+        seed,
+        Options {
+            fail_fast: false,
+            ..options()
+        },
+    );
+    let pids = agree(&mut cluster, size, Launch::numbered);
+    cluster.run_for(secs(10));
+    (cluster, pids)
 }
 
 /// Waits for the next grant on this member.
@@ -207,13 +221,94 @@ fn a_copy_of_a_voters_disk_takes_neither_its_name_nor_its_vote() {
 }
 
 #[test]
-fn a_single_member_that_merges_does_not_take_the_name_of_a_live_one() {
-    let mut jobs = Jobs::new(1, 3, &ProtocolSettings::default());
-    let alone = jobs.cluster.launch(namesake(1));
-    jobs.run(secs(2));
-    jobs.cluster.join(alone, &[address(2)]);
-    jobs.assert_no_lasting_effect("after the merge");
-    assert_knows_only(&jobs.cluster, &jobs.pids);
+fn a_single_member_does_not_merge_into_a_cluster_that_uses_its_name() {
+    for asks in [true, false] {
+        let mut jobs = Jobs::new(1, 3, &ProtocolSettings::default());
+        let (alone, other) = (jobs.cluster.launch(namesake(1)), jobs.pids[2]);
+        jobs.run(secs(2));
+        match asks {
+            true => jobs.cluster.join(alone, &[address(2)]),
+            false => jobs.cluster.join(other, &[address(11)]),
+        }
+        jobs.assert_no_lasting_effect("after the join");
+        let cluster = &jobs.cluster;
+        assert_knows_only(cluster, &jobs.pids);
+        assert_knows_only(cluster, &[alone]);
+        assert_eq!(conflict(cluster, alone), lineage(cluster, other));
+        assert_eq!(conflict(cluster, other), lineage(cluster, alone));
+    }
+}
+
+#[test]
+fn a_cluster_that_was_started_from_copies_of_all_disks_stays_separate() {
+    for seed in seeds(0..6) {
+        let (cluster, pids) = with_diverging_copies(seed, 3);
+        let mut jobs = Jobs::on(cluster, pids);
+        let (cluster, ours) = (&mut jobs.cluster, &jobs.pids);
+        let copy = |at: usize| {
+            let launch = namesake(at).seed(address(10));
+            if let Some(original) = ours.get(at) {
+                let image = cluster.copy_disk(*original);
+                cluster.restore_disk(&launch, &image);
+            }
+            cluster.launch(launch)
+        };
+        let mut theirs: Vec<Pid> = (0..4).map(copy).collect();
+        cluster.separate(ours, &theirs);
+        jobs.run(secs(30));
+        jobs.cluster.network().heal();
+        match seed % 3 {
+            0 => jobs.cluster.join(theirs[3], &[address(1)]),
+            1 => jobs.cluster.join(jobs.pids[1], &[address(13)]),
+            _ => {
+                jobs.cluster.crash(theirs[3]);
+                theirs.push(jobs.cluster.launch(namesake(3).seed(address(1))));
+            }
+        }
+        jobs.assert_no_lasting_effect("after the join");
+        let cluster = &jobs.cluster;
+        assert_knows_only(cluster, &jobs.pids);
+        assert_knows_only(cluster, &theirs);
+        for pid in [jobs.pids[1], theirs[theirs.len() - 1]] {
+            assert_eq!(conflict(cluster, pid), lineage(cluster, pid));
+        }
+    }
+}
+
+#[test]
+fn a_restored_sole_voter_that_has_decided_in_isolation_yields_to_the_quorum() {
+    for has_seed in [true, false] {
+        let (mut cluster, pids) = with_diverging_copies(1, 1);
+        let image = cluster.copy_disk(pids[0]);
+        let others = [1, 2].map(|at| cluster.launch(Launch::numbered(at).seed(address(0))));
+        cluster.run_for(secs(20));
+        cluster.crash_host(pids[0]);
+        cluster.run_for(secs(20));
+        let mut jobs = Jobs::on(cluster, others.to_vec());
+        let seeds = has_seed.then(|| address(2)).into_iter();
+        let launch = Launch {
+            stranger: true,
+            ..seeds.fold(Launch::numbered(0), Launch::seed)
+        };
+        jobs.cluster.restore_disk(&launch, &image);
+        let mut restored = jobs.cluster.launch(launch);
+        jobs.cluster.separate(&others, &[restored]);
+        while view(&jobs.cluster, restored) <= view(&jobs.cluster, others[0]) {
+            jobs.cluster.crash(restored);
+            restored = jobs.cluster.restart(restored);
+            jobs.run(secs(2));
+        }
+        jobs.may_fail(restored);
+        jobs.cluster.network().heal();
+        jobs.run(secs(60));
+        jobs.assert_no_harm("after its return");
+        let cluster = &jobs.cluster;
+        assert_eq!(
+            cluster.node(restored).mark(),
+            cluster.node(others[0]).mark()
+        );
+        assert_eq!(cluster.state(others[0], restored), Some(State::Alive));
+    }
 }
 
 #[test]

@@ -251,6 +251,7 @@ impl Swarm {
                 self.regain_quorum();
             }
         }
+        self.stop_refused_namesakes();
         self.converge(secs(300), "all agree when the faults end");
         if self.config.parts.verdicts {
             self.decide();
@@ -273,6 +274,27 @@ impl Swarm {
         }
         outsiders::rotate(self);
         self.cluster.check();
+    }
+
+    /// Release 0.1 has no check of names, so a duplicate is refused again and again.
+    fn stop_refused_namesakes(&mut self) {
+        for pid in self.cluster.up() {
+            let (cluster, launch) = (&self.cluster, self.cluster.launched(pid));
+            let instance = |pid| cluster.node(pid).identity().instance;
+            let keeps_name = |other: Pid| {
+                cluster.launched(other).name == launch.name && instance(other) < instance(pid)
+            };
+            let is_unchecked = |of: Pid| {
+                let other = cluster.launched(of);
+                other.config.protocol == 1
+                    && (of == pid || launch.seeds.contains(&other.addr.to_string()))
+            };
+            if cluster.up().into_iter().any(is_unchecked)
+                && cluster.up().into_iter().any(keeps_name)
+            {
+                self.cluster.crash(pid);
+            }
+        }
     }
 
     /// Tokens derive from epochs, so no member may have seen a higher epoch in another history.

@@ -376,7 +376,10 @@ impl Consensus {
                 lasts,
             } => self.on_grant((from, ballot), (round, lasts), trailer, now),
             ConsensusMessage::Outbid { ballot, .. } => {
-                if self.leading == Some(ballot) {
+                // A new ballot interrupts the renewals of locks, and so may the cut in flight. The
+                // voter repeats this message.
+                let is_committing = self.leads(now) && !self.is_idle();
+                if self.leading == Some(ballot) && !is_committing {
                     let turn = self.turn_to_raise(now);
                     self.raises_at.get_or_insert(turn);
                 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::ActiveTerm;
-use super::arbitration::{Order, ProbePlan, Report};
+use super::arbitration::{Order, ProbePlan, Report, Ruling};
 use crate::agreement::{Output, RoleContext, Timer};
 use crate::base::ProbeFailure;
 use crate::history::{Change, Evidence, Finding, Reason};
@@ -138,9 +138,7 @@ impl ActiveTerm<'_> {
                     instance,
                 } => self.ask_witness(&witness, &subject, instance, cx),
                 Order::PlanProbes { subject, .. } => self.plan_probes(&subject, cx),
-                Order::Decide(rulings) => {
-                    self.term.rulings.push_back(rulings);
-                }
+                Order::Decide(rulings) => self.queue_rulings(rulings),
                 Order::Readmit { name, instance } => {
                     let removals = self.removals(&name);
                     self.queue_urgent(Change::Up {
@@ -150,6 +148,18 @@ impl ActiveTerm<'_> {
                     });
                 }
             }
+        }
+    }
+
+    /// While commits are slow, marks share a cut, and only a member's latest one counts.
+    fn queue_rulings(&mut self, rulings: Vec<Ruling>) {
+        let only_mark = |of: &[Ruling]| !of.iter().any(Ruling::convicts);
+        match self.term.rulings.back_mut() {
+            Some(last) if only_mark(last) && only_mark(&rulings) => {
+                last.retain(|old| rulings.iter().all(|new| new.subject() != old.subject()));
+                last.extend(rulings);
+            }
+            _ => self.term.rulings.push_back(rulings),
         }
     }
 

@@ -37,7 +37,9 @@ impl Learner {
                 Adoption::No
             };
         }
-        if theirs.head.view <= self.view() {
+        let configuration = |of: &Roster| of.head.voters.configuration;
+        let has_later_voters = Some(configuration(theirs)) > self.roster().map(configuration);
+        if theirs.head.view <= self.view() && !(self.is_rolled_back && has_later_voters) {
             Adoption::No
         } else if self.is_rolled_back || self.is_signed(theirs, signature) {
             Adoption::Yes

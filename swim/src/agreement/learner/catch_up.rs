@@ -140,7 +140,7 @@ impl Learner {
     ) {
         let ours = self.view();
 
-        if view <= ours || self.catch_up_state.ignores(from, cx.now) {
+        if view <= ours && !self.is_rolled_back || self.catch_up_state.ignores(from, cx.now) {
             return;
         }
         self.catch_up_state.shown = Some((view, from.to_owned()));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::{Learner, VoteStatus};
 use crate::agreement::{NodeState, Output, Quorum, RoleContext, Timer};
 use crate::base::Time;
-use crate::history::{Lineage, Meeting, Roster, meet};
+use crate::history::{Lineage, Meeting, Roster, meet, names_clash};
 use crate::wire::LineageTag;
 
 /// For how many of the intervals at which seeds and lost members are contacted a conflict is
@@ -28,6 +28,8 @@ pub(crate) struct Encounter {
     pub(crate) is_own_seed: bool,
     pub(crate) has_quorum: bool,
     pub(crate) is_deserted: bool,
+    /// Whether either cluster remembers a member at the address of the other's.
+    pub(crate) shares_address: bool,
 }
 
 impl Encounter {
@@ -45,6 +47,7 @@ impl Encounter {
             is_own_seed,
             has_quorum: false,
             is_deserted: false,
+            shares_address: true,
         }
     }
 }
@@ -178,6 +181,10 @@ impl Learner {
             Some(met) => self
                 .meet_as_newcomer(theirs, met, vote, cx)
                 .unwrap_or_else(|| {
+                    let are_live = has_quorum && met.has_quorum && !met.shares_address;
+                    if are_live && names_clash(ours, theirs) {
+                        return Meeting::Conflict;
+                    }
                     let is_new = self.conflict(cx).is_none_or(|of| of.0 != their);
                     meet(ours, theirs, met.is_own_seed && is_new)
                 }),
@@ -199,6 +206,12 @@ impl Learner {
             .pending
             .filter(|of| of.tag == LineageTag::of(lineage));
         met.map(|of| of.addr)
+    }
+
+    pub(crate) fn report_copy(&mut self, addr: SocketAddr, now: Time) {
+        if let Some(lineage) = self.lineage().filter(|_| !self.is_rolled_back) {
+            self.report_conflict(lineage, addr, now);
+        }
     }
 
     /// Returns when the conflict began.

@@ -48,8 +48,10 @@ pub(crate) enum Input {
     FollowView,
     /// A member at this address has shown how far it knows the history.
     PeerView(Name, SocketAddr, ViewHeader),
-    /// The same in the answer to a greeting.
-    Welcomed(SocketAddr, ViewHeader),
+    /// The same at the entrance, with the configuration of its voters if that is known.
+    Sighted(SocketAddr, ViewHeader, Option<u32>),
+    /// This node has met a member of a cluster that has the same ID.
+    MetCopy(SocketAddr),
     /// This node exchanges something with this cluster, and so joins no other.
     Expect(LineageTag),
     /// This node has met a member of another cluster.
@@ -121,7 +123,10 @@ impl Replica {
             Input::CatchUp(from) => drop(learner.catch_up(from, Duration::ZERO, cx)),
             Input::Expect(tag) => learner.expect(tag, cx),
             Input::Met(encounter) => learner.on_encounter(encounter, cx),
-            Input::Welcomed(addr, view_header) => self.check_restart(view_header, addr, cx),
+            Input::Sighted(addr, view_header, configuration) => {
+                self.check_restart(view_header, configuration, addr, cx)
+            }
+            Input::MetCopy(addr) => learner.report_copy(addr, cx.now),
             Input::CatchingUp(stream) => learner.on_catch_up_opened(stream),
             Input::Cuts(lineage, first, cuts) => learner.on_cuts(lineage, first, cuts, cx),
             Input::CaughtUp(stream) => learner.on_catch_up_closed(stream, cx),
@@ -217,7 +222,7 @@ impl Replica {
             lineage: theirs.history(),
             ..theirs
         };
-        self.check_restart(theirs, at, cx);
+        self.check_restart(theirs, None, at, cx);
         if let Some(name) = self.learner.note_tag(theirs.lineage, from) {
             self.in_term(|term| term.schedule_review(&name, cx));
         }

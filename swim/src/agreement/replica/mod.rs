@@ -1,5 +1,6 @@
 //! [`Replica`]: the five roles, and the interactions between them.
 
+mod copies;
 mod dispatch;
 mod new_history;
 mod queries;

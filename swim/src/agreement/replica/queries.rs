@@ -127,6 +127,13 @@ impl Replica {
 
     /// The history, view and quorum age that this node advertises in message headers.
     pub(crate) fn view_header(&self, cx: &NodeState<'_>) -> ViewHeader {
+        if self.is_rolled_back() {
+            // Nobody may fetch what it has decided since its restart.
+            return ViewHeader {
+                lineage: self.cluster_tag(),
+                ..ViewHeader::default()
+            };
+        }
         let steps = self.quorum_age(self.voter.status(cx), cx).map(|age| {
             age.as_nanos()
                 .div_ceil(limits::QUORUM_AGE_STEP.as_nanos().max(1))

@@ -63,6 +63,7 @@ impl Replica {
     pub(super) fn check_restart(
         &mut self,
         theirs: ViewHeader,
+        configuration: Option<u32>,
         at: SocketAddr,
         cx: &mut RoleContext<'_>,
     ) {
@@ -80,7 +81,9 @@ impl Replica {
         if !self.votes_alone() || cx.now.since(first) > BELIEVED {
             return;
         }
-        if theirs.view <= self.view() {
+        // If nobody answered at first, this node may have committed more views than the others.
+        let own = self.voter.voting().map(|of| of.configuration);
+        if theirs.view <= self.view() && configuration <= own {
             self.restart_check = Some(check);
             return;
         }

@@ -109,8 +109,8 @@ pub(super) enum Request {
         to: Option<Name>,
         left_ms: u32,
     },
-    /// `HandOver`, from a coordinator that still waits for earlier leases. A lock that is in neither
-    /// list may be held for `wait_ms`.
+    /// `HandOver`, from a coordinator that still waits for earlier leases. A lock that is in
+    /// neither list may be held for `wait_ms`.
     HandOverEarly {
         epoch: Epoch,
         #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]

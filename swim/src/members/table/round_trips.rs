@@ -1,8 +1,13 @@
 //! Round-trip times to members.
 
+use std::time::Duration;
+
 use super::Table;
 use crate::base::{ProtocolSettings, Time};
 use crate::members::RoundTrip;
+
+/// An outdated round trip above this is taken for a queue that may have drained since.
+const FARTHEST: Duration = Duration::from_millis(250);
 
 impl Table {
     /// The round-trip estimate for a member.
@@ -30,7 +35,8 @@ impl Table {
         let timeout = |round_trip: &RoundTrip| round_trip.timeout(config);
         let is_usual = |of: &RoundTrip| of.expected() < config.probe_timeout_max / 2;
         let slowest = || successors.clone().filter(is_usual).max_by_key(timeout);
-        let guess = own.filter(is_usual).or_else(slowest);
+        let is_distance = |of: &RoundTrip| is_usual(of) && of.expected() < FARTHEST;
+        let guess = own.filter(is_distance).or_else(slowest);
         let guess = guess.unwrap_or_default();
         let fastest = successors.min_by_key(timeout);
         fastest

@@ -76,9 +76,23 @@ impl Meetings {
             introduce(stream, addr, seeds, cx);
         }
         cx.streams().close(stream);
+        let position = theirs.position;
+        // A member that has just started has no quorum yet, but has refused this node as a seed.
+        let is_refused = theirs.is_to_seed
+            && position.view_header.view > cx.agreed.view()
+            && theirs.lineage == cx.agreed.lineage()
+            && !is_known(theirs.name.as_str(), position.instance, cx);
+        if is_refused || cx.agreed.is_copy(position, &cx.around()) {
+            cx.emit(ToReplica::Sighted(
+                addr,
+                position.view_header,
+                Some(position.configuration),
+            ));
+            return cx.emit(ToReplica::MetCopy(addr));
+        }
         let is_asked = theirs.is_to_seed
             || seeds.name(addr, cx.now)
-            || is_known(theirs.name.as_str(), theirs.instance, cx);
+            || is_known(theirs.name.as_str(), position.instance, cx);
         let Some(lineage) = theirs.lineage.filter(|of| Some(*of) != cx.agreed.lineage()) else {
             return;
         };
@@ -91,7 +105,8 @@ impl Meetings {
             addr,
             is_asked,
             is_own_seed: seeds.name(addr, cx.now),
-            has_quorum: theirs.has_quorum,
+            has_quorum: position.coordinator.is_some(),
+            shares_address: theirs.knows_address || knows_address(addr, cx),
             is_deserted: theirs.is_deserted,
         }));
     }
@@ -126,6 +141,10 @@ impl Entrance {
     }
 }
 
+fn knows_address(addr: SocketAddr, cx: &Context<'_>) -> bool {
+    cx.members.iter().any(|of| of.statement.record.addr == addr)
+}
+
 fn introduce(stream: StreamId, to: SocketAddr, seeds: &Seeds, cx: &mut Context<'_>) {
     let is_to_seed = seeds.name(to, cx.now);
     if let Some(seed) = seeds.have_named(to).filter(|_| !is_to_seed) {
@@ -136,13 +155,11 @@ fn introduce(stream: StreamId, to: SocketAddr, seeds: &Seeds, cx: &mut Context<'
     }
     let ours = Introduction {
         name: cx.me.name.clone(),
-        instance: cx.me.instance,
+        position: cx.agreed.position(&cx.around()),
         addr: cx.me.addr,
         lineage: cx.agreed.lineage(),
         is_to_seed,
-        has_quorum: cx
-            .agreed
-            .has_own_quorum(cx.agreed.voter().status(&cx.around()), &cx.around()),
+        knows_address: knows_address(to, cx),
         is_deserted: cx.agreed.is_deserted(&cx.around()),
     };
     cx.streams().send(stream, &Frame::Meet(Box::new(ours)));

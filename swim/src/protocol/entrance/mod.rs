@@ -13,7 +13,7 @@ use super::participation::Seeds;
 use crate::agreement::Input as ToReplica;
 use crate::members::{Instance, Record};
 use crate::runtime::{Context, ToDetection, inbound};
-use crate::wire::{Datagram, DropReason, Message};
+use crate::wire::{Datagram, DropReason, Header, Message};
 pub(crate) use streams::Passage;
 
 /// The part of a node that keeps other clusters out.
@@ -32,15 +32,20 @@ impl Entrance {
     ) -> Result<(), DropReason> {
         let header = &datagram.header;
         let (theirs, ours) = (header.view_header.lineage, cx.agreed.cluster_tag());
+        let target = target_of(&datagram.message);
+        let knows_me = target == Some(cx.me.instance);
+        if theirs == ours && !knows_me && may_be_copy(header, target.is_some(), cx) {
+            cx.emit(ToReplica::Sighted(from, header.view_header, None));
+            if target.is_some() {
+                self.meetings.start((theirs, from), false, seeds, cx);
+            }
+            return Err(DropReason::Unexpected);
+        }
         if theirs != ours && !theirs.is_none() {
             // Members that are joining must not tie each other to a cluster that may be gone.
             if header.view_header.history().is_none() {
                 return Err(DropReason::Unexpected);
             }
-            let knows_me = matches!(
-                datagram.message,
-                Message::Ping { target, .. } | Message::Beat { target, .. } if target == cx.me.instance
-            );
             let is_known = is_known(header.from, header.instance, cx);
             if !(ours.is_none() && (knows_me || is_known || seeds.name(from, cx.now))) {
                 let at = inbound::stream_address(header, from, cx.members);
@@ -54,6 +59,23 @@ impl Entrance {
             false => Ok(()),
         }
     }
+}
+
+/// The instance that a probe is for.
+fn target_of(message: &Message) -> Option<Instance> {
+    let (Message::Ping { target, .. } | Message::Beat { target, .. }) = message else {
+        return None;
+    };
+    Some(*target)
+}
+
+/// Whether a stranger with a quorum probes for another process, or offers a later view.
+fn may_be_copy(header: &Header<'_>, is_probe: bool, cx: &Context<'_>) -> bool {
+    let admitted = || cx.agreed.roster()?.entry(header.from).map(|of| of.instance);
+    (is_probe || header.view_header.view > cx.agreed.view())
+        && !is_known(header.from, header.instance, cx)
+        && admitted() != Some(header.instance)
+        && cx.agreed.both_have_quorum(header.view_header, &cx.around())
 }
 
 /// Whether the table has this very process. It has then been in this node's cluster.

@@ -38,9 +38,9 @@ impl Entrance {
         let is_to_seed = role == Role::Seed && seeds.have_named(peer).is_some();
         let greeting = Greeting { tag, is_to_seed }.frame(cx.cluster);
         cx.streams().send(stream, &greeting);
-        // A member without a cluster must not show itself to the seeds of two.
+        // A seed must not hear of this member before it is known to be in the same cluster.
         let holds_request = matches!(role, Role::KeyOffer(_) | Role::Meeting)
-            || role == Role::Seed && tag.is_none() && !is_anonymous;
+            || role == Role::Seed && !is_anonymous;
         cx.streams()
             .affiliate(stream, Affiliation::Awaited { holds_request });
         !holds_request
@@ -112,7 +112,7 @@ impl Entrance {
         };
         let (
             &Frame::Welcome {
-                view_header,
+                position,
                 is_accepted,
             },
             Some(peer),
@@ -126,12 +126,19 @@ impl Entrance {
                 Passage::Frame
             };
         };
+        let view_header = position.view_header;
         let (theirs, ours) = (view_header.lineage, cx.agreed.cluster_tag());
         let may_join = role == Role::Seed || !view_header.history().is_none();
         let is_same = theirs == ours || theirs.is_none() || ours.is_none() && may_join;
         // The peer may have merged meanwhile, but has yet to join.
         let is_meeting = role == Role::Meeting || role == Role::CatchUp && cx.agreed.has_met(peer);
-        if is_accepted && is_same && !is_meeting {
+        let is_copy = role == Role::Seed && cx.agreed.is_copy(position, &cx.around());
+        cx.emit(ToReplica::Sighted(
+            peer,
+            view_header,
+            Some(position.configuration),
+        ));
+        if is_accepted && is_same && !is_meeting && !is_copy {
             accept(stream, view_header, cx);
             return proceeds;
         }
@@ -159,9 +166,6 @@ fn accept(stream: StreamId, theirs: ViewHeader, cx: &mut Context<'_>) {
     if cx.agreed.cluster_tag().is_none() || !theirs.history().is_none() {
         cx.emit(ToReplica::Expect(tag));
     }
-    if let Some(peer) = cx.transport().peer(stream) {
-        cx.emit(ToReplica::Welcomed(peer, theirs));
-    }
 }
 
 /// Returns false if the frame is no greeting for this cluster name.
@@ -187,12 +191,12 @@ fn answer_greeting(stream: StreamId, frame: &Frame<RecordRef<'_>>, cx: &mut Cont
     } else {
         Affiliation::Foreign
     };
-    let view_header = cx.agreed.view_header(&cx.around());
+    let position = cx.agreed.position(&cx.around());
     cx.streams().affiliate(stream, affiliation);
     cx.streams().send(
         stream,
         &Frame::Welcome {
-            view_header,
+            position,
             is_accepted,
         },
     );

@@ -155,7 +155,11 @@ impl Keys {
                 .values()
                 .all(|(stored, _)| theirs.outranks(stored));
         let is_old = ours.outranks(&theirs);
-        let primary = theirs.keys().next().filter(|key| !cx.crypto.has(key.id()));
+        let is_adopting = self.rotation.as_ref().is_some_and(|of| of.ticket.is_none());
+        let primary = theirs
+            .keys()
+            .next()
+            .filter(|key| !cx.crypto.has(key.id()) || is_adopting && key.id() != ours.primary());
         if let Some(key) =
             primary.filter(|_| is_news && is_inbound(stream, cx) && cx.members.present() > 1)
         {

@@ -291,8 +291,19 @@ impl Membership {
         if self.is_implausible(rank, known, cx) {
             return;
         }
-        // Two processes that started at the same instant have different records of one version.
         let held = known.map(|id| &self.table.member(id).statement);
+        if let Some(Statement {
+            record: lost,
+            status: Status::Unreachable,
+        }) = held
+            && lost.instance > rank.instance
+            && lost.addr != record.addr
+            && cx.agreed.admitted_instance(&lost.name) == Some(rank.instance)
+        {
+            // The others have refused this namesake, so only this node can tell the member of it.
+            cx.emit(ToSync::Pull(record.addr));
+        }
+        // Two processes that started at the same instant have different records of one version.
         if held.is_some_and(|held| rank < held.rank() || record.matches(&held.record)) {
             return;
         }

@@ -64,8 +64,8 @@ impl Participation {
         Ok(())
     }
 
-    /// Treats the stored addresses of other members as seeds, so that restarted voters find each other
-    /// even if no seed answers.
+    /// Treats the stored addresses of other members as seeds, so that restarted voters find each
+    /// other even if no seed answers.
     pub(crate) fn remember_voters(&mut self, addresses: Vec<SocketAddr>, now: Time) {
         for addr in addresses.into_iter().take(limits::VOTERS) {
             self.seeds.known.insert(

@@ -335,19 +335,28 @@ fn frame_after(frame: &Frame) -> Option<Frame> {
             other: "10.0.0.2:7946".parse().expect("it is an address"),
         }),
         Frame::LinkEnd { .. } => Some(Frame::Welcome {
-            view_header: Default::default(),
+            position: position(),
             is_accepted: true,
         }),
         Frame::Welcome { .. } => Some(Frame::Meet(Box::new(crate::wire::Introduction {
             name: name("anna"),
-            instance: Instance(1_767_225_600_000_000),
+            position: position(),
             addr: "10.0.0.1:7946".parse().expect("it is an address"),
             lineage: Some(super::samples::lineage()),
             is_to_seed: true,
-            has_quorum: true,
+            knows_address: true,
             is_deserted: false,
         }))),
         Frame::Meet(_) => None,
+    }
+}
+
+fn position() -> crate::wire::Position {
+    crate::wire::Position {
+        instance: Instance(1_767_225_600_000_000),
+        view_header: Default::default(),
+        configuration: 2,
+        coordinator: Some(Instance(1_767_225_500_000_000)),
     }
 }
 

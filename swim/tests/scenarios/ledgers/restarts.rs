@@ -269,7 +269,7 @@ fn an_interrupted_claim_neither_loses_nor_duplicates_the_ledger() {
         while !is_member(&cluster) {
             cluster.run_for(Duration::from_micros(100));
         }
-        cluster.run_for(Duration::from_micros(250) * (step / 4));
+        cluster.run_for(Duration::from_micros(400) * (step / 4));
         let history = cluster.node(restarted).ledger_history("web");
         unsettled += history.expect("it is attached").unsettled;
         let app_survives = match step % 4 {

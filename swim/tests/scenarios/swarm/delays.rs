@@ -226,10 +226,12 @@ impl Run {
         let (victim, leader) = (self.victim(), self.jobs.coordinator());
         self.jobs.crash_host(victim);
         // On any link, the wait for the next heartbeat alone may take half a period.
-        let fast = self.settings.period / 2 + self.settings.probe_timeout_min * 4;
-        // If the voters are slow too, committing the verdict takes another round trip.
-        let round_trips = round_trip * (6 + u32::from(self.scope == Scope::All));
-        let limit = self.settings.outage_tolerance + fast.max(secs(1) + round_trips);
+        let heartbeat = self.settings.period / 2;
+        let probes = match round_trip.is_zero() {
+            true => (heartbeat + self.settings.probe_timeout_min * 4).max(secs(1)),
+            false => heartbeat + secs(1) + round_trip * 6,
+        };
+        let limit = self.settings.outage_tolerance + probes;
         self.within(limit, "the verdict came", |cluster| {
             cluster.state(leader, victim) == Some(State::Dead)
         });
@@ -296,6 +298,16 @@ impl Run {
         self.jobs.run(self.settings.lock_lease() + secs(5));
         self.jobs.assert_no_harm("after a failover");
     }
+}
+
+#[test]
+fn marks_share_a_cut_while_commits_are_slow() {
+    run(122);
+}
+
+#[test]
+fn a_voter_that_returns_during_a_change_of_voters_terminates_no_job() {
+    run(1846);
 }
 
 #[test]

@@ -227,6 +227,10 @@ pub(super) const REGRESSIONS: &[(u64, &str)] = &[
         785,
         "a member without room for its profile kept the epoch from rising after a merge",
     ),
+    (
+        268,
+        "one member kept a namesake that all others had refused",
+    ),
 ];
 
 /// The first this many seeds only reproduce their bugs without encryption.

@@ -218,7 +218,7 @@ pub(super) fn drops(status: &Status) -> Vec<Finding> {
     let names = "give all members the same --cluster, or move the other cluster to another port \
         and out of the seed lists";
     let names = match (&foreign_seeds[..], cluster) {
-        ([], 0) => Finding::ok("name", format!("{name}: no traffic from another cluster")),
+        ([], 0) => Finding::ok("name", format!("{name}: no traffic under another name")),
         ([], count) => {
             let found = format!("{name}: rejected {count} messages from another cluster");
             Finding::warn("name", found, names)

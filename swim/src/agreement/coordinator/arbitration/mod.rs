@@ -116,6 +116,13 @@ pub(crate) enum Ruling {
 }
 
 impl Ruling {
+    pub(crate) fn subject(&self) -> &Name {
+        let (Ruling::Convict { name, .. }
+        | Ruling::Degrade { name, .. }
+        | Ruling::Restore { name, .. }) = self;
+        name
+    }
+
     /// Whether it removes a member.
     pub(crate) fn convicts(&self) -> bool {
         match self {

@@ -129,8 +129,10 @@ impl Calls {
             let wait = round_trip.timeout(cx.config).min(INTERVAL_MAX);
             let (_, is_late) = *self.urgent.next.get_or_insert((cx.now + wait, false));
             let is_distant = round_trip.expected() > INTERVAL_MIN / 2;
-            let lags = Some(cx.now) < self.urgent.lags_until || !self.caller.is_connected(to);
-            if may_overtake && (is_late || is_distant && lags) {
+            let was_late = Some(cx.now) < self.urgent.lags_until;
+            let lags = is_distant && (was_late || !self.caller.is_connected(to))
+                || was_late && wait == INTERVAL_MAX;
+            if may_overtake && (is_late || lags) {
                 self.send_in_datagrams(number, urgency, 0, cx);
             }
         }

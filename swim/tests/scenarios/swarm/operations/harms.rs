@@ -43,6 +43,10 @@ impl Run {
     /// Allows what the loss of a host costs.
     pub(super) fn allow_loss_of(&mut self, at: usize) {
         let name = self.hosts[at].launch.name.clone();
+        if self.holders().iter().any(|of| of.0 == at) {
+            // A candidate that starts after the cause has ended must wait for the lease too.
+            self.leadership.blocked_until = self.cluster.now() + self.longest_lease();
+        }
         self.hosts[at].lost_instance =
             Some(self.cluster.node(self.hosts[at].pid).identity().instance);
         self.harms.allow([

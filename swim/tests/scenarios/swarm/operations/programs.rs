@@ -23,6 +23,8 @@ pub(super) struct Leadership {
     pub(super) notified: Option<Token>,
     pub(super) drained: Option<usize>,
     last_held: Time,
+    /// When the lease of a holder that was lost with its host has expired.
+    pub(super) blocked_until: Time,
 }
 
 pub(super) struct Program {
@@ -157,7 +159,7 @@ impl Run {
             vacant < self.longest_lease() * 2 + self.tolerance() + secs(20),
             "the lock stays vacant"
         );
-        if vacant > CHANGING_HANDS {
+        if vacant.min(now.since(self.leadership.blocked_until)) > CHANGING_HANDS {
             self.harms.report(&Harm::VacantLock, now);
         }
     }
