@@ -131,7 +131,9 @@ fn rotation_replaces_the_key_and_resumes_after_an_interruption() {
         printed.starts_with(&format!("Resuming the rotation to key {second}")),
         "{printed}"
     );
-    assert_eq!(states(&list(&agent)), ["primary", "retired", "retired"]);
+    // No member is absent, so the last key got no grace.
+    assert_eq!(states(&list(&agent)), ["primary", "retired"]);
+    assert_eq!(id(&list(&agent), 1), first);
 }
 
 /// A cluster of two agents, each with its own copy of the key file.

@@ -210,6 +210,13 @@ fn a_copy_of_a_voters_disk_takes_neither_its_name_nor_its_vote() {
         jobs.cluster.separate(&[original], &[copy]);
         jobs.assert_no_lasting_effect("beside the copy");
         assert_knows_only(&jobs.cluster, &jobs.pids);
+        let holder = Some(muster_swim::Awaited::Name(
+            jobs.cluster.launched(original).addr,
+        ));
+        assert_eq!(
+            jobs.cluster.node(copy).awaits(jobs.cluster.clock(copy)),
+            holder
+        );
         jobs.cluster.network().heal();
         jobs.run(secs(40));
         jobs.assert_no_harm("after the two have met");

@@ -418,7 +418,9 @@ fn traffic_is_averaged_over_running_members() {
     scenario.duration = secs(300);
     // Keep the only voter alive, because looking for a lost quorum costs traffic.
     scenario.config.voters = 1;
-    let packets = outcome(&scenario, 3).traffic.packets_sent;
+    // Single runs differ by a fifth, with the time that the two survivors need for the verdicts.
+    let runs = (1..=8).map(|seed| outcome(&scenario, seed).traffic.packets_sent);
+    let packets = runs.sum::<f64>() / 8.0;
     assert!((1.5..5.0).contains(&packets), "{packets} packets a second");
 }
 

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use super::Participation;
 use super::name::Claim;
 use crate::agreement::{NodeState, Quorum, Replica};
+use crate::base::Lifecycle;
 use crate::members::Name;
 
 /// What a member is waiting for when it cannot make progress alone.
@@ -85,6 +86,11 @@ impl Participation {
     /// Cheap while the quorum is held.
     pub(crate) fn awaited(&self, agreed: &Replica, around: &NodeState<'_>) -> Option<Awaited> {
         if let Claim::Lost(holder) = self.claim {
+            return Some(Awaited::Name(holder.addr));
+        }
+        // The holder does not answer this node, but a seed reaches it.
+        let is_refused = self.lifecycle == Lifecycle::Joining && self.was_name_refused;
+        if let Some(holder) = self.checked.filter(|_| is_refused) {
             return Some(Awaited::Name(holder.addr));
         }
         let quorum = agreed.quorum(around);

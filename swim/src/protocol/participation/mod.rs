@@ -45,6 +45,7 @@ pub(crate) struct Participation {
     claim: Claim,
     /// Whether it waits for its name even if it never had it.
     insists: bool,
+    was_name_refused: bool,
     /// The member that is being checked on a stream, because it has this name.
     checked: Option<Holder>,
     namesake: Option<Namesake>,
@@ -63,6 +64,7 @@ impl Participation {
             socket: [true; 2],
             claim: Claim::Open,
             insists: false,
+            was_name_refused: false,
             checked: None,
             namesake: None,
             departure: Departure::default(),

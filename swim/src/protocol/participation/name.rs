@@ -81,6 +81,7 @@ impl Participation {
         if self.claim == Claim::Own {
             self.claim = Claim::Open;
         }
+        self.was_name_refused = true;
         self.insists |= self.lifecycle == Lifecycle::Member;
     }
 

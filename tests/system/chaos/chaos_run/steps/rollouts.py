@@ -82,7 +82,7 @@ def downgrade(scene: Scene, victims: Victims) -> None:
     def install(binary: str) -> None:
         for victim in victims:
             if victim.binary == deployment.earlier and victim.status().get("coordinator") == victim.settings.name:
-                # docs/operating.md, "To downgrade to the previous release".
+                # docs/upgrading.md, "Downgrade".
                 pause(scene.cluster.timing().longest_lock_lease)
             victim.binary = binary
             scene.restart(victim)
