@@ -1,6 +1,7 @@
 //! Locks and shards that follow the health of their commands, and planned moves.
 
-use std::os::unix::net::UnixDatagram;
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::process::Command;
 
 use muster_tests::{
@@ -287,6 +288,32 @@ fn a_move_stops_the_holder_gracefully_and_the_chosen_waiter_goes_next() {
     prints(&chosen, "runs");
     assert_eq!(passed_over.stdout.get(), "");
     pair.shows("explain --lock db", "held on n1, until it was moved");
+}
+
+#[test]
+fn a_lock_is_not_moved_to_a_suspended_waiter() {
+    let pair = Pair::new();
+    let holder = pair.leader(0, "");
+    let suspended = pair.standby(1, "");
+    signal(suspended.pid(), Signal::STOP);
+    // The keep-alives of another waiter show that there has been time for two checks.
+    let mut other = UnixStream::connect(&pair.agents[0].socket).expect("the agent runs");
+    write!(other, "POST /v1/locks/db HTTP/1.1\r\nHost: muster\r\n\r\n").expect("it reads");
+    let lines = BufReader::new(other).lines().map_while(Result::ok);
+    assert!(
+        lines
+            .filter(|chunk_size| chunk_size == "1")
+            .nth(2)
+            .is_some()
+    );
+    assert_fails(
+        &mut pair.muster(0, "locks --move db --to n2"),
+        1,
+        "no waiter on n2",
+    );
+    assert_eq!(holder.stdout.get(), "runs\n");
+    signal(suspended.pid(), Signal::CONT);
+    pair.shows("locks --move db --to n2", "Moved db from n1 to n2.");
 }
 
 #[test]

@@ -284,8 +284,9 @@ fn a_cluster_that_was_started_from_copies_of_all_disks_stays_separate() {
 
 #[test]
 fn a_restored_sole_voter_that_has_decided_in_isolation_yields_to_the_quorum() {
-    for has_seed in [true, false] {
-        let (mut cluster, pids) = with_diverging_copies(1, 1);
+    for seed in seeds(0..24) {
+        let has_seed = seed % 2 == 0;
+        let (mut cluster, pids) = with_diverging_copies(seed, 1);
         let image = cluster.copy_disk(pids[0]);
         let others = [1, 2].map(|at| cluster.launch(Launch::numbered(at).seed(address(0))));
         cluster.run_for(secs(20));
@@ -306,6 +307,10 @@ fn a_restored_sole_voter_that_has_decided_in_isolation_yields_to_the_quorum() {
             jobs.run(secs(2));
         }
         jobs.may_fail(restored);
+        // So the first datagrams carry a record.
+        jobs.cluster
+            .set_tag(others[seed as usize / 2 % 2], "a", "b")
+            .expect("it fits");
         jobs.cluster.network().heal();
         jobs.run(secs(60));
         jobs.assert_no_harm("after its return");

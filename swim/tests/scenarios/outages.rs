@@ -146,6 +146,22 @@ fn a_host_that_is_silent_for_longer_than_the_tolerance_is_removed() {
 }
 
 #[test]
+fn a_single_observer_waits_for_the_whole_tolerance() {
+    for seed in seeds(0..150) {
+        let mut jobs = Jobs::new(seed, 2, &tolerating(secs(1)));
+        let (cluster, pids) = (&mut jobs.cluster, &jobs.pids);
+        cluster.run_for(ms(37 * seed));
+        let failed = cluster.now();
+        cluster.crash_host(pids[1]);
+        cluster.run_for(secs(8));
+        let first = |kind| event_times(cluster, pids[0], pids[1], kind, failed)[0];
+        // The probe that led to the suspicion took a quarter of a second.
+        let waited = first("member-dead").since(first("member-suspect"));
+        assert!(waited >= ms(750), "seed {seed}: {waited:?}");
+    }
+}
+
+#[test]
 fn jobs_outlast_dropped_streams_a_broken_path_and_heavy_loss() {
     for seed in seeds(0..18) {
         let mut jobs = Jobs::new(seed, 5, &ProtocolSettings::default());

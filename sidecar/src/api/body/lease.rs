@@ -84,6 +84,19 @@ impl<U> LeaseStream<U> {
         self.next_check = Some((Timer::after(FIRST_READ_CHECK), FIRST_READ_CHECK * 2));
     }
 
+    /// Yields the next [`Step::KeepAlive`] after at most this time.
+    pub(crate) fn keep_alive_within(&mut self, time: Duration) {
+        self.keep_alive
+            .set_after(time.min(self.client.keep_alive_interval));
+    }
+
+    pub(crate) fn has_unread(&self) -> bool {
+        self.client
+            .read_check
+            .as_ref()
+            .is_some_and(ReadCheck::has_unread)
+    }
+
     /// Ends the response when the lease expires. Ending it earlier would let the next holder start
     /// while this client may still be working.
     pub(crate) fn end_at_expiry(&mut self, clock: &Clock) {

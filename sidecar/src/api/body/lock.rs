@@ -1,6 +1,7 @@
 //! The streaming response that stays open while a client holds a lock or waits for it.
 
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use muster_client::shapes::ResumableLockLine;
 use muster_swim::{LockSecret, LockUpdate};
@@ -11,6 +12,9 @@ use crate::agent::{Handle, Locking};
 use crate::api::state::sessions::{Holding, Session};
 use crate::shapes;
 
+/// A waiter gets an empty line this often. If it has not read the last one, it cannot take over.
+const WAITER_CHECK: Duration = Duration::from_secs(1);
+
 /// Sends one line for each change of state and each renewal. The lock is renewed only after the
 /// client has read the last line, so a suspended client loses it.
 pub(crate) struct LockBody {
@@ -19,6 +23,8 @@ pub(crate) struct LockBody {
     stream: LeaseStream<LockUpdate>,
     /// The last secret that was sent to the client.
     secret: Option<LockSecret>,
+    is_waiting: bool,
+    is_stalled: bool,
     pub(crate) session: Option<Session>,
 }
 
@@ -34,6 +40,8 @@ impl LockBody {
             stream: LeaseStream::new(client, first, locking.news()),
             locking,
             secret: None,
+            is_waiting: false,
+            is_stalled: false,
             session: None,
         }
     }
@@ -46,13 +54,33 @@ impl LockBody {
                     let id = self.locking.id();
                     self.handle.change(|node| node.note_lock_read(id));
                 }
-                Step::KeepAlive => return Poll::Ready(Some(b"\n".to_vec())),
+                Step::KeepAlive if self.is_waiting && self.stream.has_unread() => {
+                    let id = self.locking.id();
+                    self.handle.change(|node| node.set_waiter_stalled(id, true));
+                    self.is_stalled = true;
+                    self.stream.keep_alive_within(WAITER_CHECK);
+                }
+                Step::KeepAlive => {
+                    if std::mem::take(&mut self.is_stalled) {
+                        let id = self.locking.id();
+                        self.handle
+                            .change(|node| node.set_waiter_stalled(id, false));
+                    }
+                    if self.is_waiting {
+                        self.stream.keep_alive_within(WAITER_CHECK);
+                    }
+                    return Poll::Ready(Some(b"\n".to_vec()));
+                }
                 Step::End => return Poll::Ready(None),
             }
         }
     }
 
     fn handle_update(&mut self, news: &LockUpdate) -> Option<Vec<u8>> {
+        self.is_waiting = matches!(news, LockUpdate::Waits { .. });
+        if self.is_waiting {
+            self.stream.keep_alive_within(WAITER_CHECK);
+        }
         match news {
             LockUpdate::Held { until, token, .. } => {
                 if let Some(session) = &self.session {

@@ -122,7 +122,14 @@ impl ActiveTerm<'_> {
     }
 
     fn adapt_to_round_trips(&mut self, cx: &RoleContext<'_>) {
-        let round_trip = |to: &Name| cx.members.round_trip_of(to.as_str(), cx.config, cx.now);
+        // An outdated measurement counts too: a buddy may know that it still holds, and probe for
+        // that long.
+        let round_trip = |to: &Name| {
+            let current = cx.members.round_trip_of(to.as_str(), cx.config, cx.now);
+            let last = cx.members.get(to.as_str()).map(|of| of.round_trip);
+            last.filter(|of| of.expected() > current.expected())
+                .unwrap_or(current)
+        };
         self.term.arbitration.allow_for(round_trip, cx.config);
     }
 

@@ -139,7 +139,10 @@ impl Learner {
         cx: &mut RoleContext<'_>,
     ) {
         let ours = self.view();
-
+        // Leases are lost meanwhile if nobody else has the view.
+        if cx.members.present() <= 2 || self.has_restarted(from, cx) {
+            self.catch_up_state.ignored.retain(|(name, _)| name != from);
+        }
         if view <= ours && !self.is_rolled_back || self.catch_up_state.ignores(from, cx.now) {
             return;
         }
@@ -151,6 +154,15 @@ impl Learner {
             let name = from.to_owned();
             self.catch_up_state.asked = Some(Pull { name, view, ours });
         }
+    }
+
+    /// Whether a member runs as a later instance than the one in this node's view.
+    fn has_restarted(&self, name: &str, cx: &NodeState<'_>) -> bool {
+        let record = cx.members.get(name).map(|of| &of.statement.record);
+        record.is_some_and(|of| {
+            self.admitted_instance(&of.name)
+                .is_some_and(|old| old < of.instance)
+        })
     }
 
     /// The highest plausible view: within the absolute limit, and not too far ahead of this node's.

@@ -41,6 +41,15 @@ impl Replica {
             && !is_known(theirs.instance)
     }
 
+    /// Whether a member has a later view but earlier voters, which is impossible in one history.
+    pub(crate) fn has_diverged(&self, theirs: Position) -> bool {
+        theirs.view_header.history() == self.tag()
+            && theirs.view_header.view > self.view()
+            && self
+                .roster()
+                .is_some_and(|of| theirs.configuration < of.head.voters.configuration)
+    }
+
     /// Whether this node and the sender of this header are both in touch with a quorum. If it is
     /// the same one, neither needs the other to learn anything.
     pub(crate) fn both_have_quorum(&self, theirs: ViewHeader, cx: &NodeState<'_>) -> bool {

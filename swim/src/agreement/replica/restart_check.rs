@@ -26,6 +26,7 @@ pub(super) struct RestartCheck {
     /// Set while this node decides nothing.
     waits_since: Option<Time>,
     first_answer: Option<Time>,
+    is_confirmed: bool,
 }
 
 impl Replica {
@@ -34,9 +35,17 @@ impl Replica {
             self.restart_check = Some(RestartCheck {
                 waits_since: Some(cx.now),
                 first_answer: None,
+                is_confirmed: false,
             });
             cx.set_timer(Timer::Restart, cx.now);
         }
+    }
+
+    /// Whether this sole voter has heard of no member's voters since its restart.
+    pub(crate) fn may_be_restored(&self) -> bool {
+        self.restart_check
+            .as_ref()
+            .is_some_and(|of| !of.is_confirmed)
     }
 
     pub(super) fn awaits_restart_check(&self) -> bool {
@@ -84,6 +93,7 @@ impl Replica {
         // If nobody answered at first, this node may have committed more views than the others.
         let own = self.voter.voting().map(|of| of.configuration);
         if theirs.view <= self.view() && configuration <= own {
+            check.is_confirmed |= configuration.is_some();
             self.restart_check = Some(check);
             return;
         }

@@ -56,7 +56,7 @@ impl Local {
             && self
                 .wanted
                 .values()
-                .any(|of| of.request == request && of.name == *name)
+                .any(|of| of.request == request && of.name == *name && !of.is_stalled)
     }
 
     /// Whether the only remaining locks are those that stay held while this member restarts.
@@ -118,6 +118,12 @@ impl Locks {
         let wanted = self.local.wanted.get_mut(&id);
         if let Some(Stage::Held(hold)) = wanted.map(|wanted| &mut wanted.stage) {
             hold.is_read = true;
+        }
+    }
+
+    pub(crate) fn set_stalled(&mut self, id: LockId, is_stalled: bool) {
+        if let Some(wanted) = self.local.wanted.get_mut(&id) {
+            wanted.is_stalled = is_stalled;
         }
     }
 

@@ -29,6 +29,8 @@ pub(super) struct LocalRequest {
     pub(super) is_late: bool,
     /// Whether the coordinator has asked the holder to release the lock.
     pub(super) is_moving: bool,
+    /// Whether its program has stopped reading while it waits.
+    pub(super) is_stalled: bool,
 }
 
 /// The last status that was reported to a waiting program.
@@ -84,6 +86,7 @@ impl LocalRequest {
             // A program that does not wait gets the first answer, whatever it is.
             is_late: new.timeout == Some(Duration::ZERO),
             is_moving: false,
+            is_stalled: false,
         }
     }
 

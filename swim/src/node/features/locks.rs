@@ -27,6 +27,7 @@ impl Node {
     /// let Some(LockUpdate::Held { until, .. }) = node.poll_lock() else { panic!() };
     /// assert!(until > now);
     /// // The lock is renewed only while the program reads its notifications.
+    /// node.set_waiter_stalled(lock, false);
     /// node.note_lock_read(lock);
     /// node.unlock(lock, now);
     /// # drain(&mut node);
@@ -78,6 +79,14 @@ impl Node {
     /// [`Node::lock`].
     pub fn note_lock_read(&mut self, lock: LockId) {
         self.features.get_mut::<Locks>().note_read(lock);
+    }
+
+    /// Records whether a waiting program has stopped reading. No lock is moved to it meanwhile. See
+    /// the example of [`Node::lock`].
+    pub fn set_waiter_stalled(&mut self, lock: LockId, is_stalled: bool) {
+        self.features
+            .get_mut::<Locks>()
+            .set_stalled(lock, is_stalled);
     }
 
     /// Releases a lock, or withdraws the request for it. See the example of [`Node::lock`].

@@ -198,6 +198,17 @@ fn a_node_that_is_behind_catches_up() {
 }
 
 #[test]
+fn the_only_other_member_is_asked_again_after_a_failed_pull() {
+    let (mut node, a) = following();
+    let ahead = outlook_of(LINEAGE, node.node.replica.view().0 + 1);
+    let (stream, _) = start_catch_up(&mut node, &a, ahead);
+    node.call(|node, now| node.handle_stream_closed(stream, crate::StreamEnd::Reset, now));
+    node.actions();
+    receive(&mut node, &a, ahead, &Message::Gossip);
+    assert!(node.connects().iter().any(|of| of.1 == a.addr));
+}
+
+#[test]
 fn cuts_that_do_not_start_at_the_next_view_change_nothing() {
     for first in [0, 6, 9, u64::MAX - 1, u64::MAX] {
         let (mut node, a) = following();

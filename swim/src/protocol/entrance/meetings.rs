@@ -82,12 +82,12 @@ impl Meetings {
             && position.view_header.view > cx.agreed.view()
             && theirs.lineage == cx.agreed.lineage()
             && !is_known(theirs.name.as_str(), position.instance, cx);
+        cx.emit(ToReplica::Sighted(
+            addr,
+            position.view_header,
+            Some(position.configuration),
+        ));
         if is_refused || cx.agreed.is_copy(position, &cx.around()) {
-            cx.emit(ToReplica::Sighted(
-                addr,
-                position.view_header,
-                Some(position.configuration),
-            ));
             return cx.emit(ToReplica::MetCopy(addr));
         }
         let is_asked = theirs.is_to_seed

@@ -34,9 +34,10 @@ impl Entrance {
         let (theirs, ours) = (header.view_header.lineage, cx.agreed.cluster_tag());
         let target = target_of(&datagram.message);
         let knows_me = target == Some(cx.me.instance);
-        if theirs == ours && !knows_me && may_be_copy(header, target.is_some(), cx) {
+        let must_meet = target.is_some() || cx.agreed.may_be_restored();
+        if theirs == ours && !knows_me && may_be_copy(header, must_meet, cx) {
             cx.emit(ToReplica::Sighted(from, header.view_header, None));
-            if target.is_some() {
+            if must_meet {
                 self.meetings.start((theirs, from), false, seeds, cx);
             }
             return Err(DropReason::Unexpected);
@@ -69,10 +70,10 @@ fn target_of(message: &Message) -> Option<Instance> {
     Some(*target)
 }
 
-/// Whether a stranger with a quorum probes for another process, or offers a later view.
-fn may_be_copy(header: &Header<'_>, is_probe: bool, cx: &Context<'_>) -> bool {
+/// Whether a stranger with a quorum offers a later view, or is doubtful for another reason.
+fn may_be_copy(header: &Header<'_>, must_meet: bool, cx: &Context<'_>) -> bool {
     let admitted = || cx.agreed.roster()?.entry(header.from).map(|of| of.instance);
-    (is_probe || header.view_header.view > cx.agreed.view())
+    (must_meet || header.view_header.view > cx.agreed.view())
         && !is_known(header.from, header.instance, cx)
         && admitted() != Some(header.instance)
         && cx.agreed.both_have_quorum(header.view_header, &cx.around())

@@ -138,12 +138,13 @@ impl Entrance {
             view_header,
             Some(position.configuration),
         ));
-        if is_accepted && is_same && !is_meeting && !is_copy {
+        let has_diverged = cx.agreed.has_diverged(position);
+        if is_accepted && is_same && !has_diverged && !is_meeting && !is_copy {
             accept(stream, view_header, cx);
             return proceeds;
         }
         cx.streams().affiliate(stream, Affiliation::Foreign);
-        if matches!(role, Role::Meeting | Role::CatchUp) {
+        if role == Role::Meeting || role == Role::CatchUp && !has_diverged {
             return proceeds;
         }
         cx.streams().meet_under_key_of(stream);

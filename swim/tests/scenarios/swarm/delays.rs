@@ -311,6 +311,16 @@ fn a_voter_that_returns_during_a_change_of_voters_terminates_no_job() {
 }
 
 #[test]
+fn the_claim_of_an_unmeasured_slow_holder_is_not_refused() {
+    run(458);
+}
+
+#[test]
+fn the_coordinator_waits_for_witnesses_that_know_of_a_slow_link() {
+    run(853);
+}
+
+#[test]
 fn slow_links_do_no_harm() {
     seeds(2_000..2_010).into_iter().for_each(run);
 }

@@ -69,7 +69,8 @@ impl Arbitration {
             return;
         };
         let is_last = match case.last_inquiry_at {
-            Some(at) => case.inquiry_started >= at,
+            // A report that comes sooner is from a probe that began before the inquiry.
+            Some(at) => case.inquiry_started >= at && now >= at + outage.lead(),
             None => outage.tolerance <= outage.lead(),
         };
         // On a slow link, probes fail long after they began.

@@ -260,9 +260,7 @@ impl Calls {
                 Some(CallOutcome::Answered { body, .. }) => return request.answer(&body, cx),
                 Some(_) => return,
                 // The next copy arrives sooner than a distant caller could retry after a refusal.
-                None if cx.round_trip(&caller.0).expected() > INTERVAL_MAX
-                    && !grants_leases(cx) =>
-                {
+                None if may_be_distant(&caller.0, cx) && !grants_leases(cx) => {
                     return;
                 }
                 None => {}
@@ -322,6 +320,13 @@ fn grants_leases(cx: &CallContext<'_>) -> bool {
         .coordinator()
         .lock_limits(agreed, agreed.voter(), &around)
         .is_some()
+}
+
+/// A member whose link has just become slow is unreachable before it has been measured.
+fn may_be_distant(name: &Name, cx: &CallContext<'_>) -> bool {
+    let admitted = cx.agreed.admitted_instance(name);
+    cx.round_trip(name).expected() > INTERVAL_MAX
+        || admitted.is_some_and(|of| cx.agreed.is_unreachable(name.as_str(), of))
 }
 
 fn answered(body: Vec<u8>) -> CallOutcome {
