@@ -90,7 +90,8 @@ impl Versions {
             .collect()
     }
 
-    /// Whether the current instance of some voter has never been asked.
+    /// Whether the current instance of some voter has never been asked. Nothing waits for an absent
+    /// one, whose stream takes most of the outage tolerance to fail.
     pub(crate) fn has_new_voters(&self, agreed: &Replica, around: &NodeState<'_>) -> bool {
         agreed
             .voter_names()
@@ -99,6 +100,7 @@ impl Versions {
                 let current = around
                     .members
                     .get(name.as_str())
+                    .filter(|member| member.statement.status.is_present())
                     .map(|member| member.statement.record.instance);
                 current.is_some() && current != self.known.get(name).map(|(instance, _)| *instance)
             })
@@ -113,7 +115,7 @@ impl Versions {
         ticket
     }
 
-    /// Asks one member, or the voters unless that is in progress.
+    /// Asks one member, or the voters. While that is in progress, only new instances are added.
     pub(crate) fn handle(&mut self, whom: Recheck, cx: &mut Context<'_>) {
         if let Recheck::Member(name) = &whom {
             if let Some(record) = cx.record(name) {
@@ -122,9 +124,7 @@ impl Versions {
             }
             return;
         }
-        if !self.queries.is_empty() {
-            return;
-        }
+        let is_running = !self.queries.is_empty();
         let agreed = cx.agreed;
         self.known
             .retain(|name, _| agreed.voter_names().any(|voter| voter == name));
@@ -132,6 +132,17 @@ impl Versions {
             let Some(record) = cx.record(name).filter(|_| *name != cx.me.name) else {
                 continue;
             };
+            let is_new = self
+                .known
+                .get(name)
+                .is_none_or(|of| of.0 != record.instance)
+                && !self
+                    .queries
+                    .values()
+                    .any(|of| (&of.name, of.instance) == (name, record.instance));
+            if is_running && !is_new {
+                continue;
+            }
             let version = self.version_of(name, record.instance);
             let has_closed = version == Some(FIRST);
             if version.is_none() || has_closed && whom == Recheck::Doubtful {

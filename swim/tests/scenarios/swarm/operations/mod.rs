@@ -113,6 +113,11 @@ fn a_renewal_that_reaches_a_restarted_coordinator_before_the_claim_loses_no_lock
 }
 
 #[test]
+fn a_dead_voter_does_not_keep_a_new_coordinator_from_accepting_waiters() {
+    run(1271);
+}
+
+#[test]
 fn a_record_that_is_announced_just_after_a_pull_is_fetched() {
     run(304);
 }
