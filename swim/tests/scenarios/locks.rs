@@ -662,3 +662,36 @@ fn sent(cluster: &Cluster, pid: Pid) -> u64 {
     let traffic = cluster.traffic(pid);
     traffic.datagrams_sent + traffic.stream_messages_sent
 }
+
+#[test]
+fn a_response_that_an_offer_has_overtaken_does_not_release_the_lock() {
+    for seed in seeds(0..4) {
+        let (mut cluster, pids) = agreed(seed, 5);
+        cluster.run_for(secs(5));
+        cluster.network().faults().loss = 0.25;
+        for _ in 0..150 {
+            let request = |pid: &Pid| (*pid, cluster.lock(*pid, new(None)).expect("it is valid"));
+            let mut open: Vec<(Pid, LockId)> = pids.iter().map(request).collect();
+            // The coordinator's own program is first, and releases just after the others have asked.
+            cluster.run_for(ms(3));
+            let (pid, lock) = open.remove(0);
+            cluster.unlock(pid, lock);
+            cluster.run_for(ms(600));
+            for (pid, lock) in &open {
+                let news = cluster
+                    .take_lock_news(*pid)
+                    .into_iter()
+                    .map(|(.., news)| news);
+                let mut later = news.skip_while(|of| !matches!(of, LockUpdate::Held { .. }));
+                assert!(
+                    !later.any(|of| matches!(of, LockUpdate::Waits { .. })),
+                    "seed {seed}"
+                );
+                cluster.unlock(*pid, *lock);
+            }
+            cluster.run_for(ms(600));
+            pids.iter()
+                .for_each(|pid| drop(cluster.take_lock_news(*pid)));
+        }
+    }
+}

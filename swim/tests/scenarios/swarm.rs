@@ -392,7 +392,7 @@ impl Swarm {
             lineage = self.lineage().unwrap_or(lineage);
         }
         let (names, voters) = self.cluster.voter_memories(lineage);
-        if names.len() > voters / 2 {
+        if names.len() > voters / 2 && !self.has_duplicate_hidden_the_voters() {
             return;
         }
         println!(
@@ -421,6 +421,22 @@ impl Swarm {
             println!("    {:?}", self.cluster.recover(pid, &survivors));
         }
         panic!("could not recover the quorum, with {names:?} left of {voters} voters");
+    }
+
+    /// Whether only a process that has lost its name knows who the voters are.
+    fn has_duplicate_hidden_the_voters(&self) -> bool {
+        let (cluster, up) = (&self.cluster, self.cluster.up());
+        let of = |pid: Pid| cluster.node(pid).agreement(cluster.clock(pid));
+        let waits = |pid: &Pid| {
+            *cluster.condition(*pid) == Condition::Running && cluster.node(*pid).waits_for_name()
+        };
+        cluster.processes().filter(waits).map(of).any(|hidden| {
+            up.iter().map(|pid| of(*pid)).all(|shown| {
+                shown.lineage == hidden.lineage
+                    && shown.view < hidden.view
+                    && shown.role != muster_swim::Role::Voter
+            })
+        })
     }
 
     /// Recovers the quorum as an operator would, trying the member with the latest view first.

@@ -500,6 +500,8 @@ impl Locks {
         let before_that = std::mem::replace(&mut wanted.told, Reported::Stand);
         match stand {
             Stand::Held(token) => self.on_held(id, token, lease, cx),
+            // An offer has overtaken this response. A timeout would release a lock that is in use.
+            Stand::Waits { place, .. } if wanted.token().is_some() => wanted.place = Some(place),
             Stand::Waits {
                 place,
                 ahead,

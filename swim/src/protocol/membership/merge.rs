@@ -301,7 +301,7 @@ impl Membership {
             && cx.agreed.admitted_instance(&lost.name) == Some(rank.instance)
         {
             // The others have refused this namesake, so only this node can tell the member of it.
-            cx.emit(ToSync::Pull(record.addr));
+            cx.emit(ToParticipation::Approach(record.addr));
         }
         // Two processes that started at the same instant have different records of one version.
         if held.is_some_and(|held| rank < held.rank() || record.matches(&held.record)) {

@@ -231,6 +231,10 @@ pub(super) const REGRESSIONS: &[(u64, &str)] = &[
         268,
         "one member kept a namesake that all others had refused",
     ),
+    (
+        198,
+        "a last inquiry that ended immediately was repeated without end",
+    ),
 ];
 
 /// The first this many seeds only reproduce their bugs without encryption.

@@ -16,6 +16,9 @@ const CONTACT: Duration = Duration::from_secs(3);
 /// A holder that does not run the job releases the lock sooner than this.
 const SETTLED: Duration = Duration::from_millis(500);
 
+/// The number of tokens in an epoch.
+const TOKENS: u64 = 1_000_000;
+
 /// A job for which it was unknown at first whether its lock is free.
 pub(super) struct Delayed {
     due: SystemTime,
@@ -62,7 +65,12 @@ impl Delayed {
         let is_run = |past: &&PastLock| match [&past.since, &past.until].map(|at| parse_rfc3339(at))
         {
             [Ok(since), Ok(until)] => {
-                until > self.due && (past.reason != "freed" || until >= since + min_hold / 10 * 9)
+                // A restart of both its agent and the coordinator hides when a holder began.
+                let is_inherited = lock
+                    .token
+                    .is_some_and(|own| past.token / TOKENS < own / TOKENS);
+                let is_long = is_inherited || until >= since + min_hold / 10 * 9;
+                until > self.due && (past.reason != "freed" || is_long)
             }
             _ => false,
         };
@@ -112,6 +120,14 @@ mod tests {
                 .all(|since| objection(since, 50).is_none())
         );
         assert!(objection(0, 101).is_none());
+        let past = json!({"member": "n1", "token": 1, "since": text(104), "until": text(105), "reason": "freed"});
+        let lock = json!({"name": "job", "state": "held", "token": TOKENS + 1, "value": "", "waiting": 0, "past": [past], "known_since": text(104)});
+        let resumed = serde_json::from_value(lock).unwrap();
+        assert!(
+            delayed
+                .objection(&resumed, Duration::from_secs(5))
+                .is_some()
+        );
         assert!(matches!(objection(0, 105), Some(NotAcquired::TimedOut(_))));
         assert!(matches!(objection(110, 50), Some(NotAcquired::Refused(_))));
     }

@@ -122,7 +122,21 @@ impl Arbitration {
             return;
         };
         let Some(last) = case.last_inquiry_at.filter(|at| *at > now) else {
-            return self.begin(subject, false, now);
+            let repeated = case
+                .last_inquiry_at
+                .filter(|at| case.inquiry_started >= *at);
+            return match repeated
+                .map(|at| at + self.outage.lead())
+                .filter(|until| now < *until)
+            {
+                Some(until) => {
+                    case.stage = Stage::Recess {
+                        until,
+                        cause: Cause::Unreachable,
+                    }
+                }
+                None => self.begin(subject, false, now),
+            };
         };
         // A probe that was still running would stand in for that of the last inquiry.
         if now + self.round <= last {
