@@ -672,7 +672,7 @@ fn a_response_that_an_offer_has_overtaken_does_not_release_the_lock() {
         for _ in 0..150 {
             let request = |pid: &Pid| (*pid, cluster.lock(*pid, new(None)).expect("it is valid"));
             let mut open: Vec<(Pid, LockId)> = pids.iter().map(request).collect();
-            // The coordinator's own program is first, and releases just after the others have asked.
+            // The coordinator's program is first, and releases just after the others have asked.
             cluster.run_for(ms(3));
             let (pid, lock) = open.remove(0);
             cluster.unlock(pid, lock);

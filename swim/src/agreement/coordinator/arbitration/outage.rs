@@ -124,7 +124,7 @@ impl Arbitration {
         let Some(last) = case.last_inquiry_at.filter(|at| *at > now) else {
             let repeated = case
                 .last_inquiry_at
-                .filter(|at| case.inquiry_started >= *at);
+                .filter(|at| case.inquiry_started >= *at && !case.is_first_inquiry());
             return match repeated
                 .map(|at| at + self.outage.lead())
                 .filter(|until| now < *until)
