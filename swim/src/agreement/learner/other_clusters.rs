@@ -16,6 +16,9 @@ const REPORTED_INTERVALS: u32 = 7;
 /// How long a node waits at least for the history of the cluster that it has begun to join.
 const SHORTEST_PATIENCE: Duration = Duration::from_secs(3);
 
+/// A cluster with this one's ID is reported after two meetings that are this far apart.
+const COPY_CONFIRMED: Duration = Duration::from_secs(2);
+
 /// What a meeting has shown of another cluster.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Encounter {
@@ -96,11 +99,13 @@ impl Learner {
         let Conflict {
             lineage,
             addr,
+            first,
             last,
-            ..
         } = self.others.conflict?;
         let is_recent = cx.now.since(last) < cx.config.reconnect_interval * REPORTED_INTERVALS;
-        is_recent.then_some((lineage, addr))
+        // During a change of coordinator, a member of this cluster can briefly look like a copy.
+        let is_certain = Some(lineage) != self.lineage() || last.since(first) >= COPY_CONFIRMED;
+        (is_recent && is_certain).then_some((lineage, addr))
     }
 
     /// A member of this cluster has been heard at this address.
@@ -208,7 +213,11 @@ impl Learner {
         met.map(|of| of.addr)
     }
 
-    pub(crate) fn report_copy(&mut self, addr: SocketAddr, now: Time) {
+    pub(crate) fn report_copy(&mut self, addr: SocketAddr, cx: &NodeState<'_>) {
+        let (now, reported) = (cx.now, cx.config.reconnect_interval * REPORTED_INTERVALS);
+        self.others
+            .conflict
+            .take_if(|of| now.since(of.last) >= reported);
         if let Some(lineage) = self.lineage().filter(|_| !self.is_rolled_back) {
             self.report_conflict(lineage, addr, now);
         }

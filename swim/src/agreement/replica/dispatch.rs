@@ -126,7 +126,7 @@ impl Replica {
             Input::Sighted(addr, view_header, configuration) => {
                 self.check_restart(view_header, configuration, addr, cx)
             }
-            Input::MetCopy(addr) => learner.report_copy(addr, cx.now),
+            Input::MetCopy(addr) => learner.report_copy(addr, cx),
             Input::CatchingUp(stream) => learner.on_catch_up_opened(stream),
             Input::Cuts(lineage, first, cuts) => learner.on_cuts(lineage, first, cuts, cx),
             Input::CaughtUp(stream) => learner.on_catch_up_closed(stream, cx),
