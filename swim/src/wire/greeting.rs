@@ -47,7 +47,7 @@ impl Greeting {
     }
 }
 
-/// Where a member stands in its history. Copied disks give two clusters the same ID, and this tells
+/// A member's position in its history. Copied disks give two clusters the same ID, and this tells
 /// them apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Position {

@@ -21,7 +21,7 @@ impl Replica {
         }
     }
 
-    /// Whether a member and its working coordinator are both strangers, although this node cannot
+    /// Whether a member and its working coordinator are both unknown, although this node cannot
     /// have missed their arrival.
     pub(crate) fn is_copy(&self, theirs: Position, cx: &NodeState<'_>) -> bool {
         let Some((roster, coordinator)) = self.roster().zip(theirs.coordinator) else {

@@ -70,7 +70,7 @@ fn target_of(message: &Message) -> Option<Instance> {
     Some(*target)
 }
 
-/// Whether a stranger with a quorum offers a later view, or is doubtful for another reason.
+/// Whether an unknown sender with a quorum offers a later view, or must be met first.
 fn may_be_copy(header: &Header<'_>, must_meet: bool, cx: &Context<'_>) -> bool {
     let admitted = || cx.agreed.roster()?.entry(header.from).map(|of| of.instance);
     (must_meet || header.view_header.view > cx.agreed.view())

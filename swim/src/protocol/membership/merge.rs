@@ -300,7 +300,7 @@ impl Membership {
             && lost.addr != record.addr
             && cx.agreed.admitted_instance(&lost.name) == Some(rank.instance)
         {
-            // The others have refused this namesake, so only this node can tell the member of it.
+            // The others have refused this duplicate, so only this node can notify the member.
             cx.emit(ToParticipation::Approach(record.addr));
         }
         // Two processes that started at the same instant have different records of one version.
