@@ -2,6 +2,7 @@
 
 mod reload;
 mod requests;
+mod turn;
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -32,6 +33,7 @@ use crate::agent::input::StreamInput;
 use crate::log::Log;
 use crate::settings::Settings;
 use reload::Reload;
+use turn::Turn;
 
 /// The most datagrams handled in one turn, so that other inputs are not starved.
 const DATAGRAMS: usize = 64;
@@ -61,6 +63,7 @@ pub(crate) struct EventLoop {
     first_source: usize,
     deadline: Option<Time>,
     last_was_timeout: bool,
+    turn: Turn,
     /// The storage thread; `None` without a data directory.
     memory: Option<Writer>,
     memory_failed: bool,
@@ -144,6 +147,7 @@ impl EventLoop {
             first_source: 0,
             deadline: None,
             last_was_timeout: false,
+            turn: Turn::default(),
             memory,
             memory_failed: false,
             is_unverified: false,
@@ -218,6 +222,7 @@ impl EventLoop {
     ///
     /// An expired timer goes before queued inputs, but never twice in a row while they wait.
     async fn select(&mut self) -> Input {
+        self.turn.yield_if_over().await;
         let input = poll_fn(|context| {
             let is_due = self.is_due();
             if is_due && !self.last_was_timeout {
@@ -233,6 +238,7 @@ impl EventLoop {
             if is_due {
                 Poll::Ready(Input::Timeout)
             } else {
+                self.turn.end();
                 Poll::Pending
             }
         })

@@ -90,7 +90,7 @@ impl Reader<'_> {
         }
         match (&setting.form, value.get_ref()) {
             (Form::List(_), DeValue::Array(items)) => {
-                items.iter().for_each(|item| self.text(setting, item));
+                items.iter().for_each(|item| self.item(setting, item));
             }
             (Form::Tags, DeValue::Table(tags)) => {
                 tags.iter()
@@ -110,9 +110,8 @@ impl Reader<'_> {
             (Form::Switch, DeValue::Boolean(chosen)) => {
                 self.number(setting, value, Some(chosen.to_string()));
             }
-            (Form::Count | Form::Choice, DeValue::Integer(number)) => {
-                let digits = u64::from_str_radix(number.as_str(), number.radix());
-                self.number(setting, value, digits.ok().map(|n| n.to_string()));
+            (Form::Count | Form::Choice | Form::List(_), DeValue::Integer(_)) => {
+                self.item(setting, value)
             }
             (Form::Mode, DeValue::Integer(number)) => {
                 // Only `0o660` is accepted. A bare 660 would be decimal, which is a different mode.
@@ -150,6 +149,18 @@ impl Reader<'_> {
         match value.get_ref().as_str() {
             Some(text) => self.add(setting, setting.name, text.to_owned(), &value.span()),
             None => self.refuse(setting, setting.name, &value.span()),
+        }
+    }
+
+    /// A string or a number. People write the IDs of users and groups without quotes.
+    fn item(&mut self, setting: &Setting, value: &Spanned<DeValue<'_>>) {
+        let is_id = ["USER", "GROUP"].contains(&setting.value_name);
+        match value.get_ref().as_integer() {
+            Some(number) if is_id || !matches!(setting.form, Form::List(_)) => {
+                let digits = u64::from_str_radix(number.as_str(), number.radix());
+                self.number(setting, value, digits.ok().map(|n| n.to_string()));
+            }
+            Some(_) | None => self.text(setting, value),
         }
     }
 

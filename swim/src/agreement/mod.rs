@@ -48,7 +48,7 @@ pub(crate) use replica::{Input, Replica};
 pub(crate) use voter::ROSTER;
 #[cfg(feature = "sim")]
 pub(crate) use voter::VoterLog;
-pub(crate) use voter::ceiling;
+pub(crate) use voter::{earlier_tolerance, lease_limit};
 
 use agenda::Timer;
 use client::Client;

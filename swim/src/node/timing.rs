@@ -87,16 +87,16 @@ impl Node {
     /// The longest lease that a voter of an earlier release allows, and its name, if that is less
     /// than the effective settings need. See the example of [`AgreedSetting`].
     pub fn lease_limit(&self, now: Time) -> Option<(Duration, Name)> {
-        let limit = agreement::ceiling(&self.replica, &self.around(now));
-        limit.filter(|(longest, _)| *longest < self.shared.config.lock_lease())
+        agreement::lease_limit(&self.replica, &self.around(now))
     }
 
     /// How long before the end of a lease of this length its holder must begin to stop. See the
     /// example of [`AgreedSetting`].
     pub fn grace_of(&self, lease: Duration) -> Duration {
         let timing = LockTiming::of(&self.shared.config);
-        match self.lease_limit(self.shared.now) {
-            Some(_) => timing.grace_within(lease),
+        let cx = self.around(self.shared.now);
+        match agreement::earlier_tolerance(&self.replica, &cx) {
+            Some(tolerance) => timing.tolerating(tolerance).grace_within(lease),
             None => timing.agreed_grace_within(lease),
         }
     }

@@ -157,6 +157,32 @@ fn voters_of_an_earlier_release_limit_the_leases_even_without_a_profile() {
 }
 
 #[test]
+fn a_lease_that_an_earlier_release_sizes_keeps_its_grace_beside_a_higher_tolerance() {
+    for earlier in [0, 1] {
+        let mut settings = ProtocolSettings::default();
+        settings.termination_grace = secs(6);
+        let (mut cluster, pids) = agreed(1, 3);
+        pids.iter()
+            .for_each(|pid| cluster.set_timing(*pid, &settings));
+        let patient = settings.clone().with_outage_tolerance(secs(20));
+        cluster.set_timing(pids[2], &patient);
+        cluster.run_for(secs(1));
+        cluster.crash(pids[earlier]);
+        let mut launch = cluster.launched(pids[earlier]).clone();
+        launch.config.protocol = 6;
+        let restarted = cluster.launch(launch);
+        cluster.set_timing(restarted, &settings);
+        cluster.run_for(secs(40));
+        let holder = cluster.node(pids[2]);
+        let (lease, _) = holder
+            .lease_limit(cluster.clock(pids[2]))
+            .expect("the earlier release limits the leases");
+        assert!(holder.effective_settings().grace_within(lease) < secs(4));
+        assert_eq!(holder.grace_of(lease), secs(6));
+    }
+}
+
+#[test]
 fn a_voter_whose_votes_do_not_arrive_adds_no_fault_tolerance() {
     let (mut cluster, pids) = agreed(1, 4);
     let all_show = |expected| {

@@ -266,6 +266,8 @@ fn a_mistake_in_the_values_is_named() {
         ),
         ("extraVolumes[0].name=data", "belongs to the agent"),
         ("key.value=secret", "only one of"),
+        ("settings.non_voting=true", "set join, cluster"),
+        ("join={voters}", "join needs settings.non_voting"),
     ] {
         let error = refusal(&["--set=key.existingSecret=mine", "--set", values]);
         assert!(error.contains(named), "{values}: {error}");
@@ -303,13 +305,9 @@ fn without_a_cluster_the_chart_needs_a_key() {
     assert!(error.contains("not a key") && !error.contains("hunter2"));
 }
 
-#[test]
-fn the_agent_accepts_the_settings_of_the_chart() {
-    let resources = parse(&render(&[
-        "--set=kind=StatefulSet,replicas=8,outageTolerance=7s,dns.enabled=true,dns.domain=consul",
-        r#"--set-json=settings={"event_buffer":1000000,"app_users":[7,8]}"#,
-        r#"--set-json=settings.tags={"a":1,"b":"c","list":"d,e=f"}"#,
-    ]));
+/// What `muster settings` prints for the agent of a StatefulSet with these values.
+fn settings_with(arguments: &[&str]) -> String {
+    let resources = parse(&render(&[&["--set=kind=StatefulSet"], arguments].concat()));
     let variables = items(&agent(&resources)["env"]).filter_map(|variable| {
         let value = variable["value"].as_str()?;
         let value = value.replace("$(POD_IP)", "127.0.0.1");
@@ -320,7 +318,26 @@ fn the_agent_accepts_the_settings_of_the_chart() {
     settings
         .arg("settings")
         .args(flags.filter_map(Value::as_str));
-    let printed = succeed(settings.env_clear().envs(variables));
+    succeed(settings.env_clear().envs(variables))
+}
+
+#[test]
+fn a_non_voting_release_joins_the_voters_of_another() {
+    let values = "--set=settings.non_voting=true,cluster=main,join={voters.infra:7946}";
+    let printed = settings_with(&[values]);
+    for wanted in ["non_voting = true", "voters.infra:7946", "test-muster:7946"] {
+        assert!(printed.contains(wanted), "no {wanted:?} in {printed}");
+    }
+    assert!(!printed.contains("MUSTER_EXPECT"), "{printed}");
+}
+
+#[test]
+fn the_agent_accepts_the_settings_of_the_chart() {
+    let printed = settings_with(&[
+        "--set=replicas=8,outageTolerance=7s,dns.enabled=true,dns.domain=consul",
+        r#"--set-json=settings={"event_buffer":1000000,"app_users":[7,8]}"#,
+        r#"--set-json=settings.tags={"a":1,"b":"c","list":"d,e=f"}"#,
+    ]);
     for wanted in [
         r#"cluster = "test-muster""#,
         "expect = 5",
@@ -360,8 +377,8 @@ fn the_chart_offers_every_setting() {
     let missing: Vec<_> = offered.difference(&reserved).collect();
     assert!(missing.is_empty(), "values.yaml: {missing:?}");
     offered.extend(listed.map(|name| format!("MUSTER_{}", name.to_uppercase())));
-    // The chart uses no settings file, and always has a data directory.
-    offered.extend(["MUSTER_CONFIG", "MUSTER_NON_VOTING"].map(str::to_owned));
+    // The chart uses no settings file.
+    offered.insert("MUSTER_CONFIG".to_owned());
     let help = succeed(Command::new(muster_binary()).args(["agent", "--help"]));
     let known = variables(&help);
     let different: Vec<_> = known.symmetric_difference(&offered).collect();

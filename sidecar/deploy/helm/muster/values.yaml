@@ -15,6 +15,9 @@ cluster: ""
 # 0 derives it from `replicas`. For a DaemonSet, 0 means 3, which is right for three to five nodes.
 expect: 0
 
+# With `settings.non_voting`: the Service of the release that has the voters, such as muster.infra:7946. Use its `cluster` and key.
+join: []
+
 image:
   repository: muster
   # Default: the chart's appVersion. Quote a tag such as "1.10", which YAML would read as the number 1.1.
@@ -42,9 +45,9 @@ outageTolerance: ""
 #   log_level: debug
 #   tags: { role: db }
 # Reserved settings, which are rejected here:
-# - Set through other values: cluster, expect, outage_tolerance, dns, dns_domain, dns_ttl.
-# - Set by the chart: name, bind, http, join, key_file, data_dir, socket, socket_group, app_groups, leave_on_terminate.
-# - Not supported: config, non_voting.
+# - Set through other values: cluster, expect, join, outage_tolerance, dns, dns_domain, dns_ttl.
+# - Set by the chart: name, bind, http, key_file, data_dir, socket, socket_group, app_groups, leave_on_terminate.
+# - Not supported: config.
 settings:
   log_format: json
 

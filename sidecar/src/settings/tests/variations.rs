@@ -64,6 +64,15 @@ fn quoted_numbers_and_booleans_are_accepted() {
 }
 
 #[test]
+fn ids_of_users_and_groups_need_no_quotes() {
+    let settings = load_file("allow_users = [1000, \"7\"]\napp_groups = 65532\n");
+    let settings = settings.expect("valid settings");
+    assert_eq!(settings.access.allow_users, ["1000", "7"]);
+    assert_eq!(settings.app_groups, ["65532"]);
+    assert!(load_file("join = [7946]\n").is_err());
+}
+
+#[test]
 fn only_the_first_seeds_are_tried() {
     let seed = |port| format!("localhost:{port}");
     let seeds = |count| (1..=count).map(seed).collect::<Vec<_>>();

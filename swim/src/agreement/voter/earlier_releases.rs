@@ -48,9 +48,33 @@ impl LocalVoter {
 }
 
 /// The lowest bound among the voters that are known to run an earlier release, and whose it is.
-pub(crate) fn ceiling(learner: &Learner, cx: &NodeState<'_>) -> Option<(Duration, Name)> {
+pub(super) fn ceiling(learner: &Learner, cx: &NodeState<'_>) -> Option<(Duration, Name)> {
     let voters = &learner.roster()?.head.voters.voters;
     lowest_bound(voters, learner, cx, |_| false)
+}
+
+/// The [`ceiling`], if it is less than the effective settings need.
+pub(crate) fn lease_limit(learner: &Learner, cx: &NodeState<'_>) -> Option<(Duration, Name)> {
+    ceiling(learner, cx).filter(|(longest, _)| *longest < cx.config.lock_lease())
+}
+
+/// The tolerance for which leases are made, if an earlier release determines their length, as the
+/// coordinator or by its bound. Reserving more of such a lease for an outage would only take the
+/// holder's time to stop.
+pub(crate) fn earlier_tolerance(learner: &Learner, cx: &NodeState<'_>) -> Option<Duration> {
+    let profile_of = |name: &Name| {
+        let held = cx.members.get(name.as_str())?;
+        learner.profile_of(&held.statement.record)
+    };
+    let coordinator = learner
+        .coordinator_name(cx)
+        .filter(|name| profile_of(name).is_some_and(|of| !of.follows_agreed_timing()));
+    let limiting = lease_limit(learner, cx).map(|(_, name)| name);
+    let tolerances = coordinator
+        .iter()
+        .chain(&limiting)
+        .map(|name| profile_of(name).map_or(Duration::MAX, Profile::outage_tolerance));
+    tolerances.min()
 }
 
 /// What this voter assumes if it runs an earlier release. Without a profile, it is taken to have

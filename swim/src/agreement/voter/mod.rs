@@ -18,7 +18,7 @@ use crate::wire::encryption::Windows;
 pub(crate) use configuration::Performed;
 #[cfg(feature = "sim")]
 pub(crate) use configuration::VoterLog;
-pub(crate) use earlier_releases::ceiling;
+pub(crate) use earlier_releases::{earlier_tolerance, lease_limit};
 #[cfg(test)]
 pub(crate) use storage::ROSTER;
 

@@ -111,6 +111,12 @@ impl LockTiming {
         whole_millis(lease / 3)
     }
 
+    /// The same, with at most this tolerance.
+    pub(crate) fn tolerating(self, most: Duration) -> LockTiming {
+        let tolerance = self.tolerance.min(most);
+        LockTiming { tolerance, ..self }
+    }
+
     /// The interval at which a member renews its leases.
     pub(crate) fn renewal(self) -> Duration {
         self.pace().renewal

@@ -55,3 +55,15 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
   {{- $expect | default (max $majority (min $replicas 3)) -}}
 {{- end -}}
 {{- end -}}
+
+{{/* Empty if the agents may vote. Otherwise they can only join the cluster of another release. */}}
+{{- define "muster.nonVoting" -}}
+{{- if (.Values.settings | default dict).non_voting -}}
+  {{- if not (and .Values.join .Values.cluster (or .Values.key.existingSecret .Values.key.value)) -}}
+    {{- fail "with settings.non_voting, the agents form no cluster: set join, cluster and key.existingSecret to those of the voters" -}}
+  {{- end -}}
+  true
+{{- else if .Values.join -}}
+  {{- fail "join needs settings.non_voting=true: voters would form a second cluster if they start while the first is unreachable" -}}
+{{- end -}}
+{{- end -}}

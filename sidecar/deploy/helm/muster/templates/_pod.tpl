@@ -39,10 +39,12 @@
   valueFrom: { fieldRef: { fieldPath: {{ ternary "status.hostIP" "status.podIP" $perNode }} } }
 - { name: MUSTER_BIND, value: "$({{ $ip }})" }
 - { name: MUSTER_HTTP, value: "$({{ $ip }})" }
-- { name: MUSTER_JOIN, value: "{{ include "muster.serviceName" . }}:7946" }
+- { name: MUSTER_JOIN, value: {{ printf "%s:7946" (include "muster.serviceName" .) | prepend .Values.join | join "," | quote }} }
 - { name: MUSTER_KEY_FILE, value: /etc/muster/keys }
+{{- if not (include "muster.nonVoting" .) }}
 # The number of agents needed to form a cluster: more than half of them, and no more than their total.
 - { name: MUSTER_EXPECT, value: "{{ include "muster.expect" . }}" }
+{{- end }}
 {{- if eq .Values.kind "Deployment" }}
 # A deleted pod never returns, so it hands over its vote before it stops.
 - { name: MUSTER_LEAVE_ON_TERMINATE, value: "true" }
