@@ -11,7 +11,7 @@ pub(crate) mod services;
 pub(crate) mod shards;
 
 use std::any::Any;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use self::calls::{CallUpdate, Calls};
@@ -26,7 +26,7 @@ use crate::agreement::Ticket;
 use crate::base::{Binding, CallOutcome, NotDone, OfferId, Time, Token};
 use crate::members::{Instance, Name};
 use crate::protocol::versions::Versions;
-use crate::runtime::{Answer, Context, Deadline, ToFeatures, Topic};
+use crate::runtime::{Answer, Change, Context, Deadline, ToFeatures, ToParticipation, Topic};
 
 /// The part of a node that holds its features.
 #[derive(Debug)]
@@ -35,6 +35,8 @@ pub(crate) struct Features {
     list: List,
     /// The feature that waits for each response.
     pending: BTreeMap<Ticket, Topic>,
+    /// The pending requests with which this member hands over to the next coordinator.
+    handover: BTreeSet<Ticket>,
     /// A feature may set a timer in the past, which does not mean that the node is late.
     last_run: Time,
 }
@@ -55,6 +57,7 @@ impl Features {
                 Box::new(RecordsExchange::default()),
             ]),
             pending: BTreeMap::new(),
+            handover: BTreeSet::new(),
             last_run: Time::ZERO,
         }
     }
@@ -110,6 +113,7 @@ impl Features {
 
     pub(crate) fn handle(&mut self, input: ToFeatures, versions: &Versions, cx: &mut Context<'_>) {
         match input {
+            ToFeatures::Change(change @ Change::Resigned(_)) => self.resign(&change, versions, cx),
             // The features first: a request to a member that is gone then fails for a known reason.
             ToFeatures::Change(change) => {
                 self.for_each(None, versions, cx, |feature, cx| {
@@ -132,6 +136,9 @@ impl Features {
                 })
             }
             ToFeatures::Responded(ticket, outcome) => {
+                if self.handover.remove(&ticket) && self.handover.is_empty() {
+                    cx.emit(ToParticipation::HandsOver(false));
+                }
                 if let Some(topic) = self.pending.remove(&ticket) {
                     self.for_each(Some(topic), versions, cx, |feature, cx| {
                         feature.handle_response(ticket, &outcome, cx)
@@ -153,6 +160,20 @@ impl Features {
             }
             ToFeatures::Answered(ticket, answer) => cx.answer(ticket, answer),
         }
+    }
+
+    /// Lets the features send their tables, and keeps the member from leaving until they arrive.
+    fn resign(&mut self, change: &Change, versions: &Versions, cx: &mut Context<'_>) {
+        let earlier: BTreeSet<Ticket> = self.pending.keys().copied().collect();
+        self.for_each(None, versions, cx, |feature, cx| {
+            feature.handle_change(change, cx)
+        });
+        let sent = self
+            .pending
+            .keys()
+            .filter(|ticket| !earlier.contains(ticket));
+        self.handover.extend(sent);
+        cx.emit(ToParticipation::HandsOver(!self.handover.is_empty()));
     }
 
     pub(crate) fn next_timer(&self) -> Option<Deadline> {

@@ -189,6 +189,9 @@ pub(crate) enum ToParticipation {
     LeaveRecorded,
     /// Something that the departure waits for has happened.
     ContinueLeaving,
+    /// Whether the features of a coordinator that has resigned still send their tables to its
+    /// successor.
+    HandsOver(bool),
 }
 
 /// How a pull ended.

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use muster_swim::sim::{Cluster, Launch, Pid};
-use muster_swim::{LockUpdate, ProtocolSettings, Time, limits};
+use muster_swim::{Lifecycle, LockUpdate, ProtocolSettings, Time, limits};
 
 use crate::jobs::{Jobs, lock_of};
 use crate::support::*;
-use crate::verdicts::{agreed, agreed_with, coordinator};
+use crate::verdicts::{agree, agreed, agreed_with, coordinator};
 
 fn set_tolerance(cluster: &mut Cluster, pids: &[Pid], seconds: u64) {
     let settings = ProtocolSettings::default().with_outage_tolerance(secs(seconds));
@@ -272,4 +272,49 @@ fn a_coordinator_whose_handover_must_wait_keeps_renewing() {
     jobs.run(secs(8));
     assert_ne!(jobs.coordinator(), second);
     jobs.assert_no_harm("after the handover");
+}
+
+#[test]
+fn a_handover_to_an_earlier_release_with_full_tags_leaves_no_gap() {
+    let mut cluster = Cluster::new(1, options());
+    cluster.set_tolerance(ProtocolSettings::default().with_outage_tolerance(secs(4)));
+    let pids = agree(&mut cluster, 3, |at| {
+        let mut launch = Launch::numbered(at);
+        launch.config.protocol = if at == 0 { 7 } else { 6 };
+        let filler = "x".repeat(if at == 2 { limits::TAGS_BYTES - 1 } else { 1 });
+        launch.tags = launch.tags.with("f", &filler).expect("it fits");
+        launch
+    });
+    cluster.run_for(secs(20));
+    acquire(&mut cluster, pids[1]);
+    cluster.leave(pids[0]);
+    must(&mut cluster, secs(10), "it stops renewing", |cluster| {
+        cluster.node(pids[0]).lifecycle() != Lifecycle::Member
+    });
+    must(&mut cluster, ms(300), "a successor decides", |cluster| {
+        coordinator(cluster).is_some_and(|pid| pid != pids[0])
+    });
+}
+
+#[test]
+fn a_coordinator_does_not_go_before_its_lock_table_has_arrived() {
+    for (members, delay) in (2..5).flat_map(|count| [0, 20, 100].map(|delay| (count, ms(delay)))) {
+        for stop in [Cluster::leave, Cluster::retire] {
+            let (mut cluster, pids) = agreed(1, members);
+            let leader = coordinator(&cluster).expect("there is one");
+            let lock = cluster.lock(leader, lock_of(Pid(0))).expect("it is valid");
+            cluster.run_for(secs(10));
+            cluster.unlock(leader, lock);
+            set_tolerance(&mut cluster, &pids, 30);
+            cluster.delay(&[leader], delay, delay);
+            cluster.run_for(secs(40));
+            stop(&mut cluster, leader);
+            cluster.run_for(secs(3));
+            let since = cluster.now();
+            let other = cluster.up().into_iter().find(|pid| *pid != leader);
+            acquire(&mut cluster, other.expect("it stays"));
+            let waited = cluster.now().since(since);
+            assert!(waited < secs(3), "{members} members, {delay:?}: {waited:?}");
+        }
+    }
 }

@@ -38,6 +38,7 @@ class Agent(Child):
         self.binary = binary or os.environ["MUSTER_BIN"]
         self.socket = str(folder / f"{name}.sock")
         self.api = Server(self.socket)
+        self.niceness = 0
 
     @classmethod
     def on(cls, host: Host, key: str, seeds: Iterable[Host], *flags: str, binary: str = "") -> Agent:
@@ -53,6 +54,8 @@ class Agent(Child):
     def spawn(self) -> None:
         """Starts the process, and does not wait for it."""
         command = self.command("agent", *with_defaults(self.flags, f"--name={self.name}"))
+        if self.niceness:
+            command = ["nice", f"--adjustment={self.niceness}", *command]
         if self.host:
             self.process = self.host.start("agent", *command)
         else:

@@ -183,6 +183,16 @@ CASES = {
         ([terminated(13)], [fault("stop", 3, "h2")], [fault("stop", 1, "h2")]),
         ([terminated(13), fault("power-off", 9, "h1", began=9)], [fault("disk", 9, "h3")], []),
         ([terminated(13), fault("outage", 1.5, "h2")], [fault("outage", 1, "h2", began=11.6)], []),
+        (
+            [terminated(13), fault("outage", 9, "h1", began=9)],
+            [fault("outage", 1.5, "h2", began=11.5)],
+            [fault("outage", 1.5, "h2", began=11.5, coordinator="h3")],
+        ),
+        (
+            [terminated(14), fault("outage", 9, "h1", began=9)],
+            [fault("outage", 1.5, "h2", began=11.5)],
+            [fault("outage", 1.5, "h2", began=12.4)],
+        ),
         ([terminated(13)], [entry("starved", 13, began=10)], [entry("starved", 13, began=12)]),
         ([*TOLERANT, terminated(13), fault("outage", 5, "h2")], [settings("h1", 2, 0, is_earlier=True)], []),
         ([terminated(13), fault("stop", 2.6, "h2")], [entry("exited", 10.1, "h2")], [entry("exited", 12.5, "h2")]),

@@ -38,6 +38,8 @@ pub(crate) enum Input {
     NewInstance,
     /// This member's timing settings have changed.
     NewSettings,
+    /// This member is about to leave, and its leases are too long for a handover.
+    PrepareHandover,
     /// This member's profile, if its record has no room for it.
     DisplacedProfile(Option<Arc<Profile>>),
     /// Once a period: check whether a majority of the voters is present.
@@ -136,6 +138,7 @@ impl Replica {
                 voter.wake(cx);
             }
             Input::NewSettings => voter.wake(cx),
+            Input::PrepareHandover => voter.prepare_handover(learner, cx),
             Input::DisplacedProfile(profile) => client.set_displaced_profile(profile, cx),
             Input::Sending(to, stream) => voter.on_stream_message_opened(to, stream),
             Input::Sent(stream) => voter.on_stream_message_closed(stream, learner, cx),

@@ -28,6 +28,8 @@ pub(crate) struct Voting {
     pub(crate) consensus: Consensus,
     /// The longest lock lease that all voters of the planned next configuration allow.
     pub(super) next_lock_bound: Duration,
+    /// The same for the present voters, once this node waits to hand over to them.
+    pub(super) handover_lock_bound: Duration,
 }
 
 impl Voting {
@@ -41,6 +43,7 @@ impl Voting {
             voters: voters.voters,
             consensus,
             next_lock_bound: Duration::MAX,
+            handover_lock_bound: Duration::MAX,
         }
     }
 
@@ -107,7 +110,8 @@ impl LocalVoter {
             let ceiling = timing
                 .longest_lease()
                 .min(earlier)
-                .min(voting.next_lock_bound);
+                .min(voting.next_lock_bound)
+                .min(voting.handover_lock_bound);
             voting.consensus.follow(settings, ceiling, cx.now);
         }
     }

@@ -25,6 +25,15 @@ impl LocalVoter {
         )
     }
 
+    /// Shortens the leases, so that [`LocalVoter::must_keep_leading`] ends.
+    pub(crate) fn prepare_handover(&mut self, learner: &Learner, cx: &NodeState<'_>) {
+        if let Some(voting) = &mut self.voting {
+            let lowest = lowest_bound(&voting.voters, learner, cx, |held| held.status.is_present());
+            voting.handover_lock_bound = lowest.map_or(Duration::MAX, |of| of.0);
+        }
+        self.follow_timing(learner, cx);
+    }
+
     /// Shortens the leases as far as the next voters need it, which are none if no change is
     /// planned. Returns how long their appointment must wait for longer leases to run down.
     pub(crate) fn prepare_lock_leases(

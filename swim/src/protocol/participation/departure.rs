@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::name::Claim;
 use super::{Participation, Timer};
+use crate::agreement::Input as ToReplica;
 use crate::base::{Lifecycle, Time};
 use crate::history::VoterId;
 use crate::members::{Member, Name, Status};
@@ -23,6 +24,8 @@ pub(super) struct Departure {
     retires_until: Option<Time>,
     /// Since when the features have been finishing their work.
     drains_since: Option<Time>,
+    /// Without the tables that are being sent, the next coordinator would wait for a whole lease.
+    hands_over: bool,
     farewell: Option<Farewell>,
 }
 
@@ -67,9 +70,12 @@ impl Participation {
             return;
         };
         let waited = cx.now.since(since);
-        let is_needed =
-            waited < needed || cx.agreed.voter().must_keep_leading(cx.agreed, &cx.around());
-        if is_needed && waited < cx.config.leave_timeout {
+        let must_lead = cx.agreed.voter().must_keep_leading(cx.agreed, &cx.around());
+        if must_lead {
+            cx.emit(ToReplica::PrepareHandover);
+        }
+        let is_busy = waited < needed || must_lead || self.departure.hands_over;
+        if is_busy && waited < cx.config.leave_timeout {
             return self.set_timer(Timer::Leave, cx.now + POLL);
         }
         let may_return = self.departure.retires_until.is_none();
@@ -146,8 +152,9 @@ impl Participation {
                 .voter()
                 .unaware_successors(cx.agreed, &cx.around()),
         );
-        let is_done =
-            waiting.is_empty() && !cx.agreed.voter().leaves_as_voter(cx.agreed, &cx.around());
+        let is_done = waiting.is_empty()
+            && !self.departure.hands_over
+            && !cx.agreed.voter().leaves_as_voter(cx.agreed, &cx.around());
         if is_done || cx.now >= farewell.until {
             return self.halt(Lifecycle::Left, Some(Stop::Left), cx);
         }
@@ -155,6 +162,13 @@ impl Participation {
             send_leave_message(name, farewell.seq, cx);
         }
         farewell.sent.extend(waiting);
+    }
+
+    pub(super) fn note_handover(&mut self, is_sending: bool, cx: &mut Context<'_>) {
+        self.departure.hands_over = is_sending;
+        if !is_sending && self.lifecycle == Lifecycle::Leaving {
+            self.continue_leaving(cx);
+        }
     }
 
     pub(super) fn on_leave_ack(&mut self, seq: u32, from: &str, cx: &mut Context<'_>) {

@@ -121,6 +121,7 @@ impl Participation {
             }
             ToParticipation::LeaveRecorded => self.start_leave_messages(cx),
             ToParticipation::ContinueLeaving => self.continue_leaving(cx),
+            ToParticipation::HandsOver(is_sending) => self.note_handover(is_sending, cx),
         }
     }
 

@@ -29,6 +29,9 @@ LOCKS = ["muster lock", "library lock", *CANDIDATE_LOCKS]
 RESOURCES = LOCKS + [f"{kind} shard {number}" for kind in ("muster", "library") for number in range(3)]
 PORTS = itertools.count(10_000)
 
+# All hosts share a few cores. An agent must not wait for the programs of other hosts, which it would not on its own.
+AGENT_NICENESS = -10
+
 
 def keys_of(host: Host) -> list[str]:
     """The lines of its key file. The first is the key that encrypts."""
@@ -82,6 +85,7 @@ class Machine:
         flags += [f"--key-file={self.key_file}", f"--data-dir={self.disk}/muster", *self.deployment.flags]
         flags += [f"--join={seed}" for seed in self.deployment.seeds if has_seeds]
         self.agent = Agent(self.name, self.host.folder, *flags, host=self.host, binary=self.binary)
+        self.agent.niceness = AGENT_NICENESS
         self.agent.start()
         self.first_instance, self.first_lease = self.status().get("instance", 0), self.settings.timing.lease
 

@@ -31,6 +31,16 @@ pub(super) struct Acquired {
     pub(super) held: LockLine,
 }
 
+impl Acquired {
+    /// Reads the renewals, and returns `None` when the lock is lost.
+    async fn until_lost<T>(&mut self) -> Option<T> {
+        loop {
+            let line = self.lines.next().await.ok()??;
+            self.held = Some(line).filter(|line| line.state == "held")?;
+        }
+    }
+}
+
 /// Why the lock was not acquired.
 pub(super) enum NotAcquired {
     TimedOut(String),
@@ -115,19 +125,20 @@ async fn request(
                 && since.elapsed() < UNDECIDED + longest_delay.unwrap_or_default()
         };
         match outcome {
-            Ok(acquired) => {
+            Ok(mut acquired) => {
                 // The agent has been down or paused, or its link is slow.
                 if args.min_hold.is_some_and(|hold| since.elapsed() > hold / 2) {
                     delayed.get_or_insert_with(|| Delayed::by(since.elapsed()));
                 }
-                if let (Some(delayed), Some(min_hold), None) =
-                    (&delayed, args.min_hold, args.timeout)
-                    && let Ok(lock) = acquired.client.held_lock(&args.name).await
-                    && let Some(objection) = delayed.objection(&lock, min_hold)
-                {
-                    return Err(objection);
+                let (Some(delayed), Some(min_hold), None) = (&delayed, args.min_hold, args.timeout)
+                else {
+                    return Ok(acquired);
+                };
+                let client = acquired.client.clone();
+                let check = async { Some(delayed.check(&args.name, min_hold, &client).await) };
+                if let Some(objection) = or(check, acquired.until_lost()).await {
+                    return objection.map_or(Ok(acquired), Err);
                 }
-                return Ok(acquired);
             }
             Err(Failed::Expired) => {}
             Err(Failed::Undecided(_)) if needs_answer() => {}

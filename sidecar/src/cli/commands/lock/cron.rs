@@ -3,12 +3,14 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use humantime::parse_rfc3339;
+use humantime::{format_rfc3339_millis, parse_rfc3339};
 use muster_client::AsyncClient;
-use muster_client::shapes::{Lock, PastLock};
+use muster_client::shapes::{HistoryRecord, Lock, PastLock};
+use smol::Timer;
 
 use super::acquire::NotAcquired;
 use crate::cli::output::table::printable;
+use crate::cli::support::retry::RETRY_INTERVAL;
 
 /// A member that is connected hears from a new coordinator within this time.
 const CONTACT: Duration = Duration::from_secs(3);
@@ -59,8 +61,69 @@ impl Delayed {
         held_for.await >= Some(SETTLED)
     }
 
-    /// Why the job must not run now that it has the lock, if it must not.
-    pub(super) fn objection(&self, lock: &Lock, min_hold: Duration) -> Option<NotAcquired> {
+    /// Why the job must not run now that it has the lock, if it must not. It waits for a
+    /// coordinator, so the caller must stop it when the lock is lost.
+    pub(super) async fn check(
+        &self,
+        name: &str,
+        min_hold: Duration,
+        client: &AsyncClient,
+    ) -> Option<NotAcquired> {
+        let lock = loop {
+            match client.held_lock(name).await {
+                Ok(lock) => break lock,
+                Err(_) => Timer::after(RETRY_INTERVAL).await,
+            };
+        };
+        let objection = self.objection(&lock, min_hold);
+        let gap = parse_rfc3339(&lock.known_since).map(|since| since.duration_since(self.due));
+        let may_have_forgotten = matches!(gap, Ok(Ok(gap)) if gap > min_hold / 10 * 9);
+        if !may_have_forgotten || matches!(objection, Some(NotAcquired::TimedOut(_))) {
+            return objection;
+        }
+        // A coordinator knows nothing of a run that ended before its term, but the voters have
+        // recorded it.
+        let from = format_rfc3339_millis(self.due).to_string();
+        let query = [("lock", name), ("routine", "true"), ("from", &from)];
+        let incidents = client.history(&query).await.map(|all| all.incidents);
+        let records = incidents.into_iter().flatten().flat_map(|of| of.records);
+        self.recorded_run(&lock, &records.collect::<Vec<_>>(), min_hold)
+            .or(objection)
+    }
+
+    /// Judges the holders in the history that the coordinator does not know.
+    fn recorded_run(
+        &self,
+        lock: &Lock,
+        records: &[HistoryRecord],
+        min_hold: Duration,
+    ) -> Option<NotAcquired> {
+        let is_known =
+            |token| lock.token == Some(token) || lock.past.iter().any(|of| of.token == token);
+        let forgotten: Vec<_> = records
+            .iter()
+            .filter(|record| record.lock.as_ref() == Some(&lock.name))
+            .filter_map(|record| Some((record, record.token?, parse_rfc3339(&record.time).ok()?)))
+            .filter(|(_, token, _)| !is_known(*token))
+            .collect();
+        let recent = || forgotten.iter().filter(|(.., time)| *time > self.due);
+        // The times are those at which a voter learned of a change, so they are rough.
+        let lasted = |(_, token, end): &&(_, u64, SystemTime)| {
+            let mut starts = forgotten.iter().filter(|(_, of, _)| of == token);
+            starts.any(|(.., start)| *start + min_hold / 4 <= *end)
+        };
+        if let Some((run, ..)) = recent().find(lasted) {
+            return Some(has_run_on(&run.member));
+        }
+        let member = printable(&recent().next()?.0.member);
+        Some(NotAcquired::Refused(format!(
+            "{member} has held the lock meanwhile, and the new coordinator does not know whether \
+             the job has run there"
+        )))
+    }
+
+    /// What the coordinator's records have against running the job.
+    fn objection(&self, lock: &Lock, min_hold: Duration) -> Option<NotAcquired> {
         // A request that has just timed out, or a job that is skipped, holds the lock for a moment.
         let is_run = |past: &&PastLock| match [&past.since, &past.until].map(|at| parse_rfc3339(at))
         {
@@ -75,10 +138,7 @@ impl Delayed {
             _ => false,
         };
         if let Some(last) = lock.past.iter().find(is_run) {
-            return Some(NotAcquired::TimedOut(format!(
-                "it has run on {} meanwhile",
-                printable(&last.member)
-            )));
+            return Some(has_run_on(&last.member));
         }
         // A holder stays until a coordinator has renewed its lock after `min_hold`. So a run is
         // missing from the records only if the cluster has worked without this member.
@@ -89,6 +149,10 @@ impl Delayed {
                    has run meanwhile; a --min-hold above outage_tolerance avoids that";
         (was_cut_off && gap > min_hold).then(|| NotAcquired::Refused(why.to_owned()))
     }
+}
+
+fn has_run_on(member: &str) -> NotAcquired {
+    NotAcquired::TimedOut(format!("it has run on {} meanwhile", printable(member)))
 }
 
 #[cfg(test)]

@@ -36,6 +36,7 @@ def silent_since(one: Disturbance) -> float:
     """An outage continues the one before it, if a host or the quorum has not been back in between."""
     ended = [other for other in one.earlier if other.kind in {*NOT_VOTING, "slow"} and other.last <= one.first]
     continued = [other for other in ended if other.hosts & one.hosts or other.breaks_quorum]
+    continued += [other for other in one.earlier if one.interrupts_failover_after(other)]
     return min([one.onset, *map(silent_since, continued)])
 
 

@@ -23,6 +23,9 @@ NOT_VOTING: set[Kind] = {*SILENT, "disk"} - {"leave"}
 # "Within a second of its first answer it is back."
 RETURN = 1
 
+# The seconds from the end of a coordinator's lease until its successor decides.
+ELECTION = 0.6
+
 # The seconds until a removed member is readmitted, if that is its first removal.
 READMISSION = 10
 
@@ -72,6 +75,11 @@ class Disturbance:
         voters = set(self.facts["voters"])
         working = voters.intersection(self.facts["members"]) - self.affected({*NOT_VOTING, "slow"})
         return 2 * len(working) <= len(voters)
+
+    def interrupts_failover_after(self, other: "Disturbance") -> bool:
+        """Whether it takes the quorum before the voters have replaced a coordinator that `other` silenced."""
+        has_coordinator = other.kind in SILENT and self.facts["coordinator"] in other.hosts and other.last > self.first
+        return has_coordinator and self.breaks_quorum and self.first - other.onset <= self.highest.lease + ELECTION
 
     @property
     def may_lose_ledgers(self) -> bool:
