@@ -4,12 +4,14 @@ A merge is never legitimate here: each cluster keeps several members, and remove
 """
 
 import contextlib
+import time
 from collections.abc import Iterator, Sequence
 
 from testbed.processes import output_of
 from testbed.report import Failure, log
 from testbed.wait import eventually
 
+from ..checks.events import instances_gone
 from ..checks.isolation import is_reported
 from ..history import Entry
 from ..machine import Machine, keys_of
@@ -81,12 +83,21 @@ def mistaken_join(scene: Scene, _: Victims) -> None:
         coexist(scene, twins, joins=True)
 
 
+def is_convicted_soon(scene: Scene, since: float) -> bool:
+    """Whether a verdict has been issued since then, or follows within a second."""
+    with contextlib.suppress(Failure):
+        eventually(lambda: any(map(instances_gone, scene.history.since(since, "event"))), timeout=1, interval=0.05)
+        return True
+    return False
+
+
 def reuse_dead_address(scene: Scene, victims: Victims) -> None:
-    (victim,), originals = victims, everyone(scene)
+    """Probes make the two meet. After the verdict, the address is contacted only at random, so a join does that."""
+    (victim,), originals, began = victims, everyone(scene), time.monotonic()
     with scene.disturbing("power-off", victims):
         victim.power_off()
         with second_cluster(scene, originals, address_of=victim) as twins:
-            coexist(scene, twins, joins=False)
+            coexist(scene, twins, joins=is_convicted_soon(scene, began))
         victim.power_on()
 
 
