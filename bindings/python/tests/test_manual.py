@@ -38,6 +38,12 @@ def commands(sample: str) -> List[str]:
     return [line for line in sample.splitlines() if not line.startswith("SOCK=")]
 
 
+def requests(path: str) -> List[str]:
+    """Returns the curl commands of the sample that uses this path."""
+    (sample,) = (one for one in samples("writing-a-client") if path in one)
+    return commands(sample)
+
+
 class Host:
     """Runs commands on a member."""
 
@@ -83,7 +89,8 @@ def hosts(
 @pytest.mark.system
 def test_apps(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
-    (attach, members, watch), (request,), (health, end) = map(commands, samples("apps"))
+    attach, members, watch = commands(*samples("apps"))
+    request, health, end = requests("/v1/apps")
     here.start(attach).wait_for("server runs: --port 80")
     assert "m1" in here.run(members)
     events = here.start(f"{watch} --since 0.0")
@@ -99,11 +106,11 @@ def test_apps(hosts: Tuple[Host, Host]) -> None:
 @pytest.mark.system
 def test_calls(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
-    (answer, call), repeated, by_hand = samples("calls")[0].splitlines(), *samples("calls")[1:]
+    (answer, call), repeated = samples("calls")[0].splitlines(), *samples("calls")[1:]
     there.start(answer)
     here.run(repeated.replace("stop 4711", "load"))
     assert "load average" in here.run(call)
-    take, begin, done, ask = commands(by_hand)
+    take, begin, done, ask = requests("/v1/inbox")
     inbox = there.start(take)
     calls: List[Output] = []
 
@@ -159,7 +166,8 @@ def test_events(hosts: Tuple[Host, Host]) -> None:
 @pytest.mark.short_timeouts
 def test_ledgers(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
-    (put, *look), (put_by_hand, *look_by_hand) = map(commands, samples("ledgers"))
+    put, *look = commands(*samples("ledgers"))
+    put_by_hand, *look_by_hand = requests("/v1/ledgers")
     (sample,) = samples("ledgers", "python")
 
     def left_behind() -> None:
@@ -185,7 +193,8 @@ def test_ledgers(hosts: Tuple[Host, Host]) -> None:
 @pytest.mark.system
 def test_locks(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
-    (lock, locks, explain), *_, (by_hand,) = map(commands, samples("locks"))
+    lock, locks, explain = commands(samples("locks")[0])
+    (by_hand,) = requests("/v1/locks")
     _, sample = samples("locks", "python")
     first = here.start(lock)
     first.wait_for("scheduler runs")
@@ -251,7 +260,8 @@ def test_services(hosts: Tuple[Host, Host], web: Web) -> None:
 @pytest.mark.system
 def test_shards(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
-    (run, table, explain), (named,), (serve, call), (by_hand,) = map(commands, samples("shards"))
+    (run, table, explain), (named,), (serve, call) = map(commands, samples("shards"))
+    (by_hand,) = requests("/v1/shards")
     consume = "sh -c 'echo consuming $MUSTER_SHARD; exec sleep 600'"
     first = here.start(run.replace("./consume", consume))
     first.wait_for("consuming 15")
