@@ -33,7 +33,8 @@ pub enum Exit {
 pub struct Footprint {
     /// Open file descriptors.
     pub descriptors: usize,
-    /// Resident memory, in KiB.
+    /// Resident memory, in KiB. It omits the pages of the binary, which are mapped whenever a rare
+    /// path first runs.
     pub resident_kib: u64,
 }
 
@@ -319,14 +320,14 @@ impl Host {
         let status = fs::read_to_string(folder.join("status")).expect("the agent is running");
         let resident = status
             .lines()
-            .find_map(|line| line.strip_prefix("VmRSS:"))
+            .find_map(|line| line.strip_prefix("RssAnon:"))
             .and_then(|rest| rest.split_whitespace().next())
             .and_then(|number| number.parse().ok());
         Footprint {
             descriptors: fs::read_dir(folder.join("fd"))
                 .expect("the agent is running")
                 .count(),
-            resident_kib: resident.expect("proc(5): VmRSS in KiB"),
+            resident_kib: resident.expect("proc(5): RssAnon in KiB"),
         }
     }
 
