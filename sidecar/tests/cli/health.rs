@@ -415,27 +415,47 @@ fn a_cron_job_whose_agent_was_paused_does_not_run_a_second_time() {
 
 #[test]
 fn a_cron_job_that_ran_under_an_earlier_coordinator_does_not_run_a_second_time() {
-    let mut pair = Pair::new();
+    let pair = Pair::new();
     let seed = pair.agents[0].status_field("addr");
     let _third = Agent::start_with(&pair.dir, "n3", &["--join", &seed]);
     let status = || stdout(&mut pair.muster(1, "status"));
     wait_for("three voters", status, || {
         status().contains("3 voters").then_some(())
     });
+    let status = cron_job_delayed_past(pair, 1, leave);
+    assert!(matches!(status, Some(124 | 125)), "{status:?}");
+}
+
+#[test]
+fn a_cron_job_that_only_a_former_voter_has_recorded_does_not_run_a_second_time() {
+    for end in [leave, |agent: &Agent| agent.running.signal(Signal::TERM)] {
+        let status = cron_job_delayed_past(Pair::new(), 0, end);
+        assert!(matches!(status, Some(124 | 125)), "{status:?}");
+    }
+}
+
+fn leave(agent: &Agent) {
+    stdout(&mut agent.ask(&["leave"]));
+}
+
+/// The exit status of a job that is delayed until another host has run it, and the coordinator is
+/// gone. Only the member `witness` is asked for the history, because a query copies the records.
+fn cron_job_delayed_past(mut pair: Pair, witness: usize, end: fn(&Agent)) -> Option<i32> {
+    pair.agents[1].wait_until_ready();
+    let seed = pair.agents[0].status_field("addr");
     let late = Agent::start_with(&pair.dir, "n4", &["--join", &seed, "--non-voting"]);
     late.wait_until_ready();
     let cron = "lock report --min-hold 1s -- echo runs";
     late.running.pause();
     let mut delayed = Running::start(pair.muster(0, cron).env("MUSTER_SOCKET", &late.socket));
     assert_eq!(stdout(&mut pair.muster(0, cron)), "runs\n");
-    let history = || stdout(&mut pair.muster(1, "history --all --lock report"));
+    let history = || stdout(&mut pair.muster(witness, "history --all --lock report"));
     wait_for("the record of the run", history, || {
         history().contains("no longer held").then_some(())
     });
-    stdout(&mut pair.muster(0, "leave"));
+    end(&pair.agents[0]);
     pair.agents[0].running.wait();
     stdout(&mut pair.muster(1, "lock other -- true"));
     late.running.signal(Signal::CONT);
-    let status = delayed.wait().code();
-    assert!(matches!(status, Some(124 | 125)), "{status:?}");
+    delayed.wait().code()
 }

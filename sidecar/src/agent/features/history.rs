@@ -63,6 +63,8 @@ struct Fetcher {
     /// The view in which `is_voter` was checked.
     mark: Option<ViewPosition>,
     is_voter: bool,
+    /// The voters of that view.
+    last_voters: Vec<Name>,
     /// Releases the memory of the last query.
     cleanup: Option<Task<()>>,
 }
@@ -91,13 +93,15 @@ impl Feature for Fetcher {
             if std::mem::replace(&mut self.is_voter, is_voter) != is_voter {
                 self.keep_history(is_voter, handle);
             }
+            self.last_voters = voters(handle);
         }
     }
 }
 
 impl Fetcher {
     /// The voters record the moves of locks and shards for everybody. A new one fetches the past
-    /// at once, because the others may be replaced next.
+    /// immediately, because the others may be replaced next. It also asks the voters that it
+    /// replaces, since a sole voter has the only copy.
     fn keep_history(&mut self, is_voter: bool, handle: &Handle) {
         // The node must be drained after each call, so each has its own job.
         for record in [Handle::record_locks, Handle::record_shards] {
@@ -105,22 +109,30 @@ impl Fetcher {
         }
         if is_voter {
             self.fetch(handle);
+            for name in std::mem::take(&mut self.last_voters) {
+                self.ask(name, handle);
+            }
         }
     }
 
     fn fetch(&mut self, handle: &Handle) {
-        let voters = handle.read(|node| node.agreement(handle.clock().now()).voters);
-        self.voters.retain(|name, _| voters.contains(name));
+        let voters = voters(handle);
+        (self.voters).retain(|name, voter| voter.is_asked || voters.contains(name));
         for name in voters {
-            let member = handle.read(|node| node.member(name.as_str()));
-            if member.as_ref().is_some_and(|member| member.is_self) {
-                continue;
-            }
-            let voter = self.voters.entry(name.clone()).or_default();
-            let is_alive = member.is_some_and(|member| member.state == State::Alive);
-            if is_alive && !std::mem::replace(&mut voter.is_asked, true) {
-                request(handle, name, voter.fetched);
-            }
+            self.ask(name, handle);
+        }
+    }
+
+    /// Requests another member's new records, if it is alive.
+    fn ask(&mut self, name: Name, handle: &Handle) {
+        let member = handle.read(|node| node.member(name.as_str()));
+        if member.as_ref().is_some_and(|member| member.is_self) {
+            return;
+        }
+        let voter = self.voters.entry(name.clone()).or_default();
+        let is_alive = member.is_some_and(|member| member.state == State::Alive);
+        if is_alive && !std::mem::replace(&mut voter.is_asked, true) {
+            request(handle, name, voter.fetched);
         }
     }
 
@@ -147,6 +159,10 @@ impl Fetcher {
     fn is_fetching(&self) -> bool {
         self.voters.values().any(|voter| voter.is_asked)
     }
+}
+
+fn voters(handle: &Handle) -> Vec<Name> {
+    handle.read(|node| node.agreement(handle.clock().now()).voters)
 }
 
 fn to_json(message: &impl Serialize) -> String {

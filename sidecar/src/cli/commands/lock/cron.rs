@@ -83,12 +83,34 @@ impl Delayed {
         }
         // A coordinator knows nothing of a run that ended before its term, but the voters have
         // recorded it.
+        let records = self.records(&[("lock", name)], client).await;
+        match self.recorded_run(&lock, &records, min_hold).or(objection) {
+            None => self.missing_records(client).await,
+            objection => objection,
+        }
+    }
+
+    /// The records of the incidents since the job was due.
+    async fn records(&self, filter: &[(&str, &str)], client: &AsyncClient) -> Vec<HistoryRecord> {
         let from = format_rfc3339_millis(self.due).to_string();
-        let query = [("lock", name), ("routine", "true"), ("from", &from)];
+        let query = [filter, &[("routine", "true"), ("from", &from)]].concat();
         let incidents = client.history(&query).await.map(|all| all.incidents);
-        let records = incidents.into_iter().flatten().flat_map(|of| of.records);
-        self.recorded_run(&lock, &records.collect::<Vec<_>>(), min_hold)
-            .or(objection)
+        let incidents = incidents.into_iter().flatten();
+        incidents.flat_map(|of| of.records).collect()
+    }
+
+    /// A sole voter that stops passes on its vote, but not its records.
+    async fn missing_records(&self, client: &AsyncClient) -> Option<NotAcquired> {
+        let [voter] = <[String; 1]>::try_from(client.status().await.ok()?.voters).ok()?;
+        let records = self.records(&[], client).await;
+        let stopped = records.iter().find(|record| {
+            let is_recent = parse_rfc3339(&record.time).is_ok_and(|time| time > self.due);
+            record.kind == "member-left" && record.member != voter && is_recent
+        })?;
+        Some(NotAcquired::Refused(format!(
+            "{} has stopped meanwhile, and the new coordinator does not know whether the job has run",
+            printable(&stopped.member)
+        )))
     }
 
     /// Judges the holders in the history that the coordinator does not know.
