@@ -374,7 +374,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Join(args) => with_client(socket, async |client| join::run(client, &args).await),
         Command::AwaitClients => with_client(socket, wrapper::shutdown::await_clients),
         Command::Reload => with_client(socket, reload::run),
-        Command::Leave => with_client(socket, async |client| leave(client).await),
+        Command::Leave => with_client(socket, commands::leave::run),
     }
 }
 
@@ -384,12 +384,6 @@ fn with_client(
 ) -> Result<(), Failure> {
     let client = AsyncClient::find(socket)?;
     smol::block_on(work(&client))
-}
-
-async fn leave(client: &AsyncClient) -> Result<(), Failure> {
-    let name = client.status().await?.name;
-    client.leave().await?;
-    print_line(format!("{name} has left the cluster and is stopping."))
 }
 
 fn completions(shell: Shell) -> Result<(), Failure> {

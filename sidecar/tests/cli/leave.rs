@@ -1,6 +1,6 @@
-//! Leaving the cluster on a signal.
+//! Leaving the cluster.
 
-use muster_tests::{Agent, TestDir, signal, wait_for};
+use muster_tests::{Agent, TestDir, output, signal, wait_for};
 use rustix::process::Signal;
 
 /// Without the setting the stopped voter would keep its slot for a second, and the two would be a
@@ -38,4 +38,19 @@ fn with_leave_on_terminate_another_voter_may_fail_as_soon_as_one_has_stopped() {
         || survivor.status().to_string(),
         || (survivor.status()["members"]["dead"] == 1).then_some(()),
     );
+}
+
+#[test]
+fn the_only_voter_warns_if_it_leaves_members_without_a_quorum() {
+    let warns = |flags: &[&str]| {
+        let dir = TestDir::new();
+        let first = Agent::start(&dir, "n1");
+        let join = format!("--join={}", first.status_field("addr"));
+        let second = Agent::start_with(&dir, "n2", &[&[&*join], flags].concat());
+        second.wait_until_ready();
+        let left = output(&mut first.ask(&["leave"]));
+        assert!(left.status.success(), "{left:?}");
+        String::from_utf8_lossy(&left.stderr).contains("muster recover")
+    };
+    assert_eq!([warns(&[]), warns(&["--non-voting"])], [false, true]);
 }

@@ -11,6 +11,7 @@ pub(super) mod explain;
 pub(super) mod history;
 pub(super) mod join;
 pub(super) mod keys;
+pub(super) mod leave;
 pub(super) mod ledger;
 pub(super) mod lock;
 pub(super) mod locks;

@@ -101,11 +101,14 @@ impl Delayed {
 
     /// A sole voter that stops passes on its vote, but not its records.
     async fn missing_records(&self, client: &AsyncClient) -> Option<NotAcquired> {
-        let [voter] = <[String; 1]>::try_from(client.status().await.ok()?.voters).ok()?;
+        let status = client.status().await.ok()?;
+        let [voter] = <[String; 1]>::try_from(status.voters).ok()?;
+        let sources = [Some(voter), status.data_dir.and(Some(status.name))];
         let records = self.records(&[], client).await;
         let stopped = records.iter().find(|record| {
             let is_recent = parse_rfc3339(&record.time).is_ok_and(|time| time > self.due);
-            record.kind == "member-left" && record.member != voter && is_recent
+            let is_asked = sources.iter().flatten().any(|name| *name == record.member);
+            record.kind == "member-left" && is_recent && !is_asked
         })?;
         Some(NotAcquired::Refused(format!(
             "{} has stopped meanwhile, and the new coordinator does not know whether the job has run",
