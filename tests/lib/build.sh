@@ -44,7 +44,7 @@ json.dump(first, sys.stdout)'
 
 # Builds what the unprivileged steps need. `build_all` only adds to it.
 build_basic() {
-    local examples=(bindings/rust/examples/*.rs conformance-driver)
+    local examples=(bindings/rust/examples/*.rs conformance-driver conformance-async-driver)
     examples=("${examples[@]%.rs}") && examples=("${examples[@]##*/}")
     build_tests programs --lib --bins --tests "${examples[@]/#/--example=}"
 }

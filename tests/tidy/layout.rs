@@ -148,8 +148,9 @@ const CLIENT: Layers = &[
     &["lines"],
     &["client"],
     &["calls", "events", "locks", "renewing"],
-    &["attached", "shards"],
-    &["asynchronous"],
+    &["attached", "live", "shards", "started"],
+    &["serving"],
+    &["asynchronous", "runner"],
     &["methods"],
 ];
 

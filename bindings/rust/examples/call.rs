@@ -4,7 +4,7 @@ use std::env;
 use std::path::Path;
 use std::time::Duration;
 
-use muster_client::{Call, Client, Error};
+use muster_client::{Call, Client, Error, Outcome};
 
 fn main() {
     let arguments: Vec<String> = env::args().skip(1).collect();
@@ -23,9 +23,15 @@ fn main() {
 fn send(call: &Call<'_>, socket: Option<&Path>) -> Result<(), Error> {
     for called in Client::find(socket)?.call(call)? {
         let called = called?;
-        let text = called.answer.or(called.reason.map(|why| why.to_string()));
-        let (member, outcome) = (called.member, called.outcome);
-        println!("{member} {outcome} {}", text.unwrap_or_default());
+        let member = &called.member;
+        match Outcome::from(&called) {
+            Outcome::Answered { body, .. } => {
+                println!("{member} answered {}", String::from_utf8_lossy(&body));
+            }
+            Outcome::Delivered => println!("{member} told"),
+            Outcome::NotDone(reason) => println!("{member} not-done {reason}"),
+            Outcome::Unknown(reason) => println!("{member} unknown {reason}"),
+        }
     }
     Ok(())
 }

@@ -2,12 +2,9 @@
 
 use std::env;
 use std::path::Path;
-use std::sync::mpsc;
-use std::thread;
 use std::time::Duration;
 
 use muster_client::{Client, Error, WantedLock};
-use rustix::time::{ClockId, clock_gettime};
 
 fn main() {
     let arguments: Vec<String> = env::args().skip(1).collect();
@@ -22,35 +19,13 @@ fn main() {
 }
 
 fn hold(name: &str, socket: Option<&Path>) -> Result<(), Error> {
-    let mut lines = Client::find(socket)?.lock(&WantedLock::new(name))?;
-    // Read in another thread, so that this one can stop in time if no further line arrives.
-    let (sender, receiver) = mpsc::channel();
-    thread::spawn(move || {
-        while let Some(line) = lines.next() {
-            let _ = sender.send((line, lines.stop_at()));
-        }
-    });
-    let mut token = None;
-    let mut left = Duration::MAX;
-    while let Ok((line, stop_at)) = receiver.recv_timeout(left) {
-        let line = line?;
-        if line.state == "held" {
-            left = time_left(stop_at);
-            if token.is_none() {
-                token = line.token;
-                println!("held with token {}", token.unwrap_or_default());
-            }
-        } else if let Some(reason) = line.reason {
-            println!("{}: {reason}", line.state);
+    let lock = Client::find(socket)?.acquire(&WantedLock::new(name))?;
+    println!("held with token {}", lock.token());
+    loop {
+        // Do one step of the work here, and pass the token with each write.
+        if let Some(reason) = lock.wait_for_loss(Duration::from_secs(1)) {
+            println!("lost: {reason}");
             return Ok(());
         }
     }
-    println!("lost: not-renewed");
-    Ok(())
-}
-
-/// The time until the holder must begin to stop.
-fn time_left(end: f64) -> Duration {
-    let now = Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default();
-    Duration::from_secs_f64(end.max(0.0)).saturating_sub(now)
 }

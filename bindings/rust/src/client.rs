@@ -235,9 +235,9 @@ impl Client {
 }
 
 /// Polls for an agent that may be about to start.
-struct AgentSearch<'a> {
-    socket: Option<&'a Path>,
-    last: Option<Error>,
+pub(crate) struct AgentSearch<'a> {
+    pub(crate) socket: Option<&'a Path>,
+    pub(crate) last: Option<Error>,
 }
 
 impl Pollable for AgentSearch<'_> {

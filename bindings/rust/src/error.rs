@@ -125,6 +125,54 @@ impl Error {
         }
     }
 
+    /// Whether a program that has reached the agent before should retry. Unlike
+    /// [`is_passing`](Error::is_passing), this includes a socket that denies access, and a lack of
+    /// descriptors. The handles of this crate retry these errors by themselves.
+    pub fn is_transient(&self) -> bool {
+        let is_valid = |attempt: &Attempt| attempt.error.kind() != io::ErrorKind::InvalidInput;
+        matches!(self, Error::NoAgent(attempts) if attempts.iter().any(is_valid))
+            || self.is_passing()
+            || self.is_busy()
+    }
+
+    /// Whether the request had no effect, because the agent or this process has too many others.
+    /// Requests and calls wait, and fail in this way only at their timeout.
+    pub fn is_busy(&self) -> bool {
+        let is_shortage = |error: &io::Error| {
+            let shortages = [Errno::MFILE, Errno::NFILE, Errno::NOBUFS, Errno::NOMEM];
+            Errno::from_io_error(error).is_some_and(|number| shortages.contains(&number))
+        };
+        matches!(self, Error::NoAgent(all) if all.iter().any(|one| is_shortage(&one.error)))
+            || matches!(self, Error::System { error, .. } if is_shortage(error))
+            || self.is_problem("too-many-connections")
+            || self.is_problem("too-many-waiting")
+    }
+
+    /// Whether the agent has rejected the request with this [code](Problem::word).
+    pub fn is_problem(&self, code: &str) -> bool {
+        matches!(self, Error::Refused(problem) if problem.word() == code)
+    }
+
+    /// Whether a handle retries. Before its first connection, a lack of access is a mistake.
+    pub(crate) fn is_retried(&self, has_connected: bool) -> bool {
+        self.is_passing() || self.is_busy() || (has_connected && self.is_transient())
+    }
+
+    pub(crate) fn problem(status: u16, code: &str, detail: &str) -> Error {
+        Error::Refused(Box::new(Problem {
+            kind: format!("urn:muster:problem:{code}").into(),
+            title: code.to_owned().into(),
+            status,
+            detail: detail.to_owned(),
+            instance: None,
+            paused: None,
+        }))
+    }
+
+    pub(crate) fn closed() -> Error {
+        Error::Invalid("this request has ended or was cancelled: start a new one".to_owned())
+    }
+
     pub(crate) fn no_agent(socket: &Path, error: io::Error) -> Error {
         Error::NoAgent(vec![Attempt::new(socket, error)])
     }
@@ -316,19 +364,4 @@ fn refused(problem: &Problem) -> String {
         ("", title) => format!("the agent rejected the request: {title}"),
         (detail, _) => format!("the agent rejected the request: {detail}"),
     }
-}
-
-/// Whether an agent causes this error while it stops or starts.
-pub(crate) fn is_restart(error: &Error) -> bool {
-    let Error::Refused(problem) = error else {
-        return matches!(error, Error::Broken { .. });
-    };
-    let kind = problem.kind.trim_start_matches("urn:muster:problem:");
-    [
-        "stopping",
-        "not-ready",
-        "waits-for-app",
-        "too-many-connections",
-    ]
-    .contains(&kind)
 }

@@ -25,17 +25,18 @@
 //! | To | Use |
 //! |---|---|
 //! | query or control the agent | [`Client`], which has a method for each of the [`operations`] |
+//! | keep a current list | [`Client::live_members`], [`Client::live_service`] |
 //! | watch events | [`Client::watch`], whose [`Events`] yield [`StreamData`] |
 //! | report this process's start and exit | [`Client::attach`], which returns [`Attached`] |
 //! | publish and find services | [`Client::attach_service`], [`Client::service`] |
-//! | elect a leader | [`Client::lock`] with a [`WantedLock`] |
-//! | split work among workers | [`Client::run_shards`], [`ShardRunner`], [`Client::join_shards`] |
-//! | call other members | [`Client::call`] with a [`Call`] |
-//! | receive calls | [`Client::consume`], [`Client::inbox`] |
+//! | elect a leader | [`Client::acquire`], which returns a [`LockGuard`] |
+//! | split work among workers | [`Client::run_shards`], [`ShardRunner`], [`Client::worker`] |
+//! | call other members | [`Client::invoke`] for one, and [`Client::call`] for several |
+//! | receive calls | [`Client::serve`] |
 //! | record work in progress | [`Client::write_ledger`] |
 //! | take over a dead member's work | [`Client::left_ledgers`], [`Client::ledger`] |
 //! | send any other request | [`Client::request`], with [`Request`] and [`Response`] |
-//! | use your own event loop | [`Client::begin`], [`Client::begin_lines`], [`Events::try_next`] |
+//! | use your own event loop | [`Client::start`], [`Client::request_lock`], and `AsFd` of a handle |
 #![cfg_attr(
     feature = "async",
     doc = "| use tokio, smol or another runtime | [`AsyncClient`], [`AsyncEvents`], [`AsyncAttached`] |"
@@ -54,36 +55,46 @@ mod error;
 mod events;
 mod http;
 mod lines;
+mod live;
 mod locks;
 mod methods;
 pub mod operations;
 mod renewing;
+mod runner;
+mod serving;
 pub mod shapes;
 mod shards;
+mod started;
 mod transport;
 
 #[cfg(feature = "async")]
 pub use asynchronous::{
-    AsyncAttached, AsyncClient, AsyncConsumer, AsyncEvents, AsyncInbox, AsyncLockLines,
-    AsyncOutcomes, AsyncShardInbox, AsyncShardLines,
+    AsyncAttached, AsyncCalls, AsyncClient, AsyncConsumer, AsyncEvents, AsyncInbox,
+    AsyncIncomingCall, AsyncLiveList, AsyncLockGuard, AsyncLockLines, AsyncOutcomes,
+    AsyncShardInbox, AsyncShardLines, AsyncWorker,
 };
-pub use attached::{Attached, AttachmentState};
+pub use attached::{AppEnd, Attached, AttachmentState};
 pub use calls::consumer::Consumer;
-pub use calls::{Call, Inbox, Outcomes};
+pub use calls::{Call, Inbox, Outcome, Outcomes};
 pub use client::Client;
 pub use error::{Attempt, Error};
 pub use events::feed::News;
 pub use events::{Events, EventsWaker, Waited};
 pub use http::Request;
+pub use lines::loss::LossReason;
 pub use lines::{Line, PendingLines};
-pub use locks::{LockLines, WantedLock};
+pub use live::LiveList;
+pub use locks::{LockGuard, LockLines, PendingLock, WantedLock};
 pub use operations::Operation;
 pub use operations::ledgers::LedgerOf;
 pub use renewing::RenewingLines;
+pub use runner::ShardRunner;
+pub use serving::{Calls, IncomingCall};
 pub use shards::{
-    LeaveHandle, OwnedShard, ShardCall, ShardHandle, ShardInbox, ShardLines, ShardRunner,
-    WantedShards, shard_of,
+    LeaveHandle, OwnedShard, ShardCall, ShardHandle, ShardInbox, ShardLines, WantedShards, Worker,
+    WorkerEvent, shard_of,
 };
+pub use started::{PendingCall, PendingOperation};
 pub use transport::cancel::Canceller;
 pub use transport::pending::{Pending, Response};
 pub use transport::socket_paths::socket_candidates;

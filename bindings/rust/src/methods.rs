@@ -291,7 +291,7 @@ methods! {
     [r#"client.revoke_lock("broker", None)"#]
     fn revoke_lock(name: &str, token: Option<u64>) -> () { operations::revoke_lock(name, token) }
 
-    /// An alias of `revoke_lock`. It does not acquire the lock: `lock` does that.
+    /// An alias of `revoke_lock`. It does not acquire the lock: `acquire` does that.
     [r#"client.take_lock("broker", None)"#]
     fn take_lock(name: &str, token: Option<u64>) -> () { operations::revoke_lock(name, token) }
 

@@ -147,7 +147,7 @@ fn descriptor_flags(descriptor: RawFd) -> libc::c_int {
 #[test]
 fn a_child_does_not_keep_apps_locks_inboxes_or_streams_open() {
     let agent = Agent::new();
-    let (lock, second) = agent.serve(LOCK, |client| client.lock(&WantedLock::new("job")));
+    let (lock, second) = agent.serve(LOCK, |client| client.lock_lines(&WantedLock::new("job")));
     let (inbox, third) = agent.serve(INBOX, |client| client.inbox("stop"));
     let (events, fourth) = agent.serve(EVENTS, |client| client.watch(None, &[]));
     // Last, because an attachment opens more connections, which `serve` would accept instead.
@@ -162,7 +162,8 @@ fn a_child_does_not_keep_apps_locks_inboxes_or_streams_open() {
 #[test]
 fn inherited_handles_fail_in_the_child_and_keep_working_in_the_parent() {
     let agent = Agent::new();
-    let (mut lock, _second) = agent.serve(LOCK, |client| client.lock(&WantedLock::new("job")));
+    let (mut lock, _second) =
+        agent.serve(LOCK, |client| client.lock_lines(&WantedLock::new("job")));
     let (mut inbox, _third) = agent.serve(INBOX, |client| client.inbox("stop"));
     let request = Request::new("GET", "/v1/status");
     let body = "application/json\r\ncontent-length: 2\r\n\r\n{}";
@@ -186,7 +187,7 @@ fn inherited_handles_fail_in_the_child_and_keep_working_in_the_parent() {
 fn a_child_neither_wakes_a_stream_of_its_parent_nor_takes_its_wakeup() {
     let agent = Agent::new();
     let (mut events, _first) = agent.serve(EVENTS, |client| client.watch(None, &[]));
-    let watch = |client: Client| AsyncClient::at(client.socket()).watch(None, &[]);
+    let watch = |client: Client| block_on(AsyncClient::from(client).events(None, &[]));
     let (mut async_events, _second) = agent.serve(EVENTS, watch);
     Child::run(|| events.waker().wake()).assert_success();
     assert!(matches!(events.wait(Duration::ZERO), Ok(Waited::Late)));

@@ -136,7 +136,7 @@ fn async_event_stream_survives_a_restart_of_the_agent() {
     smol::block_on(async {
         let now = task.members(&[]).await.expect("it answers").cursor;
         let types = ["member-updated", "reset"];
-        let mut events = task.watch(Some(&now), &types).expect("it exists");
+        let mut events = task.events(Some(&now), &types).await.expect("it exists");
         set("1").await;
         let item = events.next().await.expect("it is connected");
         assert!(matches!(item, StreamData::Event(item) if item.member.tags["n"] == "1"));

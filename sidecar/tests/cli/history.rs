@@ -42,7 +42,7 @@ fn wait_for_incident(agent: &Agent, text: &str) -> String {
 }
 
 fn acquire_and_release(agent: &Agent, lock: &str) {
-    let lines = client(agent).lock(&WantedLock::new(lock));
+    let lines = client(agent).lock_lines(&WantedLock::new(lock));
     let mut lines = lines.expect("the agent answers").map_while(Result::ok);
     assert!(lines.any(|line| line.state == "held"));
 }

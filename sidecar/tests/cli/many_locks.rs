@@ -24,7 +24,7 @@ fn a_thousand_clients_wait_for_one_lock_and_get_it_in_order() {
     let (_agent, client) = client(&dir);
     let request = |_| {
         client
-            .lock(&WantedLock::new("deploy"))
+            .lock_lines(&WantedLock::new("deploy"))
             .expect("it may wait")
     };
     let waiters: Vec<LockLines> = (0..=MANY).map(request).collect();
@@ -40,7 +40,7 @@ fn one_host_holds_a_thousand_locks() {
     let wanted = |number| WantedLock::new(format!("tenant-{number}"));
     let (renewed, renewals) = std::sync::mpsc::channel();
     for number in 0..MANY {
-        let mut lines = client.lock(&wanted(number)).expect("it may hold it");
+        let mut lines = client.lock_lines(&wanted(number)).expect("it may hold it");
         next_token(&mut lines);
         let renewed = renewed.clone();
         std::thread::spawn(move || {

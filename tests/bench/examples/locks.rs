@@ -54,13 +54,7 @@ fn muster(times: usize) -> io::Result<Vec<Duration>> {
     let client = members[SERVERS - 1].client();
     let wanted = WantedLock::new("bench");
     timed(times, || {
-        let lines = client.lock(&wanted).map_err(io::Error::other)?;
-        for line in lines {
-            if line.map_err(io::Error::other)?.state == "held" {
-                return Ok(());
-            }
-        }
-        Err(io::Error::other("the lock was not acquired"))
+        client.acquire(&wanted).map(drop).map_err(io::Error::other)
     })
 }
 

@@ -9,7 +9,6 @@ use rustix::event::PollFlags;
 use super::{AppLine, Attaching, Phase, Shared, next_line};
 use crate::client::Client;
 use crate::error::Error;
-use crate::error::is_restart;
 use crate::events::Events;
 use crate::http::Request;
 use crate::http::uri::query;
@@ -50,7 +49,7 @@ impl Keeper {
         let end = loop {
             match self.follow(&mut lines, first) {
                 Ok(app) => break Phase::Ended(app),
-                Err(error) if !is_restart(&error) => break Phase::Failed(error.to_string()),
+                Err(error) if !error.is_transient() => break Phase::Failed(error.to_string()),
                 Err(_) if self.shared.canceller.is_cancelled() => {
                     break Phase::Failed(Error::cancelled().to_string());
                 }
@@ -150,7 +149,7 @@ impl Keeper {
                     self.restore_health_if_legacy(&first);
                     return Ok((lines, first));
                 }
-                Err(error) if is_restart(&error) || matches!(error, Error::NoAgent(_)) => {}
+                Err(error) if error.is_transient() => {}
                 Err(error) => return Err(error),
             }
             let mut pause = RETRY_SOON;

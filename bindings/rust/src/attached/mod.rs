@@ -5,7 +5,7 @@ mod keeper;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::panic::AssertUnwindSafe;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -17,11 +17,11 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::http::Request;
 use crate::lines::{Lines, LinesRequest};
-use crate::operations;
-use crate::shapes::{App, Registration, ResumableAppLine as AppLine};
+use crate::operations::{self, Operation};
+use crate::shapes::{App, Ended, Registration, ResumableAppLine as AppLine};
 use crate::transport::apps::{self, AttachedApp};
 use crate::transport::cancel::Canceller;
-use crate::transport::waiting::{Pollable, Readiness, finish};
+use crate::transport::waiting::{Pollable, Readiness, finish, run_for};
 use keeper::Keeper;
 
 /// How long the agent may take to notice that a superseded handle has closed its request.
@@ -54,7 +54,7 @@ impl Client {
     /// Like [`attach`](Client::attach), with your own `POST /v1/apps/{app}` request.
     pub fn hold(&self, request: &Request<'_>) -> Result<Attached, Error> {
         let opened = self.run(Attaching::new(self.socket(), request), self.timeout())?;
-        Attached::start(self.socket(), request, opened)
+        Attached::start(self, request, opened)
     }
 }
 
@@ -67,14 +67,16 @@ impl Client {
 ///
 /// let client = Client::find(None)?;
 /// let web = client.attach("web", None)?; // all members see `app-up`
-/// client.report_app("web", "warning", "queue long")?;
-/// drop(web); // all members see `app-down`
+/// web.set_health("warning", "queue long")?;
+/// web.detach()?; // all members see `app-down`
 /// # Ok(())
 /// # }
 /// ```
 #[derive(Debug)]
+#[must_use = "the app goes down when this is dropped"]
 pub struct Attached {
-    socket: PathBuf,
+    pub(crate) client: Client,
+    pub(crate) name: String,
     shared: Arc<Shared>,
     keeper: AssertUnwindSafe<Option<JoinHandle<()>>>,
 }
@@ -101,6 +103,16 @@ pub enum AttachmentState {
     Reattaching,
     /// It is detached permanently.
     Detached,
+}
+
+/// Why an [`Attached`] app has ended permanently.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum AppEnd {
+    /// The agent has ended it, because of a request or because its process has exited.
+    Ended(App),
+    /// It could not be attached again, for this reason.
+    Failed(String),
 }
 
 /// What the handle and its thread share.
@@ -209,7 +221,7 @@ fn ring(bell: &ProcessLocal<OwnedFd>) {
 impl Attached {
     /// Starts the thread that keeps the app attached.
     pub(crate) fn start(
-        socket: &Path,
+        client: &Client,
         request: &Request<'_>,
         (lines, first): (Lines<AppLine>, AppLine),
     ) -> Result<Attached, Error> {
@@ -229,7 +241,7 @@ impl Attached {
         });
         let name = first.line.name.clone();
         let keeper = Keeper {
-            client: Client::at(socket),
+            client: Client::at(client.socket()),
             request: request.to_static(),
             shared: Arc::clone(&shared),
             resume: String::new(),
@@ -238,9 +250,10 @@ impl Attached {
         let builder = thread::Builder::new().name("muster-attach".to_owned());
         let thread = without_signals(|| builder.spawn(move || keeper.run(lines, first)));
         let keeper = AssertUnwindSafe(Some(thread.map_err(system)?));
-        apps::add(socket, &name, &shared);
+        apps::add(client.socket(), &name, &shared);
         Ok(Attached {
-            socket: socket.to_owned(),
+            client: client.clone(),
+            name,
             shared,
             keeper,
         })
@@ -279,12 +292,39 @@ impl Attached {
             Phase::Ended(app) => return Ok(Some(app)),
             Phase::Failed(why) => why,
         };
-        Err(Error::broken(&self.socket, why))
+        Err(Error::broken(self.client.socket(), why))
     }
 
     /// Waits until the app has ended, and returns how. Fails when [`check`](Attached::check) does.
     pub fn ended(&mut self) -> Result<App, Error> {
         finish(self, Duration::MAX)
+    }
+
+    /// Waits up to `timeout` until the app has ended permanently. Unlike
+    /// [`ended`](Attached::ended), it keeps waiting while the agent is down.
+    pub fn wait_for_end(&self, timeout: Duration) -> Option<AppEnd> {
+        let end = run_for(&mut Ending(self), timeout, None);
+        end.unwrap_or_else(|error| Some(AppEnd::Failed(error.to_string())))
+    }
+
+    /// Reports the app's health, one of [`HEALTHS`](crate::shapes::HEALTHS), with a short note.
+    pub fn set_health(&self, health: &str, note: &str) -> Result<(), Error> {
+        self.client.report_app(&self.name, health, note)
+    }
+
+    /// Ends the app gracefully. If the handle is only dropped, the app counts as `lost`.
+    pub fn detach(self) -> Result<(), Error> {
+        (self.end_request()).map_or(Ok(()), |request| self.client.ask(&request))
+    }
+
+    /// `None` if the agent has no attachment to end.
+    pub(crate) fn end_request(&self) -> Option<Operation<'static, ()>> {
+        let current = |of: &Status| (of.phase == Phase::Attached).then_some(of.attachment);
+        let ended = Ended {
+            attachment: Some(self.shared.read(current)??),
+            ..Ended::default()
+        };
+        Some(operations::end_app(&self.name, &ended))
     }
 }
 
@@ -321,7 +361,30 @@ impl Pollable for Attached {
     }
 
     fn timeout_error(&mut self, waited: Duration) -> Error {
-        Error::silent(&self.socket, waited)
+        Error::silent(self.client.socket(), waited)
+    }
+}
+
+/// Waits until an app has ended permanently.
+pub(crate) struct Ending<'a>(pub(crate) &'a Attached);
+
+impl Pollable for Ending<'_> {
+    type Output = AppEnd;
+
+    fn advance(&mut self) -> Result<Option<AppEnd>, Error> {
+        Ok(match self.0.shared.acknowledge()?.phase {
+            Phase::Attached | Phase::Reattaching { .. } => None,
+            Phase::Ended(app) => Some(AppEnd::Ended(app)),
+            Phase::Failed(why) => Some(AppEnd::Failed(why)),
+        })
+    }
+
+    fn awaits(&self) -> Readiness<'_> {
+        self.0.awaits()
+    }
+
+    fn timeout_error(&mut self, waited: Duration) -> Error {
+        Error::silent(self.0.client.socket(), waited)
     }
 }
 

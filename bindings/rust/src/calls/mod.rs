@@ -1,14 +1,18 @@
 //! Calls between members: the request, its outcomes, and the consumer's inbox.
 
 pub(crate) mod consumer;
+mod outcome;
+pub(crate) mod subscription;
+
+pub use outcome::Outcome;
 
 use std::borrow::Cow;
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 
+use self::subscription::{Offers, Subscription};
 use crate::client::Client;
 use crate::error::Error;
 use crate::http::Request;
@@ -51,13 +55,20 @@ impl Client {
     pub fn call_one(&self, call: &Call<'_>) -> Result<Called, Error> {
         call.check_single()?;
         let (request, timeout) = (call.request(), call.timeout());
-        self.run(SingleCall::new(self, &request, timeout), timeout)
+        let called = self.run(Calling::new(self, &request, timeout), timeout)?;
+        only_outcome(self, called)
     }
 
-    /// Receives the calls of a topic until the returned inbox is dropped.
+    /// Calls one member, and waits for the [`Outcome`]. If the local agent fails meanwhile, that is
+    /// `Unknown`. The target must not be `@all`.
+    pub fn invoke(&self, call: &Call<'_>) -> Result<Outcome, Error> {
+        Outcome::of(self.call_one(call))
+    }
+
+    /// Receives calls that the program itself must begin. Most need [`serve`](Client::serve).
     pub fn inbox(&self, topic: &str) -> Result<Inbox, Error> {
-        let lines = self.open_lines(operations::inbox(topic).request(), UNSUPPORTED)?;
-        Ok(Inbox(Offers(lines)))
+        let inbox = self.subscribe(Subscription::new(self, &operations::inbox(topic)))?;
+        Ok(Inbox(inbox.into()))
     }
 }
 
@@ -162,14 +173,14 @@ impl<'a> Call<'a> {
         self.deadline.saturating_add(GRACE)
     }
 
-    /// Fails if the call may have no outcome or several.
-    pub(crate) fn check_single(&self) -> Result<(), Error> {
+    /// Returns the target. Fails if the call may have no outcome or several.
+    pub(crate) fn check_single(&self) -> Result<&str, Error> {
         let target = &self.target;
         match target == "@all" || target.starts_with("@all.") {
             true => Err(Error::Invalid(format!(
                 "the target {target:?} may have several outcomes: use `call` instead of `call_one`"
             ))),
-            false => Ok(()),
+            false => Ok(target),
         }
     }
 
@@ -227,11 +238,6 @@ impl Outcomes {
     pub fn summary(&self) -> Option<&CallSummary> {
         self.summary.as_ref()
     }
-
-    #[cfg(feature = "async")]
-    pub(crate) fn timeout(&self) -> Duration {
-        self.timeout
-    }
 }
 
 impl Pollable for Outcomes {
@@ -239,7 +245,7 @@ impl Pollable for Outcomes {
 
     fn advance(&mut self) -> Result<Option<Option<Called>>, Error> {
         while !self.is_over {
-            match self.lines.try_next()? {
+            match self.lines.try_next().inspect_err(|_| self.is_over = true)? {
                 Some(Line::Is(CallLine::Called(called))) => return Ok(Some(Some(called))),
                 Some(Line::Is(CallLine::Summary(summary))) => {
                     self.summary = Some(summary);
@@ -281,6 +287,7 @@ impl Iterator for Outcomes {
 }
 
 /// A call request that the agent has not accepted yet.
+#[derive(Debug)]
 pub(crate) struct CallRequest<'a> {
     opening: LinesRequest<'a, CallLine>,
     timeout: Duration,
@@ -299,37 +306,46 @@ impl<'a> CallRequest<'a> {
     }
 }
 
-/// A call with one outcome. The agent responds only when that is known, which saves a wakeup.
-pub(crate) struct SingleCall<'a> {
+/// A call from its request to its last outcome. The agent responds only when the first is known,
+/// which saves a wakeup.
+#[derive(Debug)]
+pub(crate) struct Calling<'a> {
     request: CallRequest<'a>,
     outcomes: Option<Outcomes>,
 }
 
-impl<'a> SingleCall<'a> {
+impl<'a> Calling<'a> {
     pub(crate) fn new(client: &'a Client, request: &'a Request<'a>, timeout: Duration) -> Self {
         let mut request = CallRequest::new(client, request, timeout);
         request.opening = request.opening.with_headers(BUFFER);
-        SingleCall {
+        Calling {
             request,
             outcomes: None,
         }
     }
+
+    pub(crate) fn into_owned(self) -> Calling<'static> {
+        let (opening, timeout) = (self.request.opening.into_owned(), self.request.timeout);
+        Calling {
+            request: CallRequest { opening, timeout },
+            outcomes: self.outcomes,
+        }
+    }
 }
 
-impl Pollable for SingleCall<'_> {
-    type Output = Called;
+/// The rest of the response arrives with the outcome, so the connection can be reused.
+pub(crate) fn only_outcome(client: &Client, first: Option<Called>) -> Result<Called, Error> {
+    first.ok_or_else(|| Error::disconnected(client.socket(), "it reported no outcome"))
+}
 
-    fn advance(&mut self) -> Result<Option<Called>, Error> {
+impl Pollable for Calling<'_> {
+    type Output = Option<Called>;
+
+    fn advance(&mut self) -> Result<Option<Option<Called>>, Error> {
         if self.outcomes.is_none() {
             self.outcomes = self.request.advance()?;
         }
-        let Some(outcomes) = &mut self.outcomes else {
-            return Ok(None);
-        };
-        // The rest of the response arrives with the outcome, so the connection can be reused.
-        let called = outcomes.advance()?;
-        let missing = || Error::disconnected(outcomes.lines.socket(), "it reported no outcome");
-        called.map(|called| called.ok_or_else(missing)).transpose()
+        self.outcomes.as_mut().map_or(Ok(None), Outcomes::advance)
     }
 
     fn awaits(&self) -> Readiness<'_> {
@@ -338,7 +354,10 @@ impl Pollable for SingleCall<'_> {
     }
 
     fn timeout_error(&mut self, waited: Duration) -> Error {
-        self.request.timeout_error(waited)
+        match &mut self.outcomes {
+            Some(outcomes) => outcomes.timeout_error(waited),
+            None => self.request.timeout_error(waited),
+        }
     }
 }
 
@@ -382,30 +401,10 @@ impl Pollable for CallRequest<'_> {
 #[derive(Debug)]
 pub struct Inbox(Offers<Offered>);
 
-/// The calls that an inbox receives.
-#[derive(Debug)]
-pub(crate) struct Offers<T>(pub(crate) Lines<T>);
-
-impl<T: DeserializeOwned> Pollable for Offers<T> {
-    type Output = T;
-
-    fn advance(&mut self) -> Result<Option<T>, Error> {
-        self.0.expect_next("the inbox was closed")
-    }
-
-    fn awaits(&self) -> Readiness<'_> {
-        self.0.awaits()
-    }
-
-    fn timeout_error(&mut self, waited: Duration) -> Error {
-        self.0.timeout_error(waited)
-    }
-}
-
 impl Iterator for Inbox {
     type Item = Result<Offered, Error>;
 
-    /// Waits for the next call. After an error, such as when the agent restarts, open a new inbox.
+    /// Waits for the next call. A restart of the agent is one error, after which it reconnects.
     fn next(&mut self) -> Option<Result<Offered, Error>> {
         Some(finish(&mut self.0, Duration::MAX))
     }

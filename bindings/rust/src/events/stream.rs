@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::events::feed::{Feed, News};
 use crate::events::sse::{Message, StreamData};
 use crate::transport::connection::{Connection, READ_BYTES, Read};
-use crate::transport::waiting::{Woken, wait};
+use crate::transport::waiting::{Pollable, Readiness, Woken, wait};
 
 /// How long opening a stream waits for the agent. Event loops open streams too, so this is short.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -35,6 +35,21 @@ impl Stream {
         since: Option<&str>,
         types: &[&str],
     ) -> Result<Stream, Error> {
+        let stream = Stream::connect(socket, since, types)?;
+        // The agent polls the coordinator for these only while a stream is open.
+        let is_polled = |kind: &&str| kind.contains("lock-") || kind.contains("shard-");
+        if stream.cursor().is_none() || types.iter().any(is_polled) {
+            stream.await_response()?;
+        }
+        Ok(stream)
+    }
+
+    /// Like [`Stream::open`], but never blocks.
+    pub(crate) fn connect(
+        socket: PathBuf,
+        since: Option<&str>,
+        types: &[&str],
+    ) -> Result<Stream, Error> {
         let mut stream = Stream {
             feed: Feed::new(socket, since, types, Instant::now()),
             connection: None,
@@ -42,13 +57,7 @@ impl Stream {
             buffer: vec![0; READ_BYTES],
             opened_by: Generation::current(),
         };
-        stream.connect()?;
-        // The agent polls the coordinator for these only while a stream is open.
-        let is_polled = |kind: &&str| kind.contains("lock-") || kind.contains("shard-");
-        if stream.cursor().is_none() || types.iter().any(is_polled) {
-            stream.await_response()?;
-        }
-        Ok(stream)
+        stream.send().map(|()| stream)
     }
 
     /// Leaves the response unread, so that the descriptor stays readable for the program.
@@ -69,7 +78,7 @@ impl Stream {
             return Err(Error::inherited());
         }
         if self.feed.is_due(Instant::now())
-            && let Err(error) = self.connect()
+            && let Err(error) = self.send()
         {
             self.feed.handle_failure(error, Instant::now());
         }
@@ -98,7 +107,7 @@ impl Stream {
         Ok(())
     }
 
-    fn connect(&mut self) -> Result<(), Error> {
+    fn send(&mut self) -> Result<(), Error> {
         let (socket, request) = (&self.feed.socket, self.feed.request());
         let head = request.head().map_err(Error::Invalid)?;
         let opened = Connection::open(socket).map_err(|error| Error::no_agent(socket, error))?;
@@ -136,11 +145,6 @@ impl Stream {
         self.ended.take()
     }
 
-    #[cfg(feature = "async")]
-    pub(crate) fn socket(&self) -> &std::path::Path {
-        &self.feed.socket
-    }
-
     pub(crate) fn cursor(&self) -> Option<&str> {
         self.feed.cursor()
     }
@@ -155,5 +159,23 @@ impl Stream {
             let reason = format!("cannot parse an event: {error}");
             Error::unreadable(&self.feed.socket, reason)
         })
+    }
+}
+
+impl Pollable for Stream {
+    type Output = News;
+
+    fn advance(&mut self) -> Result<Option<News>, Error> {
+        self.turn()?;
+        drop(self.take_gone());
+        self.poll_news()
+    }
+
+    fn awaits(&self) -> Readiness<'_> {
+        Readiness::until(self.deadline(), self.connection().map(AsFd::as_fd))
+    }
+
+    fn timeout_error(&mut self, waited: Duration) -> Error {
+        Error::silent(&self.feed.socket, waited)
     }
 }

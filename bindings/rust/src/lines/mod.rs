@@ -1,7 +1,9 @@
 //! Streaming responses that consist of JSON lines.
 
 pub(crate) mod answers;
+pub(crate) mod deadline;
 pub(crate) mod lease;
+pub(crate) mod loss;
 pub(crate) mod progress;
 mod reader;
 pub(crate) mod resume;
@@ -18,24 +20,32 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 
 use self::answers::ANSWER_BYTES;
+use self::deadline::Deadline;
 use self::resume::{Observer, Resumer};
 use self::session::ShardHandle;
 use crate::error::Error;
 use crate::http::Request;
 use crate::lines::reader::LineReader;
+use crate::operations::fail_lock_at;
+use crate::shapes::Failure;
+use crate::transport::background::Stop;
 use crate::transport::cancel::Canceller;
 use crate::transport::clock::{ClockCheck, offset_header};
 use crate::transport::connection::Connection;
-use crate::transport::pending::{Pending, Progress};
+use crate::transport::pending::{Exchange, Outgoing, Pending, Progress};
 use crate::transport::pool::Pool;
-use crate::transport::waiting::{Pollable, Readiness};
+use crate::transport::waiting::{Pollable, Readiness, finish_unless};
+
+/// How long reporting a stall to the agent may take.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A streamed response in progress, for your own event loop; see
 /// [`Client::begin_lines`](crate::Client::begin_lines). Its descriptor is readable when
 /// [`try_next`](PendingLines::try_next) has something to do, and writable while
 /// [`is_sending`](PendingLines::is_sending). Dropping it closes the request.
 ///
-/// A lock or a shard worker that is requested this way is resumed when the agent restarts.
+/// A lock or a shard worker that is requested this way is resumed when the agent restarts. If only
+/// the grace period is left without a renewal, its last line is `lost`.
 #[derive(Debug)]
 pub struct PendingLines {
     /// Dropped before the reader returns its connection to the pool.
@@ -83,7 +93,7 @@ impl PendingLines {
         }))
     }
 
-    fn begin_with(
+    pub(crate) fn begin_with(
         socket: &Path,
         request: &Request<'_>,
         headers: &str,
@@ -192,16 +202,43 @@ impl PendingLines {
         }
     }
 
-    /// The socket, the path and the token of a lock that is held, and is not being moved.
-    pub(crate) fn held_lock(&self) -> Option<(&Path, &str, u64)> {
-        let (path, token) = self.resumer.as_ref()?.held_lock()?;
-        Some((self.reader.socket(), path, token))
+    /// The deadline of its lease. Other requests have one that has passed.
+    pub(crate) fn deadline(&self) -> Arc<Deadline> {
+        let resumer = self.resumer.as_ref();
+        resumer.map_or_else(Arc::default, |resumer| Arc::clone(&resumer.deadline))
     }
 
-    fn awaits(&self) -> Readiness<'_> {
+    /// Explains why a lock is about to be given up, which must precede its release. Returns false
+    /// if no lock is held, or if it is being moved.
+    pub(crate) fn report_stall(&self, failure: &Failure, stop: &Stop) -> bool {
+        let Some((path, token)) = self.resumer.as_ref().and_then(Resumer::held_lock) else {
+            return false;
+        };
+        let report = fail_lock_at(path, token, failure);
+        let timeout = REPORT_TIMEOUT.min(self.deadline().known_left().unwrap_or_default());
+        let mut exchange = Exchange::new(self.reader.socket(), report.request());
+        // An agent before 0.4 refuses it.
+        drop(finish_unless(&mut exchange, timeout, Some(stop.as_fd())));
+        true
+    }
+
+    /// Reads the head of the response, and returns whether the stream of lines has begun.
+    /// `unsupported` is the reason to report if the response is something else.
+    pub(crate) fn accept(&mut self, unsupported: &'static str) -> Result<bool, Error> {
+        self.reader.unsupported = unsupported;
+        loop {
+            let progress = self.reader.pending.receive()?;
+            let has_begun = self.reader.check(progress)?;
+            if has_begun || progress == Progress::Idle {
+                return Ok(has_begun);
+            }
+        }
+    }
+
+    pub(crate) fn awaits(&self) -> Readiness<'_> {
         match &self.resumer {
             Some(resumer) => Readiness::from(resumer.as_fd()),
-            None => Readiness::response_to(Some(&self.reader.pending)),
+            None => self.reader.pending.awaits(),
         }
     }
 }
@@ -231,7 +268,7 @@ impl<T: DeserializeOwned> Lines<T> {
             Some(Line::End) => return Ok(Some(Line::End)),
             None => return Ok(None),
         };
-        self.parse(&line).map(|line| Some(Line::Is(line)))
+        parse(self.socket(), &line).map(|line| Some(Line::Is(line)))
     }
 
     /// Like [`Lines::try_next`], but fails with the reason `closed` if the response has ended.
@@ -242,12 +279,11 @@ impl<T: DeserializeOwned> Lines<T> {
             None => Ok(None),
         }
     }
+}
 
-    pub(crate) fn parse<L: DeserializeOwned>(&self, line: &[u8]) -> Result<L, Error> {
-        serde_json::from_slice(line).map_err(|error| {
-            Error::unreadable(self.socket(), format!("cannot parse a line ({error})"))
-        })
-    }
+pub(crate) fn parse<T: DeserializeOwned>(socket: &Path, line: &[u8]) -> Result<T, Error> {
+    let unreadable = |error| Error::unreadable(socket, format!("cannot parse a line ({error})"));
+    serde_json::from_slice(line).map_err(unreadable)
 }
 
 impl<T> AsFd for Lines<T> {
@@ -273,13 +309,12 @@ impl<T: DeserializeOwned> Pollable for Lines<T> {
 }
 
 /// A request for a stream of lines that the agent has not accepted yet.
+#[derive(Debug)]
 pub(crate) struct LinesRequest<'a, T> {
-    socket: &'a Path,
-    request: &'a Request<'a>,
+    outgoing: Outgoing<'a>,
     unsupported: &'static str,
     headers: String,
     canceller: Canceller,
-    pool: Option<&'a Arc<Pool>>,
     lines: Option<PendingLines>,
     of: PhantomData<fn() -> T>,
 }
@@ -292,12 +327,10 @@ impl<'a, T> LinesRequest<'a, T> {
         unsupported: &'static str,
     ) -> LinesRequest<'a, T> {
         LinesRequest {
-            socket,
-            request,
+            outgoing: Outgoing::new(socket, request),
             unsupported,
             headers: String::new(),
             canceller: Canceller::new(),
-            pool: None,
             lines: None,
             of: PhantomData,
         }
@@ -319,14 +352,36 @@ impl<'a, T> LinesRequest<'a, T> {
     }
 
     /// Reuses a connection of this pool, for a call.
-    pub(crate) fn in_pool(self, pool: &'a Arc<Pool>) -> LinesRequest<'a, T> {
-        let pool = Some(pool);
-        LinesRequest { pool, ..self }
+    pub(crate) fn in_pool(mut self, pool: &Arc<Pool>) -> LinesRequest<'a, T> {
+        self.outgoing.pool = Some(Arc::clone(pool));
+        self
+    }
+
+    pub(crate) fn into_owned(self) -> LinesRequest<'static, T> {
+        LinesRequest {
+            outgoing: self.outgoing.into_owned(),
+            unsupported: self.unsupported,
+            headers: self.headers,
+            canceller: self.canceller,
+            lines: self.lines,
+            of: PhantomData,
+        }
     }
 
     /// Abandons the request, so that it is sent again.
     pub(crate) fn reset(&mut self) {
         self.lines = None;
+        self.outgoing.retry.schedule(None);
+    }
+
+    fn send(&self) -> Result<Option<PendingLines>, Error> {
+        let (to, headers) = (&self.outgoing, &self.headers);
+        match &to.pool {
+            Some(pool) => PendingLines::begin(Some(pool), &to.socket, &to.request, headers),
+            None => {
+                PendingLines::begin_with(&to.socket, &to.request, headers, self.canceller.clone())
+            }
+        }
     }
 }
 
@@ -334,45 +389,33 @@ impl<T: DeserializeOwned> Pollable for LinesRequest<'_, T> {
     type Output = Lines<T>;
 
     fn advance(&mut self) -> Result<Option<Lines<T>>, Error> {
-        if self.lines.is_none() {
-            let canceller = self.canceller.clone();
-            self.lines = match self.pool {
-                Some(_) => {
-                    PendingLines::begin(self.pool, self.socket, self.request, &self.headers)?
-                }
-                None => {
-                    PendingLines::begin_with(self.socket, self.request, &self.headers, canceller)?
-                }
-            };
-            if self.pool.is_some() {
-                // The response to a call has rarely arrived yet, so a read would be wasted.
-                return Ok(None);
-            }
-        }
         let Some(lines) = &mut self.lines else {
+            if self.outgoing.retry.is_due() {
+                let sent = self.send();
+                self.lines = self.outgoing.unless_busy(sent)?;
+            }
+            // The response has rarely arrived yet, so a read would be wasted.
             return Ok(None);
         };
-        lines.reader.unsupported = self.unsupported;
-        loop {
-            let progress = lines.reader.pending.receive()?;
-            if lines.reader.check(progress)? {
-                let lines = self.lines.take();
-                return Ok(lines.map(|lines| Lines {
-                    lines,
-                    of: PhantomData,
-                }));
-            }
-            if progress == Progress::Idle {
-                return Ok(None);
-            }
+        let has_begun = lines.accept(self.unsupported);
+        let (lines, of) = (
+            self.lines.take_if(|_| !matches!(has_begun, Ok(false))),
+            PhantomData,
+        );
+        match has_begun {
+            Ok(_) => Ok(lines.map(|lines| Lines { lines, of })),
+            Err(error) => self.outgoing.unless_busy(Err(error)),
         }
     }
 
     fn awaits(&self) -> Readiness<'_> {
-        Readiness::response_to(self.lines.as_ref().map(|lines| &lines.reader.pending))
+        match &self.lines {
+            Some(lines) => lines.reader.pending.awaits(),
+            None => self.outgoing.retry.awaits(),
+        }
     }
 
     fn timeout_error(&mut self, waited: Duration) -> Error {
-        Error::silent(self.socket, waited)
+        self.outgoing.timeout_error(self.lines.is_some(), waited)
     }
 }

@@ -1,30 +1,27 @@
 //! Keeps a lock or a worker's shards while the agent restarts (design: Locks).
 //!
 //! The connection is replaced when that happens. So the descriptor that a program waits for is an
-//! epoll instance, which watches the current connection, and a timer while there is none.
+//! epoll instance, which watches the current connection, and a timer for retries and the lease.
 
 use std::fmt;
 use std::io;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd};
 use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::time::Duration;
+use std::sync::Arc;
 
-use muster_peer::fork::ProcessLocal;
 use rustix::event::epoll::{self, EventData, EventFlags};
-use rustix::time::{
-    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
-    timerfd_settime,
-};
 use serde::Deserialize;
 
-use crate::error::{Error, is_restart};
+use crate::error::Error;
 use crate::http::Request;
 use crate::http::uri::query;
+use crate::lines::deadline::Deadline;
 use crate::lines::reader::{Line, LineReader};
 use crate::lines::session::{Session, ShardHandle};
 use crate::transport::cancel::Canceller;
 use crate::transport::clock;
 use crate::transport::connection::Connection;
+use crate::transport::selector::Selector;
 use crate::transport::waiting::system;
 
 /// Announces that a request will be resumed.
@@ -33,10 +30,10 @@ pub(crate) const HEADER: &str = "muster-resume: new\r\n";
 /// The path of the shard groups.
 const SHARDS: &str = "/v1/shards/";
 
-/// The interval between attempts to reconnect.
-const RETRY: Duration = Duration::from_millis(10);
+/// The interval between attempts to reconnect, in seconds.
+const RETRY_SECONDS: f64 = 0.01;
 
-/// The line that ends a worker's stream if the agent is connected but does not renew the lease.
+/// The line that ends the stream if the agent is connected but does not renew the lease.
 const NOT_RENEWED: &str = r#"{"state":"lost","reason":"not-renewed","detail":"the lease was not renewed in time, because the agent or this process was paused or a majority of the voters is unreachable"}"#;
 
 /// Receives each new connection before it is used.
@@ -46,7 +43,7 @@ pub(crate) type Observer =
 /// The state that outlasts the connections of one lock or shard request.
 pub(crate) struct Resumer {
     target: String,
-    epoll: ProcessLocal<OwnedFd>,
+    epoll: Selector,
     /// What the epoll instance watches the current connection for; `None` once that has ended.
     watched: Option<EventFlags>,
     secret: Option<String>,
@@ -55,8 +52,13 @@ pub(crate) struct Resumer {
     until: f64,
     /// When the termination grace begins. The holder must then begin to stop its work.
     pub(crate) give_up_at: f64,
-    /// Ticks from the end of a connection until the first line of the next one.
-    outage: Option<ProcessLocal<OwnedFd>>,
+    /// The same for other threads.
+    pub(crate) deadline: Arc<Deadline>,
+    is_lock_held: bool,
+    /// Whether the stream has ended with [`NOT_RENEWED`].
+    has_expired: bool,
+    /// The time of the next attempt, from the end of a connection until the first line of the next.
+    reconnect_at: Option<f64>,
     failure: Option<String>,
     pub(crate) observer: Option<Observer>,
     /// `None` for a lock.
@@ -67,12 +69,13 @@ pub(crate) struct Resumer {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Renewal {
-    state: String,
-    until: f64,
+    pub(crate) state: String,
+    pub(crate) until: f64,
     lease_ms: f64,
     grace_ms: Option<f64>,
-    token: Option<u64>,
-    reason: Option<String>,
+    pub(crate) token: Option<u64>,
+    pub(crate) reason: Option<String>,
+    pub(crate) detail: Option<String>,
     secret: Option<String>,
 }
 
@@ -101,11 +104,10 @@ impl Resumer {
     }
 
     pub(crate) fn new(request: &Request<'_>, reader: &LineReader) -> Result<Resumer, Error> {
-        let epoll = ProcessLocal::open(|| epoll::create(epoll::CreateFlags::CLOEXEC));
-        let epoll = epoll.map_err(system)?;
+        let (epoll, deadline) = (Selector::new()?, Arc::default());
         let path = request.target().split('?').next();
         let group = path.filter(|path| path.starts_with(SHARDS));
-        let shards = group.map(|path| Session::new(path, epoll.as_fd()));
+        let shards = group.map(|path| Session::new(path, epoll.as_fd(), &deadline));
         let mut resumer = Resumer {
             target: request.target().to_owned(),
             epoll,
@@ -114,7 +116,10 @@ impl Resumer {
             token: None,
             until: 0.0,
             give_up_at: 0.0,
-            outage: None,
+            deadline,
+            is_lock_held: false,
+            has_expired: false,
+            reconnect_at: None,
             failure: None,
             observer: None,
             shards: shards.transpose().map_err(system)?,
@@ -124,7 +129,7 @@ impl Resumer {
     }
 
     pub(crate) fn is_resuming(&self) -> bool {
-        self.outage.is_some()
+        self.reconnect_at.is_some()
     }
 
     /// The path and the token of a lock that is held, and is not being moved.
@@ -149,50 +154,62 @@ impl Resumer {
         if let Some(failure) = &self.failure {
             return Err(Error::broken(reader.socket(), failure));
         }
-        let next = match self.shards {
-            Some(_) => self.next_for_worker(reader, canceller),
-            None => self.read(reader, canceller),
-        };
-        if let (Some(shards), Err(_) | Ok(Some(Line::End))) = (&mut self.shards, &next) {
+        let next = self.next_line(reader, canceller);
+        let has_ended = matches!(next, Err(_) | Ok(Some(Line::End))) || self.is_over();
+        if let Some(shards) = self.shards.as_mut().filter(|_| has_ended) {
             shards.end();
         }
+        let times = [
+            has_ended.then_some(0.0),
+            self.deadline.get(),
+            self.reconnect_at.filter(|_| self.watched.is_none()),
+            self.shards.as_ref().and_then(|shards| shards.retry_at),
+        ];
+        (self.epoll).set_timer(times.into_iter().flatten().reduce(f64::min))?;
         next
     }
 
-    /// Like [`Resumer::read`], but also tracks the worker's shards and sends its requests.
-    fn next_for_worker(
+    fn is_over(&self) -> bool {
+        self.has_expired || self.shards.as_ref().is_some_and(Session::is_over)
+    }
+
+    /// Like [`Resumer::read`], but also watches the lease, and tracks a worker's shards.
+    fn next_line(
         &mut self,
         reader: &mut LineReader,
         canceller: &Canceller,
     ) -> Result<Option<Line<Vec<u8>>>, Error> {
-        while self.shards.as_ref().is_some_and(|shards| !shards.is_over()) {
+        while !self.is_over() {
             // Taken before the read, so that a pause of this thread cannot hide a renewal.
             let now = clock::now();
-            let next = self.read(reader, canceller)?;
-            let is_connected = !self.is_resuming();
-            let Some(shards) = &mut self.shards else {
-                break;
-            };
-            match next {
-                Some(Line::Is(line)) => match shards.filter(line) {
+            match (self.read(reader, canceller)?, &mut self.shards) {
+                (Some(Line::Is(line)), Some(shards)) => match shards.filter(line) {
                     Some(line) => return Ok(Some(Line::Is(line))),
                     None => continue,
                 },
-                Some(Line::End) => break,
-                None => {}
+                (Some(line), _) => return Ok(Some(line)),
+                (None, _) => return Ok(self.on_idle(now, reader)?.map(Line::Is)),
             }
-            let give_up_at = (is_connected && shards.owns_shards()).then_some(self.give_up_at);
-            if give_up_at.is_some_and(|at| now >= at) {
-                shards.end();
-                return Ok(Some(Line::Is(NOT_RENEWED.into())));
-            }
-            if let Some(line) = shards.check_progress(now, self.until - self.give_up_at) {
-                return Ok(Some(Line::Is(line)));
-            }
-            shards.send_requests(reader.socket(), self.epoll.as_fd(), is_connected)?;
-            return shards.set_timer(give_up_at).map(|()| None);
         }
         Ok(Some(Line::End))
+    }
+
+    /// Does what is due once all lines are read. Returns a line that this library adds.
+    fn on_idle(&mut self, now: f64, reader: &LineReader) -> Result<Option<Vec<u8>>, Error> {
+        if now >= self.give_up_at {
+            self.deadline.set(None);
+            if self.is_lock_held || self.shards.as_ref().is_some_and(Session::owns_shards) {
+                (self.has_expired, self.token) = (true, None);
+                return Ok(Some(NOT_RENEWED.into()));
+            }
+        }
+        let is_connected = !self.is_resuming();
+        let Some(shards) = &mut self.shards else {
+            return Ok(None);
+        };
+        let stalled = shards.check_progress(now, self.until - self.give_up_at);
+        shards.send_requests(reader.socket(), self.epoll.as_fd(), is_connected)?;
+        Ok(stalled)
     }
 
     fn read(
@@ -204,7 +221,6 @@ impl Resumer {
             Some(_) => "shard lease",
             None => "lock",
         };
-        let mut is_due = self.outage.as_ref().is_some_and(has_ticked);
         if self.watched.is_some() {
             match reader.try_next() {
                 Ok(Some(Line::Is(line))) => {
@@ -213,14 +229,11 @@ impl Resumer {
                 }
                 Ok(None) => self.watch(reader)?,
                 ended if self.secret.is_none() || canceller.is_cancelled() => return ended,
-                Err(error) if !is_restart(&error) && self.is_resuming() => {
+                Err(error) if !error.is_transient() && self.is_resuming() => {
                     return self.fail(reader, format!("cannot resume the {held}: {error}"));
                 }
-                Err(error) if !is_restart(&error) => return Err(error),
-                Ok(Some(Line::End)) | Err(_) => {
-                    is_due |= !self.is_resuming();
-                    self.begin_outage(reader)?;
-                }
+                Err(error) if !error.is_transient() => return Err(error),
+                Ok(Some(Line::End)) | Err(_) => self.begin_outage(reader)?,
             }
         }
         if !self.is_resuming() {
@@ -238,7 +251,8 @@ impl Resumer {
                 ),
             );
         }
-        if is_due && self.watched.is_none() {
+        if self.watched.is_none() && self.reconnect_at <= Some(clock::now()) {
+            self.reconnect_at = Some(clock::now() + RETRY_SECONDS);
             self.reconnect(reader, canceller)?;
         }
         Ok(None)
@@ -246,17 +260,16 @@ impl Resumer {
 
     fn note(&mut self, line: &[u8]) {
         let line = Renewal::of(line);
-        self.outage = None;
+        self.reconnect_at = None;
         if ["held", "acquired", "renewed"].contains(&&*line.state) {
             self.token = line.token.filter(|_| line.reason.is_none());
             self.until = line.until;
             self.give_up_at = line.until - line.grace_ms.unwrap_or(line.lease_ms / 3.0) / 1000.0;
             self.secret = line.secret.or(self.secret.take());
-            if let Some(shards) = &self.shards {
-                shards.stop_at(self.give_up_at);
-            }
+            self.is_lock_held = self.shards.is_none();
+            self.deadline.set(Some(self.give_up_at));
         } else if self.shards.is_none() && ["waiting", "lost", "refused"].contains(&&*line.state) {
-            (self.token, self.secret) = (None, None);
+            (self.token, self.secret, self.is_lock_held) = (None, None, false);
         }
     }
 
@@ -276,27 +289,12 @@ impl Resumer {
     }
 
     fn begin_outage(&mut self, ended: &LineReader) -> Result<(), Error> {
-        if self.outage.is_none() {
-            self.outage = Some(self.start_timer().map_err(system)?);
-        }
+        self.reconnect_at.get_or_insert(0.0);
         self.watched = None;
         epoll::delete(&self.epoll, ended).map_err(system)
     }
 
-    fn start_timer(&self) -> io::Result<ProcessLocal<OwnedFd>> {
-        let flags = TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK;
-        let timer = ProcessLocal::open(|| timerfd_create(TimerfdClockId::Monotonic, flags))?;
-        let period = Timespec::try_from(RETRY).map_err(io::Error::other)?;
-        let ticks = Itimerspec {
-            it_interval: period,
-            it_value: period,
-        };
-        timerfd_settime(&timer, TimerfdTimerFlags::empty(), &ticks)?;
-        epoll::add(&self.epoll, &timer, EventData::new_u64(0), EventFlags::IN)?;
-        Ok(timer)
-    }
-
-    /// One attempt. If it fails, the next one follows at the next tick.
+    /// One attempt. If it fails, the next one follows shortly.
     fn reconnect(&mut self, reader: &mut LineReader, canceller: &Canceller) -> Result<(), Error> {
         let secret = self.secret.as_deref().unwrap_or_default();
         let resume = query(&[("resume", secret), ("until", &self.until.to_string())]);
@@ -331,8 +329,4 @@ impl fmt::Debug for Resumer {
         shown.field("is_resuming", &self.is_resuming());
         shown.finish_non_exhaustive()
     }
-}
-
-fn has_ticked(timer: &ProcessLocal<OwnedFd>) -> bool {
-    rustix::io::read(timer, &mut [0; 8]).is_ok()
 }

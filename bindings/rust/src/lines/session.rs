@@ -7,22 +7,17 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::mem::take;
-use std::os::fd::{BorrowedFd, OwnedFd};
+use std::os::fd::BorrowedFd;
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use muster_peer::fork::ProcessLocal;
 use rustix::event::epoll::{self, EventData, EventFlags};
-use rustix::time::{
-    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
-    timerfd_settime,
-};
 
 use crate::error::Error;
 use crate::http::Request;
 use crate::http::uri::query;
+use crate::lines::deadline::Deadline;
 use crate::lines::progress::Progress;
 use crate::operations::JSON;
 use crate::shapes::{FailedShard, FailedShards, Failure, ShardLine, ShardToken, ShardTokens};
@@ -43,9 +38,7 @@ const FAILURES: usize = 256;
 #[derive(Clone, Debug)]
 pub struct ShardHandle {
     state: Arc<Mutex<State>>,
-    /// The bits of the time at which work must stop unless the lease is renewed. It is outside of
-    /// the mutex, so that work that checks it in a tight loop cannot delay the reader.
-    stop_at: Arc<AtomicU64>,
+    deadline: Arc<Deadline>,
     wakeup: Wakeup,
 }
 
@@ -116,7 +109,7 @@ impl ShardHandle {
     /// revoked, and more than the grace period is left by the clock.
     pub fn is_active(&self, shard: ShardToken) -> bool {
         let is_active = |state: &mut State| state.find(&shard).is_some_and(|is| !is.is_revoked);
-        self.read(is_active).unwrap_or_default() && self.has_lease()
+        self.has_lease() && self.read(is_active).unwrap_or_default()
     }
 
     /// The token with which the worker owns this shard, if it does.
@@ -125,8 +118,11 @@ impl ShardHandle {
     }
 
     pub(crate) fn has_lease(&self) -> bool {
-        let stop_at = f64::from_bits(self.stop_at.load(Ordering::Acquire));
-        !self.wakeup.is_inherited() && clock::now() < stop_at
+        !self.is_inherited() && !self.deadline.left().is_zero()
+    }
+
+    pub(crate) fn is_inherited(&self) -> bool {
+        self.wakeup.is_inherited()
     }
 
     fn read<T>(&self, get: impl FnOnce(&mut State) -> T) -> Option<T> {
@@ -192,9 +188,8 @@ pub(crate) struct Session {
     handle: ShardHandle,
     /// The path of the group.
     path: String,
-    timer: ProcessLocal<OwnedFd>,
     in_flight: Option<(Purpose, Pending)>,
-    retry_at: Option<f64>,
+    pub(super) retry_at: Option<f64>,
     /// Unconfirmed releases that a resume has omitted. The agent may reject them as already done,
     /// and it rejects a request as a whole, so they are not batched with later ones.
     omitted: Vec<ShardToken>,
@@ -203,22 +198,21 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// Adds its descriptors to `epoll`.
-    pub(crate) fn new(path: &str, epoll: BorrowedFd<'_>) -> io::Result<Session> {
-        let flags = TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK;
-        let timer = ProcessLocal::open(|| timerfd_create(TimerfdClockId::Boottime, flags))?;
+    /// Adds its descriptor to `epoll`.
+    pub(crate) fn new(
+        path: &str,
+        epoll: BorrowedFd<'_>,
+        deadline: &Arc<Deadline>,
+    ) -> io::Result<Session> {
         let wakeup = Wakeup::new()?;
-        epoll::add(epoll, &timer, EventData::new_u64(0), EventFlags::IN)?;
         epoll::add(epoll, &wakeup, EventData::new_u64(0), EventFlags::IN)?;
-        let (state, stop_at) = Default::default();
         Ok(Session {
             handle: ShardHandle {
-                state,
-                stop_at,
+                state: Arc::default(),
+                deadline: Arc::clone(deadline),
                 wakeup,
             },
             path: path.to_owned(),
-            timer,
             in_flight: None,
             retry_at: None,
             omitted: Vec::new(),
@@ -239,15 +233,9 @@ impl Session {
         self.is_over
     }
 
-    /// Records when work must stop unless the lease is renewed.
-    pub(crate) fn stop_at(&self, time: f64) {
-        self.handle.stop_at.store(time.to_bits(), Ordering::Release);
-    }
-
     /// Records that the worker has lost its shards, or has left.
     pub(crate) fn end(&mut self) {
         self.is_over = true;
-        self.stop_at(0.0);
         self.handle.state().owned.clear();
     }
 
@@ -393,19 +381,6 @@ impl Session {
                 Ok(None) | Err(_) => self.retry(purpose),
             }
         }
-    }
-
-    /// Makes the epoll instance readable at the next retry, or at `deadline` if that is earlier.
-    pub(crate) fn set_timer(&self, deadline: Option<f64>) -> Result<(), Error> {
-        let first = deadline.into_iter().chain(self.retry_at).reduce(f64::min);
-        let at = first.and_then(|at| Duration::try_from_secs_f64(at).ok());
-        let at = at.and_then(|at| Timespec::try_from(at).ok());
-        let once = Itimerspec {
-            it_interval: Timespec::default(),
-            it_value: at.unwrap_or_default(),
-        };
-        let set = timerfd_settime(&self.timer, TimerfdTimerFlags::ABSTIME, &once);
-        set.map(drop).map_err(system)
     }
 
     /// A leave goes first, so that released shards are not granted to this worker again.

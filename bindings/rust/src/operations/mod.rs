@@ -110,6 +110,14 @@ impl<'a, T> Operation<'a, T> {
         })
     }
 
+    pub(crate) fn to_static(&self) -> Operation<'static, T> {
+        Operation {
+            request: self.request.to_static(),
+            takes: self.takes,
+            read: self.read,
+        }
+    }
+
     fn new(
         method: &'static str,
         target: String,

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::calls::Offers;
+use crate::calls::subscription::Offers;
 use crate::error::Error;
 use crate::shapes::Offered;
+use crate::transport::selector::Polled;
 use crate::transport::waiting::finish;
 
 /// A call to a shard, as its owner receives it. See [`ShardInbox`].
@@ -34,19 +35,21 @@ pub struct ShardCall {
 /// # }
 /// ```
 #[derive(Debug)]
-pub struct ShardInbox(pub(crate) Offers<ShardCall>);
+pub struct ShardInbox(pub(crate) Polled<Offers<ShardCall>>);
 
 impl AsFd for ShardInbox {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.0.0.as_fd()
+        self.0.as_fd()
     }
 }
 
 impl Iterator for ShardInbox {
     type Item = Result<ShardCall, Error>;
 
-    /// Waits for the next call. After an error, such as when the agent restarts, open a new inbox.
+    /// Waits for the next call. A restart of the agent is one error, after which it reconnects.
     fn next(&mut self) -> Option<Result<ShardCall, Error>> {
-        Some(finish(&mut self.0, Duration::MAX))
+        let next = finish(&mut self.0.work, Duration::MAX);
+        let armed = self.0.arm();
+        Some(next.and_then(|call| armed.map(|()| call)))
     }
 }

@@ -1,9 +1,10 @@
 //! Shard groups: the request to join one, and the updates that a worker receives.
 
-mod consumer;
+mod backoff;
 mod inbox;
+mod membership;
 mod owned;
-mod runner;
+pub(crate) mod worker;
 
 use std::borrow::Cow;
 use std::io;
@@ -13,9 +14,9 @@ use std::time::Duration;
 
 pub use inbox::{ShardCall, ShardInbox};
 pub use owned::OwnedShard;
-pub use runner::{LeaveHandle, ShardRunner};
+pub use worker::{LeaveHandle, Worker, WorkerEvent};
 
-use crate::calls::Offers;
+use crate::calls::subscription::Subscription;
 use crate::client::Client;
 use crate::error::Error;
 use crate::http::Request;
@@ -26,43 +27,15 @@ use crate::lines::session;
 pub use crate::lines::session::ShardHandle;
 use crate::operations::{self, written};
 use crate::shapes::ShardLine;
+use crate::transport::selector::Polled;
 
 /// The reason to report if the response is not a stream of lines.
 pub(crate) const UNSUPPORTED: &str = "it does not support shards";
 
 impl Client {
-    /// Joins a shard group, and runs `work` in its own thread for each shard that this worker owns.
-    /// The calling thread renews the lease, so slow work does not lose it.
-    ///
-    /// `work` must return soon after [`OwnedShard::should_stop`] is true. The shard is released
-    /// when `work` returns or panics. If it does that without being asked to stop, its next start
-    /// for that shard is delayed, by 100 ms at first and up to 10 s. After the lease is lost, all
-    /// work is stopped, and the group is joined again.
-    ///
-    /// This returns only with a permanent error, such as `shard-count`, after all work has ended.
-    /// To leave the group gracefully, or to answer calls, use [`ShardRunner`].
-    ///
-    /// ```no_run
-    /// # fn process(shard: u32, token: u64) {}
-    /// use muster_client::{Client, WantedShards};
-    ///
-    /// Client::find(None)?.run_shards(&WantedShards::new("orders", 256), |shard| {
-    ///     while !shard.should_stop() {
-    ///         process(shard.number(), shard.token());
-    ///     }
-    /// })?;
-    /// # Ok::<(), muster_client::Error>(())
-    /// ```
-    pub fn run_shards(
-        &self,
-        shards: &WantedShards<'_>,
-        work: impl Fn(&OwnedShard) + Sync,
-    ) -> Result<(), Error> {
-        ShardRunner::new(self, shards.clone())?.run(work)
-    }
-
     /// Joins a shard group as a worker. Keep reading the returned lines: they report the worker's
-    /// shards, and its lease is renewed only while they are read.
+    /// shards, and its lease is renewed only while they are read. Most programs need
+    /// [`run_shards`](Client::run_shards) or [`worker`](Client::worker) instead.
     pub fn join_shards(&self, shards: &WantedShards<'_>) -> Result<ShardLines, Error> {
         self.open_lines(&shards.request(), UNSUPPORTED)
             .map(ShardLines::new)
@@ -77,8 +50,8 @@ impl Client {
         shard: Option<u32>,
     ) -> Result<ShardInbox, Error> {
         let operation = operations::shard_inbox(topic, session, shard);
-        let lines = self.open_lines(operation.request(), UNSUPPORTED)?;
-        Ok(ShardInbox(Offers(lines)))
+        let inbox = Polled::new(self.subscribe(Subscription::new(self, &operation))?.into())?;
+        inbox.arm().map(|()| ShardInbox(inbox))
     }
 }
 
@@ -98,7 +71,7 @@ pub fn shard_of(key: impl AsRef<[u8]>, count: u32) -> u32 {
 
 /// A request to join a shard group as a worker. Send it with
 /// [`Client::run_shards`](crate::Client::run_shards) or
-/// [`Client::join_shards`](crate::Client::join_shards).
+/// [`Client::worker`].
 ///
 /// ```
 /// use std::time::Duration;
@@ -114,6 +87,7 @@ pub struct WantedShards<'a> {
     worker: Option<Cow<'a, str>>,
     grace: Option<Duration>,
     release_timeout: Option<Duration>,
+    progress_timeout: Option<Duration>,
 }
 
 impl<'a> WantedShards<'a> {
@@ -125,6 +99,7 @@ impl<'a> WantedShards<'a> {
             worker: None,
             grace: None,
             release_timeout: None,
+            progress_timeout: None,
         }
     }
 
@@ -151,6 +126,13 @@ impl<'a> WantedShards<'a> {
             release_timeout: Some(timeout),
             ..self
         }
+    }
+
+    /// Gives up a shard as failed unless [`OwnedShard::progress`] is called at least this often.
+    #[must_use]
+    pub fn with_progress_timeout(mut self, timeout: Duration) -> WantedShards<'a> {
+        self.progress_timeout = Some(timeout);
+        self
     }
 
     pub(crate) fn request(&self) -> Request<'static> {
@@ -207,6 +189,11 @@ impl ShardLines {
     /// Returns a handle with which any thread or task can release shards or leave the group.
     pub fn handle(&self) -> ShardHandle {
         self.handle.clone()
+    }
+
+    /// Like [`LockLines::stop_at`](crate::LockLines::stop_at), for the lease on all shards.
+    pub fn stop_at(&self) -> f64 {
+        self.lines.stream.lines.stop_at()
     }
 
     /// Releases all shards immediately, even if other processes share the connection.

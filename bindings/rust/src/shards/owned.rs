@@ -1,167 +1,173 @@
 //! Shards for the duration of their work.
 
-use std::collections::HashMap;
 use std::fmt;
-use std::io;
-use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
-use std::time::Duration;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
-use super::ShardHandle;
+use event_listener::{Event, Listener};
+
+use super::membership::Membership;
+use crate::lines::loss::LossReason;
 use crate::shapes::{Failure, ShardToken};
-use crate::transport::waiting::Wakeup;
 
-/// A shard that this worker owns. [`Client::run_shards`](crate::Client::run_shards) passes it to
-/// the work function, and releases it after that has returned.
+/// A shard that this worker owns. Dropping it releases the shard, once its calls in progress have
+/// ended too. See the examples of [`Client::run_shards`](crate::Client::run_shards) and
+/// [`Worker`](crate::Worker).
 #[derive(Debug)]
+#[must_use = "the shard is released when this is dropped"]
 pub struct OwnedShard {
-    shard: ShardToken,
-    handle: ShardHandle,
-    is_stopped: AtomicBool,
-    /// Orders a stop before or after the start of a wait.
-    waiting: Mutex<()>,
-    stopped: Condvar,
+    grant: Arc<Grant>,
+    /// When the work started. `None` if this belongs to a call.
+    started: Option<Instant>,
+}
+
+/// One grant of a shard, which its work and its calls share.
+#[derive(Debug)]
+pub(super) struct Grant {
+    pub(super) shard: ShardToken,
+    membership: Arc<Membership>,
+    reason: OnceLock<LossReason>,
+    stopped: Event,
     failure: OnceLock<Failure>,
+    has_work_ended: AtomicBool,
 }
 
 impl OwnedShard {
-    pub(super) fn new(shard: ShardToken, handle: ShardHandle) -> OwnedShard {
-        OwnedShard {
-            shard,
-            handle,
-            is_stopped: AtomicBool::new(false),
-            waiting: Mutex::default(),
-            stopped: Condvar::new(),
-            failure: OnceLock::new(),
-        }
+    /// `None` if the work would have to stop immediately.
+    pub(super) fn for_work(grant: Arc<Grant>) -> Option<OwnedShard> {
+        let started = Some(Instant::now());
+        let shard = OwnedShard { grant, started };
+        shard.progress();
+        (!shard.should_stop()).then_some(shard)
+    }
+
+    /// `None` if no call may start anymore.
+    pub(super) fn for_call(grant: Arc<Grant>) -> Option<OwnedShard> {
+        let (started, has_lease) = (None, grant.membership.handle.has_lease());
+        (has_lease && !grant.has_work_ended()).then(|| OwnedShard { grant, started })
     }
 
     /// The shard's number, from 0.
     pub fn number(&self) -> u32 {
-        self.shard.shard
+        self.grant.shard.shard
     }
 
     /// The fencing token, which is larger than that of any earlier owner of this shard.
     pub fn token(&self) -> u64 {
-        self.shard.token
+        self.grant.shard.token
     }
 
     /// Whether the work must stop: the shard was revoked, the worker is leaving, or only the
     /// grace period is left. It checks the clock, so it is correct even immediately after a pause
     /// of the process. Once true, it stays true.
     pub fn should_stop(&self) -> bool {
-        if !self.is_stopped.load(Ordering::Acquire) && !self.handle.has_lease() {
-            self.stop();
+        self.reason().is_some()
+    }
+
+    /// Why the work [must stop](OwnedShard::should_stop), if it must.
+    pub fn reason(&self) -> Option<LossReason> {
+        let handle = &self.grant.membership.handle;
+        if handle.is_inherited() {
+            return Some(LossReason::NotRenewed);
         }
-        self.is_stopped.load(Ordering::Acquire)
+        if !self.grant.is_stopped() && !handle.has_lease() {
+            self.grant.stop(LossReason::NotRenewed);
+        }
+        self.grant.reason.get().cloned()
     }
 
     /// Waits until the work must stop, for up to `timeout`. Returns
     /// [`should_stop`](OwnedShard::should_stop).
     pub fn wait_for_stop(&self, timeout: Duration) -> bool {
-        let waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_running = |(): &mut ()| !self.is_stopped.load(Ordering::Acquire);
-        drop(
-            self.stopped
-                .wait_timeout_while(waiting, timeout, is_running),
-        );
+        if !self.should_stop() {
+            let stopped = self.grant.stopped.listen();
+            if !self.grant.is_stopped() {
+                stopped.wait_timeout(timeout);
+            }
+        }
         self.should_stop()
+    }
+
+    /// Completes when the work must stop. It works on any runtime, and is safe to cancel.
+    pub async fn stopped(&self) -> LossReason {
+        loop {
+            let stopped = self.grant.stopped.listen();
+            match self.reason() {
+                Some(reason) => return reason,
+                None => stopped.await,
+            }
+        }
     }
 
     /// Records why the work is about to return. A shard that keeps failing goes to another worker.
     /// A panic counts as a failure too.
     pub fn fail(&self, error: impl fmt::Display) {
-        let _ = self.failure.set(Failure::error(error.to_string()));
+        let _ = self.grant.failure.set(Failure::error(error.to_string()));
     }
 
-    /// Sets the deadline for the next call. See [`ShardHandle::expect_progress`].
+    /// Reports that the work is making progress. See
+    /// [`WantedShards::with_progress_timeout`](crate::WantedShards::with_progress_timeout).
+    pub fn progress(&self) {
+        if let Some(limit) = self.grant.membership.progress_timeout {
+            self.expect_progress(limit);
+        }
+    }
+
+    /// Sets the deadline for the next call. See
+    /// [`ShardHandle::expect_progress`](crate::ShardHandle::expect_progress).
     pub fn expect_progress(&self, limit: Duration) {
-        self.handle.expect_progress(self.shard, limit);
-    }
-
-    pub(super) fn has_lease(&self) -> bool {
-        self.handle.has_lease()
-    }
-
-    pub(super) fn stop(&self) {
-        let _waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
-        self.is_stopped.store(true, Ordering::Release);
-        self.stopped.notify_all();
+        (self.grant.membership.handle).expect_progress(self.grant.shard, limit);
     }
 }
 
 impl Drop for OwnedShard {
-    /// The work function and the running call handlers share this value, so they have all ended.
     fn drop(&mut self) {
-        match self.failure.take() {
-            Some(failure) => self.handle.fail(self.shard, failure),
-            None => self.handle.release(&[self.shard]),
+        let membership = &self.grant.membership;
+        let Some(started) = self.started.filter(|_| !membership.handle.is_inherited()) else {
+            return;
+        };
+        let ended_early = (!self.should_stop()).then(|| started.elapsed());
+        if ended_early.is_some() && std::thread::panicking() {
+            self.fail("panic");
         }
+        membership.restarts.record(self.number(), ended_early);
+        self.grant.has_work_ended.store(true, Ordering::Release);
+        self.grant.stop(LossReason::Released);
     }
 }
 
-/// The shards of one membership whose work has not ended. It does not delay their release.
-#[derive(Debug)]
-pub(super) struct WorkingShards {
-    shards: Mutex<HashMap<u32, Weak<OwnedShard>>>,
-    is_closed: AtomicBool,
-    closed: Wakeup,
-}
-
-impl WorkingShards {
-    pub(super) fn new() -> io::Result<WorkingShards> {
-        Ok(WorkingShards {
-            shards: Mutex::default(),
-            is_closed: AtomicBool::new(false),
-            closed: Wakeup::new()?,
+impl Grant {
+    pub(super) fn new(shard: ShardToken, membership: &Arc<Membership>) -> Arc<Grant> {
+        Arc::new(Grant {
+            shard,
+            membership: Arc::clone(membership),
+            reason: OnceLock::new(),
+            stopped: Event::new(),
+            failure: OnceLock::new(),
+            has_work_ended: AtomicBool::new(false),
         })
     }
 
-    pub(super) fn insert(&self, shard: &Arc<OwnedShard>) {
-        self.shards().insert(shard.number(), Arc::downgrade(shard));
+    pub(super) fn stop(&self, reason: LossReason) {
+        let _ = self.reason.set(reason);
+        self.stopped.notify(usize::MAX);
     }
 
-    pub(super) fn get(&self, number: u32) -> Option<Arc<OwnedShard>> {
-        self.shards().get(&number)?.upgrade()
+    pub(super) fn is_stopped(&self) -> bool {
+        self.reason.get().is_some()
     }
 
-    /// Records that a shard's work has ended. No more calls start, and running ones should stop.
-    pub(super) fn remove(&self, shard: &OwnedShard) {
-        let mut shards = self.shards();
-        // Work that has stalled may end after the shard has come back.
-        if shards
-            .get(&shard.number())
-            .is_some_and(|known| std::ptr::eq(known.as_ptr(), shard))
-        {
-            shards.remove(&shard.number());
+    pub(super) fn has_work_ended(&self) -> bool {
+        self.has_work_ended.load(Ordering::Acquire)
+    }
+}
+
+impl Drop for Grant {
+    fn drop(&mut self) {
+        match self.failure.take() {
+            Some(failure) => self.membership.handle.fail(self.shard, failure),
+            None => self.membership.handle.release(&[self.shard]),
         }
-        drop(shards);
-        shard.stop();
-    }
-
-    pub(super) fn stop_all(&self) {
-        let shards: Vec<_> = self.shards().values().filter_map(Weak::upgrade).collect();
-        shards.iter().for_each(|shard| shard.stop());
-    }
-
-    /// Ends the membership: stops all work and all consumers.
-    pub(super) fn close(&self) {
-        self.stop_all();
-        self.is_closed.store(true, Ordering::Release);
-        self.closed.set();
-    }
-
-    pub(super) fn is_closed(&self) -> bool {
-        self.is_closed.load(Ordering::Acquire)
-    }
-
-    /// A descriptor that is readable once the membership has ended.
-    pub(super) fn closed(&self) -> BorrowedFd<'_> {
-        self.closed.as_fd()
-    }
-
-    fn shards(&self) -> MutexGuard<'_, HashMap<u32, Weak<OwnedShard>>> {
-        self.shards.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

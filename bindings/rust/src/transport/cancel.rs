@@ -77,6 +77,11 @@ impl Canceller {
         self.generation.is_inherited() || self.state().is_cancelled
     }
 
+    /// Whether another clone exists.
+    pub(crate) fn is_shared(&self) -> bool {
+        Arc::strong_count(&self.state) > 1
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,5 +1,6 @@
 //! One request and its response.
 
+use std::borrow::Cow;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use crate::http::{Decoder, Head, Request};
 use crate::transport::apps::mark_write;
 use crate::transport::connection::{Connection, READ_BYTES, RESPONSE_BYTES, Read};
 use crate::transport::pool::{self, Loan, Pool};
+use crate::transport::retry::Retry;
 use crate::transport::waiting::{Pollable, Readiness};
 
 /// The initial read buffer of a request on a pooled connection. Most responses fit into it.
@@ -217,6 +219,10 @@ impl Pending {
         }
     }
 
+    pub(crate) fn awaits(&self) -> Readiness<'_> {
+        Readiness::from(self.as_fd()).or_writable(self.is_sending())
+    }
+
     pub(crate) fn socket(&self) -> &Path {
         &self.socket
     }
@@ -295,28 +301,86 @@ impl AsFd for Pending {
     }
 }
 
-/// A whole request and response, including retries while the agent's listen queue is full.
+/// A request with its destination, which can be sent again.
+#[derive(Debug)]
+pub(crate) struct Outgoing<'a> {
+    pub(crate) socket: Cow<'a, Path>,
+    pub(crate) request: Cow<'a, Request<'a>>,
+    pub(crate) pool: Option<Arc<Pool>>,
+    pub(crate) retry: Retry,
+}
+
+impl<'a> Outgoing<'a> {
+    pub(crate) fn new(socket: &'a Path, request: &'a Request<'a>) -> Outgoing<'a> {
+        Outgoing {
+            socket: socket.into(),
+            request: Cow::Borrowed(request),
+            pool: None,
+            retry: Retry::default(),
+        }
+    }
+
+    pub(crate) fn into_owned(self) -> Outgoing<'static> {
+        Outgoing {
+            socket: self.socket.into_owned().into(),
+            request: Cow::Owned(self.request.to_static()),
+            pool: self.pool,
+            retry: self.retry,
+        }
+    }
+
+    /// Turns the result of an attempt to send into `None` if the request must wait for its turn.
+    pub(crate) fn unless_busy<T>(
+        &mut self,
+        sent: Result<Option<T>, Error>,
+    ) -> Result<Option<T>, Error> {
+        match sent {
+            Ok(None) => self.retry.schedule(None),
+            Err(error) if error.is_busy() => self.retry.schedule(Some(error)),
+            sent => return sent,
+        }
+        Ok(None)
+    }
+
+    /// An attempt that is in flight may take effect, so an earlier refusal does not describe it.
+    pub(crate) fn timeout_error(&mut self, is_in_flight: bool, waited: Duration) -> Error {
+        let refusal = self.retry.take_cause().filter(|_| !is_in_flight);
+        refusal.unwrap_or_else(|| Error::silent(&self.socket, waited))
+    }
+}
+
+/// A whole request and response, including retries while the agent is busy.
+#[derive(Debug)]
 pub(crate) struct Exchange<'a> {
-    socket: &'a Path,
-    request: &'a Request<'a>,
-    pool: Option<&'a Arc<Pool>>,
+    outgoing: Outgoing<'a>,
     call: Option<Pending>,
 }
 
 impl<'a> Exchange<'a> {
     pub(crate) fn new(socket: &'a Path, request: &'a Request<'a>) -> Exchange<'a> {
-        Exchange {
-            socket,
-            request,
-            pool: None,
-            call: None,
-        }
+        let (outgoing, call) = (Outgoing::new(socket, request), None);
+        Exchange { outgoing, call }
     }
 
     /// Reuses a connection of this pool.
-    pub(crate) fn in_pool(self, pool: &'a Arc<Pool>) -> Exchange<'a> {
-        let pool = Some(pool);
-        Exchange { pool, ..self }
+    pub(crate) fn in_pool(mut self, pool: &Arc<Pool>) -> Exchange<'a> {
+        self.outgoing.pool = Some(Arc::clone(pool));
+        self
+    }
+
+    pub(crate) fn into_owned(self) -> Exchange<'static> {
+        let (outgoing, call) = (self.outgoing.into_owned(), self.call);
+        Exchange { outgoing, call }
+    }
+
+    /// Sends the request if that is due.
+    pub(crate) fn send(&mut self) -> Result<(), Error> {
+        let to = &mut self.outgoing;
+        if self.call.is_none() && to.retry.is_due() {
+            let sent = Pending::begin_in(to.pool.as_ref(), &to.socket, &to.request);
+            self.call = to.unless_busy(sent)?;
+        }
+        Ok(())
     }
 }
 
@@ -324,26 +388,20 @@ impl Pollable for Exchange<'_> {
     type Output = Response;
 
     fn advance(&mut self) -> Result<Option<Response>, Error> {
-        if self.call.is_none() {
-            self.call = Pending::begin_in(self.pool, self.socket, self.request)?;
+        self.send()?;
+        let response = self.call.as_mut().map_or(Ok(None), Pending::take);
+        if response.is_ok() {
+            return response;
         }
-        self.call.as_mut().map_or(Ok(None), Pending::take)
+        self.call = None;
+        self.outgoing.unless_busy(response)
     }
 
     fn awaits(&self) -> Readiness<'_> {
-        Readiness::response_to(self.call.as_ref())
+        (self.call.as_ref()).map_or_else(|| self.outgoing.retry.awaits(), Pending::awaits)
     }
 
     fn timeout_error(&mut self, waited: Duration) -> Error {
-        Error::silent(self.socket, waited)
-    }
-}
-
-impl<'a> Readiness<'a> {
-    /// Waits for the response, or briefly if the request could not be sent yet.
-    pub(crate) fn response_to(call: Option<&'a Pending>) -> Readiness<'a> {
-        call.map_or_else(Readiness::moment, |call| {
-            Readiness::from(call.as_fd()).or_writable(call.is_sending())
-        })
+        self.outgoing.timeout_error(self.call.is_some(), waited)
     }
 }

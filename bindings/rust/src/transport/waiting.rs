@@ -28,15 +28,70 @@ pub(crate) trait Pollable {
     fn timeout_error(&mut self, waited: Duration) -> Error;
 }
 
+impl<W: Pollable> Pollable for &mut W {
+    type Output = W::Output;
+
+    fn advance(&mut self) -> Result<Option<W::Output>, Error> {
+        W::advance(self)
+    }
+
+    fn awaits(&self) -> Readiness<'_> {
+        W::awaits(self)
+    }
+
+    fn timeout_error(&mut self, waited: Duration) -> Error {
+        W::timeout_error(self, waited)
+    }
+}
+
+/// An operation that fails at its own deadline, however it is driven.
+#[derive(Debug)]
+pub(crate) struct Timed<W> {
+    pub(crate) work: W,
+    begun: Instant,
+    timeout: Duration,
+}
+
+impl<W> Timed<W> {
+    pub(crate) fn new(work: W, timeout: Duration) -> Timed<W> {
+        let begun = Instant::now();
+        Timed {
+            work,
+            begun,
+            timeout,
+        }
+    }
+}
+
+impl<W: Pollable> Pollable for Timed<W> {
+    type Output = W::Output;
+
+    fn advance(&mut self) -> Result<Option<W::Output>, Error> {
+        let is_late = self.begun.elapsed() >= self.timeout;
+        match self.work.advance()? {
+            None if is_late => Err(self.work.timeout_error(self.timeout)),
+            output => Ok(output),
+        }
+    }
+
+    fn awaits(&self) -> Readiness<'_> {
+        (self.work.awaits()).or_at(self.begun.checked_add(self.timeout))
+    }
+
+    fn timeout_error(&mut self, waited: Duration) -> Error {
+        self.work.timeout_error(waited)
+    }
+}
+
 /// The conditions of which any one lets an operation make progress.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Readiness<'a> {
     /// This descriptor is readable.
-    descriptor: Option<BorrowedFd<'a>>,
+    pub(super) descriptor: Option<BorrowedFd<'a>>,
     /// Whether to wait for the descriptor to be writable too.
-    sends: bool,
+    pub(super) sends: bool,
     /// This time has come.
-    at: Option<Instant>,
+    pub(super) at: Option<Instant>,
 }
 
 impl<'a> Readiness<'a> {
@@ -63,6 +118,17 @@ impl<'a> Readiness<'a> {
         Readiness { sends, ..self }
     }
 
+    /// Also waits for this time.
+    pub(crate) fn or_at(self, at: Option<Instant>) -> Readiness<'a> {
+        let at = self.at.into_iter().chain(at).min();
+        Readiness { at, ..self }
+    }
+
+    /// Waits only briefly.
+    pub(crate) fn or_moment(self) -> Readiness<'a> {
+        self.or_at(Readiness::moment().at)
+    }
+
     /// Waits briefly, for a condition that can only be polled.
     pub(crate) fn moment() -> Readiness<'a> {
         Readiness::until(Instant::now() + RETRY_DELAY, None)
@@ -80,15 +146,24 @@ pub(crate) fn finish_unless<W: Pollable>(
     timeout: Duration,
     stop: Option<BorrowedFd<'_>>,
 ) -> Result<W::Output, Error> {
+    run_for(work, timeout, stop)?.ok_or_else(|| work.timeout_error(timeout))
+}
+
+/// Like [`finish_unless`], but returns `None` at the timeout.
+pub(crate) fn run_for<W: Pollable>(
+    work: &mut W,
+    timeout: Duration,
+    stop: Option<BorrowedFd<'_>>,
+) -> Result<Option<W::Output>, Error> {
     let begun = Instant::now();
     let stop = stop.map(|stop| (stop, PollFlags::IN));
     loop {
         if let Some(output) = work.advance()? {
-            return Ok(output);
+            return Ok(Some(output));
         }
         let left = timeout.saturating_sub(begun.elapsed());
         if left.is_zero() {
-            return Err(work.timeout_error(timeout));
+            return Ok(None);
         }
         let awaited = work.awaits();
         let flags = match awaited.sends {
@@ -232,7 +307,7 @@ mod task {
 
 pub(crate) fn system(error: impl Into<io::Error>) -> Error {
     Error::System {
-        what: "watch the connection of a lock or shard request",
+        what: "watch the connection to the agent",
         error: error.into(),
     }
 }

@@ -287,7 +287,7 @@ fn futures_are_send() {
     check(client.join(&["a:1"]));
     check(client.attach("web", None));
     check(async {
-        let mut events = client.watch(None, &[])?;
+        let mut events = client.events(None, &[]).await?;
         events.next().await
     });
 }

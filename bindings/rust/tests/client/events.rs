@@ -60,8 +60,7 @@ fn no_event_is_lost_across_reconnects() {
     assert_resumed(peer);
 
     let peer = restarting();
-    let mut events = AsyncClient::at(peer.socket())
-        .watch(Some("7.0"), &[])
+    let mut events = block_on(AsyncClient::at(peer.socket()).events(Some("7.0"), &[]))
         .expect("connect to the agent");
     for number in 1..=3 {
         assert_eq!(cursor(block_on(events.next())), format!("7.{number}"));
@@ -75,8 +74,7 @@ fn no_event_is_lost_across_reconnects() {
 #[test]
 fn news_reports_lost_and_restored_connections() {
     let peer = restarting();
-    let mut events = AsyncClient::at(peer.socket())
-        .watch(Some("7.0"), &[])
+    let mut events = block_on(AsyncClient::at(peer.socket()).events(Some("7.0"), &[]))
         .expect("connect to the agent");
     let mut received = Vec::new();
     while received.len() < 7 {
@@ -151,9 +149,8 @@ fn dropping_a_future_loses_no_event() {
         "{HEAD}{}",
         reset("7.1").repeat(20)
     ))]);
-    let mut events = AsyncClient::at(peer.socket())
-        .watch(None, &[])
-        .expect("connect to the agent");
+    let mut events =
+        block_on(AsyncClient::at(peer.socket()).events(None, &[])).expect("connect to the agent");
     let mut received = 0;
     while received < 20 {
         // Poll the future once, then drop it.

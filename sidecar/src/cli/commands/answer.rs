@@ -22,7 +22,7 @@ use smol::{Async, LocalExecutor, Timer};
 
 use crate::cli::Failure;
 use crate::cli::output::notice;
-use crate::cli::support::retry::{RETRY_INTERVAL, is_transient, wait_for_agent};
+use crate::cli::support::retry::wait_for_agent;
 use crate::cli::support::unit;
 use crate::cli::wrapper::supervisor::{Problem, Program, Role, Signals, Supervised, UNKILLABLE};
 use crate::shapes::Offered;
@@ -173,39 +173,20 @@ struct Worker<'a> {
 
 impl Worker<'_> {
     async fn work(self) -> Result<(), Failure> {
-        let topic = &self.args.topic;
         let open = async || {
             let client = AsyncClient::find(self.socket)?;
             let inbox = self.open_inbox(&client).await?;
             Ok((client, inbox))
         };
         let first = async { Some(wait_for_agent(self.args.wait, open).await) };
-        let mut held = or(self.until_stopped(), first).await.transpose()?;
-        if held.is_none() {
+        let Some((client, mut inbox)) = or(self.until_stopped(), first).await.transpose()? else {
             return Ok(());
-        }
+        };
         unit::ready();
         loop {
-            let (client, inbox) = match held.take() {
-                Some(held) => held,
-                None => match open().await {
-                    Ok(held) => {
-                        notice!("accepting calls for {topic:?} again");
-                        held
-                    }
-                    Err(error) if is_transient(&error) => {
-                        let pause = async { Some(Timer::after(RETRY_INTERVAL).await) };
-                        if or(self.until_stopped(), pause).await.is_none() {
-                            return Ok(());
-                        }
-                        continue;
-                    }
-                    Err(error) => return Err(error.into()),
-                },
-            };
-            match self.answer_all(&client, inbox).await {
+            match self.answer_all(&client, &mut inbox).await {
                 Ok(()) => return Ok(()),
-                Err(error) if is_transient(&error) => notice!(
+                Err(error) if error.is_transient() => notice!(
                     "lost the connection to the agent at {}; reconnecting",
                     client.socket().display()
                 ),
@@ -256,17 +237,17 @@ impl Worker<'_> {
                     begun.map(|()| Some((to.call, Some(to.shard))))
                 }
             };
-            // After a refusal, the caller is no longer waiting.
-            if !matches!(begun, Err(Error::Refused(_))) {
+            // The caller may no longer be waiting.
+            if !matches!(&begun, Err(error) if error.is_problem("no-such-call")) {
                 return begun;
             }
         }
     }
 
     /// Answers calls until the worker is stopped.
-    async fn answer_all(&self, client: &AsyncClient, mut inbox: Inbox) -> Result<(), Error> {
+    async fn answer_all(&self, client: &AsyncClient, inbox: &mut Inbox) -> Result<(), Error> {
         loop {
-            let Some((offered, shard)) = self.begin_next(client, &mut inbox).await? else {
+            let Some((offered, shard)) = self.begin_next(client, inbox).await? else {
                 return Ok(());
             };
             let (status, output) = match self.run(client, &offered, shard).await {
@@ -274,7 +255,7 @@ impl Worker<'_> {
                 Ok(None) if self.stopped.is_closed() => return Ok(()),
                 Ok(None) => {
                     // Closing the old inbox reports the outcome as unknown.
-                    inbox = self.open_inbox(client).await?;
+                    *inbox = self.open_inbox(client).await?;
                     continue;
                 }
                 Err(problem) => (problem.report().code(), Vec::new()),

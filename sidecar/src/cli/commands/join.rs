@@ -15,7 +15,7 @@ use crate::cli::Failure;
 use crate::cli::output::print_line;
 use crate::cli::output::table::printable;
 use crate::cli::support::own_address::OwnAddress;
-use crate::cli::support::retry::{RETRY_INTERVAL, is_transient};
+use crate::cli::support::retry::RETRY_INTERVAL;
 use crate::settings;
 use crate::shapes::{CONFLICT_ADVICE, Status, StatusReport, describe_conflict};
 
@@ -153,7 +153,7 @@ async fn status(client: &AsyncClient) -> Result<StatusReport, Failure> {
 
 /// An error from an agent that has already accepted the seeds.
 fn interrupted(error: Error) -> Failure {
-    if !is_transient(&error) {
+    if !error.is_transient() {
         return error.into();
     }
     Failure::Message(

@@ -14,25 +14,6 @@ pub(crate) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// up on a unit that fails immediately several times in a row.
 pub(crate) const AGENT_START: Duration = Duration::from_secs(5);
 
-/// Whether the error may be caused by an agent that is starting or restarting.
-pub(crate) fn is_transient(error: &Error) -> bool {
-    matches!(
-        error,
-        Error::NoAgent(_) | Error::Broken { .. } | Error::Silent { .. }
-    )
-}
-
-/// Like [`is_transient`], but also for the refusals of an agent that is stopping or not ready.
-pub(crate) fn is_restarting(error: &Error) -> bool {
-    let words = [
-        "stopping",
-        "not-ready",
-        "waits-for-app",
-        "too-many-connections",
-    ];
-    is_transient(error) || matches!(error, Error::Refused(why) if words.contains(&why.word()))
-}
-
 /// Retries `ask` for up to `wait`, while the agent is starting or restarting.
 pub(crate) async fn wait_for_agent<T>(
     wait: Duration,
@@ -41,7 +22,7 @@ pub(crate) async fn wait_for_agent<T>(
     let (since, mut is_first) = (Instant::now(), true);
     loop {
         match ask().await {
-            Err(error) if is_absent(&error) && since.elapsed() < wait => {}
+            Err(error) if error.is_transient() && since.elapsed() < wait => {}
             other => {
                 if !is_first {
                     unit::set_status("");
@@ -55,8 +36,4 @@ pub(crate) async fn wait_for_agent<T>(
         }
         Timer::after(RETRY_INTERVAL).await;
     }
-}
-
-fn is_absent(error: &Error) -> bool {
-    is_transient(error) || matches!(error, Error::Refused(why) if why.word() == "stopping")
 }

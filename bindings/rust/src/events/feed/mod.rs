@@ -235,7 +235,7 @@ impl Feed {
     /// The connection failed or could not be opened. Once an agent has responded, a transient
     /// failure is reported as `News::Lost` instead of an error.
     pub(crate) fn handle_failure(&mut self, error: Error, now: Instant) {
-        if self.was_up && error.is_passing() {
+        if self.was_up && error.is_transient() {
             return self.lose(Some(error), now);
         }
         self.handle_full(now);

@@ -11,7 +11,6 @@ use smol::future::{BoxedLocal, or};
 use super::REPORT_TIMEOUT;
 use crate::cli::output::messages;
 use crate::cli::output::notice;
-use crate::cli::support::retry::is_transient;
 
 /// The initial and maximum delay between attempts to reattach.
 const RETRY_FIRST: Duration = Duration::from_millis(50);
@@ -133,7 +132,7 @@ impl Link {
                 self.refused = None;
                 self.enter(AttachmentState::Attached);
             }
-            Err(error) if is_transient(&error) => {}
+            Err(error) if error.is_transient() => {}
             Err(error) => {
                 let text = messages::describe(&error);
                 if self.refused.as_ref() != Some(&text) {

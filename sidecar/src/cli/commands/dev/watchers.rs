@@ -146,5 +146,5 @@ async fn follow(source: Source, socket: PathBuf, inputs: Sender<Input>) {
 async fn watch_from_start(client: &AsyncClient) -> Option<AsyncEvents> {
     let now: Cursor = cursor_of(client).await.ok()?.parse().ok()?;
     let first = Cursor { seq: 0, ..now };
-    client.watch(Some(&first.to_string()), &[]).ok()
+    client.events(Some(&first.to_string()), &[]).await.ok()
 }

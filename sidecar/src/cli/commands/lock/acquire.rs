@@ -12,7 +12,7 @@ use super::cron::Delayed;
 use crate::cli::output::messages;
 use crate::cli::output::notice;
 use crate::cli::output::table::printable;
-use crate::cli::support::retry::{AGENT_START, RETRY_INTERVAL, is_transient};
+use crate::cli::support::retry::{AGENT_START, RETRY_INTERVAL};
 use crate::cli::support::unit;
 use crate::cli::wrapper::supervisor::Lease;
 use crate::shapes::{DRAINED, LockLine};
@@ -63,18 +63,16 @@ enum Failed {
 impl From<Error> for Failed {
     fn from(error: Error) -> Failed {
         let text = messages::describe(&error);
-        let Error::Refused(problem) = &error else {
-            return match is_transient(&error) {
-                true => Failed::Restarting(text),
-                false => Failed::Final(NotAcquired::Refused(text)),
-            };
-        };
-        match problem.kind.trim_start_matches("urn:muster:problem:") {
-            "stopping" | "not-ready" => Failed::Restarting(text),
-            "no-coordinator" => Failed::Undecided(text),
-            "lock-held" if problem.detail == DRAINED => Failed::Drained(text),
-            "lock-held" => Failed::Final(NotAcquired::TimedOut(text)),
-            _ => Failed::Final(NotAcquired::Refused(text)),
+        if error.is_problem("no-coordinator") {
+            Failed::Undecided(text)
+        } else if error.is_transient() {
+            Failed::Restarting(text)
+        } else if matches!(&error, Error::Refused(problem) if problem.detail == DRAINED) {
+            Failed::Drained(text)
+        } else if error.is_problem("lock-held") {
+            Failed::Final(NotAcquired::TimedOut(text))
+        } else {
+            Failed::Final(NotAcquired::Refused(text))
         }
     }
 }
@@ -231,7 +229,7 @@ impl Waiting {
             None => wanted,
         };
         let client = AsyncClient::find(socket)?;
-        let mut lines = client.lock(&wanted).await?;
+        let mut lines = client.lock_lines(&wanted).await?;
         self.has_seen_agent = true;
         loop {
             let Some(line) = lines.next().await? else {

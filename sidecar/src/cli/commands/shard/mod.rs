@@ -25,7 +25,7 @@ use crate::cli::Failure;
 use crate::cli::output::messages;
 use crate::cli::output::notice;
 use crate::cli::output::table::printable;
-use crate::cli::support::retry::{AGENT_START, RETRY_INTERVAL, is_restarting};
+use crate::cli::support::retry::{AGENT_START, RETRY_INTERVAL};
 use crate::cli::support::unit;
 use crate::cli::support::values::duration_within;
 use crate::cli::wrapper::health::{Health, HealthArgs};
@@ -202,7 +202,7 @@ impl Worker<'_> {
         let (since, mut has_reported) = (Instant::now(), false);
         loop {
             match attempt().await {
-                Err(error) if is_restarting(&error) && since.elapsed() < timeout => {}
+                Err(error) if error.is_transient() && since.elapsed() < timeout => {}
                 result => return result,
             }
             if !std::mem::replace(&mut has_reported, true) {

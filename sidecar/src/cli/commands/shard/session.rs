@@ -160,7 +160,8 @@ impl Session<'_, '_> {
         let detail = printable(&messages::in_cli_terms(detail.unwrap_or_default()));
         let shards = || shard_list(line.shards.iter().map(|shard| shard.shard));
         if line.until.is_some() {
-            self.lease.renew(Lease::of_shards(line));
+            self.lease
+                .renew(Lease::of_shards(line, self.lines.get_mut()));
         }
         match &*line.state {
             "joined" if self.id.is_none() => {

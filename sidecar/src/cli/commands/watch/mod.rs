@@ -14,7 +14,7 @@ use crate::cli::Failure;
 use crate::cli::output::messages;
 use crate::cli::output::table::{Style, Tone, printable};
 use crate::cli::output::{Format, notice, ranges, reader_gone, tone_of};
-use crate::cli::support::retry::{is_transient, wait_for_agent};
+use crate::cli::support::retry::wait_for_agent;
 use crate::shapes::{Details, EVENT_TYPES, Event, RESET, Reset, Word};
 
 const EXAMPLES: &str = "\
@@ -81,7 +81,7 @@ pub(crate) fn run(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure
 
 async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> {
     let (client, mut events) = match open(socket, args).await {
-        Err(error) if args.wait && is_transient(&error) => {
+        Err(error) if args.wait && error.is_transient() => {
             let why = messages::describe(&error);
             notice!("{why}\nmuster: waiting for an agent");
             wait_for_agent(Duration::MAX, async || open(socket, args).await).await?
@@ -102,7 +102,7 @@ async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> 
                 report_disconnect(&format!("the agent at {socket} closed the stream"));
             }
             Ok(News::Lost(Some(error))) => report_disconnect(&messages::describe(&error)),
-            Err(error) if is_transient(&error) => report_disconnect(&messages::describe(&error)),
+            Err(error) if error.is_transient() => report_disconnect(&messages::describe(&error)),
             Ok(News::Back) => {
                 let cursor = events.cursor().unwrap_or_default();
                 notice!("reconnected, resuming after cursor {cursor}");
@@ -129,7 +129,7 @@ async fn open(
         None => cursor_of(&client).await?,
     };
     let types: Vec<&str> = args.types.iter().map(String::as_str).collect();
-    let events = client.watch(Some(&cursor), &types)?;
+    let events = client.events(Some(&cursor), &types).await?;
     Ok((client, events))
 }
 

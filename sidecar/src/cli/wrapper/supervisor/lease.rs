@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use muster_client::LockLines;
 use muster_client::shapes::{LockLine, ShardLine};
+use muster_client::{LockLines, ShardLines};
 use serde::{Deserialize, Serialize};
 
 use crate::clock::since_boot;
@@ -24,12 +24,9 @@ impl Lease {
         Lease::new(line.until.unwrap_or_default(), lines.stop_at())
     }
 
-    /// The lease in an `acquired` or `renewed` line.
-    pub(crate) fn of_shards(line: &ShardLine) -> Lease {
-        let grace_ms = line.grace_ms.or(line.lease_ms.map(|lease| lease / 3));
-        let grace = Duration::from_millis(grace_ms.unwrap_or_default());
-        let until = line.until.unwrap_or_default();
-        Lease::new(until, until - grace.as_secs_f64())
+    /// The same for an `acquired` or `renewed` line.
+    pub(crate) fn of_shards(line: &ShardLine, lines: &ShardLines) -> Lease {
+        Lease::new(line.until.unwrap_or_default(), lines.stop_at())
     }
 
     fn new(until: f64, stop_at: f64) -> Lease {

@@ -1,5 +1,10 @@
 //! Lock requests and their responses.
 
+mod guard;
+mod holder;
+
+pub use guard::{LockGuard, PendingLock};
+
 use std::borrow::Cow;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -18,16 +23,28 @@ use crate::shapes::LockLine;
 /// The reason to report if the response is not a stream of lines.
 pub(crate) const UNSUPPORTED: &str = "it does not support locks";
 
+/// The reason to report if the response ends without a final line.
+const CLOSED: &str = "the lock request was closed";
+
 impl Client {
-    /// Requests a cluster-wide lock. Keep reading the returned lines: they report the lock's state,
-    /// and it is renewed only while they are read.
+    /// An alias of [`lock_lines`](Self::lock_lines).
+    #[deprecated(
+        since = "0.5.0",
+        note = "this does not wait for the lock: use `acquire`"
+    )]
     pub fn lock(&self, lock: &WantedLock<'_>) -> Result<LockLines, Error> {
+        self.lock_lines(lock)
+    }
+
+    /// Requests a lock, and returns the lines of the protocol **without waiting for it**. Most
+    /// programs need [`acquire`](Client::acquire) instead.
+    pub fn lock_lines(&self, lock: &WantedLock<'_>) -> Result<LockLines, Error> {
         self.open_lines(&lock.request(), UNSUPPORTED)
             .map(LockLines::new)
     }
 }
 
-/// A request for a lock. Send it with [`Client::lock`](crate::Client::lock).
+/// A request for a lock. Send it with [`Client::acquire`].
 ///
 /// ```
 /// use std::time::Duration;
@@ -42,6 +59,7 @@ pub struct WantedLock<'a> {
     value: Cow<'a, str>,
     app: Option<Cow<'a, str>>,
     timeout: Option<Duration>,
+    progress_timeout: Option<Duration>,
 }
 
 impl<'a> WantedLock<'a> {
@@ -52,6 +70,7 @@ impl<'a> WantedLock<'a> {
             value: Cow::default(),
             app: None,
             timeout: None,
+            progress_timeout: None,
         }
     }
 
@@ -77,8 +96,30 @@ impl<'a> WantedLock<'a> {
         WantedLock { timeout, ..self }
     }
 
+    /// Gives up the lock unless [`LockGuard::progress`] is called at least this often. Otherwise a
+    /// program that hangs keeps it. A pause of the whole process counts as at most half a second.
+    #[must_use]
+    pub fn with_progress_timeout(mut self, timeout: Duration) -> WantedLock<'a> {
+        self.progress_timeout = Some(timeout);
+        self
+    }
+
+    fn to_static(&self) -> WantedLock<'static> {
+        WantedLock {
+            name: self.name.to_string().into(),
+            value: self.value.to_string().into(),
+            app: self.app.as_ref().map(|app| app.to_string().into()),
+            timeout: self.timeout,
+            progress_timeout: self.progress_timeout,
+        }
+    }
+
     pub(crate) fn request(&self) -> Request<'static> {
-        let timeout = self.timeout.map(written);
+        self.request_within(self.timeout)
+    }
+
+    fn request_within(&self, timeout: Option<Duration>) -> Request<'static> {
+        let timeout = timeout.map(written);
         let mut parameters = Vec::new();
         parameters.extend(timeout.as_deref().map(|time| ("timeout", time)));
         parameters.extend((!self.value.is_empty()).then_some(("value", &*self.value)));
@@ -91,14 +132,14 @@ impl<'a> WantedLock<'a> {
 /// The states of a lock request, line by line. The lock is renewed only while they are read, and
 /// released when this is dropped.
 ///
-/// If the agent restarts, the lock is resumed, and the lines continue. If it is not back at
-/// [`stop_at`](LockLines::stop_at), the next item is an error.
+/// If the agent restarts, the lock is resumed, and the lines continue. Without a renewal by
+/// [`stop_at`](LockLines::stop_at), the next item is `lost`, or an error if the agent is gone.
 ///
 /// ```no_run
 /// # fn main() -> Result<(), muster_client::Error> {
 /// use muster_client::{Client, WantedLock};
 ///
-/// for line in Client::find(None)?.lock(&WantedLock::new("broker"))? {
+/// for line in Client::find(None)?.lock_lines(&WantedLock::new("broker"))? {
 ///     let line = line?;
 ///     println!("{} {:?}", line.state, line.token);
 /// }
@@ -152,7 +193,7 @@ impl AsFd for LockLines {
 }
 
 impl LeaseLine for LockLine {
-    const CLOSED: &str = "the lock request was closed";
+    const CLOSED: &str = CLOSED;
 
     fn accept(&mut self) -> bool {
         ["lost", "refused"].contains(&&*self.state)

@@ -1,0 +1,196 @@
+//! Lists of members and endpoints that a thread keeps current.
+
+mod sources;
+
+use std::os::fd::{AsFd, BorrowedFd};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::client::Client;
+use crate::error::Error;
+use crate::shapes::{Endpoint, Member};
+use crate::transport::background::{Awaited, Background, Monitor, Stop};
+use crate::transport::retry::Retry;
+
+/// The pause after an error that needs an operator, such as a lack of access.
+const AFTER_FAILURE: Duration = Duration::from_secs(1);
+
+impl Client {
+    /// The members that have not died or left, sorted by name. Their `voter` and `rtt_us` are those
+    /// of their last event. It waits up to the client's timeout for the first complete list.
+    pub fn live_members(&self) -> Result<LiveList<Member>, Error> {
+        self.start_live_members()?.await_first(self.timeout())
+    }
+
+    /// The listed endpoints of a service. `parameters` are those of [`service`](Client::service).
+    /// It waits up to the client's timeout for the first complete list.
+    pub fn live_service(
+        &self,
+        name: &str,
+        parameters: &[(&str, &str)],
+    ) -> Result<LiveList<Endpoint>, Error> {
+        (self.start_live_service(name, parameters)?).await_first(self.timeout())
+    }
+
+    /// Like [`live_members`](Client::live_members), but returns immediately. The list is empty and
+    /// stale until its first change.
+    pub fn start_live_members(&self) -> Result<LiveList<Member>, Error> {
+        let client = self.clone();
+        LiveList::start(move |list, stop| sources::follow_members(&client, list, stop))
+    }
+
+    /// Like [`live_service`](Client::live_service), but returns immediately. The list is empty and
+    /// stale until its first change.
+    pub fn start_live_service(
+        &self,
+        name: &str,
+        parameters: &[(&str, &str)],
+    ) -> Result<LiveList<Endpoint>, Error> {
+        let query = sources::ServiceQuery::new(self, name, parameters);
+        LiveList::start(move |list, stop| query.follow(list, stop))
+    }
+}
+
+/// A list that is always readable, from any thread. While the agent restarts, it keeps its last
+/// complete contents. Its descriptor is readable after a change.
+///
+/// ```no_run
+/// use std::time::Duration;
+///
+/// let web = muster_client::Client::find(None)?.live_service("web", &[])?;
+/// println!("{} endpoints", web.current().len());
+/// while let Some(endpoints) = web.wait_for_change(Duration::MAX)? {
+///     println!("now {} endpoints", endpoints.len());
+/// }
+/// # Ok::<(), muster_client::Error>(())
+/// ```
+#[derive(Debug)]
+#[must_use = "the list is kept current only until it is dropped"]
+pub struct LiveList<T> {
+    pub(crate) state: Arc<Monitor<State<T>>>,
+    _thread: Background,
+}
+
+#[derive(Debug)]
+pub(crate) struct State<T> {
+    /// `None` before the first complete list.
+    items: Option<Vec<T>>,
+    /// A copy of the items, which is made only when they are read.
+    snapshot: Option<Arc<[T]>>,
+    has_changed: bool,
+    is_stale: bool,
+    /// The last transient error.
+    interruption: Option<Error>,
+    failure: Option<Error>,
+}
+
+impl<T> Awaited for State<T> {
+    fn is_ready(&self) -> bool {
+        self.has_changed || self.failure.is_some()
+    }
+}
+
+impl<T: Clone + PartialEq> State<T> {
+    fn replace(&mut self, items: Vec<T>, is_stale: bool) {
+        (self.is_stale, self.failure) = (is_stale, None);
+        if self.items.as_ref() != Some(&items) {
+            self.items = Some(items);
+            self.mark_changed();
+        }
+    }
+
+    fn mark_changed(&mut self) {
+        (self.has_changed, self.snapshot) = (true, None);
+    }
+
+    fn current(&mut self) -> Arc<[T]> {
+        let copy = || self.items.as_deref().unwrap_or_default().into();
+        Arc::clone(self.snapshot.get_or_insert_with(copy))
+    }
+
+    /// Records why the updates have ended, and returns whether that is transient.
+    fn interrupt(&mut self, error: Error) -> bool {
+        let is_transient = error.is_retried(self.items.is_some());
+        match is_transient {
+            true => self.interruption = Some(error),
+            false => self.failure = Some(error),
+        }
+        self.is_stale = true;
+        is_transient
+    }
+}
+
+impl<T: Clone + PartialEq + Send + Sync + 'static> LiveList<T> {
+    /// `follow` keeps the list current until an error, and is then called again.
+    fn start<F>(follow: F) -> Result<LiveList<T>, Error>
+    where
+        F: Fn(&Monitor<State<T>>, &Stop) -> sources::Ended + Send + 'static,
+    {
+        let state = Arc::new(Monitor::new(State {
+            items: None,
+            snapshot: None,
+            has_changed: false,
+            is_stale: true,
+            interruption: None,
+            failure: None,
+        })?);
+        let list = Arc::clone(&state);
+        let _thread = Background::spawn("muster-list", move |stop| {
+            let mut retry = Retry::default();
+            while !stop.is_set() {
+                let Err(error) = follow(&list, stop);
+                retry.schedule(None);
+                let pause = match list.with(|list| list.interrupt(error)) {
+                    Ok(true) => retry.delay(),
+                    Ok(false) | Err(_) => AFTER_FAILURE,
+                };
+                drop(stop.sleep(&[], pause));
+            }
+        })?;
+        Ok(LiveList { state, _thread })
+    }
+
+    /// The latest list. It never waits for the agent. In a forked child, it is empty and stale.
+    pub fn current(&self) -> Arc<[T]> {
+        self.state.with(State::current).unwrap_or_default()
+    }
+
+    /// Whether this is only the last known list, as while the agent restarts.
+    pub fn is_stale(&self) -> bool {
+        self.state.with(|state| state.is_stale).unwrap_or(true)
+    }
+
+    /// Waits up to `timeout` until the list has changed since the previous wait, and returns it.
+    /// Only one thread should wait. An error, such as a lack of access, does not end the list.
+    pub fn wait_for_change(&self, timeout: Duration) -> Result<Option<Arc<[T]>>, Error> {
+        self.state.wait(timeout, || self.take_change())
+    }
+
+    pub(crate) fn take_change(&self) -> Result<Option<Arc<[T]>>, Error> {
+        self.state.with(|state| match state.failure.take() {
+            Some(error) => Err(error),
+            None => Ok(std::mem::take(&mut state.has_changed).then(|| state.current())),
+        })?
+    }
+
+    fn await_first(self, timeout: Duration) -> Result<LiveList<T>, Error> {
+        match self.wait_for_change(timeout)? {
+            Some(_) => Ok(self),
+            None => Err(self.why_incomplete()),
+        }
+    }
+
+    /// The error for a first list that has not arrived in time.
+    pub fn why_incomplete(&self) -> Error {
+        let detail = "it has no complete list yet; check `muster status`, or wait longer";
+        let last = self.state.with(|state| state.interruption.take());
+        let unsynchronized = || Error::problem(503, "not-synchronized", detail);
+        last.unwrap_or_else(Some).unwrap_or_else(unsynchronized)
+    }
+}
+
+impl<T> AsFd for LiveList<T> {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.state.as_fd()
+    }
+}

@@ -1,0 +1,210 @@
+//! The handles of a lock that is awaited or held.
+
+use std::fmt;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::WantedLock;
+use super::holder::{Grant, Holder, State};
+use crate::client::Client;
+use crate::error::Error;
+use crate::lines::loss::LossReason;
+use crate::lines::progress::Progress;
+use crate::shapes::Failure;
+use crate::transport::background::{Background, Monitor};
+use crate::transport::cancel::Canceller;
+
+impl Client {
+    /// Waits until this process holds a cluster-wide lock. It keeps waiting while the agent is down
+    /// or restarts. See the example of [`LockGuard`].
+    ///
+    /// If the time of [`WantedLock::within`] passes, it fails with `lock-held`, or with whatever
+    /// else has prevented the acquisition.
+    pub fn acquire(&self, lock: &WantedLock<'_>) -> Result<LockGuard, Error> {
+        let guard = self.request_lock(lock)?.wait(Duration::MAX)?;
+        Ok(guard.expect("the wait has no timeout"))
+    }
+
+    /// Like [`acquire`](Client::acquire), but returns immediately. See [`PendingLock`].
+    pub fn request_lock(&self, lock: &WantedLock<'_>) -> Result<PendingLock, Error> {
+        let (state, canceller) = (Arc::new(Monitor::new(State::default())?), Canceller::new());
+        let holder = Holder::new(self, lock, &state, &canceller);
+        // Sending the request here keeps the start of the thread out of its latency.
+        let first = holder.send();
+        Ok(PendingLock(Arc::new(Request {
+            client: self.clone(),
+            wanted: lock.to_static(),
+            state,
+            canceller,
+            thread: Background::spawn("muster-lock", move |stop| holder.run(first, stop))?,
+        })))
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Request {
+    pub(crate) client: Client,
+    wanted: WantedLock<'static>,
+    pub(crate) state: Arc<Monitor<State>>,
+    canceller: Canceller,
+    thread: Background,
+}
+
+impl Request {
+    fn release(&self) {
+        self.state.update(|state| state.end(Error::closed()));
+        self.canceller.cancel();
+        self.thread.stop();
+    }
+}
+
+/// A place in the queue of a lock, which is **not held** until [`wait`](PendingLock::wait) returns
+/// its guard. Dropping it before that leaves the queue. Its descriptor is readable when `wait` has
+/// a result.
+///
+/// ```no_run
+/// use std::time::Duration;
+/// use muster_client::{Client, WantedLock};
+///
+/// let request = Client::find(None)?.request_lock(&WantedLock::new("broker"))?;
+/// let lock = loop {
+///     match request.wait(Duration::from_secs(60))? {
+///         Some(lock) => break lock,
+///         None => println!("still a standby"),
+///     }
+/// };
+/// # Ok::<(), muster_client::Error>(())
+/// ```
+#[derive(Debug)]
+#[must_use = "the lock is not held until `wait` returns its guard"]
+pub struct PendingLock(pub(crate) Arc<Request>);
+
+impl PendingLock {
+    /// Waits up to `timeout` for the lock. It returns the guard only once.
+    pub fn wait(&self, timeout: Duration) -> Result<Option<LockGuard>, Error> {
+        self.0.state.wait(timeout, || self.claim())
+    }
+
+    /// Ends the wait, from any thread. If the lock is held, it is released.
+    pub fn cancel(&self) {
+        self.0.release();
+    }
+
+    pub(crate) fn claim(&self) -> Result<Option<LockGuard>, Error> {
+        let Some(grant) = self.0.state.with(State::offer)?? else {
+            return Ok(None);
+        };
+        // The grant may have expired while this process was paused.
+        let is_valid = !grant.deadline.left().is_zero();
+        if !self.0.state.with(|state| state.claim(&grant, is_valid))? {
+            return Ok(None);
+        }
+        let request = Arc::clone(&self.0);
+        let guard = LockGuard { request, grant };
+        guard.progress();
+        Ok(Some(guard))
+    }
+}
+
+impl AsFd for PendingLock {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.state.as_fd()
+    }
+}
+
+/// A lock that this process has acquired. Dropping it releases the lock, so stop the work first.
+///
+/// Unlike a mutex, **it can be lost**. The work then has the agent's `termination_grace` to stop.
+/// A thread renews the lock, and resumes it if the agent restarts. The descriptor is that of the
+/// [`PendingLock`], and is readable from the loss on.
+///
+/// ```no_run
+/// use std::time::Duration;
+/// use muster_client::{Client, WantedLock};
+///
+/// let lock = Client::find(None)?.acquire(&WantedLock::new("scheduler"))?;
+/// while lock.wait_for_loss(Duration::from_secs(1)).is_none() {
+///     println!("leading with token {}", lock.token());
+/// }
+/// # Ok::<(), muster_client::Error>(())
+/// ```
+#[derive(Debug)]
+#[must_use = "the lock is released when its guard is dropped"]
+pub struct LockGuard {
+    pub(crate) request: Arc<Request>,
+    grant: Grant,
+}
+
+impl LockGuard {
+    /// The lock's name.
+    pub fn name(&self) -> &str {
+        &self.request.wanted.name
+    }
+
+    /// The fencing token, which is larger than that of every earlier holder.
+    pub fn token(&self) -> u64 {
+        self.grant.token
+    }
+
+    /// Whether the work may continue. It reads the clock, so it is correct even immediately after a
+    /// pause of the process. Once false, it stays false. It is false in a forked child.
+    pub fn is_held(&self) -> bool {
+        self.reason().is_none()
+    }
+
+    /// Why the lock was lost, or `None` while it [is held](LockGuard::is_held).
+    pub fn reason(&self) -> Option<LossReason> {
+        let state = &self.request.state;
+        let reason = match state.with(|state| state.loss.clone()) {
+            Ok(None) if self.grant.deadline.left().is_zero() => {
+                state.with(|state| Some(state.lose(LossReason::NotRenewed)))
+            }
+            known => known,
+        };
+        reason.unwrap_or(Some(LossReason::NotRenewed))
+    }
+
+    /// Waits up to `timeout` until the lock is lost, and returns the [reason](LockGuard::reason).
+    pub fn wait_for_loss(&self, timeout: Duration) -> Option<LossReason> {
+        let waited = self.request.state.wait(timeout, || Ok(self.reason()));
+        waited.unwrap_or_else(|_| self.reason())
+    }
+
+    /// Reports that the work is making progress. See [`WantedLock::with_progress_timeout`].
+    pub fn progress(&self) {
+        if let Some(limit) = self.request.wanted.progress_timeout {
+            let progress = Some(Progress::within(limit));
+            self.request.state.update(|state| state.progress = progress);
+        }
+    }
+
+    /// When the lease expires unless it is renewed, in seconds of `CLOCK_BOOTTIME`.
+    pub fn until(&self) -> f64 {
+        (self.request.state.with(|state| state.until)).unwrap_or_default()
+    }
+
+    /// Changes the value that the holder publishes.
+    pub fn publish(&self, value: &str) -> Result<(), Error> {
+        (self.request.client).publish_lock(self.name(), self.token(), value)
+    }
+
+    /// Records that the work has failed; then drop the guard. For ten minutes, the waiters on this
+    /// member yield to all others.
+    pub fn fail(&self, error: impl fmt::Display) -> Result<(), Error> {
+        let failure = Failure::error(error.to_string());
+        (self.request.client).fail_lock(self.name(), self.token(), &failure)
+    }
+}
+
+impl AsFd for LockGuard {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.request.state.as_fd()
+    }
+}
+
+impl Drop for LockGuard {
+    fn drop(&mut self) {
+        self.request.release();
+    }
+}

@@ -1,0 +1,223 @@
+//! The driver of the async Rust client. `RUNTIME` selects `tokio` or `smol`.
+//!
+//! Each wait for the next item of a handle is cancelled after a moment and started again, so every
+//! scenario also shows that `select!` loses nothing.
+
+mod protocol;
+
+use std::time::Duration;
+
+use muster_client::{
+    AsyncCalls, AsyncClient, AsyncLiveList, AsyncLockGuard, AsyncWorker, Call, Error, LedgerOf,
+    OwnedShard, WantedLock,
+};
+use protocol::{STEP, is_hanging, is_stopped, next_order, print_words};
+use smol::Timer;
+use smol::stream::{Stream, StreamExt};
+use tokio::select;
+
+fn main() {
+    protocol::main(|arguments| match std::env::var("RUNTIME").as_deref() {
+        Ok("tokio") => {
+            let runtime = tokio::runtime::Builder::new_current_thread().build();
+            runtime.expect("a runtime").block_on(run(arguments))
+        }
+        Ok("smol") => smol::block_on(run(arguments)),
+        other => panic!("RUNTIME is {other:?}, but must be tokio or smol"),
+    });
+}
+
+fn spawn(task: impl Future<Output: Send> + Send + 'static) {
+    match tokio::runtime::Handle::try_current() {
+        Ok(runtime) => drop(runtime.spawn(task)),
+        Err(_) => smol::spawn(task).detach(),
+    }
+}
+
+async fn run(arguments: &[&str]) -> Result<(), Error> {
+    let client = &AsyncClient::find(None)?;
+    match *arguments {
+        ["attach", app, port] => attach(client, app, port).await,
+        ["shards", group, count, ref progress @ ..] => {
+            work(client.worker(&protocol::wanted_shards(group, count, progress))?).await
+        }
+        _ => select! {
+            result = run_until_dropped(client, arguments) => result,
+            () = until(is_stopped) => Ok(()),
+        },
+    }
+}
+
+async fn run_until_dropped(client: &AsyncClient, arguments: &[&str]) -> Result<(), Error> {
+    match *arguments {
+        ["members"] => client
+            .members(&[])
+            .await?
+            .members
+            .iter()
+            .for_each(protocol::print_member),
+        ["watch"] => {
+            let mut events = client.events(None, &[]).await?;
+            println!("ready");
+            while let Some(data) = next(&mut events).await {
+                protocol::print_event(&data?);
+            }
+        }
+        ["live-members"] => follow(client.live_members().await?, protocol::name).await?,
+        ["live-service", name] => {
+            follow(client.live_service(name, &[]).await?, protocol::address).await?;
+        }
+        ["service", name] => {
+            let service = client.service(name, &[("wait", "20s")]).await?;
+            service.endpoints.iter().for_each(protocol::print_endpoint);
+        }
+        ["takeover"] => take_over(client).await?,
+        ["lock", name, ref progress @ ..] => {
+            hold(
+                client
+                    .acquire(&protocol::wanted_lock(name, progress))
+                    .await?,
+            )
+            .await;
+        }
+        ["try-lock", name] => {
+            let wanted = WantedLock::new(name).within(Duration::ZERO);
+            println!("held {}", client.acquire(&wanted).await?.token());
+        }
+        ["call", target, topic, body, deadline] => {
+            let call = protocol::call(target, topic, body, deadline);
+            protocol::print_outcome(&client.invoke(&call).await?);
+        }
+        ["burst", count, target, topic] => {
+            let call = protocol::call(target, topic, "burst", "30000");
+            burst(client, &call, count.parse().expect("a count")).await?;
+        }
+        ["answer", topic] => answer(client.serve(topic).await?).await?,
+        _ => panic!("unknown command {arguments:?}"),
+    }
+    Ok(())
+}
+
+async fn until(condition: fn() -> bool) {
+    while !condition() {
+        Timer::after(STEP).await;
+    }
+}
+
+/// Cancels the wait once, and then relies on the stream's own wakeup.
+async fn next<S: Stream + Unpin>(stream: &mut S) -> Option<S::Item> {
+    select! {
+        item = stream.next() => item,
+        _ = Timer::after(STEP) => stream.next().await,
+    }
+}
+
+async fn follow<T>(mut list: AsyncLiveList<T>, word: fn(&T) -> String) -> Result<(), Error>
+where
+    T: Clone + PartialEq + Send + Sync + 'static,
+{
+    print_words("list", list.current().iter().map(word));
+    while let Some(items) = next(&mut list).await {
+        print_words("list", items?.iter().map(word));
+    }
+    Ok(())
+}
+
+async fn attach(client: &AsyncClient, app: &str, port: &str) -> Result<(), Error> {
+    let attached = client
+        .attach_service(app, &protocol::registration(port))
+        .await?;
+    println!("attached");
+    while !is_stopped() {
+        if let Some(body) = next_order().await {
+            protocol::print_write(client.write_ledger(app, body.as_bytes(), 2, None).await);
+        }
+    }
+    attached.detach().await
+}
+
+async fn take_over(client: &AsyncClient) -> Result<(), Error> {
+    for left in &client.left_ledgers().await?.ledgers {
+        let of = LedgerOf::from(left);
+        let body = client.ledger(&of).await?.body;
+        print_words(
+            "ledger",
+            [&left.member, &left.name, &*String::from_utf8_lossy(&body)],
+        );
+        client.drop_ledger(&of).await?;
+    }
+    Ok(())
+}
+
+async fn hold(lock: AsyncLockGuard) {
+    println!("held {}", lock.token());
+    let mut is_lost = false;
+    loop {
+        select! {
+            reason = lock.lost(), if !is_lost => {
+                is_lost = true;
+                println!("lost {reason}");
+            }
+            order = next_order() => if order.is_some() {
+                print_words("valid", lock.is_held().then(|| lock.token()));
+            },
+        }
+        (!is_hanging()).then(|| lock.progress());
+    }
+}
+
+async fn work(mut worker: AsyncWorker) -> Result<(), Error> {
+    let (mut calls, group) = (worker.serve("token"), worker.leave_handle());
+    spawn(async move {
+        while let Some(call) = next(&mut calls).await.transpose()? {
+            let token = call.shard().map_or(0, OwnedShard::token);
+            call.answer(0, token.to_string()).await?;
+        }
+        Ok::<(), Error>(())
+    });
+    spawn(async move {
+        loop {
+            next_order().await.inspect(|_| protocol::check_shards());
+            is_stopped().then(|| group.leave());
+        }
+    });
+    while let Some(shard) = next(&mut worker).await {
+        let shard = protocol::start(shard?);
+        spawn(async move {
+            let steps = Timer::interval(STEP).filter(|_| !is_hanging());
+            select! {
+                _ = shard.stopped() => println!("end {} {}", shard.number(), shard.token()),
+                () = steps.for_each(|_| shard.progress()) => {}
+            }
+            until(|| !is_hanging()).await;
+        });
+    }
+    Ok(())
+}
+
+async fn burst(client: &AsyncClient, call: &Call<'static>, count: usize) -> Result<(), Error> {
+    let (sender, results) = smol::channel::unbounded();
+    for _ in 0..count {
+        let (client, call, sender) = (client.clone(), call.clone(), sender.clone());
+        spawn(async move {
+            let both = tokio::try_join!(client.call_one(&call), client.members(&[]));
+            sender.send(both).await
+        });
+    }
+    for _ in 0..count {
+        results.recv().await.expect("a sender is left")?;
+    }
+    println!("done {count}");
+    Ok(())
+}
+
+async fn answer(mut calls: AsyncCalls) -> Result<(), Error> {
+    println!("ready");
+    while let Some(call) = next(&mut calls).await.transpose()? {
+        let body = String::from_utf8_lossy(call.body()).into_owned();
+        println!("call {body}");
+        until(|| !is_hanging()).await;
+        call.answer(3, body).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,192 @@
+//! The driver of the blocking Rust client.
+
+mod protocol;
+
+use std::thread;
+use std::time::Duration;
+
+use muster_client::{
+    Call, Calls, Client, Error, LedgerOf, Line, LiveList, LockGuard, News, OwnedShard, Waited,
+    WantedLock, Worker,
+};
+use protocol::{STEP, is_hanging, is_stopped, print_words};
+
+fn main() {
+    protocol::main(run);
+}
+
+fn run(arguments: &[&str]) -> Result<(), Error> {
+    let client = &Client::find(None)?;
+    match *arguments {
+        ["members"] => client
+            .members(&[])?
+            .members
+            .iter()
+            .for_each(protocol::print_member),
+        ["watch"] => watch(client)?,
+        ["live-members"] => follow(&client.live_members()?, protocol::name)?,
+        ["live-service", name] => follow(&client.live_service(name, &[])?, protocol::address)?,
+        ["attach", app, port] => attach(client, app, port)?,
+        ["service", name] => {
+            let service = client.service(name, &[("wait", "20s")])?;
+            service.endpoints.iter().for_each(protocol::print_endpoint);
+        }
+        ["takeover"] => take_over(client)?,
+        ["lock", name, ref progress @ ..] => {
+            let request = client.request_lock(&protocol::wanted_lock(name, progress))?;
+            unless_stopped(|| request.wait(STEP))?.inspect(hold);
+        }
+        ["try-lock", name] => {
+            let lock = client.acquire(&WantedLock::new(name).within(Duration::ZERO))?;
+            println!("held {}", lock.token());
+        }
+        ["shards", group, count, ref progress @ ..] => {
+            work(client.worker(&protocol::wanted_shards(group, count, progress))?)?;
+        }
+        ["call", target, topic, body, deadline] => {
+            let mut call = client.start_call(&protocol::call(target, topic, body, deadline))?;
+            if let Some(Line::Is(called)) = unless_stopped(|| call.wait(STEP))? {
+                protocol::print_outcome(&(&called).into());
+            }
+        }
+        ["burst", count, target, topic] => {
+            let call = protocol::call(target, topic, "burst", "30000");
+            burst(client, &call, count.parse().expect("a count"))?;
+        }
+        ["answer", topic] => answer(client.serve(topic)?)?,
+        _ => panic!("unknown command {arguments:?}"),
+    }
+    Ok(())
+}
+
+fn unless_stopped<T>(
+    mut wait: impl FnMut() -> Result<Option<T>, Error>,
+) -> Result<Option<T>, Error> {
+    let steps = std::iter::from_fn(|| (!is_stopped()).then(&mut wait));
+    steps.filter_map(Result::transpose).next().transpose()
+}
+
+fn next_order() -> Option<String> {
+    smol::block_on(protocol::next_order())
+}
+
+fn hang() {
+    while is_hanging() {
+        thread::sleep(STEP);
+    }
+}
+
+fn watch(client: &Client) -> Result<(), Error> {
+    let mut events = client.watch(None, &[])?;
+    println!("ready");
+    while !is_stopped() {
+        if let Waited::News(News::Event(message)) = events.wait(STEP)? {
+            protocol::print_event(&message.read().expect("a readable event"));
+        }
+    }
+    Ok(())
+}
+
+fn follow<T>(list: &LiveList<T>, word: fn(&T) -> String) -> Result<(), Error>
+where
+    T: Clone + PartialEq + Send + Sync + 'static,
+{
+    print_words("list", list.current().iter().map(word));
+    while let Some(items) = unless_stopped(|| list.wait_for_change(STEP))? {
+        print_words("list", items.iter().map(word));
+    }
+    Ok(())
+}
+
+fn attach(client: &Client, app: &str, port: &str) -> Result<(), Error> {
+    let attached = client.attach_service(app, &protocol::registration(port))?;
+    println!("attached");
+    while let Some(body) = unless_stopped(|| Ok(next_order()))? {
+        protocol::print_write(client.write_ledger(app, body.as_bytes(), 2, None));
+    }
+    attached.detach()
+}
+
+fn take_over(client: &Client) -> Result<(), Error> {
+    for left in &client.left_ledgers()?.ledgers {
+        let of = LedgerOf::from(left);
+        let body = client.ledger(&of)?.body;
+        print_words(
+            "ledger",
+            [&left.member, &left.name, &*String::from_utf8_lossy(&body)],
+        );
+        client.drop_ledger(&of)?;
+    }
+    Ok(())
+}
+
+fn hold(lock: &LockGuard) {
+    println!("held {}", lock.token());
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            if let Ok(Some(reason)) = unless_stopped(|| Ok(lock.wait_for_loss(STEP))) {
+                println!("lost {reason}");
+            }
+        });
+        while !is_stopped() {
+            if !is_hanging() {
+                lock.progress();
+            }
+            if next_order().is_some() {
+                print_words("valid", lock.is_held().then(|| lock.token()));
+            }
+        }
+    });
+}
+
+fn work(worker: Worker) -> Result<(), Error> {
+    let (mut calls, group) = (worker.serve("token")?, worker.leave_handle());
+    thread::spawn(move || {
+        calls.try_for_each(|call| {
+            let call = call?;
+            let token = call.shard().map_or(0, OwnedShard::token);
+            call.answer(0, token.to_string()).map(drop)
+        })
+    });
+    thread::spawn(move || {
+        loop {
+            next_order().inspect(|_| protocol::check_shards());
+            is_stopped().then(|| group.leave());
+        }
+    });
+    for shard in worker {
+        let shard = protocol::start(shard?);
+        thread::spawn(move || {
+            while !shard.wait_for_stop(STEP) {
+                (!is_hanging()).then(|| shard.progress());
+            }
+            println!("end {} {}", shard.number(), shard.token());
+            hang();
+        });
+    }
+    Ok(())
+}
+
+fn burst(client: &Client, call: &Call<'_>, count: usize) -> Result<(), Error> {
+    thread::scope(|scope| {
+        let start = |_| {
+            let query = scope.spawn(|| client.members(&[]).map(drop));
+            [query, scope.spawn(|| client.call_one(call).map(drop))]
+        };
+        let mut threads = Vec::from_iter((0..count).flat_map(start)).into_iter();
+        threads.try_for_each(|thread| thread.join().expect("no thread panics"))
+    })?;
+    println!("done {count}");
+    Ok(())
+}
+
+fn answer(mut calls: Calls) -> Result<(), Error> {
+    println!("ready");
+    while let Some(call) = unless_stopped(|| calls.wait(STEP))? {
+        let body = String::from_utf8_lossy(call.body()).into_owned();
+        println!("call {body}");
+        hang();
+        call.answer(3, body)?;
+    }
+    Ok(())
+}
