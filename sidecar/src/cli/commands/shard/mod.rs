@@ -197,7 +197,7 @@ impl Worker<'_> {
         let attempt = async || {
             let client = AsyncClient::find(self.socket)?;
             let lines = client.join_shards(&wanted).await?;
-            Ok((client, lines))
+            Ok::<_, Error>((client, lines))
         };
         let (since, mut has_reported) = (Instant::now(), false);
         loop {
