@@ -6,6 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import app_user
 import pytest
 from participants import Driver, Member
 from proxy import Proxy
@@ -29,6 +30,14 @@ def rust(_):
     return None, [BUILT / "examples/conformance-driver"]
 
 
+def tokio(_):
+    return None, ["env", "RUNTIME=tokio", BUILT / "examples/conformance-async-driver"]
+
+
+def smol(_):
+    return None, ["env", "RUNTIME=smol", BUILT / "examples/conformance-async-driver"]
+
+
 def c(output):
     build = ["cc", "-std=c11", "-Wall", "-Wextra", "-Werror", "-pthread", f"-I{ROOT}/ffi/include", "-o", output]
     library = output.with_name("libmuster.so.0")
@@ -45,20 +54,22 @@ def node(_):
 
 
 #: Each returns the command that builds its driver at the given path, if there is one, and the command that runs it.
-LANGUAGES = [python, asyncio, rust, c, *(pytest.param(one, marks=pytest.mark.system) for one in (go, node))]
+LANGUAGES = [python, asyncio, rust, tokio, smol, c]
+LANGUAGES += [pytest.param(one, marks=pytest.mark.system) for one in (go, node)]
 
 
 @pytest.fixture(params=LANGUAGES, ids=lambda language: f"{language.__name__}_driver")
 def driver_command(request, tmp_path_factory, worker_id):
     folder = tmp_path_factory.getbasetemp()
     output = (folder if worker_id == "master" else folder.parent) / request.param.__name__
+    app_user.admit(output.parent)
     # The processes of one run share the build.
     with output.with_suffix(".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         build, run = request.param(output)
         if build and not output.exists():
             subprocess.run(build, check=True)
-    return run
+    return app_user.command(run)
 
 
 @pytest.fixture
@@ -67,7 +78,8 @@ def cluster():
 
     The first agent is the only voter, so that stopping another never affects the quorum.
     """
-    with loopback(Member) as members:
+    with loopback(Member, *app_user.AGENT_FLAGS) as members:
+        app_user.admit(members.folder)
 
         def add(*flags):
             number = len(members.agents) + 1
@@ -97,6 +109,7 @@ def proxy():
 
     def start(agent, is_newer=False):
         proxies.append(Proxy(agent, is_newer))
+        app_user.admit(proxies[-1].socket)
         return proxies[-1]
 
     yield start

@@ -5,6 +5,7 @@ import os
 import subprocess
 import threading
 import time
+from pathlib import Path
 
 from testbed.agent import Agent
 from testbed.processes import Child
@@ -63,6 +64,15 @@ class Driver(Child):
     def ask(self, line, *answers):
         self.send(line)
         return self.expect(*answers)
+
+    def await_idle(self):
+        """Returns when all threads sleep, so the library has had its turn even on a busy machine."""
+
+        def is_idle():
+            threads = Path(f"/proc/{self.process.pid}/task").iterdir()
+            return all("State:\tS" in (thread / "status").read_text() for thread in threads)
+
+        eventually(lambda: is_idle() and is_idle(), interval=0.002, retry_on=OSError)
 
     def output(self, status=0):
         """Waits for the exit, and returns all lines."""

@@ -48,6 +48,25 @@ def test_a_revoked_shard_is_released_only_when_its_work_has_returned(cluster, dr
     assert second.expect("start")[0] == shard
 
 
+def test_a_call_to_a_moving_shard_is_not_lost(cluster, drive, proxy):
+    [n1] = cluster(1)
+    first = drive(n1, "shards jobs 2")
+    starts(first, 2)
+    first.ask("hang", "hanging")
+    second = drive(n1, "shards jobs 2")
+    shard, earlier = first.expect("end")
+    path = proxy(n1)
+    caller = drive(path, f"call @shard.jobs.{shard} token moving 20000")
+    eventually(lambda: path.carries("moving") or caller.lines)
+    # The agent has read the call by the time it has served a later request.
+    n1.instance()
+    first.await_idle()
+    first.send("go")
+    [token] = second.expect(f"start {shard}")
+    # The first worker may answer until it has released the shard.
+    assert caller.output() in ([f"answered 0 {earlier}"], [f"answered 0 {token}"])
+
+
 def test_without_its_agent_work_stops_before_the_lease_expires(cluster, drive):
     n1, n2 = cluster(2, SHORT_TIMEOUTS)
     first = drive(n2, "shards jobs 2")

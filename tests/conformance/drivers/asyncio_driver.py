@@ -8,7 +8,17 @@ from collections.abc import Awaitable, Callable
 
 import muster
 from muster import aio
-from protocol import code_of, reporting_errors, reporting_outcome, say, say_event, seconds
+from protocol import (
+    code_of,
+    is_from_agent,
+    reporting_errors,
+    reporting_outcome,
+    say,
+    say_endpoints,
+    say_event,
+    say_members,
+    seconds,
+)
 
 working = asyncio.Event()
 orders: dict[str, Callable[..., Awaitable[None] | None]] = {"go": working.set}
@@ -43,6 +53,18 @@ async def attach(client: aio.Client, name: str, port: str) -> None:
 async def service(client: aio.Client, name: str) -> None:
     for endpoint in await client.service(name, wait=20):
         say("endpoint", endpoint.member, endpoint.port)
+
+
+async def live_members(client: aio.Client) -> None:
+    async with client.live_members() as live:
+        async for members in live.updates():
+            say_members(members)
+
+
+async def live_service(client: aio.Client, name: str) -> None:
+    async with client.live_service(name) as live:
+        async for endpoints in live.updates():
+            say_endpoints(endpoints)
 
 
 async def takeover(client: aio.Client) -> None:
@@ -98,6 +120,18 @@ async def call(client: aio.Client, target: str, topic: str, body: str, deadline:
     with reporting_outcome():
         called = await client.call(target, topic, body, deadline=int(deadline) / 1000)
         say("answered", called.status, called.answer.decode())
+
+
+async def burst(client: aio.Client, count: str, target: str, topic: str) -> None:
+    async def has_outcome() -> bool:
+        try:
+            await client.call(target, topic, "x", deadline=30)
+        except (muster.NotDone, muster.OutcomeUnknown) as error:
+            return is_from_agent(error)
+        return True
+
+    pairs = [asyncio.gather(has_outcome(), client.members(timeout=30)) for _ in range(int(count))]
+    say("done", sum(outcome for outcome, _ in await asyncio.gather(*pairs)))
 
 
 async def answer(client: aio.Client, topic: str) -> None:

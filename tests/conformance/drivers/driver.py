@@ -4,9 +4,20 @@ import os
 import sys
 import threading
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 
 import muster
-from protocol import code_of, reporting_errors, reporting_outcome, say, say_event, seconds
+from protocol import (
+    code_of,
+    is_from_agent,
+    reporting_errors,
+    reporting_outcome,
+    say,
+    say_endpoints,
+    say_event,
+    say_members,
+    seconds,
+)
 
 stopping, working = threading.Event(), threading.Event()
 orders: dict[str, Callable[..., object]] = {"go": working.set}
@@ -54,6 +65,18 @@ def attach(client: muster.Client, name: str, port: str) -> None:
 def service(client: muster.Client, name: str) -> None:
     for endpoint in client.service(name, wait=20):
         say("endpoint", endpoint.member, endpoint.port)
+
+
+def live_members(client: muster.Client) -> None:
+    with client.live_members() as live:
+        for members in live.updates():
+            say_members(members)
+
+
+def live_service(client: muster.Client, name: str) -> None:
+    with client.live_service(name) as live:
+        for endpoints in live.updates():
+            say_endpoints(endpoints)
 
 
 def takeover(client: muster.Client) -> None:
@@ -105,6 +128,26 @@ def call(client: muster.Client, target: str, topic: str, body: str, deadline: st
     with reporting_outcome():
         called = client.call(target, topic, body, deadline=int(deadline) / 1000)
         say("answered", called.status, called.answer.decode())
+
+
+def burst(client: muster.Client, count: str, target: str, topic: str) -> None:
+    together = threading.Barrier(2 * int(count))
+
+    def has_outcome() -> bool:
+        together.wait()
+        try:
+            client.call(target, topic, "x", deadline=30)
+        except (muster.NotDone, muster.OutcomeUnknown) as error:
+            return is_from_agent(error)
+        return True
+
+    def query() -> None:
+        together.wait()
+        client.members(timeout=30)
+
+    with ThreadPoolExecutor(together.parties) as pool:
+        pending = [pool.submit(request) for request in [has_outcome, query] * int(count)]
+    say("done", sum(each.result() is True for each in pending))
 
 
 def answer(client: muster.Client, topic: str) -> None:

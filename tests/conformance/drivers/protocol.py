@@ -3,7 +3,7 @@
 import contextlib
 import os
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 import muster
 
@@ -44,6 +44,18 @@ def reporting_outcome() -> Iterator[None]:
         say("not-done", error.reason)
     except muster.OutcomeUnknown as error:
         say("unknown", error.reason)
+
+
+def say_members(members: Iterable[muster.Member]) -> None:
+    say("list", *(member.name for member in members))
+
+
+def say_endpoints(endpoints: Iterable[muster.Endpoint]) -> None:
+    say("list", *sorted(f"{endpoint.member}:{endpoint.port}" for endpoint in endpoints))
+
+
+def is_from_agent(error: muster.NotDone | muster.OutcomeUnknown) -> bool:
+    return error.reason not in ("agent-gone", "agent-silent")
 
 
 def say_event(event: muster.Event) -> None:
