@@ -42,13 +42,14 @@ lint_rust() {
 }
 
 lint_dependencies() {
-    local checks=(bans licenses sources) options=(--all-features --locked)
+    local checks=(licenses sources) options=(--all-features --locked)
     if [ -n "${MUSTER_ADVISORIES:-}" ]; then
         checks+=(advisories)
     else
         echo "advisories are not checked: their database is fetched only with MUSTER_ADVISORIES=1"
     fi
-    cargo deny "${options[@]}" check "${checks[@]}"
+    # The bans are about what is shipped: the async client is tested under tokio's runtime.
+    cargo deny "${options[@]}" check "${checks[@]}" && cargo deny "${options[@]}" --exclude-dev check bans
 }
 
 lint_python() {

@@ -68,7 +68,7 @@ impl Client {
 #[must_use = "the list is kept current only until it is dropped"]
 pub struct LiveList<T> {
     pub(crate) state: Arc<Monitor<State<T>>>,
-    _thread: Background,
+    thread: Background,
 }
 
 #[derive(Debug)]
@@ -79,6 +79,7 @@ pub(crate) struct State<T> {
     snapshot: Option<Arc<[T]>>,
     has_changed: bool,
     is_stale: bool,
+    is_cancelled: bool,
     /// The last transient error.
     interruption: Option<Error>,
     failure: Option<Error>,
@@ -86,7 +87,7 @@ pub(crate) struct State<T> {
 
 impl<T> Awaited for State<T> {
     fn is_ready(&self) -> bool {
-        self.has_changed || self.failure.is_some()
+        self.has_changed || self.is_cancelled || self.failure.is_some()
     }
 }
 
@@ -131,11 +132,12 @@ impl<T: Clone + PartialEq + Send + Sync + 'static> LiveList<T> {
             snapshot: None,
             has_changed: false,
             is_stale: true,
+            is_cancelled: false,
             interruption: None,
             failure: None,
         })?);
         let list = Arc::clone(&state);
-        let _thread = Background::spawn("muster-list", move |stop| {
+        let thread = Background::spawn("muster-list", move |stop| {
             let mut retry = Retry::default();
             while !stop.is_set() {
                 let Err(error) = follow(&list, stop);
@@ -147,7 +149,7 @@ impl<T: Clone + PartialEq + Send + Sync + 'static> LiveList<T> {
                 drop(stop.sleep(&[], pause));
             }
         })?;
-        Ok(LiveList { state, _thread })
+        Ok(LiveList { state, thread })
     }
 
     /// The latest list. It never waits for the agent. In a forked child, it is empty and stale.
@@ -157,7 +159,18 @@ impl<T: Clone + PartialEq + Send + Sync + 'static> LiveList<T> {
 
     /// Whether this is only the last known list, as while the agent restarts.
     pub fn is_stale(&self) -> bool {
-        self.state.with(|state| state.is_stale).unwrap_or(true)
+        self.is_cancelled() || self.state.with(|state| state.is_stale).unwrap_or(true)
+    }
+
+    /// Stops the updates, from any thread. Every wait then fails, and the last list stays.
+    pub fn cancel(&self) {
+        self.state.update(|state| state.is_cancelled = true);
+        self.thread.stop();
+    }
+
+    /// Whether [`cancel`](LiveList::cancel) was called.
+    pub fn is_cancelled(&self) -> bool {
+        matches!(self.state.with(|state| state.is_cancelled), Ok(true))
     }
 
     /// Waits up to `timeout` until the list has changed since the previous wait, and returns it.
@@ -168,6 +181,7 @@ impl<T: Clone + PartialEq + Send + Sync + 'static> LiveList<T> {
 
     pub(crate) fn take_change(&self) -> Result<Option<Arc<[T]>>, Error> {
         self.state.with(|state| match state.failure.take() {
+            _ if state.is_cancelled => Err(Error::closed()),
             Some(error) => Err(error),
             None => Ok(std::mem::take(&mut state.has_changed).then(|| state.current())),
         })?

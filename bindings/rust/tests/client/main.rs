@@ -4,6 +4,7 @@
 mod answers;
 mod apps;
 mod events;
+mod handles;
 mod lines;
 mod peer;
 mod resume;

@@ -1,0 +1,98 @@
+//! The rules behind the typed handles, and the repairs of the older iterators.
+
+use std::time::Duration;
+
+use muster_client::{Call, Client, Error, LossReason, Outcome, WantedLock, operations};
+use serde_json::{Value, json};
+
+use crate::peer::{Peer, Step, json, problem};
+use crate::resume::{lines, now};
+
+const LONG: Duration = Duration::from_secs(60);
+
+/// A grant whose holder must begin to stop after this many seconds.
+fn held(token: u64, seconds: f64) -> Value {
+    json!({"state": "held", "token": token, "until": now() + seconds + 1.0, "grace_ms": 1000})
+}
+
+fn offer(id: u64) -> Value {
+    json!({"id": id, "from": "m1", "topic": "stop", "left_ms": 5000, "begin_by": 1e12})
+}
+
+fn unavailable(word: &str) -> Step {
+    Step::Sends(problem("503 Service Unavailable", word))
+}
+
+#[test]
+fn the_lines_of_a_lock_end_with_its_lease_although_the_agent_is_silent() {
+    let peer = Peer::new([Step::SendsAndWaits(lines(&[held(7, 0.05)]))]);
+    let all = Client::at(peer.socket()).lock_lines(&WantedLock::new("job"));
+    let states = all.unwrap().map(|line| line.unwrap().state);
+    assert_eq!(Vec::from_iter(states), ["held", "lost"]);
+}
+
+#[test]
+fn acquire_outlasts_a_restart_and_skips_an_expired_grant() {
+    let peer = Peer::new([
+        Step::Sends(lines(&[json!({"state": "waiting"})])),
+        unavailable("not-ready"),
+        Step::SendsAndWaits(lines(&[held(7, -0.5)])),
+        Step::SendsAndWaits(lines(&[held(8, 600.0)])),
+    ]);
+    let request = Client::at(peer.socket())
+        .request_lock(&WantedLock::new("job"))
+        .unwrap();
+    let lock = request.wait(LONG).unwrap().unwrap();
+    assert_eq!((lock.token(), lock.reason()), (8, None));
+    assert!(matches!(request.wait(LONG), Err(Error::Invalid(_))));
+    request.cancel();
+    assert_eq!(lock.wait_for_loss(LONG), Some(LossReason::Released));
+    assert_eq!(peer.requests().len(), 4);
+}
+
+#[test]
+fn a_timeout_during_the_wait_is_the_same_error_as_before_it() {
+    let refused = json!({"state": "refused", "reason": "held", "detail": "m3 holds it"});
+    let peer = Peer::new([Step::Sends(lines(&[json!({"state": "waiting"}), refused]))]);
+    let wanted = WantedLock::new("job").within(LONG);
+    let error = Client::at(peer.socket()).acquire(&wanted).unwrap_err();
+    assert!(error.is_problem("lock-held") && error.to_string().contains("m3"));
+}
+
+#[test]
+fn an_inbox_reports_a_restart_once_and_continues() {
+    let restarting = || {
+        let [first, second] = [1, 2].map(|id| lines(&[offer(id)]));
+        Peer::new([
+            Step::Sends(first),
+            unavailable("stopping"),
+            Step::SendsAndWaits(second),
+        ])
+    };
+    let peers = [restarting(), restarting()];
+    let [first, second] = peers.each_ref().map(|peer| Client::at(peer.socket()));
+    let (inbox, consumer) = (
+        first.inbox("stop").unwrap(),
+        second.consume("stop").unwrap(),
+    );
+    let ids = inbox
+        .take(3)
+        .chain(consumer.take(3))
+        .map(|call| Some(call.ok()?.id));
+    assert_eq!(Vec::from_iter(ids), [Some(1), None, Some(2)].repeat(2));
+}
+
+#[test]
+fn requests_and_calls_wait_for_a_busy_agent_but_a_call_that_was_sent_is_not_repeated() {
+    let peer = Peer::new([
+        unavailable("too-many-connections"),
+        Step::Sends(json("200 OK", r#"{"locks":[]}"#)),
+        unavailable("too-many-waiting"),
+        Step::Sends(String::new()),
+    ]);
+    let client = Client::at(peer.socket());
+    let locks = client.start(&operations::locks()).unwrap().wait(LONG);
+    assert_eq!(locks.unwrap().unwrap().locks, []);
+    let outcome = client.invoke(&Call::new("m3", "stop")).unwrap();
+    assert_eq!(outcome, Outcome::Unknown("agent-gone".into()));
+}
