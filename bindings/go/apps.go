@@ -230,7 +230,7 @@ func (a *App) keepAttached(conn *conn, line *attachedLine) {
 		a.line, a.goneSince = line, time.Time{}
 		a.mu.Unlock()
 		resume := cmp.Or(line.Resume, "new")
-		if line, err = readDocument(conn, (*attachedLine).isKnown); isRestart(err) {
+		if line, err = readDocument(conn, (*attachedLine).isKnown); isTransient(err) {
 			conn.close()
 			conn, line, err = a.reattach(resume)
 		}
@@ -250,7 +250,7 @@ func (a *App) reattach(resume string) (*conn, *attachedLine, error) {
 	for {
 		// There is no timeout, because a second request would compete for the app's name.
 		conn, line, err := a.attach(a.ctx, resume, 0)
-		if !isRestart(err) {
+		if !isTransient(err) {
 			return conn, line, err
 		}
 		if time.Since(since) < toleratedRestart {

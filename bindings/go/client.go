@@ -29,7 +29,9 @@ func Dial(ctx context.Context, socket string) (*Client, error) {
 	}
 	var failures []error
 	for _, candidate := range socketCandidates(socket) {
-		conn, err := dial(ctx, candidate)
+		conn, err := whileBusy(ctx, requestTimeout, func() (*conn, error) {
+			return dial(ctx, candidate)
+		})
 		if err == nil {
 			conn.close()
 			return &Client{socket: candidate}, nil
@@ -43,7 +45,7 @@ func Dial(ctx context.Context, socket string) (*Client, error) {
 func DialWait(ctx context.Context, socket string) (*Client, error) {
 	for {
 		client, err := Dial(context.WithoutCancel(ctx), socket)
-		if !isRestart(err) {
+		if !isTransient(err) || isDenied(err) {
 			return client, err
 		}
 		if !sleep(ctx, 2*retryDelay) {

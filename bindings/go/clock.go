@@ -28,11 +28,15 @@ var lastOffset atomic.Pointer[cachedOffset]
 func offsetHeader() string {
 	// Only the wall clock shows the time that has passed since a checkpoint.
 	now := time.Now().Round(0)
-	if last := lastOffset.Load(); last != nil && now.Sub(last.readAt).Abs() < offsetLifetime {
+	last := lastOffset.Load()
+	if last != nil && now.Sub(last.readAt).Abs() < offsetLifetime {
 		return last.header
 	}
 	// Without this file the offset is taken as zero, and verifyClock detects if that is wrong.
-	offsets, _ := os.ReadFile("/proc/self/timens_offsets")
+	offsets, err := os.ReadFile("/proc/self/timens_offsets")
+	if last != nil && isBusy(err) {
+		return last.header
+	}
 	header := fmt.Sprintf("Muster-Clock-Offset: %d\r\n", parseOffset(string(offsets)))
 	lastOffset.Store(&cachedOffset{header, now})
 	return header

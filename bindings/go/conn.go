@@ -29,7 +29,7 @@ const (
 // a call, and closing releases a lock.
 type conn struct {
 	socket string
-	raw    net.Conn
+	raw    *net.UnixConn
 	reader *bufio.Reader
 
 	// ctx interrupts reads and writes, but leaves the connection open.
@@ -39,6 +39,8 @@ type conn struct {
 	readLimit int
 	// readErr is the last error of the socket, as opposed to one of a parser.
 	readErr error
+	// backlog is set if the connection carries the renewals of a lease.
+	backlog *backlog
 
 	// isSent is whether any part of the request was written.
 	isSent   bool
@@ -53,20 +55,18 @@ type conn struct {
 	expires time.Duration
 }
 
+// dial never blocks. It fails while the listen queue is full.
 func dial(ctx context.Context, socket string) (*conn, error) {
-	for begun := time.Now(); ctx.Err() == nil; sleep(ctx, retryDelay) {
-		// Connecting to a UNIX socket never blocks. It fails while the listen queue is full.
-		raw, err := net.Dial("unix", socket)
-		if err == nil {
-			c := &conn{socket: socket, raw: raw, ctx: context.Background()}
-			c.reader = bufio.NewReader(c)
-			return c, nil
-		}
-		if !errors.Is(err, syscall.EAGAIN) || time.Since(begun) > requestTimeout {
-			return nil, noAgent(socket, err)
-		}
+	if ctx.Err() != nil {
+		return nil, contextError(ctx)
 	}
-	return nil, contextError(ctx)
+	raw, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: socket, Net: "unix"})
+	if err != nil {
+		return nil, noAgent(socket, err)
+	}
+	c := &conn{socket: socket, raw: raw, ctx: context.Background()}
+	c.reader = bufio.NewReader(c)
+	return c, nil
 }
 
 func noAgent(socket string, err error) error {
@@ -75,8 +75,12 @@ func noAgent(socket string, err error) error {
 		err = errno
 	}
 	advice := "start the agent, or set MUSTER_SOCKET to the path of its socket"
-	if errors.Is(err, os.ErrPermission) {
+	if isDenied(err) {
 		advice = "add this user to the group that owns the socket"
+	} else if errors.Is(err, syscall.EMFILE) {
+		advice = "raise this process's limit on open files, or send fewer requests at a time"
+	} else if isBusy(err) {
+		advice = "check whether the agent is suspended or its host is overloaded"
 	}
 	return fmt.Errorf("%w at %s (%w): %s", ErrNoAgent, socket, err, advice)
 }
@@ -118,6 +122,9 @@ func (c *conn) close() {
 func (c *conn) Read(buffer []byte) (n int, err error) {
 	if c.readLimit > 0 {
 		buffer = buffer[:min(len(buffer), c.readLimit)]
+	}
+	if c.backlog != nil {
+		c.backlog.awaitData()
 	}
 	n, err = c.raw.Read(buffer)
 	if errors.Is(err, os.ErrDeadlineExceeded) {

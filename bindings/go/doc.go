@@ -3,14 +3,16 @@
 //
 // # Contexts
 //
-// A context limits the call that it is passed to. A [Lock], [Worker], [Inbox] or [App] outlives
-// that context, and lasts until it is closed. Without an earlier deadline, a request fails with
-// [ErrSilent] after ten seconds, plus any time for which the agent itself may wait.
+// A context limits the call that it is passed to. A [Lock], [Worker], [Inbox], [App] or [LiveList]
+// outlives that context, and lasts until it is closed. Without an earlier deadline, a request fails
+// with [ErrSilent] after ten seconds, plus any time for which the agent itself may wait. It waits
+// equally long for its turn if the agent has too many requests, or the process too many open files.
 //
 // The work under a lock or on a shard has a context of its own. It is cancelled before the lease
 // expires, and [context.Cause] then returns a [*LostError]. Its Err and Done methods read the
 // clock, so they are correct even immediately after the process or its host was suspended. A
-// context that is derived from it follows within 50 ms.
+// context that is derived from it follows within 50 ms. If a renewal is overdue and waits unread,
+// Err and Done block until it is applied, so work that calls them does not starve it of CPU time.
 //
 // # Options and documents
 //

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"strings"
 )
 
@@ -75,19 +76,18 @@ func refusal(reason, detail string, full Code) *Problem {
 	}
 }
 
-// isRestart reports whether a restarting agent can cause this error.
-func isRestart(err error) bool {
-	if errors.Is(err, ErrNoAgent) {
-		return !errors.Is(err, fs.ErrPermission)
+// isTransient reports whether a handle that has reached its agent retries after this error.
+func isTransient(err error) bool {
+	switch statusOf(err) {
+	case http.StatusRequestTimeout, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		return true
 	}
-	return isAny(err, ErrDisconnected,
-		Code("stopping"), Code("not-ready"), Code("waits-for-app"), Code("too-many-connections"))
+	return isAny(err, ErrNoAgent, ErrDisconnected, ErrSilent)
 }
 
-// isTransient reports whether repeating the request later may succeed.
-func isTransient(err error) bool {
-	return isRestart(err) || isAny(err, ErrSilent, ErrNoCoordinator, Code("body-timeout"))
-}
+// isDenied reports whether the socket's mode excludes this process. On first contact, that is
+// taken as a mistake in the setup. Later, it is taken as an agent that has not yet set the mode.
+func isDenied(err error) bool { return errors.Is(err, fs.ErrPermission) }
 
 func isAny(err error, targets ...error) bool {
 	for _, target := range targets {

@@ -14,6 +14,9 @@ import (
 // silenceTimeout replaces a silent connection. The agent sends a keep-alive every 15 s.
 const silenceTimeout = 40 * time.Second
 
+// resetCursor forces a reset, because no agent has issued it.
+const resetCursor = "0.0"
+
 // WatchOptions selects the events of a stream.
 type WatchOptions struct {
 	// Since is the cursor after which the stream starts. By default it starts with the next event.
@@ -55,18 +58,14 @@ func (e *Events) Next() (*Event, error) {
 	for e.ctx.Err() == nil {
 		var err error
 		if e.conn == nil {
-			// Without a cursor, one that no agent has issued forces a reset.
-			err = e.connect(cmp.Or(e.cursor, "0.0"))
+			err = e.connect(cmp.Or(e.cursor, resetCursor))
 		}
 		if err == nil {
 			var event *Event
 			if event, err = e.read(); err == nil {
 				return event, nil
 			}
-			e.stopClose()
-			e.conn.close()
-			e.conn = nil
-			e.connected.Store(false)
+			e.disconnect()
 		}
 		if !isTransient(err) {
 			return nil, err
@@ -112,6 +111,13 @@ func (e *Events) connect(since string) error {
 		e.connected.Store(true)
 	}
 	return err
+}
+
+func (e *Events) disconnect() {
+	e.stopClose()
+	e.conn.close()
+	e.conn = nil
+	e.connected.Store(false)
 }
 
 // read parses server-sent events. A message without data only advances the cursor.

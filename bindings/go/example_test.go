@@ -139,3 +139,24 @@ func ExampleShardOf() {
 	fmt.Println(muster.ShardOf("123456789", 1000))
 	// Output: 262
 }
+
+func ExampleClient_LiveMembers() {
+	ctx := context.Background()
+	client, err := muster.Dial(ctx, "")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+	list, err := client.LiveMembers(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer list.Close()
+	for members := range list.Updates(ctx) { // Or call list.Current() at any time.
+		if len(members) > 0 {
+			fmt.Println(members[0].Name)
+			break
+		}
+	}
+	// Output: n1
+}

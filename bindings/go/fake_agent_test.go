@@ -197,3 +197,33 @@ func TestAStaleReleaseDoesNotKeepTheOthersOwned(t *testing.T) {
 		t.Fatal("shards 0 and 2 were not released")
 	}
 }
+
+func TestALiveListIgnoresEarlierInstancesAndDropsMembersThatAreGone(t *testing.T) {
+	ctx, client := fakeAgent(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "text/event-stream")
+		for _, event := range []Event{
+			{Type: EventReset, Members: []Member{
+				{Name: "d"}, {Name: "c", State: "dead"}, {Name: "b", Instance: 2},
+			}},
+			{Member: &Member{Name: "b", Instance: 1, State: "dead"}},
+			{Member: &Member{Name: "d", State: "left"}},
+			{Member: &Member{Name: "a"}},
+		} {
+			fmt.Fprintf(w, "data: %s\n\n", encodeJSON(event))
+		}
+		stream(w, r)
+	})
+	list, err := client.LiveMembers(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer list.Close()
+	for members := range list.Updates(ctx) {
+		if len(members) > 0 && members[0].Name == "a" {
+			break
+		}
+	}
+	if got := list.Current(); len(got) != 2 || got[0].Name != "a" || got[1].Name != "b" {
+		t.Fatalf("got %v", got)
+	}
+}

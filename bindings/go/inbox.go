@@ -74,7 +74,7 @@ func (c *Client) OpenInbox(
 		return nil, invalid("an inbox needs a handler, and a MaxConcurrent that is not negative")
 	}
 	in := &Inbox{client: c, topic: topic, handler: handler, limit: limit}
-	conn, err := in.connect(ctx)
+	conn, err := whileBusy(ctx, requestTimeout, func() (*conn, error) { return in.connect(ctx) })
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func (in *Inbox) connect(ctx context.Context) (*conn, error) {
 		r = r.param("begin_on_delivery", formatSeconds(bootTime().Seconds())).flag("answers", true)
 		r.isChunked = true
 	}
-	conn, err := in.client.openStream(ctx, r)
+	conn, err := in.client.tryOpenStream(ctx, r)
 	if err == nil && !conn.unbind() {
 		conn.close()
 		return nil, contextError(ctx)
@@ -153,7 +153,7 @@ func (in *Inbox) consume(current *conn, err error) {
 		if errors.Is(err, ErrProtocol) {
 			in.fail(err)
 		}
-		if isRetired = in.retire(current, isRestart(err)); isRetired {
+		if isRetired = in.retire(current, isTransient(err)); isRetired {
 			return
 		}
 		// Closing ends an abandoned call. The new connection comes first, or the calls in the
@@ -257,22 +257,25 @@ func (in *Inbox) execute(offer *offered, conn *conn) (isDue bool, err error) {
 		From: offer.From, Topic: offer.Topic, Body: append(offer.BodyBase64, offer.Body...),
 		Deadline: time.Now().Add(time.Duration(offer.LeftMs) * time.Millisecond),
 	}
-	if in.session != nil {
-		if call.Shard = in.session.borrow(offer.Shard); call.Shard == nil {
-			// The shard is being acquired or released. The agent offers the call again, or
-			// forwards it to the next owner.
-			sleep(ctx, retryDelay)
-			return false, ErrAbandon
-		}
-		defer in.session.giveBack(call.Shard)
-		ctx = call.Shard.ctx
-	}
 	in.addBusy(1)
 	defer in.addBusy(-1)
 	id := strconv.FormatUint(offer.ID, 10)
-	if !hasBegun {
-		err := in.client.do(context.Background(), newRequest("POST", "/v1/inbox/%s/begin", id))
-		if err != nil {
+	begin := func() error {
+		return in.client.do(context.Background(), newRequest("POST", "/v1/inbox/%s/begin", id))
+	}
+	if in.session != nil {
+		if call.Shard, err = in.session.beginCall(offer.Shard, call.Deadline, begin); err != nil {
+			return false, unlessOver(err)
+		}
+		defer in.session.giveBack(call.Shard)
+		if ctx = call.Shard.ctx; call.Shard.ctx.isCancelled() {
+			// It is too late to pass the call on, and the shard stays owned until it is answered.
+			limited, cancel := context.WithDeadline(in.session.lease.ctx, call.Deadline)
+			defer cancel()
+			ctx = workContext{limited, in.session.lease}
+		}
+	} else if !hasBegun {
+		if err := begin(); err != nil {
 			return false, unlessOver(err)
 		}
 	}

@@ -13,6 +13,9 @@ import (
 // because Go's timers stop while the host is suspended.
 const checkInterval = 50 * time.Millisecond
 
+// renewalDue is slightly more than the longest interval between the agent's renewals.
+const renewalDue = 300 * time.Millisecond
+
 // ErrLost matches every [*LostError].
 var ErrLost = errors.New("the lock or shard is lost")
 
@@ -47,6 +50,10 @@ type lease struct {
 	stopAt, expiry atomic.Int64
 	// isResuming is set from the end of a connection until the first line of the next one.
 	isResuming atomic.Bool
+	// From dueAt on, a check looks for a renewal that has arrived and is still unread.
+	dueAt atomic.Int64
+	// backlog is nil while no goroutine reads renewals.
+	backlog atomic.Pointer[backlog]
 
 	// These belong to the goroutine that reads the lines.
 	conn   *conn
@@ -66,12 +73,22 @@ func (l *lease) open() (err error) {
 	return err
 }
 
+// trackBacklog lets checks wait for the goroutine that reads l.conn. From then on, that goroutine
+// must not check the lease itself.
+func (l *lease) trackBacklog() {
+	l.conn.backlog = newBacklog(l.conn.raw)
+	l.backlog.Store(l.conn.backlog)
+}
+
 // readLease returns the next line, and resumes the lease if the agent restarts. prepare completes
 // the request for that.
 func readLease[T any](l *lease, isKnown func(*T) bool, prepare func(request) request) (*T, error) {
 	line, err := readDocument(l.conn, isKnown)
-	for isRestart(err) && l.secret != "" {
-		if l.isResuming.Swap(true) {
+	for isTransient(err) && l.secret != "" {
+		isRepeated := l.isResuming.Swap(true)
+		l.backlog.Swap(nil).end()
+		if isRepeated {
+			l.client.pool.makeRoom(err)
 			sleep(l.ctx, retryDelay)
 		}
 		if l.check(); l.ctx.Err() != nil {
@@ -95,6 +112,7 @@ func (l *lease) resume(prepare func(request) request) error {
 	}
 	l.conn.close()
 	l.conn = conn
+	l.trackBacklog()
 	r := l.request.param("resume", l.secret).param("until", formatSeconds(l.until)).within(0)
 	return conn.send(l.ctx, prepare(r))
 }
@@ -108,6 +126,7 @@ func (l *lease) renew(until float64, leaseMs, graceMs uint64, secret string) {
 	}
 	l.expiry.Store(int64(fromSeconds(until)))
 	l.stopAt.Store(int64(fromSeconds(until) - time.Duration(graceMs)*time.Millisecond))
+	l.dueAt.Store(int64(bootTime() + min(renewalDue, l.left()/4)))
 }
 
 // left returns the time until the work must stop, unless the lease is renewed.
@@ -116,9 +135,15 @@ func (l *lease) left() time.Duration {
 	return time.Duration(l.stopAt.Load()) - now
 }
 
-// check loses the lease if it was not renewed in time. It takes no mutex, because the context
-// package calls it.
+// check loses the lease if it was not renewed in time. If a renewal is overdue, it first waits
+// until the lines that have arrived are applied. That finds the renewal after a pause, and makes
+// busy work give up the CPU for it. The caller must not hold the worker's mutex.
 func (l *lease) check() {
+	if now := int64(bootTime()); now < l.dueAt.Load() && now < l.stopAt.Load() {
+		return
+	}
+	// The limit keeps a reader that is stuck, as in a logger, from hiding the loss.
+	l.backlog.Load().awaitEmpty(l.ctx, min(max(l.left(), 2*checkInterval), time.Second))
 	switch {
 	case l.left() > 0:
 	case l.isResuming.Load():
@@ -144,13 +169,16 @@ type workContext struct {
 	lease *lease
 }
 
-func (l *lease) newWorkContext() (context.Context, context.CancelCauseFunc) {
+func (l *lease) newWorkContext() (workContext, context.CancelCauseFunc) {
 	ctx, cancel := context.WithCancelCause(l.ctx)
 	return workContext{ctx, l}, cancel
 }
 
+// isCancelled does not check the lease, so it is safe under the worker's mutex.
+func (c workContext) isCancelled() bool { return c.Context.Err() != nil }
+
 func (c workContext) Err() error {
-	if c.Context.Err() == nil {
+	if !c.isCancelled() {
 		c.lease.check()
 		// Another goroutine may have lost the lease, and not yet have reached this context.
 		if c.lease.ctx.Err() != nil {

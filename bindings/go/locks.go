@@ -37,8 +37,11 @@ type Lock struct {
 // goroutines of this process too. ctx limits only the wait: the work uses [Lock.Context], and ends
 // with [Lock.Close].
 func (c *Client) Lock(ctx context.Context, name string, options *LockOptions) (*Lock, error) {
-	for {
+	for hasReached := false; ; {
 		lock, err := c.acquire(ctx, name, orZero(options), true)
+		if hasReached = hasReached || !errors.Is(err, ErrNoAgent); !hasReached && isDenied(err) {
+			return nil, err
+		}
 		if !isTransient(err) && !errors.Is(err, ErrLost) || ctx.Err() != nil {
 			return lock, err
 		}
@@ -77,6 +80,7 @@ func (c *Client) acquire(
 		_ = l.Close()
 		return nil, err
 	}
+	l.lease.trackBacklog()
 	l.running.Add(2)
 	go l.readRenewals()
 	go l.watch()
@@ -134,6 +138,11 @@ func (l *Lock) Expiry() time.Time {
 
 // Progress reports that the work is making progress. It is only needed with a ProgressTimeout.
 func (l *Lock) Progress() { l.progress.isReported.Store(true) }
+
+// Cancel cancels [Lock.Context], with the reason "freed". The lock is still renewed until
+// [Lock.Close], so the work has time to stop. Pass it to [context.AfterFunc] to stop the work when
+// another context ends.
+func (l *Lock) Cancel() { l.cancel(&LostError{"freed", "this process is about to release it"}) }
 
 // Close releases the lock, so stop the work first. Call it after a loss too, or the next holder
 // has to wait until the lease expires. It always returns nil.

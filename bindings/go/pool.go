@@ -19,13 +19,17 @@ type pool struct {
 }
 
 // sendPooled sends a request on an idle connection, or else on a new one. It moves on to another
-// connection only if nothing was written, so a request is never sent twice. Pass the result to
-// recycle, also after an error.
+// connection only if nothing was written or the agent was busy, so a request never takes effect
+// twice. Pass the result to recycle, also after an error.
 func (c *Client) sendPooled(ctx context.Context, r request) (*conn, error) {
 	if r.err != nil {
 		return nil, r.err
 	}
 	r = r.header("Muster-Reuse", "true")
+	return whileBusy(ctx, r.timeout, func() (*conn, error) { return c.trySendPooled(ctx, r) })
+}
+
+func (c *Client) trySendPooled(ctx context.Context, r request) (*conn, error) {
 	// The agent checks the credentials that the process had when it connected.
 	user := [2]int{os.Geteuid(), os.Getegid()}
 	for ctx.Err() == nil {
@@ -86,6 +90,14 @@ func (p *pool) put(conn *conn) *conn {
 		return oldest
 	}
 	return nil
+}
+
+// makeRoom closes an idle connection if err suggests that a stream needs its descriptor, or its
+// place at the agent.
+func (p *pool) makeRoom(err error) {
+	if isBusy(err) {
+		p.take().close()
+	}
 }
 
 func (p *pool) close() {

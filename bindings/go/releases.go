@@ -26,6 +26,7 @@ func (s *session) release(shard *Shard) {
 // queueRelease takes a shard without a Reason as a plain release.
 func (s *session) queueRelease(shard failedShard) {
 	s.releases = append(s.releases, shard)
+	s.releasing[shard.Shard] = shard.Token
 	notify(s.queued)
 }
 
@@ -57,7 +58,7 @@ func (s *session) sendRequests() {
 			}
 		}
 		if err == nil {
-			releases, err = s.sendReleases(releases)
+			err = s.sendReleases(releases)
 		}
 		if err != nil {
 			sleep(ctx, 5*retryDelay)
@@ -69,8 +70,8 @@ func (s *session) sendRequests() {
 	}
 }
 
-// sendReleases returns those that have to be repeated after an error.
-func (s *session) sendReleases(releases []failedShard) ([]failedShard, error) {
+// sendReleases may be repeated after an error, because the agent rejects a released token.
+func (s *session) sendReleases(releases []failedShard) error {
 	var failed, plain []failedShard
 	for _, shard := range releases {
 		if shard.Reason != "" {
@@ -85,7 +86,17 @@ func (s *session) sendReleases(releases []failedShard) ([]failedShard, error) {
 			plain = append(plain, batch...)
 		}
 	}
-	return plain, s.sendPlain(plain)
+	if err := s.sendPlain(plain); err != nil {
+		return err
+	}
+	s.worker.mu.Lock()
+	defer s.worker.mu.Unlock()
+	for _, shard := range releases {
+		if s.releasing[shard.Shard] == shard.Token {
+			delete(s.releasing, shard.Shard)
+		}
+	}
+	return nil
 }
 
 func (s *session) sendPlain(releases []failedShard) error {

@@ -202,6 +202,12 @@ func fetch[T any](ctx context.Context, c *Client, r request) (*T, error) {
 // openStream sends a request on a connection of its own, which stays bound to ctx. The request's
 // timeout applies only to the head of the response.
 func (c *Client) openStream(ctx context.Context, r request) (*conn, error) {
+	return whileBusy(ctx, r.timeout, func() (*conn, error) { return c.tryOpenStream(ctx, r) })
+}
+
+// tryOpenStream is like openStream, but fails if the agent is busy.
+func (c *Client) tryOpenStream(ctx context.Context, r request) (_ *conn, err error) {
+	defer func() { c.pool.makeRoom(err) }()
 	if r.err != nil {
 		return nil, r.err
 	}

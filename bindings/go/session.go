@@ -34,6 +34,8 @@ type session struct {
 	granted map[int]uint64
 	// releases are no longer in owned, and still to be sent.
 	releases []failedShard
+	// releasing has the tokens of the releases that the agent has not yet confirmed.
+	releasing map[int]uint64
 	// joins counts the `joined` lines. A leave must be repeated after each.
 	joins     int
 	isLeaving bool
@@ -46,7 +48,7 @@ func newSession(w *Worker) *session {
 		worker: w, lease: newLease(w.ctx, w.client, w.request),
 		log:     w.client.log().With("group", w.group),
 		changed: make(chan struct{}, 1), queued: make(chan struct{}, 1),
-		owned: map[int]*Shard{}, granted: map[int]uint64{},
+		owned: map[int]*Shard{}, granted: map[int]uint64{}, releasing: map[int]uint64{},
 	}
 }
 
@@ -92,16 +94,17 @@ func (s *session) supervise() {
 		case <-s.lease.ctx.Done():
 		}
 		w.mu.Lock()
+		hasShards, isLeaving := len(s.owned) > 0, s.isLeaving
+		w.mu.Unlock()
 		// Without shards, nothing depends on the lease.
-		if len(s.owned) > 0 {
+		if hasShards {
 			s.lease.check()
-		} else if s.isLeaving && unconfirmed == nil {
+		} else if isLeaving && unconfirmed == nil {
 			unconfirmed = time.After(leaveTimeout)
 		}
 		if w.options.ProgressTimeout > 0 {
 			s.checkProgress()
 		}
-		w.mu.Unlock()
 	}
 }
 
@@ -141,6 +144,14 @@ func (s *session) awaitWork() bool {
 
 func (s *session) readLines() {
 	err := s.lease.open()
+	if err == nil {
+		s.lease.trackBacklog()
+	}
+	if !errors.Is(err, ErrNoAgent) {
+		s.worker.hasReached = true
+	} else if !s.worker.hasReached && isDenied(err) {
+		s.worker.fail(err)
+	}
 	for err == nil && s.lease.ctx.Err() == nil {
 		var line *shardLine
 		if line, err = readLease(s.lease, (*shardLine).isKnown, s.withOwned); err == nil {

@@ -12,12 +12,12 @@ type Shard struct {
 	group    string
 	number   int
 	token    uint64
-	ctx      context.Context
+	ctx      workContext
 	cancel   context.CancelCauseFunc
 	progress progress
 
 	// The worker's mutex guards the rest.
-	hasStarted, hasReturned bool
+	hasStarted bool
 	// users counts the running handlers, plus one until the work has returned.
 	users   int
 	failure *failure
@@ -66,7 +66,6 @@ func (s *session) runWork(shard *Shard, delay time.Duration) {
 		}
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		shard.hasReturned = true
 		shard.cancel(errFreed)
 		if !isEarly {
 			return
@@ -87,32 +86,10 @@ func (s *session) runWork(shard *Shard, delay time.Duration) {
 	}
 }
 
-// borrow returns the shard for a call, or nil if it takes none. It stays owned until giveBack.
-func (s *session) borrow(number int) *Shard {
-	s.worker.mu.Lock()
-	defer s.worker.mu.Unlock()
-	shard := s.owned[number]
-	if shard == nil || shard.hasReturned || shard.abandonAt != 0 {
-		return nil
-	}
-	if s.lease.check(); s.lease.ctx.Err() != nil {
-		return nil
-	}
-	shard.users++
-	return shard
-}
-
-func (s *session) giveBack(shard *Shard) {
-	s.worker.mu.Lock()
-	defer s.worker.mu.Unlock()
-	if shard.users--; shard.users == 0 {
-		s.release(shard)
-	}
-}
-
-// checkProgress stops the work that has stalled, and later gives up waiting for it. The caller
-// holds the mutex.
+// checkProgress stops the work that has stalled, and later gives up waiting for it.
 func (s *session) checkProgress() {
+	s.worker.mu.Lock()
+	defer s.worker.mu.Unlock()
 	now := bootTime()
 	for _, shard := range s.owned {
 		if shard.abandonAt != 0 && now >= shard.abandonAt {
@@ -121,7 +98,7 @@ func (s *session) checkProgress() {
 		if !shard.hasStarted {
 			continue
 		}
-		if stall := shard.progress.check(); stall != nil && shard.Err() == nil {
+		if stall := shard.progress.check(); stall != nil && !shard.ctx.isCancelled() {
 			s.log.Error("muster: giving up a shard", "shard", shard.number, "error", stall.Detail)
 			shard.failure = &failure{Reason: stall.Reason, Detail: stall.Detail}
 			shard.abandonAt = now + s.grace

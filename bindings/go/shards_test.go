@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"testing"
 	"time"
 
@@ -120,4 +121,59 @@ func TestAWorkerJoinsAgainWithoutWorkThatHangs(t *testing.T) {
 	check(client.Undrain(ctx, ""))
 	equal(t, receive(t, starts).Token() > first.Token(), true)
 	equal(t, as[*muster.LostError](t, first.Err()).Reason, "revoked")
+}
+
+func TestACallFollowsAShardWhoseWorkIsStopping(t *testing.T) {
+	ctx, client, _ := setUp(t)
+	stopping, flushed := make(chan int, 2), make(chan bool)
+	work := func(ctx context.Context, shard *muster.Shard) error {
+		<-ctx.Done()
+		stopping <- shard.Number()
+		<-flushed
+		return nil
+	}
+	join := func(work muster.Work, status uint8) *muster.Worker {
+		query := func(ctx context.Context, _ *muster.Call) (muster.Answer, error) {
+			return muster.Answer{Status: status}, ctx.Err()
+		}
+		options := &muster.ShardOptions{Handlers: map[string]muster.Handler{"query": query}}
+		return must(client.JoinShards(ctx, "jobs", 2, work, options))
+	}
+	call := func(shard int) uint8 {
+		return must(client.Call(ctx, fmt.Sprint("@shard.jobs.", shard), "query", nil, nil)).Status
+	}
+	first := join(work, 10)
+	defer first.Close()
+	eventually(t, "it owns both shards", func() bool { return len(first.Shards()) == 2 })
+	defer join(idle, 20).Close()
+	defer close(flushed)
+	moving, status := receive(t, stopping), make(chan uint8, 1)
+	go func() { status <- call(moving) }()
+	// The other shard is served in the meantime.
+	for range 20 {
+		equal(t, call(1-moving), 10)
+	}
+	flushed <- true
+	equal(t, receive(t, status), 20)
+}
+
+func TestBusyShardsOnOneCPUKeepTheirLease(t *testing.T) {
+	ctx, client, _ := setUp(t, "--outage-tolerance=2s")
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	const count = 512
+	var end time.Time
+	start := make(chan bool)
+	work := func(ctx context.Context, shard *muster.Shard) error {
+		for <-start; ctx.Err() == nil && time.Now().Before(end); {
+		}
+		return idle(ctx, shard)
+	}
+	worker := must(client.JoinShards(ctx, "jobs", count, work, nil))
+	defer worker.Close()
+	eventually(t, "it owns all shards", func() bool { return len(worker.Shards()) == count })
+	shard := worker.Shards()[0]
+	end = time.Now().Add(5 * time.Second)
+	close(start)
+	eventually(t, "the work has outlasted a lease", func() bool { return time.Now().After(end) })
+	is(t, shard.Err(), nil)
 }

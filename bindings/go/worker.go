@@ -32,6 +32,8 @@ type ShardOptions struct {
 	ProgressTimeout time.Duration
 	// Handlers serve the calls to this worker's shards, by topic. A handler runs concurrently with
 	// the shard's work, and has the same context. The shard is not released until it has returned.
+	// Once that context is cancelled, new calls wait for the next owner. A call that begins at
+	// that very moment has a context that lasts until its deadline or the loss of the lease.
 	Handlers map[string]Handler
 }
 
@@ -47,6 +49,8 @@ type Worker struct {
 	ctx          context.Context
 	cancel       context.CancelFunc
 	joined, done chan struct{}
+	// hasReached belongs to the goroutine that reads the lines of the current session.
+	hasReached bool
 
 	// mu also guards the state of the session and its shards.
 	mu      sync.Mutex

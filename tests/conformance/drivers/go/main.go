@@ -29,6 +29,7 @@ var (
 var commands = map[string]func(context.Context) error{
 	"members": members, "watch": watch, "attach": attach, "service": service, "takeover": takeover,
 	"lock": lock, "try-lock": tryLock, "shards": shards, "call": call, "answer": answer,
+	"live-members": liveMembers, "live-service": liveService, "burst": burst,
 }
 
 func main() {
@@ -98,7 +99,7 @@ func printError(err error) {
 	switch {
 	case errors.As(err, &code):
 		fmt.Println("error", code)
-	case errors.Is(err, muster.ErrNoAgent):
+	case errors.Is(err, muster.ErrNoAgent) && !errors.Is(err, os.ErrPermission):
 		fmt.Println("error no-agent")
 	default:
 		fmt.Println("error", err)
@@ -193,6 +194,62 @@ func service(ctx context.Context) error {
 	for _, endpoint := range found.Endpoints {
 		fmt.Println("endpoint", endpoint.Member, endpoint.Port)
 	}
+	return nil
+}
+
+func liveMembers(ctx context.Context) error {
+	list, err := client.LiveMembers(ctx)
+	if err != nil {
+		return err
+	}
+	return printLists(ctx, list, func(member muster.Member) string { return member.Name })
+}
+
+func liveService(ctx context.Context) error {
+	list, err := client.LiveService(ctx, os.Args[2], nil)
+	if err != nil {
+		return err
+	}
+	return printLists(ctx, list, func(endpoint muster.Endpoint) string {
+		return fmt.Sprintf("%s:%d", endpoint.Member, endpoint.Port)
+	})
+}
+
+func printLists[T any](ctx context.Context, list *muster.LiveList[T], word func(T) string) error {
+	for items := range list.Updates(ctx) {
+		words := []string{"list"}
+		for _, item := range items {
+			words = append(words, word(item))
+		}
+		slices.Sort(words[1:])
+		fmt.Println(strings.Join(words, " "))
+	}
+	return list.Close()
+}
+
+func burst(ctx context.Context) error {
+	count, options := number(2), &muster.CallOptions{Deadline: 30 * time.Second}
+	results := make(chan error, 2*count)
+	for range count {
+		go func() {
+			_, err := client.Call(ctx, os.Args[3], os.Args[4], nil, options)
+			var failed *muster.CallError
+			if errors.As(err, &failed) {
+				err = failed.Err
+			}
+			results <- err
+		}()
+		go func() {
+			_, err := client.Members(ctx, nil)
+			results <- err
+		}()
+	}
+	for range 2 * count {
+		if err := <-results; err != nil {
+			return err
+		}
+	}
+	fmt.Println("done", count)
 	return nil
 }
 

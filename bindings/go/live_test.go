@@ -1,0 +1,40 @@
+package muster_test
+
+import (
+	"testing"
+
+	"muster"
+)
+
+func TestLiveListsStayReadableWhileTheAgentRestarts(t *testing.T) {
+	ctx, client, agent := setUp(t)
+	is(t, errorOf(client.LiveService(ctx, "", nil)), muster.ErrInvalid)
+	is(t, errorOf(client.LiveService(ctx, "a", &muster.ServiceOptions{Wait: 1})), muster.ErrInvalid)
+	members, web := must(client.LiveMembers(ctx)), must(client.LiveService(ctx, "web", nil))
+	defer members.Close()
+	defer web.Close()
+	equal(t, len(web.Current()), 0)
+	changed := web.Changed()
+	options := &muster.AttachOptions{Port: 80, Check: muster.Check{None: true}}
+	defer must(client.Attach(ctx, "web", options)).Close()
+	receive(t, changed)
+	eventually(t, "the endpoint is listed", func() bool { return len(web.Current()) == 1 })
+
+	agent.kill()
+	eventually(t, "both are stale", func() bool { return members.Stale() && web.Stale() })
+	equal(t, web.Current()[0].Port, 80)
+	is(t, errorOf(client.LiveMembers(ctx)), muster.ErrNoAgent)
+
+	agent.start()
+	eventually(t, "both are current", func() bool { return !members.Stale() && !web.Stale() })
+	before := members.Current()
+	check(client.SetTag(ctx, "role", "db"))
+	for list := range members.Updates(ctx) {
+		if list[0].Tags["role"] == "db" {
+			check(members.Close())
+		}
+	}
+	check(ctx.Err())
+	equal(t, before[0].Tags["role"], "")
+	equal(t, members.Stale(), true)
+}
