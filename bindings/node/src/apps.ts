@@ -1,8 +1,8 @@
 import { performance } from "node:perf_hooks";
 
-import type { AttachedLine, Check } from "./api.js";
-import { checkMilliseconds, route } from "./arguments.js";
-import { Broken, Silent, VersionMismatch, isProblem, isRestart } from "./errors.js";
+import type { AttachedLine, Check, Health } from "./api.js";
+import { checkMilliseconds, route, show } from "./arguments.js";
+import { Broken, UsageError, VersionMismatch, isProblem, isTransient } from "./errors.js";
 import { parse, stringify } from "./json.js";
 import * as schema from "./options.js";
 import { type Agent, JSON_BODY } from "./transport/agent.js";
@@ -15,6 +15,8 @@ const SLOW_RETRY_MS = 200;
 
 /** How long the agent may take to notice a closed request, or to detach an app. */
 const DETACH_MS = 1000;
+
+const HEALTHS = ["passing", "warning", "failing"];
 
 export interface AttachOptions extends RequestOptions {
   /** Makes the app an endpoint of a service. */
@@ -54,6 +56,8 @@ export class App implements AsyncDisposable {
   readonly #path: string;
   readonly #options: AttachOptions;
   readonly #opened = new Deferred();
+  readonly #ended = new Deferred<Error | undefined>();
+  readonly #controller = new AbortController();
   #exchange: Exchange | undefined;
   #retry: NodeJS.Timeout | undefined;
   #state: AppState = "reattaching";
@@ -62,7 +66,6 @@ export class App implements AsyncDisposable {
   #interruptedAt: number | undefined;
   /** Until then, the name may still belong to a handle that this one has superseded. */
   #supersedesUntil = 0;
-  #why = "it was closed";
 
   private constructor(agent: Agent, readonly name: string, options: AttachOptions) {
     this.#agent = agent;
@@ -83,9 +86,9 @@ export class App implements AsyncDisposable {
         app.#supersedesUntil = performance.now() + DETACH_MS;
       }
     }
-    app.#connect();
+    const exchange = app.#connect();
     const fail = (error: Error) => app.#end(error);
-    const cancel = limit(ms, options.signal, () => fail(new Silent(agent.socket, ms)), fail);
+    const cancel = limit(ms, options.signal, () => fail(exchange.timeoutError(ms)), fail);
     await app.#opened.promise.finally(cancel);
     handles.set(app, key);
     return app;
@@ -100,15 +103,25 @@ export class App implements AsyncDisposable {
     return ["attached", "ledger-closed"].includes(this.#state) ? this.#attachment : undefined;
   }
 
+  /** Aborts with a `Broken` error when the app ends. A restart of the agent does not end it. */
+  get signal(): AbortSignal {
+    return this.#controller.signal;
+  }
+
+  /** Waits until the app has ended. Rejects with `Broken` unless that was because of `close`. */
+  async wait(): Promise<void> {
+    const error = await this.#ended.promise;
+    if (error) throw error;
+  }
+
   /**
    * Throws `Broken` if the app has ended, while the agent has been gone for more than three
    * seconds, and while the app's ledger is closed because of a takeover.
    */
   check(): void {
     const app = `the app "${this.name}"`;
-    if (this.#state === "detached") {
-      throw new Broken(`${app} has ended (${this.#why}): attach it again`);
-    } else if (this.#state === "ledger-closed") {
+    this.signal.throwIfAborted();
+    if (this.#state === "ledger-closed") {
       const next = "abandon its jobs, and write an empty ledger";
       throw new Broken(`the ledger of ${app} was offered for takeover: ${next}`);
     } else if (this.#state === "reattaching" && this.#isLate()) {
@@ -119,13 +132,23 @@ export class App implements AsyncDisposable {
   /** Unlists the app's endpoint, while the app stays attached. With `off`, lists it again. */
   async drain(options: RequestOptions & { off?: boolean } = {}): Promise<void> {
     schema.check(options, { ...schema.REQUEST, off: "a boolean" });
-    // After this app has ended, its name may belong to another process.
-    if (this.attachment === undefined) {
-      const next = "retry if the agent is restarting, or else attach it again";
-      throw new Broken(`the app "${this.name}" is not attached by this process: ${next}`);
-    }
+    this.#checkAttached();
     const method = options.off ? "DELETE" : "PUT";
     await this.#agent.send({ method, path: `${this.#path}/drain` }, options);
+  }
+
+  /** Reports the app's health to all members. While it is `failing`, its endpoint is unlisted. */
+  async setHealth(
+    health: Health["health"],
+    options: RequestOptions & { note?: string } = {},
+  ): Promise<void> {
+    schema.check(options, { ...schema.REQUEST, note: "a string" });
+    if (!HEALTHS.includes(health)) {
+      throw new UsageError(`the health is ${show(health)}: pass one of ${HEALTHS.join(", ")}`);
+    }
+    this.#checkAttached();
+    const [path, body] = [`${this.#path}/health`, stringify({ health, note: options.note })];
+    await this.#agent.send({ method: "PUT", path, headers: JSON_BODY, body }, options);
   }
 
   /** Detaches the app. Never rejects: if the agent does not respond, the app ends as `lost`. */
@@ -134,6 +157,7 @@ export class App implements AsyncDisposable {
     handles.delete(this);
     this.#state = "detached";
     this.#exchange?.freeze();
+    this.#abort("it was closed");
     if (attachment !== undefined) {
       const body = stringify({ attachment });
       const request = { method: "DELETE", path: this.#path, headers: JSON_BODY, body };
@@ -146,7 +170,7 @@ export class App implements AsyncDisposable {
     return this.close();
   }
 
-  #connect(): void {
+  #connect(): Exchange {
     const { port, service, address, tags, meta, check } = this.#options;
     const body = stringify({ port, service, address, tags, meta, check });
     const headers = `${JSON_BODY}muster-resume: ${this.#resume}\r\n`;
@@ -157,6 +181,7 @@ export class App implements AsyncDisposable {
         onEnd: (error) => this.#onEnd(error ?? new Broken("the agent has stopped: start it again")),
       },
     );
+    return this.#exchange;
   }
 
   #onLine(line: Partial<AttachedLine>): void {
@@ -177,7 +202,7 @@ export class App implements AsyncDisposable {
 
   #onEnd(error: Error): void {
     this.#exchange?.close();
-    if (this.#attachment !== undefined && isRestart(error)) {
+    if (this.#attachment !== undefined && isTransient(error)) {
       if (this.#state !== "reattaching") this.#interruptedAt = performance.now();
       this.#state = "reattaching";
     } else if (!isProblem(error, "app-attached") || performance.now() >= this.#supersedesUntil) {
@@ -185,6 +210,13 @@ export class App implements AsyncDisposable {
       return;
     }
     this.#retry = setTimeout(() => this.#connect(), this.#isLate() ? SLOW_RETRY_MS : RETRY_MS);
+  }
+
+  /** After this app has ended, its name may belong to another process. */
+  #checkAttached(): void {
+    if (this.attachment !== undefined) return;
+    const next = "retry if the agent is restarting, or else attach it again";
+    throw new Broken(`the app "${this.name}" is not attached by this process: ${next}`);
   }
 
   #isLate(): boolean {
@@ -195,9 +227,20 @@ export class App implements AsyncDisposable {
     this.#state = "detached";
     this.#exchange?.close();
     clearTimeout(this.#retry);
-    if (error !== undefined) {
-      this.#why = String(error);
+    if (error === undefined) {
+      this.#ended.resolve(undefined);
+    } else if (this.#attachment === undefined) {
       this.#opened.reject(error);
+    } else if (!this.signal.aborted) {
+      const ended = this.#abort(error.message, { cause: error });
+      this.#ended.resolve(ended);
+      this.#agent.log(ended.message);
     }
+  }
+
+  #abort(why: string, options?: ErrorOptions): Broken {
+    const ended = new Broken(`the app "${this.name}" has ended (${why}): attach it again`, options);
+    this.#controller.abort(ended);
+    return ended;
   }
 }

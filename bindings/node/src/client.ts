@@ -12,8 +12,11 @@ import { Events, type WatchOptions } from "./events.js";
 import { parse, stringify } from "./json.js";
 import { Lock, type LockOptions } from "./leases/lock.js";
 import { Worker, type WorkerOptions } from "./leases/worker.js";
+import { LiveList, type LiveOptions } from "./live/list.js";
+import { endpointSource, memberSource } from "./live/sources.js";
 import * as schema from "./options.js";
 import { Agent, JSON_BODY, type Log } from "./transport/agent.js";
+import { prepareClock } from "./transport/clock.js";
 import { findSocket } from "./transport/discovery.js";
 import { utf8 } from "./transport/response.js";
 import { type RequestOptions, TIMEOUT_MS } from "./waiting.js";
@@ -61,6 +64,9 @@ export interface ServiceOptions extends RequestOptions {
   waitMs?: number | undefined;
 }
 
+export interface LiveServiceOptions
+  extends LiveOptions, Pick<ServiceOptions, "tags" | "all" | "key" | "near"> {}
+
 /** Selects the ledger of one instance of a member, and one attachment of its app. */
 export interface LedgerOptions extends RequestOptions {
   instance?: bigint | undefined;
@@ -87,6 +93,7 @@ export async function connect(options: ConnectOptions = {}): Promise<Client> {
   schema.check(options, schema.CONNECT);
   const { socket, waitMs = 0, signal, log = warn } = options;
   const found = await findSocket(socket, checkMilliseconds("waitMs", waitMs), signal);
+  prepareClock();
   // From a microtask, so that a logger that throws cannot interrupt a change of state.
   return new Client(new Agent(found, (...entry) => queueMicrotask(() => log(...entry))));
 }
@@ -126,6 +133,18 @@ export class Client {
     // The agent times out first, because its error says what was missing.
     const waitMs = Math.max(0.9 * checkMilliseconds("timeoutMs", timeoutMs), timeoutMs - 500);
     return waitInAgent(waitMs, "view-not-reached", get);
+  }
+
+  /**
+   * Follows the members that have not died or left, sorted by name.
+   *
+   * @example
+   * using members = await client.liveMembers();
+   * for await (const list of members) console.log(list.map((member) => member.name));
+   */
+  async liveMembers(options: LiveOptions = {}): Promise<LiveList<api.Member>> {
+    schema.check(options, schema.REQUEST);
+    return LiveList.open(this.#agent, memberSource(this.#agent), options);
   }
 
   async member(name: string, options: RequestOptions = {}): Promise<api.Member> {
@@ -240,6 +259,25 @@ export class Client {
   async service(name: string, options: ServiceOptions = {}): Promise<api.Service> {
     schema.check(options, schema.SERVICE);
     return this.#endpoints(route`/v1/services/${name}`, options);
+  }
+
+  /**
+   * Follows a service's endpoints.
+   *
+   * @example
+   * using web = await client.liveService("web", { near: true });
+   * const nearest = web.current[0];
+   */
+  async liveService(
+    name: string,
+    options: LiveServiceOptions = {},
+  ): Promise<LiveList<api.Endpoint>> {
+    schema.check(options, schema.LIVE_SERVICE);
+    const poll = { ...options, timeoutMs: TIMEOUT_MS, waitMs: SERVICE_WAIT_MS };
+    const source = endpointSource((since, signal) =>
+      this.service(name, { ...poll, since, signal }),
+    );
+    return LiveList.open(this.#agent, source, options);
   }
 
   async services(options: ServiceOptions = {}): Promise<api.Services> {

@@ -139,16 +139,17 @@ export function isProblem(error: unknown, ...problems: string[]): error is Refus
   return error instanceof Refused && problems.includes(error.code);
 }
 
-/** Whether an agent that restarts can cause this error. */
-export function isRestart(error: unknown): boolean {
-  const isGone = error instanceof NoAgent || error instanceof Broken;
-  return isGone || isProblem(error, "stopping", "not-ready", "waits-for-app");
-}
-
-/** Whether the same request may succeed later. */
-export function isTransient(error: unknown): boolean {
-  const isBusy = error instanceof Refused && [408, 503, 504].includes(error.status);
-  return isBusy || error instanceof Silent || isRestart(error);
+/**
+ * Whether the same request may succeed later. A denied connection is a mistake in the setup on a
+ * handle's first attempt. Later it is an agent that has not yet set the mode of its new socket.
+ */
+export function isTransient(error: unknown, isFirstAttempt = false): boolean {
+  if (error instanceof Denied) return !isFirstAttempt;
+  if (error instanceof Refused) return [408, 503, 504].includes(error.status);
+  if (error instanceof SystemFailed) {
+    return (error.cause as NodeJS.ErrnoException | undefined)?.syscall === "connect";
+  }
+  return error instanceof NoAgent || error instanceof Broken || error instanceof Silent;
 }
 
 /** One line about anything that was thrown. */

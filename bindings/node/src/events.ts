@@ -29,6 +29,7 @@ export interface WatchOptions extends RequestOptions {
 export class Events implements AsyncIterableIterator<StreamData>, Disposable {
   readonly #agent: Agent;
   readonly #options: WatchOptions;
+  readonly #reconnects: boolean;
   readonly #queue = new Queue<StreamData>();
   readonly #opened = new Deferred();
   #exchange: Exchange | undefined;
@@ -39,21 +40,26 @@ export class Events implements AsyncIterableIterator<StreamData>, Disposable {
   #returned: string | undefined;
   #isConnected = false;
 
-  private constructor(agent: Agent, options: WatchOptions) {
+  private constructor(agent: Agent, options: WatchOptions, reconnects: boolean) {
+    this.#reconnects = reconnects;
     this.#agent = agent;
     this.#options = options;
     this.#received = this.#returned = options.since || undefined;
   }
 
   /** @internal */
-  static async open(agent: Agent, options: WatchOptions): Promise<Events> {
+  static async open(
+    agent: Agent,
+    options: WatchOptions,
+    { reconnects } = { reconnects: true },
+  ): Promise<Events> {
     const { signal } = options;
     const ms = checkMilliseconds("timeoutMs", options.timeoutMs ?? TIMEOUT_MS);
     signal?.throwIfAborted();
-    const events = new Events(agent, options);
-    events.#connect();
+    const events = new Events(agent, options, reconnects);
+    const exchange = events.#connect();
     const fail = (error: Error) => events.#end(error);
-    const cancel = limit(ms, signal, () => fail(new Silent(agent.socket, ms)), fail);
+    const cancel = limit(ms, signal, () => fail(exchange.timeoutError(ms)), fail);
     signal?.addEventListener("abort", events.close);
     await events.#opened.promise.finally(cancel);
     return events;
@@ -95,7 +101,7 @@ export class Events implements AsyncIterableIterator<StreamData>, Disposable {
     this.close();
   }
 
-  #connect(): void {
+  #connect(): Exchange {
     const types = [this.#options.types ?? []].flat().join(",") || undefined;
     const path = `/v1/events${query({ since: this.#received, types })}`;
     let id: string | undefined;
@@ -120,6 +126,7 @@ export class Events implements AsyncIterableIterator<StreamData>, Disposable {
       if (this.#queue.length > 0) this.#timer?.refresh();
       else this.#onEnd(new Silent(this.#agent.socket, SILENCE_MS));
     }, SILENCE_MS);
+    return this.#exchange;
   }
 
   /** A message without data only advances the cursor. */
@@ -134,7 +141,7 @@ export class Events implements AsyncIterableIterator<StreamData>, Disposable {
 
   #onEnd(error: Error | undefined): void {
     // There is no back-off until an agent has responded.
-    if (this.#backoff && (!error || isTransient(error))) {
+    if (this.#reconnects && this.#backoff && (!error || isTransient(error))) {
       this.#disconnect();
       this.#timer = setTimeout(() => this.#connect(), this.#backoff.next());
     } else {

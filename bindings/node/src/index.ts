@@ -12,6 +12,7 @@ export {
   type ConnectOptions,
   type Ledger,
   type LedgerOptions,
+  type LiveServiceOptions,
   type MembersOptions,
   type ServiceOptions,
   connect,
@@ -36,5 +37,6 @@ export { Lock, type LockOptions } from "./leases/lock.js";
 export type { ShardHandler } from "./leases/session.js";
 export { Shard, shardOf } from "./leases/shard.js";
 export { Worker, type WorkerOptions } from "./leases/worker.js";
+export { LiveList, type LiveOptions } from "./live/list.js";
 export type { Log } from "./transport/agent.js";
 export type { RequestOptions } from "./waiting.js";

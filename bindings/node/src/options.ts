@@ -54,15 +54,15 @@ export const ATTACH = {
   check: "a string or an object",
 } as const;
 
-export const SERVICE = {
+export const LIVE_SERVICE = {
   ...REQUEST,
   tags: "an array of strings",
   all: "a boolean",
   key: "a string",
   near: "a boolean",
-  since: "a string",
-  waitMs: "a number",
 } as const;
+
+export const SERVICE = { ...LIVE_SERVICE, since: "a string", waitMs: "a number" } as const;
 
 export const CALL = {
   ...SIGNAL,

@@ -82,7 +82,9 @@ test("an endpoint is drained, and its app ends", async () => {
   }
   app.check();
   await client.request("DELETE", "/v1/apps/web", { attachment: app.attachment });
-  await until("the app to end", () => app.state === "detached");
+  await assert.rejects(app.wait(), { name: "Broken", message: /has ended.*detached/ });
+  assert.deepEqual([app.state, app.signal.aborted], ["detached", true]);
+  await assert.rejects(app.setHealth("passing"), muster.Broken);
   assert.throws(() => app.check(), muster.Broken);
   await assert.rejects(app.drain(), muster.Broken);
   await assert.rejects(client.writeLedger("web", "job"), { code: "closed" });
@@ -209,6 +211,8 @@ test("a signal cancels every wait with its reason, and keeps no listener", async
   const waits = [
     (signal) => mock.members({ signal }),
     (signal) => mock.watch({ signal }),
+    (signal) => mock.liveMembers({ signal }),
+    (signal) => mock.liveService("web", { signal }),
     (signal) => mock.attach("web", { signal }),
     (signal) => mock.inbox("topic", () => {}, { signal }),
     (signal) => mock.lock("a", { signal }),

@@ -25,20 +25,80 @@ test("a lock publishes its value, and is revoked", async () => {
   assert.equal(lock.reason, "taken-away");
 });
 
-test("checks are right immediately after the event loop was blocked", async (context) => {
-  const { client } = await startClient("n1", "--outage-tolerance=500ms");
-  const worker = await client.joinShards("blocked", { count: 1, work: untilStopped });
-  context.after(() => worker.close());
-  const lock = await client.lock("blocked");
-  const shard = await until("a shard", () => worker.shards[0]);
-  context.after(() => lock.release());
-  const signals = [lock.signal, shard.signal];
-  assert.deepEqual([lock.isHeld(), shard.isHeld()], [true, true]);
-  // The pause is the subject here: nothing but the checks can notice that the time has passed.
+const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+
+/** Blocks the event loop, so that nothing but the condition can notice that time passes. */
+function blockUntil(condition) {
   const end = system.uptime() + PATIENCE_MS / 1000;
-  const cell = new Int32Array(new SharedArrayBuffer(4));
-  while ((lock.isHeld() || shard.isHeld()) && system.uptime() < end) Atomics.wait(cell, 0, 0, 10);
-  assert.deepEqual(signals.map((it) => it.reason?.reason), ["not-renewed", "not-renewed"]);
+  for (; !condition(); block(10)) assert.ok(system.uptime() < end, `${condition}`);
+}
+
+/** A lock and a shard, each with a lease of its own. */
+async function holdBoth(context, client, name) {
+  const worker = await client.joinShards(name, { count: 1, work: untilStopped });
+  context.after(() => worker.close());
+  const lock = await client.lock(name);
+  context.after(() => lock.release());
+  return [lock, await until("a shard", () => worker.shards[0])];
+}
+
+test("every check notices a loss while the event loop is blocked", async (context) => {
+  const { agent, client } = await startClient("n1", "--outage-tolerance=2s");
+  const checks = {
+    isHeld: (_, held) => !held.isHeld(),
+    aborted: (signal) => signal.aborted,
+    reason: (signal) => signal.reason,
+    throwIfAborted(signal) {
+      try {
+        return signal.throwIfAborted();
+      } catch (error) {
+        return error instanceof Lost;
+      }
+    },
+  };
+  const cases = [];
+  for (const [name, check] of Object.entries(checks)) {
+    for (const held of await holdBoth(context, client, name)) {
+      const { signal } = held;
+      cases.push({ isLost: () => check(signal, held), derived: AbortSignal.any([signal]) });
+    }
+  }
+  assert.ok(!cases.some(({ isLost }) => isLost()));
+  agent.pause();
+  for (const { isLost, derived } of cases) {
+    blockUntil(isLost);
+    assert.equal(derived.reason.reason, "not-renewed");
+  }
+});
+
+test("checks renew a lock and a shard while the event loop is blocked", async (context) => {
+  const { client } = await startClient("n1", "--outage-tolerance=3s");
+  const [lock, shard] = await holdBoth(context, client, "batches");
+  // The pauses are the subject here. Together they are longer than the lease.
+  for (const end = system.uptime() + lock.expiresInMs / 1000; system.uptime() < end; ) {
+    block(1500);
+    assert.deepEqual([lock.isHeld(), shard.isHeld()], [true, true]);
+  }
+});
+
+test("checks do not keep a lock whose work has stalled", async (context) => {
+  const lock = await client.lock("spinning", { progressTimeoutMs: 50 });
+  context.after(() => lock.release());
+  blockUntil(() => !lock.isHeld());
+  assert.equal(lock.reason, "stalled");
+});
+
+test("a call to a moving shard has a signal that lasts until the release", async () => {
+  const [started, flushed] = [gate(), gate()];
+  let signal;
+  const answers = { aborted: (shard) => String((signal = shard.signal).aborted) };
+  const work = () => (started.open(), flushed);
+  const worker = await client.joinShards("moving", { count: 1, work, answers });
+  await started;
+  const closed = worker.close();
+  const { answer } = await client.call("@shard.moving.0", "aborted").finally(flushed.open);
+  await closed;
+  assert.deepEqual([String(answer), signal.aborted], ["false", true]);
 });
 
 test("shardOf agrees with the agent, and calls reach the shard of a key", async (context) => {

@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
 import { describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+
+import { build } from "esbuild";
 
 import { directory } from "../../../tests/lib/node/process.mjs";
 import { startClient } from "./support.mjs";
@@ -16,9 +18,21 @@ const { agent } = await startClient();
 const env = { ...process.env, MUSTER_SOCKET: agent.socket, TMPDIR: directory() };
 
 async function run(cwd, program, ...words) {
-  const running = promisify(execFile)(program, words, { cwd, env, timeout: 120_000 });
+  const running = promisify(execFile)(program, words, { cwd, env, timeout: 300_000 });
   const { stdout } = await running.catch((error) => assert.fail(error.message + error.stdout));
   return stdout;
+}
+
+/** The URL of a git repository with the package's sources, including uncommitted changes. */
+async function repository() {
+  const path = directory();
+  const filter = (source) => !["node_modules", "dist"].includes(basename(source));
+  cpSync(root, join(path, "bindings/node"), { recursive: true, filter });
+  const author = ["-c", "user.name=Test", "-c", "user.email=test@example.com"];
+  await run(path, "git", "init");
+  await run(path, "git", "add", ".");
+  await run(path, "git", ...author, "commit", "--no-gpg-sign", "--message=Sources");
+  return `file://${path}`;
 }
 
 describe("the package", { concurrency: true }, () => {
@@ -27,13 +41,13 @@ describe("the package", { concurrency: true }, () => {
     assert.ok(generated === read(root, "src/api.ts"));
   });
 
-  test("installs outside the checkout, for ESM, CommonJS and TypeScript", async () => {
+  test("installs as the README says, for ESM, CommonJS, TypeScript and bundles", async () => {
     const app = directory();
     const write = (name, text) => writeFileSync(join(app, name), text);
-    const flags = ["--ignore-scripts", "--offline", "--no-audit", `--cache=${app}/cache`];
-    const tarball = await run(root, "npm", "pack", ...flags, `--pack-destination=${app}`);
+    const [, commands] = /```sh\n(.*?)```/s.exec(read(root, "README.md"));
+    const settings = ["npm_config_prefer_offline=true", "npm_config_audit=false"];
     write("package.json", "{}");
-    await run(app, "npm", "install", ...flags, `./${tarball.trim()}`);
+    await run(app, "env", `REPOSITORY=${await repository()}`, ...settings, "sh", "-ec", commands);
     for (const name of ["LICENSE-APACHE", "LICENSE-MIT"]) {
       // They are copies, because `npm pack` omits symbolic links.
       assert.equal(read(app, "node_modules/muster-cluster", name), read(root, "../..", name));
@@ -56,6 +70,15 @@ describe("the package", { concurrency: true }, () => {
     const target = ["--target", "es2022", "--lib", "es2022", "--skipDefaultLibCheck"];
     await run(app, "node", ...tsc, ...types, ...target, "main.mts");
     assert.equal(await run(app, "node", "main.mjs"), "n1 bigint true\n");
+    write("mixed.mjs", `
+      import { Refused } from "muster-cluster";
+      import failInCommonJs from "./common.cjs";
+      failInCommonJs().catch((error) => console.log(error instanceof Refused));`);
+    for (const [format, name] of [["esm", "bundle.mjs"], ["cjs", "bundle.cjs"]]) {
+      const [entryPoints, outfile] = [[join(app, "mixed.mjs")], join(directory(), name)];
+      await build({ entryPoints, outfile, format, bundle: true, platform: "node" });
+      assert.equal(await run(app, "node", outfile), "true\n");
+    }
   });
 
   const handles = {
@@ -63,6 +86,8 @@ describe("the package", { concurrency: true }, () => {
     app: 'const it = await client.attach("alive"); close = () => it.close()',
     inbox: 'const it = await client.inbox("alive", () => {}); close = () => it.close()',
     stream: "close = (await client.watch()).close",
+    "member list": "const it = await client.liveMembers(); close = () => it.close()",
+    "endpoint list": 'const it = await client.liveService("alive"); close = () => it.close()',
     worker: `const work = (shard) => once(shard.signal, "abort");
       const it = await client.joinShards("alive", { count: 1, work, answers: { a() {} } });
       close = () => it.close()`,

@@ -41,6 +41,30 @@ const commands = {
     }
   },
 
+  async "live-members"(client) {
+    for await (const members of await client.liveMembers({ signal })) {
+      print("list", ...members.map(({ name }) => name));
+    }
+  },
+
+  async "live-service"(client, name) {
+    for await (const endpoints of await client.liveService(name, { signal })) {
+      print("list", ...endpoints.map(({ member, port }) => `${member}:${port}`).sort());
+    }
+  },
+
+  async burst(client, count, target, topic) {
+    const repeat = (send) => Promise.all(Array.from({ length: Number(count) }, send));
+    const call = () =>
+      client.call(target, topic, "", { deadlineMs: 30_000 }).catch((error) => {
+        const isReported = error instanceof OutcomeUnknown && !error.reason.startsWith("agent-");
+        if (!(error instanceof NotDone || isReported)) throw error;
+      });
+    const query = () => client.members({ timeoutMs: 30_000 });
+    const [outcomes] = await Promise.all([repeat(call), repeat(query)]);
+    print("done", outcomes.length);
+  },
+
   async watch(client) {
     const events = await client.watch({ signal });
     print("ready");

@@ -133,7 +133,7 @@ function requestFor(
   // With `asked`, an agent that is suspended before it reads the request does not start it late.
   const parameters = { deadline, asked: time.min, instance, key, redeliver, shard_key: shardKey };
   const path = route`/v1/calls/${target}/${topic}` + query(parameters);
-  return { method: "POST", path, body: checkBody(body), time };
+  return { method: "POST", path, body: checkBody(body), time, retryMs: deadlineOf(options) };
 }
 
 function deadlineOf({ deadlineMs = TIMEOUT_MS }: CallOptions): number {

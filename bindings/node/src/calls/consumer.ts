@@ -68,6 +68,10 @@ export class Consumer {
     });
   }
 
+  timeoutError(ms: number): Error {
+    return this.#exchange.timeoutError(ms);
+  }
+
   /** Takes no more calls, and disconnects when the current one is answered. */
   close(): void {
     this.#isClosing = true;

@@ -76,7 +76,9 @@ export class Inbox implements AsyncDisposable {
     const admission = { handler };
     const inbox = new Inbox(agent, topic, () => admission, { maxConcurrent });
     const fail = (error: Error) => inbox.#stop(error);
-    const cancel = limit(ms, signal, () => fail(new Silent(agent.socket, ms)), fail);
+    const [first] = inbox.#consumers;
+    const onTimeout = () => fail(first?.timeoutError(ms) ?? new Silent(agent.socket, ms));
+    const cancel = limit(ms, signal, onTimeout, fail);
     await Promise.race([inbox.#opened.promise, inbox.wait()]).finally(cancel);
     const close = () => inbox.#stop(undefined);
     if (signal?.aborted) close();

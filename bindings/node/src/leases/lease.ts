@@ -1,6 +1,8 @@
+import { performance } from "node:perf_hooks";
+
 import type { LockLine, ShardLine } from "../api.js";
 import { query } from "../arguments.js";
-import { Broken, Refused, VersionMismatch, isRestart } from "../errors.js";
+import { Broken, Refused, VersionMismatch, isTransient } from "../errors.js";
 import { parse } from "../json.js";
 import { type Agent, JSON_BODY } from "../transport/agent.js";
 import type { Exchange, Request } from "../transport/exchange.js";
@@ -10,6 +12,11 @@ const TICK_MS = 50;
 
 /** The interval between attempts to resume. */
 const RESUME_MS = 10;
+
+/** A check does the event loop's work for the lease if that has not run for this long. */
+const BLOCKED_MS = 2 * TICK_MS;
+
+const RENEWALS = ["held", "acquired", "renewed"];
 
 /** The problem type and HTTP status for each reason of a `refused` line. */
 const REFUSALS: Record<string, [string, number]> = {
@@ -43,6 +50,10 @@ export class Lease<Line extends LockLine | ShardLine> {
   #until = 0;
   #secret: string | undefined;
   #exchange: Exchange;
+  /** Lines, and the end of their connection, that have been read but not yet applied. */
+  readonly #arrived: (Line | Error)[] = [];
+  #isApplying = false;
+  #tickedAt = performance.now();
   #tick: NodeJS.Timeout | undefined;
   #retry: NodeJS.Timeout | undefined;
 
@@ -54,13 +65,23 @@ export class Lease<Line extends LockLine | ShardLine> {
     this.#exchange = this.#send({ method: "POST", path, headers: "muster-resume: new\r\n" });
   }
 
-  /** Reads the clock, and loses the lease if only the termination grace is left. */
+  /**
+   * Reads the clock, and loses the lease if only the termination grace is left. After a pause, it
+   * first reads the renewal that may be waiting, which also makes the agent send the next one.
+   */
   isValid(): boolean {
-    const canExpire = this.reason === undefined && (this.isResuming || this.holder.isInUse());
-    if (canExpire && !(this.leftMs() > 0)) {
-      this.lose(this.isResuming ? "agent-gone" : "not-renewed");
+    if (performance.now() - this.#tickedAt > BLOCKED_MS) {
+      this.#tickedAt = performance.now();
+      this.#catchUp();
+      if (this.reason === undefined) this.holder.onTick();
+    } else if (this.#isExpired()) {
+      this.#catchUp();
     }
     return this.reason === undefined;
+  }
+
+  timeoutError(ms: number): Error {
+    return this.#exchange.timeoutError(ms);
   }
 
   /** Stops reading, which ends the renewals, so that work that hangs cannot keep the lease. */
@@ -102,15 +123,49 @@ export class Lease<Line extends LockLine | ShardLine> {
     return this.agent.lines(
       { ...request, time: this.agent.clock.read() },
       {
-        onLine: (line) => this.#onLine(parse(line) as Line),
-        onEnd: (error) => this.#onEnd(error ?? new Broken("the agent has stopped: start it again")),
+        onLine: (text) => {
+          const line = parse(text) as Line;
+          if (RENEWALS.includes(line.state)) this.#renew(line);
+          this.#queue(line);
+        },
+        onEnd: (error) => this.#queue(error ?? new Broken("the agent has stopped: start it again")),
       },
     );
   }
 
+  #isExpired(): boolean {
+    const canExpire = this.reason === undefined && (this.isResuming || this.holder.isInUse());
+    return canExpire && !(this.leftMs() > 0);
+  }
+
+  #catchUp(): void {
+    this.#exchange.readNow();
+    this.#apply();
+    if (this.#isExpired()) this.lose(this.isResuming ? "agent-gone" : "not-renewed");
+  }
+
+  /** Applying a line runs the program's listeners, whose checks must see the renewals behind it. */
+  #queue(arrival: Line | Error): void {
+    if (this.#arrived.push(arrival) === 1) queueMicrotask(() => this.#apply());
+  }
+
+  #apply(): void {
+    if (this.#isApplying) return;
+    this.#isApplying = true;
+    try {
+      while (this.reason === undefined) {
+        const arrival = this.#arrived.shift();
+        if (!arrival) break;
+        if (arrival instanceof Error) this.#onEnd(arrival);
+        else this.#onLine(arrival);
+      }
+    } catch (error) {
+      this.lose("agent-gone", error as Error);
+    }
+    this.#isApplying = false;
+  }
+
   #onLine(line: Line): void {
-    // A renewal that is read too late does not undo the loss.
-    if (!this.isValid()) return;
     this.isResuming = false;
     const [reason, detail] = [line.reason ?? line.state, line.detail ?? line.state];
     if (line.state === "lost") {
@@ -120,7 +175,6 @@ export class Lease<Line extends LockLine | ShardLine> {
       const [problem, status] = reason === "full" ? [full, 429] : REFUSALS[reason] ?? [reason, 409];
       this.lose(problem, new Refused(problem, status, detail));
     } else {
-      if (["held", "acquired", "renewed"].includes(line.state)) this.#renew(line);
       this.holder.onLine(line);
     }
   }
@@ -133,7 +187,9 @@ export class Lease<Line extends LockLine | ShardLine> {
     // Agents before release 0.4 name no grace.
     this.graceMs = grace_ms ?? lease_ms / 3;
     this.#secret = secret ?? this.#secret;
-    if (!this.#tick) this.#schedule();
+    if (this.#tick) return;
+    this.#tickedAt = performance.now();
+    this.#schedule();
   }
 
   #schedule(): void {
@@ -141,6 +197,7 @@ export class Lease<Line extends LockLine | ShardLine> {
     this.#tick = setTimeout(
       () => {
         if (!this.isValid()) return;
+        this.#tickedAt = performance.now();
         this.#schedule();
         this.holder.onTick();
       },
@@ -149,7 +206,7 @@ export class Lease<Line extends LockLine | ShardLine> {
   }
 
   #onEnd(error: Error): void {
-    if (this.#secret === undefined || !isRestart(error)) {
+    if (this.#secret === undefined || !isTransient(error)) {
       this.lose("agent-gone", error);
       return;
     }

@@ -2,12 +2,13 @@ import { performance } from "node:perf_hooks";
 
 import type { LockLine } from "../api.js";
 import { checkMilliseconds, query, route } from "../arguments.js";
-import { Lost, Silent, VersionMismatch, isRestart } from "../errors.js";
+import { VersionMismatch, isTransient } from "../errors.js";
 import { stringify } from "../json.js";
 import { type Agent, JSON_BODY } from "../transport/agent.js";
 import { Deferred, RETRY_MS, TIMEOUT_MS, limit, pause } from "../waiting.js";
 import { Lease } from "./lease.js";
 import { Progress } from "./progress.js";
+import { Stop } from "./stop.js";
 
 /** How long reporting a stall may delay the release. */
 const REPORT_MS = 1000;
@@ -26,17 +27,18 @@ export interface LockOptions {
 }
 
 /**
- * A lock that this process holds. It survives a short restart of the agent. The event loop renews
- * it, so blocking that for longer than the cluster's `outage_tolerance` can lose it.
+ * A lock that this process holds. It survives a short restart of the agent. The event loop and
+ * each check renew it. It can be lost if neither runs for the cluster's `outage_tolerance`.
  */
 export class Lock implements AsyncDisposable {
   readonly #agent: Agent;
   readonly #lease: Lease<LockLine>;
   readonly #progress: Progress;
-  readonly #controller = new AbortController();
+  readonly #stop: Stop;
   /** False if the request has ended without an error, and must be repeated. */
   readonly #acquired = new Deferred<boolean>();
   #token: bigint | undefined;
+  #isWorking = false;
   #report: Promise<unknown> | undefined;
 
   private constructor(agent: Agent, readonly name: string, leftMs: number, options: LockOptions) {
@@ -44,12 +46,13 @@ export class Lock implements AsyncDisposable {
     const parameters = query({ timeout, value: options.value, app: options.app });
     this.#agent = agent;
     this.#progress = new Progress(options.progressTimeoutMs);
+    this.#stop = new Stop(`the lock "${name}"`, () => this.#lease.isValid());
     this.#lease = new Lease(agent, route`/v1/locks/${name}` + parameters, {
       isInUse: () => this.#token !== undefined,
       onLine: (line) => this.#onLine(line),
       onTick: () => this.#checkProgress(),
       onLost: (reason, error) => {
-        this.#abort(reason);
+        this.#stop.request(reason);
         if (error) this.#acquired.reject(error);
         else this.#acquired.resolve(false);
       },
@@ -62,7 +65,7 @@ export class Lock implements AsyncDisposable {
     checkMilliseconds("progressTimeoutMs", progressTimeoutMs, 1);
     const end = performance.now() + checkMilliseconds("timeoutMs", timeoutMs);
     const leftMs = () => Math.max(0, end - performance.now());
-    for (;;) {
+    for (let isFirst = true; ; isFirst = false) {
       try {
         await agent.calibrate({ signal });
         signal?.throwIfAborted();
@@ -70,7 +73,7 @@ export class Lock implements AsyncDisposable {
         if (await lock.#wait(leftMs() + TIMEOUT_MS, signal)) return lock;
       } catch (error) {
         // An agent was running when the client connected, so a missing one is restarting.
-        if (!isRestart(error) || leftMs() === 0 || signal?.aborted) throw error;
+        if (!isTransient(error, isFirst) || leftMs() === 0 || signal?.aborted) throw error;
       }
       await pause(RETRY_MS, signal);
     }
@@ -83,13 +86,12 @@ export class Lock implements AsyncDisposable {
 
   /** Aborts with a `Lost` error when the work must stop, which is before the lease expires. */
   get signal(): AbortSignal {
-    this.#lease.isValid();
-    return this.#controller.signal;
+    return this.#stop.signal;
   }
 
   /** Why the lock was lost, such as `not-renewed`. After `moved` it is renewed until released. */
   get reason(): string | undefined {
-    return (this.signal.reason as Lost | undefined)?.reason;
+    return this.#stop.check()?.reason;
   }
 
   /** The time until the lease expires unless it is renewed. After a loss, work must end by then. */
@@ -99,7 +101,7 @@ export class Lock implements AsyncDisposable {
 
   /** Reads the clock, so it is right immediately after a pause or a blocked event loop. */
   isHeld(): boolean {
-    return !this.signal.aborted;
+    return !this.#stop.check();
   }
 
   /** Reports that the work is making progress. Only needed with `progressTimeoutMs`. */
@@ -109,7 +111,7 @@ export class Lock implements AsyncDisposable {
 
   /** Lets the next waiter acquire the lock. Stop the work first. Call it after a loss too. */
   async release(): Promise<void> {
-    this.#abort("released");
+    this.#stop.request("released");
     if (this.#report) await this.#report;
     this.#lease.close();
   }
@@ -120,12 +122,13 @@ export class Lock implements AsyncDisposable {
 
   async #wait(ms: number, signal: AbortSignal | undefined): Promise<boolean> {
     const { promise, reject } = this.#acquired;
-    const cancel = limit(ms, signal, () => reject(new Silent(this.#agent.socket, ms)), reject);
+    const cancel = limit(ms, signal, () => reject(this.#lease.timeoutError(ms)), reject);
     let isHeld = false;
     try {
       // It may have been granted, and have expired, while this process was paused.
       isHeld = (await promise) && !signal?.aborted && this.isHeld();
       this.progress();
+      this.#isWorking = isHeld;
       return isHeld;
     } finally {
       cancel();
@@ -138,20 +141,16 @@ export class Lock implements AsyncDisposable {
     if (typeof line.token !== "bigint") throw new VersionMismatch("a lock has no token");
     this.#token ??= line.token;
     this.#acquired.resolve(true);
-    if (line.reason === "moving") this.#abort("moved");
+    if (line.reason === "moving") this.#stop.request("moved");
   }
 
   #checkProgress(): void {
-    const failure = this.#controller.signal.aborted ? undefined : this.#progress.check();
+    const failure = this.#isWorking && !this.#stop.lost && this.#progress.check();
     if (!failure) return;
     const path = route`/v1/locks/${this.name}/failure` + query({ token: this.token });
     const request = { method: "PUT", path, headers: JSON_BODY, body: stringify(failure) };
     // This only explains the loss, and must precede the release.
     this.#report = this.#agent.send(request, {}, REPORT_MS).catch(() => undefined);
     this.#lease.lose(failure.reason);
-  }
-
-  #abort(reason: string): void {
-    this.#controller.abort(new Lost(`the lock "${this.name}"`, reason));
   }
 }

@@ -38,6 +38,8 @@ export interface Plan {
 /** An owned shard, and what is running for it. */
 interface Slot {
   shard: Shard;
+  /** For the calls that start while the work is stopping. It is held until the release. */
+  moving?: Shard;
   progress: Progress;
   phase: "delayed" | "working" | "finished";
   handlers: number;
@@ -131,7 +133,7 @@ export class Session {
     if (typeof token !== "bigint") throw new VersionMismatch("a shard has no token");
     if (this.#granted.get(number) === token) return;
     this.#granted.set(number, token);
-    this.#slots.get(number)?.shard.stop("revoked");
+    stopAll(this.#slots.get(number), "revoked");
     const progress = new Progress(this.#plan.progressTimeoutMs);
     const shard = new Shard(this.#plan.group, number, token, this.#lease, progress);
     const slot: Slot = { shard, progress, phase: "delayed", handlers: 0 };
@@ -182,16 +184,23 @@ export class Session {
   #admit(offer: Offered, handler: ShardHandler): Admission | undefined {
     const slot = this.#slots.get(offer.shard ?? -1);
     const isValid = () => this.#lease.isValid() && this.#isCurrent(slot);
-    if (!slot || slot.phase === "finished" || !isValid()) return undefined;
+    if (!slot || slot.phase === "finished" || !isValid() || slot.failure) return undefined;
     slot.handlers++;
     return {
-      handler: (call) => handler(slot.shard, call),
+      handler: (call) => handler(this.#shardForCall(slot), call),
       isValid,
       end: () => {
         slot.handlers--;
         this.#releaseIfIdle(slot);
       },
     };
+  }
+
+  /** A moving shard keeps serving, because declining a call would delay those to other shards. */
+  #shardForCall(slot: Slot): Shard {
+    const { group, number, token, isStopped } = slot.shard;
+    if (!isStopped) return slot.shard;
+    return (slot.moving ??= new Shard(group, number, token, this.#lease, slot.progress));
   }
 
   #checkProgress(): void {
@@ -219,10 +228,12 @@ export class Session {
   }
 
   #release(slot: Slot): void {
+    const isValid = this.#lease.isValid();
     if (!this.#isCurrent(slot)) return;
-    // After a loss, closing the request releases all shards.
-    if (this.#lease.isValid()) this.#releases.release(tokenOf(slot), slot.failure);
     this.#slots.delete(slot.shard.number);
+    stopAll(slot, "released");
+    // After a loss, closing the request releases all shards.
+    if (isValid) this.#releases.release(tokenOf(slot), slot.failure);
     this.#endIfIdle();
   }
 
@@ -246,7 +257,7 @@ export class Session {
       agent.log(`the work on the shards ${hung} of ${group} seems to hang; no longer waiting`);
     }, leaseMs + releaseTimeoutMs);
     const count = this.#slots.size;
-    for (const { shard } of this.#slots.values()) shard.stop(reason);
+    for (const slot of this.#slots.values()) stopAll(slot, reason);
     this.#endIfIdle();
     if (count > 0) agent.log(`lost ${count} shards of ${group}: ${reason}`);
   }
@@ -262,6 +273,11 @@ export class Session {
       this.#timer ??= setTimeout(() => this.#lease.lose("left"), LEAVE_MS);
     }
   }
+}
+
+function stopAll(slot: Slot | undefined, reason: string): void {
+  slot?.shard.stop(reason);
+  slot?.moving?.stop(reason);
 }
 
 function tokenOf({ shard }: Slot): ShardToken {

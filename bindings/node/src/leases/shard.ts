@@ -1,6 +1,7 @@
 import { type Bytes, checkBytes } from "../arguments.js";
-import { Lost, UsageError } from "../errors.js";
+import { UsageError } from "../errors.js";
 import type { Progress } from "./progress.js";
+import { Stop } from "./stop.js";
 
 /** The number of the shard that a key belongs to: `crc32(key) % count`, as in the agent. */
 export function shardOf(key: Bytes, count: number): number {
@@ -23,9 +24,8 @@ export class Shard {
   readonly number: number;
   /** The fencing token. Send it with each write, and have the database reject older ones. */
   readonly token: bigint;
-  readonly #lease: { isValid(): boolean; reason: string | undefined };
   readonly #progress: Progress;
-  readonly #controller = new AbortController();
+  readonly #stop: Stop;
 
   /** @internal */
   constructor(
@@ -38,20 +38,21 @@ export class Shard {
     this.group = group;
     this.number = number;
     this.token = token;
-    this.#lease = lease;
+    this.#stop = new Stop(`the shard ${group}/${number}`, () => {
+      // The listener of another shard may ask before the loss has reached this one.
+      if (!lease.isValid()) this.stop(lease.reason ?? "not-renewed");
+    });
     this.#progress = progress;
   }
 
   /** Aborts with a `Lost` error when the shard is revoked, and before the lease expires. */
   get signal(): AbortSignal {
-    // The listener of another shard may ask before the loss has reached this one.
-    if (!this.#lease.isValid()) this.stop(this.#lease.reason ?? "not-renewed");
-    return this.#controller.signal;
+    return this.#stop.signal;
   }
 
   /** Reads the clock, so it is right immediately after a pause or a blocked event loop. */
   isHeld(): boolean {
-    return !this.signal.aborted;
+    return !this.#stop.check();
   }
 
   /** Reports that the work is making progress. Only needed with `progressTimeoutMs`. */
@@ -61,12 +62,11 @@ export class Shard {
 
   /** @internal Like `!isHeld()`, without reading the clock. */
   get isStopped(): boolean {
-    return this.#controller.signal.aborted;
+    return this.#stop.lost !== undefined;
   }
 
   /** @internal */
   stop(reason: string): void {
-    if (this.isStopped) return;
-    this.#controller.abort(new Lost(`the shard ${this.group}/${this.number}`, reason));
+    this.#stop.request(reason);
   }
 }

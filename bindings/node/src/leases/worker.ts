@@ -19,7 +19,10 @@ export interface WorkerOptions {
    * throwing goes to another worker.
    */
   work: (shard: Shard) => unknown;
-  /** A handler for each topic of calls to the shards. A shard is not released while one runs. */
+  /**
+   * A handler for each topic of calls to the shards. A shard is not released while one runs. A call
+   * that starts while the work is stopping gets another `Shard` object, held until the release.
+   */
   answers?: Record<string, ShardHandler> | undefined;
   /** A name that is stable across restarts. By default the agent generates one. */
   worker?: string | undefined;
@@ -119,11 +122,11 @@ export class Worker implements AsyncDisposable {
     const backoff = new Backoff(100, 2000);
     if (signal?.aborted) leave();
     signal?.addEventListener("abort", leave);
-    while (!isLeaving()) {
+    for (let isFirst = true; !isLeaving(); isFirst = false) {
       const started = performance.now();
       const error = await this.#join().catch((error: unknown) => error as Error);
       if (isLeaving()) break;
-      if (error && !isTransient(error) && !isProblem(error, "stale-token")) {
+      if (error && !isTransient(error, isFirst) && !isProblem(error, "stale-token")) {
         this.#fail(error);
         break;
       }

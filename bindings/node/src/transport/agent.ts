@@ -1,6 +1,6 @@
 import type { Status } from "../api.js";
 import { checkMilliseconds, route } from "../arguments.js";
-import { NotMuster, Silent, SystemFailed } from "../errors.js";
+import { NotMuster, SystemFailed } from "../errors.js";
 import { parse } from "../json.js";
 import { type RequestOptions, TIMEOUT_MS, limit } from "../waiting.js";
 import { Clock } from "./clock.js";
@@ -61,7 +61,7 @@ export class Agent {
         },
       };
       const exchange = new Exchange(this, request, listener, this.pool);
-      const cancel = limit(ms, signal, () => fail(new Silent(this.socket, ms)), fail);
+      const cancel = limit(ms, signal, () => fail(exchange.timeoutError(ms)), fail);
     });
   }
 

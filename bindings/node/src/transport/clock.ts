@@ -139,6 +139,17 @@ function intersection(a: Bounds, b: Bounds): Bounds | undefined {
 
 const buffer = Buffer.alloc(64);
 let descriptor: number | undefined;
+let lastOffset = 0n;
+
+/** Opens the clock's files before a burst of requests can use up the descriptors. */
+export function prepareClock(): void {
+  try {
+    system.namespaceOffset();
+    system.uptime();
+  } catch {
+    // Only leases and calls need the clock, and they report this.
+  }
+}
 
 export const system: TimeSource = {
   monotonic: () => performance.now() / 1000,
@@ -166,10 +177,10 @@ export const system: TimeSource = {
     try {
       const offsets = readFileSync("/proc/self/timens_offsets", "latin1");
       const [, seconds = 0, nanoseconds = 0] = /^boottime\s+(-?\d+)\s+(\d+)/m.exec(offsets) ?? [];
-      return BigInt(seconds) * 1_000_000_000n + BigInt(nanoseconds);
+      lastOffset = BigInt(seconds) * 1_000_000_000n + BigInt(nanoseconds);
     } catch {
-      // The kernel has no time namespaces.
-      return 0n;
+      // The kernel has no time namespaces, or this process has no free descriptor just now.
     }
+    return lastOffset;
   },
 };

@@ -1,3 +1,4 @@
+import { readSync } from "node:fs";
 import { type Socket, connect } from "node:net";
 
 import { Denied, NoAgent, SystemFailed } from "../errors.js";
@@ -35,6 +36,19 @@ export class Connection {
       .on("connect", () => (this.wasConnected = true))
       .on("error", (cause) => (error = cause))
       .on("close", () => this.user?.onClose(error));
+  }
+
+  /** Returns bytes that have arrived, if any, without waiting for the event loop. */
+  readNow(): string {
+    // Node.js has no public way to do this. Without the descriptor, a lease only ends earlier.
+    const descriptor = (this.socket as { _handle?: { fd?: number } | null })._handle?.fd;
+    if (descriptor === undefined || !this.wasConnected) return "";
+    try {
+      return buffer.toString("latin1", 0, readSync(descriptor, buffer));
+    } catch {
+      // Nothing has arrived, or the event loop is about to report the end of the connection.
+      return "";
+    }
   }
 
   close(): void {
@@ -76,14 +90,22 @@ export class Pool {
 }
 
 /** Whether the agent is running, but its listen queue is full. */
-export function isBusy(error: NodeJS.ErrnoException | undefined): boolean {
+export function isQueueFull(error: NodeJS.ErrnoException | undefined): boolean {
   return error?.code === "EAGAIN";
+}
+
+/** Whether connecting failed for lack of something that other requests will free. */
+export function isBusy(error: NodeJS.ErrnoException | undefined): boolean {
+  const isExhausted = ["EMFILE", "ENFILE", "ENOBUFS", "ENOMEM"].includes(error?.code ?? "");
+  return isExhausted || isQueueFull(error);
 }
 
 export function connectError(path: string, cause: NodeJS.ErrnoException | undefined): Error {
   const code = cause?.code ?? "";
   if (["EACCES", "EPERM"].includes(code)) return new Denied(path);
   if (["ENOENT", "ECONNREFUSED", "ENOTDIR"].includes(code)) return new NoAgent(path, { cause });
-  const next = "check the path, and this process's limit of open files";
+  const next = isQueueFull(cause)
+    ? "check whether the agent is suspended or overloaded"
+    : "check the path, and this process's limit of open files";
   return new SystemFailed(`cannot connect to ${path} (${code}): ${next}`, { cause });
 }

@@ -3,7 +3,7 @@ import { performance } from "node:perf_hooks";
 
 import { Denied, NoAgent, UsageError } from "../errors.js";
 import { RETRY_MS, pause } from "../waiting.js";
-import { Connection, connectError, isBusy } from "./connection.js";
+import { Connection, connectError, isQueueFull } from "./connection.js";
 
 /** The kernel's limit. Node.js would silently connect to a truncated path. */
 const PATH_BYTES = 107;
@@ -54,7 +54,7 @@ function attempt(path: string): Promise<Error | undefined> {
   return new Promise((resolve) => {
     const connection = new Connection(path);
     connection.socket
-      .on("error", (error) => resolve(isBusy(error) ? undefined : connectError(path, error)))
+      .on("error", (error) => resolve(isQueueFull(error) ? undefined : connectError(path, error)))
       .on("connect", () => {
         connection.close();
         resolve(undefined);

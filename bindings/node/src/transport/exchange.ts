@@ -2,12 +2,17 @@ import { performance } from "node:perf_hooks";
 
 import type { Problem } from "../api.js";
 import type { Bytes } from "../arguments.js";
-import { Broken, NotMuster, Refused, VersionMismatch, isProblem } from "../errors.js";
+import { Broken, NotMuster, Refused, Silent, VersionMismatch, isProblem } from "../errors.js";
 import { parse } from "../json.js";
-import { RETRY_MS } from "../waiting.js";
+import { Backoff, RETRY_MS } from "../waiting.js";
 import type { Clock, Reading } from "./clock.js";
 import { Connection, type ConnectionUser, type Pool, connectError, isBusy } from "./connection.js";
 import { Decoder, type Head, type Receiver, utf8 } from "./response.js";
+
+const LONGEST_RETRY_MS = 320;
+
+/** The agent may hang up on a longer body because of its size, which retrying does not fix. */
+const BODY_BYTES = 64 * 1024;
 
 export interface Request {
   method: string;
@@ -21,6 +26,8 @@ export interface Request {
   time?: Reading;
   /** The program chose the path, so an unknown one does not mean a version mismatch. */
   isRaw?: boolean;
+  /** How long it is repeated while the agent is busy. By default, until it is closed. */
+  retryMs?: number;
 }
 
 export interface Listener {
@@ -34,6 +41,7 @@ export interface Listener {
 export interface Endpoint {
   readonly socket: string;
   readonly clock: Clock;
+  readonly pool: Pool;
 }
 
 /**
@@ -46,6 +54,7 @@ export class Exchange implements ConnectionUser, Receiver {
   #head: Head | undefined;
   #refusal: string | undefined;
   #retry: NodeJS.Timeout | undefined;
+  #busy: { error: Error; since: number; backoff: Backoff } | undefined;
   #sentAt = 0;
   #isOver = false;
 
@@ -62,6 +71,21 @@ export class Exchange implements ConnectionUser, Receiver {
   get mayHaveArrived(): boolean {
     // Node.js writes nothing before it has reported the connection as established.
     return this.#connection?.wasConnected ?? false;
+  }
+
+  /** The error for a timeout. It names a busy agent only if the request has had no effect. */
+  timeoutError(ms: number): Error {
+    const mayHaveEffect = this.mayHaveArrived && this.request.method !== "GET";
+    return this.#busy && !mayHaveEffect ? this.#busy.error : new Silent(this.agent.socket, ms);
+  }
+
+  /** Reports what has already arrived. The listener must not call this. */
+  readNow(): void {
+    while (!this.#isOver) {
+      const bytes = this.#connection?.readNow();
+      if (!bytes) return;
+      this.onBytes(bytes);
+    }
   }
 
   /** Sends one chunk of the request's body. */
@@ -125,9 +149,14 @@ export class Exchange implements ConnectionUser, Receiver {
       this.#finish();
     } else if (this.#connection?.wasConnected) {
       const next = "check that it is running";
-      this.#fail(new Broken(`the agent at ${socket} closed the connection: ${next}`, { cause }));
+      const error = new Broken(`the agent at ${socket} closed the connection: ${next}`, { cause });
+      // An agent with too many connections may hang up before the request is written.
+      const isUnsent = cause?.code === "EPIPE" && !this.#head;
+      const isShort = Buffer.byteLength(this.request.body ?? "") <= BODY_BYTES;
+      if (isUnsent && isShort) this.#sendLater(error);
+      else this.#fail(error);
     } else if (isBusy(cause)) {
-      this.#sendLater();
+      this.#sendLater(connectError(socket, cause));
     } else {
       this.#fail(connectError(socket, cause));
     }
@@ -147,10 +176,19 @@ export class Exchange implements ConnectionUser, Receiver {
     this.#connection = connection;
   }
 
-  #sendLater(): void {
+  #sendLater(error: Error): void {
     this.#connection?.close();
     this.#connection = undefined;
-    this.#retry = setTimeout(() => this.#send(), RETRY_MS);
+    // Idle connections, which this request cannot use, may hold what it is waiting for.
+    if (!this.pool) this.agent.pool.clear();
+    this.#busy ??= { error, since: this.#sentAt, backoff: new Backoff(RETRY_MS, LONGEST_RETRY_MS) };
+    this.#busy.error = error;
+    // The jitter keeps the requests of a burst from returning together.
+    const delayMs = Math.ceil(this.#busy.backoff.next() * (0.5 + Math.random() / 2));
+    const leftMs = this.#busy.since + (this.request.retryMs ?? Infinity) - performance.now();
+    this.#retry = delayMs < leftMs
+      ? setTimeout(() => this.#send(), delayMs)
+      : setTimeout(() => this.#fail(error), Math.max(0, leftMs));
   }
 
   #encode(): string | Buffer {
@@ -167,8 +205,8 @@ export class Exchange implements ConnectionUser, Receiver {
   #finish(): void {
     if (this.#isOver || !this.#head) return;
     const error = this.#refusal === undefined ? undefined : this.#error(this.#head, this.#refusal);
-    if (isProblem(error, "too-many-connections")) {
-      this.#sendLater();
+    if (isProblem(error, "too-many-connections", "too-many-waiting")) {
+      this.#sendLater(error);
       return;
     }
     const [connection, idleSeconds] = [this.#connection, Number(this.#head.header("muster-reuse"))];
@@ -195,6 +233,9 @@ export class Exchange implements ConnectionUser, Receiver {
       // Reported below.
     }
     if (typeof problem.type !== "string") {
+      if ([408, 503, 504].includes(head.status) && body === "") {
+        return new Refused("not-ready", head.status, "it cannot respond now; retry");
+      }
       // The agent's HTTP server sends these without a body.
       return [400, 414, 431].includes(head.status) && body === ""
         ? new Refused("invalid-request", head.status, "it is malformed or too long; check it")
