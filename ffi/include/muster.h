@@ -18,21 +18,26 @@
  * borrowed: they are valid for as long as the handle that you passed to the getter. The library
  * reads your arguments only during the call.
  *
+ * Waits. A function with `_wait` in its name takes a timeout in milliseconds: 0 never blocks, and
+ * a negative one has no limit. It returns MUSTER_STATUS_TIMEOUT if nothing is ready by then, and
+ * MUSTER_STATUS_ENDED, without an error object, if nothing more can come. In an event loop, call it
+ * with 0 when the handle's descriptor is readable. That descriptor stays the same when the agent
+ * restarts. Do not read from it or close it.
+ *
  * Strings are UTF-8 and NUL-terminated.
  *
- * Threads. Handles may move between threads. muster_client, muster_agent and all immutable objects
- * (members, events, responses and errors) are thread-safe. muster_events, muster_lines, muster_call
- * and muster_attached may be used by only one thread at a time: a concurrent call returns
- * MUSTER_STATUS_BUSY and has no effect. The exceptions are muster_events_wake, muster_lines_cancel
- * and the functions for a worker's shards, which any thread may call. Never free a handle that
- * another thread is using.
+ * Threads. Handles may move between threads. Clients, agents, options, locks, workers, shards, live
+ * lists and all immutable objects (such as members, outcomes and errors) are thread-safe. The other
+ * handles may be used by only one thread at a time: a concurrent call returns MUSTER_STATUS_BUSY
+ * and has no effect. The exceptions are muster_events_wake, muster_lines_cancel and the functions
+ * for the shards of a muster_lines. Never free a handle that another thread is using.
  *
  * Fork. A child may use and free an inherited muster_client. Other inherited handles return
  * MUSTER_STATUS_WRONG_PROCESS, or -1 as their descriptor. The child may free them and create its
  * own, except for agents: see muster_agent_start. A child does not keep its parent's apps, inboxes,
  * locks or shards alive. All descriptors are closed on exec.
  *
- * Signals. Your handlers run normally. When one runs, a call that is waiting for an event returns
+ * Signals. Your handlers run normally. When one runs, a wait on that thread returns
  * MUSTER_STATUS_INTERRUPTED. Requests are not interrupted.
  */
 
@@ -65,6 +70,10 @@ typedef enum {
    A signal handler or another thread interrupted the wait. Nothing is lost: call again.
    */
   MUSTER_STATUS_INTERRUPTED = 3,
+  /*
+   The handle has ended normally, and has nothing more to return. Free it.
+   */
+  MUSTER_STATUS_ENDED = 4,
   /*
    A required argument is NULL.
    */
@@ -143,6 +152,28 @@ typedef enum {
    */
   MUSTER_STATUS_AGENT_ENDED = 43,
 } muster_status;
+
+/*
+ What became of a call on one member. The numbers are stable.
+ */
+typedef enum {
+  /*
+   It may have been executed.
+   */
+  MUSTER_RESULT_UNKNOWN = 0,
+  /*
+   A consumer has executed and answered it.
+   */
+  MUSTER_RESULT_ANSWERED = 1,
+  /*
+   A consumer has received it, and no answer was requested.
+   */
+  MUSTER_RESULT_DELIVERED = 2,
+  /*
+   It never started and never will, so it is safe to repeat.
+   */
+  MUSTER_RESULT_NOT_DONE = 3,
+} muster_result;
 
 /*
  The type of an event. The numbers are stable, and more may be added.
@@ -284,6 +315,106 @@ typedef enum {
   MUSTER_VERDICT_OTHER = 4,
 } muster_verdict;
 
+/*
+ An optional argument. It is a number unless it is described as text. The constants are stable,
+ and more may be added.
+ */
+typedef enum {
+  /*
+   Lock: how long to stay in the queue, without a limit by default. Call: its deadline, 10 s by
+   default.
+   */
+  MUSTER_OPTION_TIMEOUT_MS = 1,
+  /*
+   Lock, worker, live list, ledger: how long the agent may take to respond to one request.
+   */
+  MUSTER_OPTION_REQUEST_TIMEOUT_MS = 2,
+  /*
+   Lock, worker: give up the lock or a shard unless its work reports progress this often.
+   */
+  MUSTER_OPTION_PROGRESS_TIMEOUT_MS = 3,
+  /*
+   Lock, text: up to 256 bytes that the holder publishes, typically its address.
+   */
+  MUSTER_OPTION_VALUE = 4,
+  /*
+   Lock, text: the app that holds it. This is informational only.
+   */
+  MUSTER_OPTION_APP = 5,
+  /*
+   Worker, text: a name that is stable across its restarts.
+   */
+  MUSTER_OPTION_WORKER = 6,
+  /*
+   Worker with a name: how long its shards are reserved for it after it has stopped.
+   */
+  MUSTER_OPTION_GRACE_MS = 7,
+  /*
+   Worker: how long the work on a revoked shard may take to stop, 30 s by default.
+   */
+  MUSTER_OPTION_RELEASE_TIMEOUT_MS = 8,
+  /*
+   Call, writing or finding a ledger: only this instance of the member.
+   */
+  MUSTER_OPTION_INSTANCE = 9,
+  /*
+   Call to an instance, text: a call with the same key is not executed again for ten minutes.
+   */
+  MUSTER_OPTION_IDEMPOTENCY_KEY = 10,
+  /*
+   Call to `@shard.GROUP`, text: the key that selects the shard.
+   */
+  MUSTER_OPTION_SHARD_KEY = 11,
+  /*
+   Call: unless 0, it goes to the next consumer if one dies, and may be executed twice.
+   */
+  MUSTER_OPTION_REDELIVER = 12,
+  /*
+   Call: unless 0, it is only delivered, and has no answer.
+   */
+  MUSTER_OPTION_NO_ANSWER = 13,
+  /*
+   Writing a ledger: how many other members must store it, 2 by default.
+   */
+  MUSTER_OPTION_COPIES = 14,
+  /*
+   Finding a ledger: only that of this attachment of its app.
+   */
+  MUSTER_OPTION_ATTACHMENT = 15,
+  /*
+   Endpoint, text: the name of its service, by default that of the app.
+   */
+  MUSTER_OPTION_SERVICE = 16,
+  /*
+   Endpoint, text: its IP address, by default that of the member.
+   */
+  MUSTER_OPTION_ADDRESS = 17,
+  /*
+   Endpoint, text: `tcp` (the default), `tcp:PORT`, `http:/PATH`, a URL, or `none`.
+   */
+  MUSTER_OPTION_CHECK = 18,
+  /*
+   Endpoint: the time between its checks, 1 s by default.
+   */
+  MUSTER_OPTION_CHECK_INTERVAL_MS = 19,
+  /*
+   Endpoint: how long one check may take, 2 s by default.
+   */
+  MUSTER_OPTION_CHECK_TIMEOUT_MS = 20,
+  /*
+   Endpoint, live service, text, repeatable: a tag that the endpoint has.
+   */
+  MUSTER_OPTION_TAG = 21,
+  /*
+   Endpoint, text, repeatable: metadata, as `KEY=VALUE`.
+   */
+  MUSTER_OPTION_META = 22,
+  /*
+   Live service, text, repeatable: any parameter of a service query, as `NAME=VALUE`.
+   */
+  MUSTER_OPTION_PARAMETER = 23,
+} muster_option;
+
 typedef struct muster_agent muster_agent;
 
 typedef struct muster_attached muster_attached;
@@ -294,19 +425,51 @@ typedef struct muster_client muster_client;
 
 typedef struct muster_coordinator muster_coordinator;
 
+typedef struct muster_endpoint muster_endpoint;
+
+typedef struct muster_endpoints muster_endpoints;
+
 typedef struct muster_error muster_error;
 
 typedef struct muster_event muster_event;
 
 typedef struct muster_events muster_events;
 
+typedef struct muster_inbox muster_inbox;
+
+typedef struct muster_incoming muster_incoming;
+
+typedef struct muster_ledger muster_ledger;
+
+typedef struct muster_ledger_request muster_ledger_request;
+
+typedef struct muster_ledgers muster_ledgers;
+
 typedef struct muster_lines muster_lines;
+
+typedef struct muster_live_members muster_live_members;
+
+typedef struct muster_live_service muster_live_service;
+
+typedef struct muster_lock muster_lock;
 
 typedef struct muster_member muster_member;
 
 typedef struct muster_members muster_members;
 
+typedef struct muster_options muster_options;
+
+typedef struct muster_outcome muster_outcome;
+
+typedef struct muster_outgoing muster_outgoing;
+
 typedef struct muster_response muster_response;
+
+typedef struct muster_shard muster_shard;
+
+typedef struct muster_shard_change muster_shard_change;
+
+typedef struct muster_worker muster_worker;
 
 #ifdef __cplusplus
 extern "C" {
@@ -373,7 +536,7 @@ muster_status muster_client_request(const muster_client *client,
 
  Free the call with `muster_call_free`, which is also allowed before the response arrives. A
  `muster_call` is a pending HTTP request. For calls between members, see
- `muster_client_lines`.
+ `muster_client_start_call`.
  */
 muster_status muster_client_call(const muster_client *client,
                                  const char *method,
@@ -548,6 +711,742 @@ void muster_coordinator_free(muster_coordinator *coordinator);
  `encoded`. Free it with `muster_response_free`.
  */
 muster_status muster_encode(const char *text, muster_response **encoded, muster_error **error);
+
+/*
+ Creates an empty set of options. Every function that takes options copies them, accepts NULL
+ for the defaults, and rejects an option that does not apply to it.
+ */
+muster_status muster_options_new(muster_options **options, muster_error **error);
+
+/*
+ Sets a `MUSTER_OPTION_` that is text. The last value counts, unless it is repeatable.
+ */
+muster_status muster_options_set_text(const muster_options *options,
+                                      int32_t option,
+                                      const char *value,
+                                      muster_error **error);
+
+/*
+ Sets a `MUSTER_OPTION_` that is a number. The last value counts.
+ */
+muster_status muster_options_set_number(const muster_options *options,
+                                        int32_t option,
+                                        uint64_t value,
+                                        muster_error **error);
+
+/*
+ Frees options. Accepts NULL.
+ */
+void muster_options_free(muster_options *options);
+
+/*
+ Joins the queue of a cluster-wide lock, and never blocks. The lock is NOT held until
+ `muster_lock_wait` returns `MUSTER_STATUS_OK`. A thread of the library renews it, and keeps
+ waiting or resumes it if the agent restarts.
+ */
+muster_status muster_client_request_lock(const muster_client *client,
+                                         const char *name,
+                                         const muster_options *options,
+                                         muster_lock **lock,
+                                         muster_error **error);
+
+/*
+ Returns a descriptor that is readable when `muster_lock_wait` has a result, and after that
+ from the loss on.
+ */
+int32_t muster_lock_fd(const muster_lock *lock);
+
+/*
+ Waits until the lock is held. A timeout keeps the place in the queue. Returns
+ `MUSTER_STATUS_ENDED` once it is released or lost, and `MUSTER_STATUS_REFUSED` (`lock-held`)
+ after `MUSTER_OPTION_TIMEOUT_MS`. A concurrent call returns `MUSTER_STATUS_BUSY`.
+ */
+muster_status muster_lock_wait(const muster_lock *lock, int64_t timeout_ms, muster_error **error);
+
+/*
+ Waits until `muster_lock_is_held` is false. The work then has the agent's
+ `termination_grace` to stop. Free the lock after it has stopped.
+ */
+muster_status muster_lock_wait_for_loss(const muster_lock *lock,
+                                        int64_t timeout_ms,
+                                        muster_error **error);
+
+/*
+ Returns whether the work may continue. It reads the clock, so it is correct even immediately
+ after a pause of the process. A loss is permanent.
+ */
+bool muster_lock_is_held(const muster_lock *lock);
+
+/*
+ Returns the fencing token, which is larger than that of every earlier holder, or 0 before
+ the lock was acquired.
+ */
+uint64_t muster_lock_token(const muster_lock *lock);
+
+/*
+ Returns why the lock has ended, such as `not-renewed`, `agent-gone`, `moved`, `taken-away`,
+ `stalled` or `freed`. Returns NULL while it is awaited or held.
+ */
+const char *muster_lock_reason(const muster_lock *lock);
+
+/*
+ Returns when the lease expires unless it is renewed, in seconds of `CLOCK_BOOTTIME`, or 0
+ before the lock was acquired.
+ */
+double muster_lock_until(const muster_lock *lock);
+
+/*
+ Reports that the work is making progress. See `MUSTER_OPTION_PROGRESS_TIMEOUT_MS`.
+ */
+void muster_lock_progress(const muster_lock *lock);
+
+/*
+ Changes the value that the holder publishes, and waits for the agent's response.
+ */
+muster_status muster_lock_publish(const muster_lock *lock, const char *value, muster_error **error);
+
+/*
+ Records that the work has failed, and waits for the agent's response. Then free the lock.
+ For ten minutes, the waiters on this member yield to all others.
+ */
+muster_status muster_lock_fail(const muster_lock *lock, const char *detail, muster_error **error);
+
+/*
+ Releases the lock or leaves its queue, and ends the waits of other threads. Never blocks.
+ */
+void muster_lock_release(const muster_lock *lock);
+
+/*
+ Releases and frees a lock, so stop the work first. Accepts NULL.
+ */
+void muster_lock_free(muster_lock *lock);
+
+/*
+ Joins a group of `count` shards (1 to 4,096) as a worker, and never blocks. A thread of the
+ library renews the lease, resumes it if the agent restarts, and joins again after a loss.
+ */
+muster_status muster_client_worker(const muster_client *client,
+                                   const char *group,
+                                   uint32_t count,
+                                   const muster_options *options,
+                                   muster_worker **worker,
+                                   muster_error **error);
+
+/*
+ Returns a descriptor that is readable when a shard was acquired or must stop, and when the
+ worker has left. It serves all shards, which have none of their own.
+ */
+int32_t muster_worker_fd(const muster_worker *worker);
+
+/*
+ Waits for the next acquired shard. Work on it while `muster_shard_is_active`, and then free
+ it. Returns `MUSTER_STATUS_ENDED` once the worker has left. An error is permanent.
+ */
+muster_status muster_worker_wait(const muster_worker *worker,
+                                 int64_t timeout_ms,
+                                 muster_shard **shard,
+                                 muster_error **error);
+
+/*
+ Like `muster_worker_wait`, for an event loop: it also reports each shard that must stop.
+ */
+muster_status muster_worker_wait_for_change(const muster_worker *worker,
+                                            int64_t timeout_ms,
+                                            muster_shard_change **change,
+                                            muster_error **error);
+
+/*
+ Returns the worker's name as the body of `name`, or `MUSTER_STATUS_AGAIN` before it has
+ joined. A generated name changes with each join.
+ */
+muster_status muster_worker_name(const muster_worker *worker,
+                                 muster_response **name,
+                                 muster_error **error);
+
+/*
+ Returns the next message for a log, or `MUSTER_STATUS_AGAIN`. It is an update from the agent
+ (`application/json`), or an error that is retried (`text/plain`). The waits collect them,
+ and the last 64 are kept.
+ */
+muster_status muster_worker_take_notice(const muster_worker *worker,
+                                        muster_response **notice,
+                                        muster_error **error);
+
+/*
+ Asks the work on all shards to stop, and leaves the group when they are freed. Never blocks.
+ It is not async-signal-safe.
+ */
+void muster_worker_leave(const muster_worker *worker);
+
+/*
+ Frees a worker, and ends its renewals. Its shards become inactive, and must still be freed.
+ Accepts NULL.
+ */
+void muster_worker_free(muster_worker *worker);
+
+/*
+ Returns the number of the shard that has changed.
+ */
+uint32_t muster_shard_change_number(const muster_shard_change *change);
+
+/*
+ Returns the fencing token of the shard that has changed.
+ */
+uint64_t muster_shard_change_token(const muster_shard_change *change);
+
+/*
+ Returns the acquired shard, once. You own it. Returns NULL if the change is that a shard
+ must stop.
+ */
+muster_shard *muster_shard_change_take(const muster_shard_change *change);
+
+/*
+ Frees a change, and releases a shard that was not taken. Accepts NULL.
+ */
+void muster_shard_change_free(muster_shard_change *change);
+
+/*
+ Returns the shard's number, from 0.
+ */
+uint32_t muster_shard_number(const muster_shard *shard);
+
+/*
+ Returns the fencing token, which is larger than that of every earlier owner of the shard.
+ */
+uint64_t muster_shard_token(const muster_shard *shard);
+
+/*
+ Returns whether the work may continue. It reads the clock, so it is correct even immediately
+ after a pause of the process. Once false, it stays false.
+ */
+bool muster_shard_is_active(const muster_shard *shard);
+
+/*
+ Returns why the work must stop, such as `moved` or `leaving`, or NULL while the shard is
+ active.
+ */
+const char *muster_shard_reason(const muster_shard *shard);
+
+/*
+ Waits until `muster_shard_is_active` is false.
+ */
+muster_status muster_shard_wait_for_stop(const muster_shard *shard,
+                                         int64_t timeout_ms,
+                                         muster_error **error);
+
+/*
+ Reports that the work is making progress. See `MUSTER_OPTION_PROGRESS_TIMEOUT_MS`.
+ */
+void muster_shard_progress(const muster_shard *shard);
+
+/*
+ Gives up the shard as `stalled` unless progress is reported again within `timeout_ms`.
+ */
+void muster_shard_expect_progress(const muster_shard *shard, uint64_t timeout_ms);
+
+/*
+ Records why the work has failed, and never blocks. Then free the shard. One that keeps
+ failing goes to another worker.
+ */
+muster_status muster_shard_fail(const muster_shard *shard,
+                                const char *detail,
+                                muster_error **error);
+
+/*
+ Releases and frees a shard, so stop its work first. One that was still active is acquired
+ again after a delay. Accepts NULL.
+ */
+void muster_shard_free(muster_shard *shard);
+
+/*
+ Receives the calls of a topic to this member. Waits up to `timeout_ms` until the agent has
+ accepted the consumer. The inbox reconnects when the agent restarts.
+ */
+muster_status muster_client_serve(const muster_client *client,
+                                  const char *topic,
+                                  int64_t timeout_ms,
+                                  muster_inbox **inbox,
+                                  muster_error **error);
+
+/*
+ Receives the calls of a topic to a worker's shards, from the first wait on. Never blocks. A
+ shard is not released while one of its calls is in progress.
+ */
+muster_status muster_worker_serve(const muster_worker *worker,
+                                  const char *topic,
+                                  muster_inbox **inbox,
+                                  muster_error **error);
+
+/*
+ Returns a descriptor that is readable when `muster_inbox_wait` can make progress.
+ */
+int32_t muster_inbox_fd(const muster_inbox *inbox);
+
+/*
+ Waits for the next call, which has then begun. Up to 64 may be in progress, on any threads.
+ Returns `MUSTER_STATUS_ENDED` once its worker has left. An error is permanent.
+ */
+muster_status muster_inbox_wait(const muster_inbox *inbox,
+                                int64_t timeout_ms,
+                                muster_incoming **call,
+                                muster_error **error);
+
+/*
+ Frees an inbox. Its calls in progress can still be answered. Accepts NULL.
+ */
+void muster_inbox_free(muster_inbox *inbox);
+
+/*
+ Returns the call's body, followed by a NUL byte.
+ */
+const char *muster_incoming_body(const muster_incoming *call);
+
+/*
+ Returns the length of the call's body in bytes.
+ */
+size_t muster_incoming_length(const muster_incoming *call);
+
+/*
+ Returns the name of the calling member.
+ */
+const char *muster_incoming_sender(const muster_incoming *call);
+
+/*
+ Returns the call's topic.
+ */
+const char *muster_incoming_topic(const muster_incoming *call);
+
+/*
+ Returns the number of the shard that was called, or `UINT32_MAX` if there is none.
+ */
+uint32_t muster_incoming_shard(const muster_incoming *call);
+
+/*
+ Returns the fencing token of the shard that was called, or 0 if there is none.
+ */
+uint64_t muster_incoming_token(const muster_incoming *call);
+
+/*
+ Sends a status, 0 for success, and an answer of up to 64 KiB, and waits until the local
+ agent has it. Returns `MUSTER_STATUS_ENDED` if the caller no longer waits or the agent has
+ stopped.
+ */
+muster_status muster_incoming_answer(const muster_incoming *call,
+                                     uint8_t status,
+                                     const void *body,
+                                     size_t length,
+                                     muster_error **error);
+
+/*
+ Frees a call. Without an answer, its outcome is `unknown`. Accepts NULL.
+ */
+void muster_incoming_free(muster_incoming *call);
+
+/*
+ Sends a call with a body of up to 64 KiB, and never blocks. `target` is a member's name,
+ `@coordinator`, `@any.KEY=VALUE`, `@all`, `@all.KEY=VALUE`, `@lock.NAME`, `@shard.GROUP.N`,
+ or `@shard.GROUP` with `MUSTER_OPTION_SHARD_KEY`.
+ */
+muster_status muster_client_start_call(const muster_client *client,
+                                       const char *target,
+                                       const char *topic,
+                                       const void *body,
+                                       size_t length,
+                                       const muster_options *options,
+                                       muster_outgoing **call,
+                                       muster_error **error);
+
+/*
+ Like `muster_client_start_call` for one member, but waits for the outcome until the call's
+ deadline. Signals do not interrupt it. It also waits if the process has no free descriptor.
+ */
+muster_status muster_client_invoke(const muster_client *client,
+                                   const char *target,
+                                   const char *topic,
+                                   const void *body,
+                                   size_t length,
+                                   const muster_options *options,
+                                   muster_outcome **outcome,
+                                   muster_error **error);
+
+/*
+ Returns a descriptor that is readable when `muster_outgoing_wait` can make progress.
+ */
+int32_t muster_outgoing_fd(const muster_outgoing *call);
+
+/*
+ Waits for the outcome on the next member. Returns `MUSTER_STATUS_ENDED` after the last.
+ */
+muster_status muster_outgoing_wait(const muster_outgoing *call,
+                                   int64_t timeout_ms,
+                                   muster_outcome **outcome,
+                                   muster_error **error);
+
+/*
+ Frees a call, and cancels it wherever it has not started. Accepts NULL.
+ */
+void muster_outgoing_free(muster_outgoing *call);
+
+/*
+ Returns whether the call was executed.
+ */
+muster_result muster_outcome_result(const muster_outcome *outcome);
+
+/*
+ Returns the member that was called, or NULL after `muster_client_invoke`.
+ */
+const char *muster_outcome_member(const muster_outcome *outcome);
+
+/*
+ Returns the consumer's status, 0 for success, or -1 if there is no answer.
+ */
+int32_t muster_outcome_status(const muster_outcome *outcome);
+
+/*
+ Returns the answer, followed by a NUL byte. It is empty if there is none.
+ */
+const char *muster_outcome_body(const muster_outcome *outcome);
+
+/*
+ Returns the length of the answer in bytes.
+ */
+size_t muster_outcome_length(const muster_outcome *outcome);
+
+/*
+ Returns why the call was not done or its result is unknown, such as `no-consumer`. Otherwise
+ returns NULL.
+ */
+const char *muster_outcome_reason(const muster_outcome *outcome);
+
+/*
+ Frees an outcome. Accepts NULL.
+ */
+void muster_outcome_free(muster_outcome *outcome);
+
+/*
+ Like `muster_client_attach`, for an app that is an endpoint of a service. It is listed while
+ its check passes.
+ */
+muster_status muster_client_register(const muster_client *client,
+                                     const char *app,
+                                     uint16_t port,
+                                     const muster_options *options,
+                                     int64_t timeout_ms,
+                                     muster_attached **attached,
+                                     muster_error **error);
+
+/*
+ Reports the app's health: `passing`, `warning` or `failing`. `note` may be NULL. It has the
+ timeout with which the app was attached.
+ */
+muster_status muster_attached_set_health(const muster_attached *attached,
+                                         const char *health,
+                                         const char *note,
+                                         muster_error **error);
+
+/*
+ Waits until the app has ended permanently, so it keeps waiting while the agent is down.
+ Returns `MUSTER_STATUS_BROKEN` if the app could not be attached again. Other threads may set
+ the health meanwhile.
+ */
+muster_status muster_attached_wait_for_end(const muster_attached *attached,
+                                           int64_t timeout_ms,
+                                           muster_error **error);
+
+/*
+ Ends the app gracefully, and closes its descriptor. If the handle is only freed, the app
+ counts as `lost`. Afterwards, its functions return `MUSTER_STATUS_ENDED`.
+ */
+muster_status muster_attached_detach(const muster_attached *attached, muster_error **error);
+
+/*
+ Returns the number of endpoints in the list.
+ */
+size_t muster_endpoints_count(const muster_endpoints *endpoints);
+
+/*
+ Returns the endpoint at `index`, borrowed from the list, or NULL if it is out of range.
+ */
+const muster_endpoint *muster_endpoints_at(const muster_endpoints *endpoints, size_t index);
+
+/*
+ Frees a list of endpoints. Accepts NULL.
+ */
+void muster_endpoints_free(muster_endpoints *endpoints);
+
+/*
+ Returns the endpoints as a JSON array, including the fields that have no getter.
+ */
+const char *muster_endpoints_json(const muster_endpoints *endpoints);
+
+/*
+ Returns the member on which the endpoint runs.
+ */
+const char *muster_endpoint_member(const muster_endpoint *endpoint);
+
+/*
+ Returns the endpoint's app.
+ */
+const char *muster_endpoint_app(const muster_endpoint *endpoint);
+
+/*
+ Returns the IP address that clients connect to.
+ */
+const char *muster_endpoint_address(const muster_endpoint *endpoint);
+
+/*
+ Returns the port that clients connect to.
+ */
+uint16_t muster_endpoint_port(const muster_endpoint *endpoint);
+
+/*
+ Returns `passing`, `warning` or `failing`.
+ */
+const char *muster_endpoint_health(const muster_endpoint *endpoint);
+
+/*
+ Returns the `zone` tag of the endpoint's member, or NULL.
+ */
+const char *muster_endpoint_zone(const muster_endpoint *endpoint);
+
+/*
+ Returns the endpoint's tag at `index`, or NULL if it is out of range.
+ */
+const char *muster_endpoint_tag(const muster_endpoint *endpoint, size_t index);
+
+/*
+ Returns the endpoint's metadata for `key`, or NULL.
+ */
+const char *muster_endpoint_meta(const muster_endpoint *endpoint, const char *key);
+
+/*
+ Keeps a list of the members that have not died or left, also across restarts of the agent.
+ Never blocks: the list is empty until its first change.
+ */
+muster_status muster_client_live_members(const muster_client *client,
+                                         const muster_options *options,
+                                         muster_live_members **list,
+                                         muster_error **error);
+
+/*
+ Returns a descriptor that is readable when `muster_live_members_wait` has a result.
+ */
+int32_t muster_live_members_fd(const muster_live_members *list);
+
+/*
+ Waits until the list has changed since the previous wait. The first complete list is the
+ first change. Only one thread should wait. An error does not end the list.
+ */
+muster_status muster_live_members_wait(const muster_live_members *list,
+                                       int64_t timeout_ms,
+                                       muster_error **error);
+
+/*
+ Returns a snapshot without waiting for the agent. Free it with `muster_members_free`. It has
+ no view, epoch or cursor, and its JSON is an array.
+ */
+muster_status muster_live_members_current(const muster_live_members *list,
+                                          muster_members **members,
+                                          muster_error **error);
+
+/*
+ Returns false before the first list, and while this is only the last known one.
+ */
+bool muster_live_members_is_fresh(const muster_live_members *list);
+
+/*
+ Returns `MUSTER_STATUS_OK` if the list is fresh, and otherwise why it is not.
+ */
+muster_status muster_live_members_check(const muster_live_members *list, muster_error **error);
+
+/*
+ Stops the updates. Waits on any thread then return `MUSTER_STATUS_ENDED`.
+ */
+void muster_live_members_cancel(const muster_live_members *list);
+
+/*
+ Frees a live list. Its snapshots stay valid. Accepts NULL.
+ */
+void muster_live_members_free(muster_live_members *list);
+
+/*
+ Keeps a list of a service's endpoints, also across restarts of the agent. Never blocks: the
+ list is empty until its first change.
+ */
+muster_status muster_client_live_service(const muster_client *client,
+                                         const char *name,
+                                         const muster_options *options,
+                                         muster_live_service **list,
+                                         muster_error **error);
+
+/*
+ Returns a descriptor that is readable when `muster_live_service_wait` has a result.
+ */
+int32_t muster_live_service_fd(const muster_live_service *list);
+
+/*
+ Waits until the list has changed since the previous wait. The first complete list is the
+ first change. Only one thread should wait. An error does not end the list.
+ */
+muster_status muster_live_service_wait(const muster_live_service *list,
+                                       int64_t timeout_ms,
+                                       muster_error **error);
+
+/*
+ Returns a snapshot without waiting for the agent. Free it with `muster_endpoints_free`.
+ */
+muster_status muster_live_service_current(const muster_live_service *list,
+                                          muster_endpoints **endpoints,
+                                          muster_error **error);
+
+/*
+ Returns false before the first list, and while this is only the last known one.
+ */
+bool muster_live_service_is_fresh(const muster_live_service *list);
+
+/*
+ Returns `MUSTER_STATUS_OK` if the list is fresh, and otherwise why it is not.
+ */
+muster_status muster_live_service_check(const muster_live_service *list, muster_error **error);
+
+/*
+ Stops the updates. Waits on any thread then return `MUSTER_STATUS_ENDED`.
+ */
+void muster_live_service_cancel(const muster_live_service *list);
+
+/*
+ Frees a live list. Its snapshots stay valid. Accepts NULL.
+ */
+void muster_live_service_free(muster_live_service *list);
+
+/*
+ Starts to write a ledger of the local member. Like the other requests about ledgers, it
+ never blocks, and is complete only when `muster_ledger_request_wait` has succeeded. The
+ result is one ledger, without a member or a body.
+ */
+muster_status muster_client_write_ledger(const muster_client *client,
+                                         const char *name,
+                                         const void *body,
+                                         size_t length,
+                                         const muster_options *options,
+                                         muster_ledger_request **request,
+                                         muster_error **error);
+
+/*
+ Starts to list the orphaned ledgers, without their bodies.
+ */
+muster_status muster_client_orphaned_ledgers(const muster_client *client,
+                                             const muster_options *options,
+                                             muster_ledger_request **request,
+                                             muster_error **error);
+
+/*
+ Starts to read exactly this ledger of a list. The result is one ledger, with its body.
+ */
+muster_status muster_client_read_ledger(const muster_client *client,
+                                        const muster_ledger *ledger,
+                                        const muster_options *options,
+                                        muster_ledger_request **request,
+                                        muster_error **error);
+
+/*
+ Like `muster_client_read_ledger`, for the most recently orphaned ledger with this name or,
+ if there is none, the one that the member is writing.
+ */
+muster_status muster_client_find_ledger(const muster_client *client,
+                                        const char *member,
+                                        const char *name,
+                                        const muster_options *options,
+                                        muster_ledger_request **request,
+                                        muster_error **error);
+
+/*
+ Starts to delete exactly this ledger, which was listed or read. The result is empty.
+ */
+muster_status muster_client_delete_ledger(const muster_client *client,
+                                          const muster_ledger *ledger,
+                                          const muster_options *options,
+                                          muster_ledger_request **request,
+                                          muster_error **error);
+
+/*
+ Returns a descriptor that is readable when `muster_ledger_request_wait` can make progress.
+ */
+int32_t muster_ledger_request_fd(const muster_ledger_request *request);
+
+/*
+ Waits for the result, which it returns only once.
+ */
+muster_status muster_ledger_request_wait(const muster_ledger_request *request,
+                                         int64_t timeout_ms,
+                                         muster_ledgers **ledgers,
+                                         muster_error **error);
+
+/*
+ Frees a request. One that is not complete may still take effect. Accepts NULL.
+ */
+void muster_ledger_request_free(muster_ledger_request *request);
+
+/*
+ Returns the number of ledgers in the list.
+ */
+size_t muster_ledgers_count(const muster_ledgers *ledgers);
+
+/*
+ Returns the ledger at `index`, borrowed from the list, or NULL if it is out of range.
+ */
+const muster_ledger *muster_ledgers_at(const muster_ledgers *ledgers, size_t index);
+
+/*
+ Frees a list of ledgers. Accepts NULL.
+ */
+void muster_ledgers_free(muster_ledgers *ledgers);
+
+/*
+ Returns a member that did not respond, or NULL if `index` is out of range. It may store
+ orphaned ledgers that are missing from the list.
+ */
+const char *muster_ledgers_silent_member(const muster_ledgers *ledgers, size_t index);
+
+/*
+ Returns the member that wrote the ledger, or NULL in the result of a write.
+ */
+const char *muster_ledger_member(const muster_ledger *ledger);
+
+/*
+ Returns the ledger's name.
+ */
+const char *muster_ledger_name(const muster_ledger *ledger);
+
+/*
+ Returns the instance that wrote the ledger.
+ */
+uint64_t muster_ledger_instance(const muster_ledger *ledger);
+
+/*
+ Returns the attachment of the app that owns the ledger, or 0 if there is none.
+ */
+uint64_t muster_ledger_attachment(const muster_ledger *ledger);
+
+/*
+ Returns the ledger's version, or 0 if it is lost.
+ */
+uint64_t muster_ledger_version(const muster_ledger *ledger);
+
+/*
+ Returns how many members store a copy, or 0 in the result of a read.
+ */
+uint64_t muster_ledger_copies(const muster_ledger *ledger);
+
+/*
+ Returns the contents followed by a NUL byte, or NULL if the ledger was not read.
+ */
+const char *muster_ledger_body(const muster_ledger *ledger);
+
+/*
+ Returns the length of `muster_ledger_body` in bytes.
+ */
+size_t muster_ledger_length(const muster_ledger *ledger);
 
 /*
  Sends a request whose response is a stream of JSON lines: `POST /v1/calls/...` calls
@@ -1017,9 +1916,8 @@ void muster_member_free(muster_member *member);
  when it ends. The app is up until the handle is freed with `muster_attached_free`, or the
  process exits. `body` is the JSON body of `POST /v1/apps/{app}`, or NULL.
 
- With a port, the app is an endpoint of a service: `{"port": 8080, "check": "http:/healthz"}`.
- To find endpoints, use `muster_client_request` with `GET /v1/services/{name}`. To unlist
- this one while the app keeps running, use `PUT /v1/apps/{app}/drain`.
+ For an endpoint of a service, see `muster_client_register`. To unlist one while the app
+ keeps running, use `muster_client_request` with `PUT /v1/apps/{app}/drain`.
 
  If the agent restarts, a thread of the library attaches the app again, with its health,
  its ledger and its endpoint. That thread blocks all signals.
@@ -1028,8 +1926,7 @@ void muster_member_free(muster_member *member);
  daemon must therefore attach after it has forked. `body` may name a process (`{"pid": 123}`)
  whose exit also ends the app.
 
- To report the app's health or how it exited, use `muster_client_request` with
- `PUT /v1/apps/{app}/health` or `DELETE /v1/apps/{app}`.
+ To report how the app exited, use `muster_client_request` with `DELETE /v1/apps/{app}`.
  */
 muster_status muster_client_attach(const muster_client *client,
                                    const char *app,

@@ -20,6 +20,8 @@ pub enum Status {
     Timeout = 2,
     /// A signal handler or another thread interrupted the wait. Nothing is lost: call again.
     Interrupted = 3,
+    /// The handle has ended normally, and has nothing more to return. Free it.
+    Ended = 4,
     /// A required argument is NULL.
     NullArgument = 10,
     /// A string is not valid UTF-8.
@@ -121,6 +123,10 @@ impl Failure {
         Failure::new(Status::Interrupted, text)
     }
 
+    pub(crate) fn ended() -> Failure {
+        Failure::new(Status::Ended, "the handle has ended: free it")
+    }
+
     pub(crate) fn busy(what: &str) -> Failure {
         let text = format!(
             "another thread is using this {what}: give each thread its own, or protect it with a \
@@ -206,11 +212,12 @@ fn status_of(attempts: &[Attempt]) -> Status {
 }
 
 impl Status {
-    pub(crate) const ALL: [Status; 22] = [
+    pub(crate) const ALL: [Status; 23] = [
         Status::Ok,
         Status::Again,
         Status::Timeout,
         Status::Interrupted,
+        Status::Ended,
         Status::NullArgument,
         Status::NotUtf8,
         Status::InvalidArgument,
@@ -238,6 +245,7 @@ impl Status {
             Status::Again => c"nothing is ready",
             Status::Timeout => c"timed out",
             Status::Interrupted => c"interrupted",
+            Status::Ended => c"the handle has ended",
             Status::NullArgument => c"an argument is NULL",
             Status::NotUtf8 => c"a string is not valid UTF-8",
             Status::InvalidArgument => c"invalid argument",

@@ -13,6 +13,7 @@ use std::ptr;
 use std::slice;
 
 use crate::failure::{Failure, Status};
+use crate::options::{Given, Options};
 use crate::text::{Text, borrowed};
 
 /// The `muster_error` of the C API.
@@ -85,7 +86,9 @@ macro_rules! export {
                 // SAFETY: the caller of the exported function guarantees it.
                 $(let $arg = unsafe {
                     $crate::guard::Argument::check($arg, stringify!($arg))
-                }?;)*
+                };)*
+                // Fail only now, when every result has been set to NULL.
+                $(let $arg = $arg?;)*
                 $body
             })
         }
@@ -145,7 +148,7 @@ pub(crate) fn with_status(
 fn has_no_error_object(status: Status) -> bool {
     matches!(
         status,
-        Status::Ok | Status::Again | Status::Timeout | Status::Interrupted
+        Status::Ok | Status::Again | Status::Timeout | Status::Interrupted | Status::Ended
     )
 }
 
@@ -275,6 +278,17 @@ impl Argument for *const c_void {
     }
 }
 
+/// Options, or NULL for the defaults.
+impl Argument for *const Options {
+    type Checked = Given;
+
+    unsafe fn check(self, _: &'static str) -> Result<Given, Failure> {
+        // SAFETY: the caller guarantees it.
+        let options = unsafe { self.as_ref() };
+        Ok(options.map(Options::given).unwrap_or_default())
+    }
+}
+
 macro_rules! plain {
     ($($type:ty = $fallback:expr),* $(,)?) => {
         $(impl Argument for $type {
@@ -291,7 +305,12 @@ macro_rules! plain {
     };
 }
 plain! {
-    i32 = -1, i64 = -1, u8 = 0, u16 = 0, u32 = u32::MAX, u64 = 0, usize = 0, bool = false, () = ()
+    i32 = -1, i64 = -1, u8 = 0, u16 = 0, u32 = u32::MAX, u64 = 0, usize = 0, bool = false, () = (),
+    f64 = 0.0,
+}
+
+impl<T> Fallback for *mut T {
+    const FALLBACK: *mut T = ptr::null_mut();
 }
 
 impl<T> Fallback for *const T {

@@ -4,8 +4,8 @@
 //! Start with `muster_client_open`, and then call `muster_client_members`, `muster_client_watch`
 //! or `muster_client_attach`. `muster_agent_start` runs a member in your process.
 //!
-//! Unsafe code is confined to three modules: `guard`, which checks the arguments of every exported
-//! function; `exports`, where its macro expands; and `text`, which reads C strings.
+//! Unsafe code is confined to four modules: `guard`, which checks the arguments of every exported
+//! function; `exports`, where its macro expands; `text`, which reads C strings; and `waiting`.
 
 mod agent;
 mod attached;
@@ -15,7 +15,10 @@ mod document;
 mod exports;
 mod failure;
 mod guard;
+mod handles;
 mod lines;
+mod options;
 mod origin;
 mod stream;
 mod text;
+mod waiting;

@@ -12,20 +12,8 @@ use std::path::{Path, PathBuf};
 #[allow(dead_code, reason = "only Cargo calls its `main`")]
 mod script;
 
-const OPAQUE: [&str; 12] = [
-    "Agent",
-    "Attached",
-    "Call",
-    "Client",
-    "Coordinator",
-    "Error",
-    "Event",
-    "Events",
-    "Lines",
-    "Member",
-    "Members",
-    "Response",
-];
+/// The files with the enums of the header.
+const ENUMS: [&str; 4] = ["failure", "document", "options", "handles/outgoing"];
 
 fn root() -> &'static Path {
     Path::new(".")
@@ -34,7 +22,8 @@ fn root() -> &'static Path {
 /// The source of each file of exports, in the header's order.
 fn exports() -> Vec<String> {
     let names = [
-        "client", "lines", "shards", "events", "members", "attached", "agent", "error",
+        "client", "options", "lock", "worker", "inbox", "outgoing", "services", "live", "ledgers",
+        "lines", "shards", "events", "members", "attached", "agent", "error",
     ];
     let path = |name: &str| root().join(format!("src/exports/{name}.rs"));
     let read = |name| fs::read_to_string(path(name)).expect("read the exports");
@@ -82,7 +71,7 @@ fn plain(block: &str) -> String {
 /// The input for cbindgen.
 fn source() -> String {
     let mut source = String::new();
-    for name in ["failure", "document"] {
+    for name in ENUMS {
         let path = root().join(format!("src/{name}.rs"));
         let text = fs::read_to_string(path).expect("read the source");
         // Copy only the enums. Structs are opaque, so their names are enough.
@@ -94,7 +83,11 @@ fn source() -> String {
             source.push_str(&text[start..end]);
         }
     }
-    for name in OPAQUE {
+    let handles = fs::read_to_string(root().join("src/exports/mod.rs")).expect("read the source");
+    let opaque = handles
+        .lines()
+        .filter_map(|line| line.strip_prefix("impl Opaque for "));
+    for name in opaque.map(|rest| rest.trim_end_matches(" {}")) {
         let _ = writeln!(source, "pub struct {name}(usize);");
     }
     for text in exports() {
@@ -157,7 +150,7 @@ fn the_header_is_up_to_date() {
 fn the_header_has_each_comment_in_full() {
     let header = fs::read_to_string(root().join("include/muster.h")).expect("read the header");
     let read = |name| fs::read_to_string(root().join(name)).expect("read the source");
-    let types = read("src/failure.rs") + &read("src/document.rs");
+    let types = ENUMS.map(|name| read(format!("src/{name}.rs"))).concat();
     let enums = types.split("\n\n").filter(|it| it.contains("#[repr(C)]"));
     let exports = exports();
     let items = enums.chain(exports.iter().map(|text| exported(text)));
@@ -173,7 +166,7 @@ fn the_header_has_each_comment_in_full() {
 
 /// The symbols that were added after the first release, by symbol version. The dynamic linker
 /// refuses to start a program that uses one of them with an older library.
-const LATER: [(&str, &[&str]); 4] = [
+const LATER: [(&str, &[&str]); 5] = [
     ("MUSTER_0_1", &["muster_events_wake"]),
     (
         "MUSTER_0_2",
@@ -208,6 +201,126 @@ const LATER: [(&str, &[&str]); 4] = [
             "muster_client_lease",
             "muster_lines_lease_left_us",
             "muster_lines_stop_renewing",
+        ],
+    ),
+    (
+        "MUSTER_0_5",
+        &[
+            "muster_attached_detach",
+            "muster_attached_set_health",
+            "muster_attached_wait_for_end",
+            "muster_client_delete_ledger",
+            "muster_client_find_ledger",
+            "muster_client_invoke",
+            "muster_client_live_members",
+            "muster_client_live_service",
+            "muster_client_orphaned_ledgers",
+            "muster_client_read_ledger",
+            "muster_client_register",
+            "muster_client_request_lock",
+            "muster_client_serve",
+            "muster_client_start_call",
+            "muster_client_worker",
+            "muster_client_write_ledger",
+            "muster_endpoint_address",
+            "muster_endpoint_app",
+            "muster_endpoint_health",
+            "muster_endpoint_member",
+            "muster_endpoint_meta",
+            "muster_endpoint_port",
+            "muster_endpoint_tag",
+            "muster_endpoint_zone",
+            "muster_endpoints_at",
+            "muster_endpoints_count",
+            "muster_endpoints_free",
+            "muster_endpoints_json",
+            "muster_inbox_fd",
+            "muster_inbox_free",
+            "muster_inbox_wait",
+            "muster_incoming_answer",
+            "muster_incoming_body",
+            "muster_incoming_free",
+            "muster_incoming_length",
+            "muster_incoming_sender",
+            "muster_incoming_shard",
+            "muster_incoming_token",
+            "muster_incoming_topic",
+            "muster_ledger_attachment",
+            "muster_ledger_body",
+            "muster_ledger_copies",
+            "muster_ledger_instance",
+            "muster_ledger_length",
+            "muster_ledger_member",
+            "muster_ledger_name",
+            "muster_ledger_request_fd",
+            "muster_ledger_request_free",
+            "muster_ledger_request_wait",
+            "muster_ledger_version",
+            "muster_ledgers_at",
+            "muster_ledgers_count",
+            "muster_ledgers_free",
+            "muster_ledgers_silent_member",
+            "muster_live_members_cancel",
+            "muster_live_members_check",
+            "muster_live_members_current",
+            "muster_live_members_fd",
+            "muster_live_members_free",
+            "muster_live_members_is_fresh",
+            "muster_live_members_wait",
+            "muster_live_service_cancel",
+            "muster_live_service_check",
+            "muster_live_service_current",
+            "muster_live_service_fd",
+            "muster_live_service_free",
+            "muster_live_service_is_fresh",
+            "muster_live_service_wait",
+            "muster_lock_fail",
+            "muster_lock_fd",
+            "muster_lock_free",
+            "muster_lock_is_held",
+            "muster_lock_progress",
+            "muster_lock_publish",
+            "muster_lock_reason",
+            "muster_lock_release",
+            "muster_lock_token",
+            "muster_lock_until",
+            "muster_lock_wait",
+            "muster_lock_wait_for_loss",
+            "muster_options_free",
+            "muster_options_new",
+            "muster_options_set_number",
+            "muster_options_set_text",
+            "muster_outcome_body",
+            "muster_outcome_free",
+            "muster_outcome_length",
+            "muster_outcome_member",
+            "muster_outcome_reason",
+            "muster_outcome_result",
+            "muster_outcome_status",
+            "muster_outgoing_fd",
+            "muster_outgoing_free",
+            "muster_outgoing_wait",
+            "muster_shard_change_free",
+            "muster_shard_change_number",
+            "muster_shard_change_take",
+            "muster_shard_change_token",
+            "muster_shard_expect_progress",
+            "muster_shard_fail",
+            "muster_shard_free",
+            "muster_shard_is_active",
+            "muster_shard_number",
+            "muster_shard_progress",
+            "muster_shard_reason",
+            "muster_shard_token",
+            "muster_shard_wait_for_stop",
+            "muster_worker_fd",
+            "muster_worker_free",
+            "muster_worker_leave",
+            "muster_worker_name",
+            "muster_worker_serve",
+            "muster_worker_take_notice",
+            "muster_worker_wait",
+            "muster_worker_wait_for_change",
         ],
     ),
 ];

@@ -9,9 +9,8 @@ export! {
     /// when it ends. The app is up until the handle is freed with `muster_attached_free`, or the
     /// process exits. `body` is the JSON body of `POST /v1/apps/{app}`, or NULL.
     ///
-    /// With a port, the app is an endpoint of a service: `{"port": 8080, "check": "http:/healthz"}`.
-    /// To find endpoints, use `muster_client_request` with `GET /v1/services/{name}`. To unlist
-    /// this one while the app keeps running, use `PUT /v1/apps/{app}/drain`.
+    /// For an endpoint of a service, see `muster_client_register`. To unlist one while the app
+    /// keeps running, use `muster_client_request` with `PUT /v1/apps/{app}/drain`.
     ///
     /// If the agent restarts, a thread of the library attaches the app again, with its health,
     /// its ledger and its endpoint. That thread blocks all signals.
@@ -20,8 +19,7 @@ export! {
     /// daemon must therefore attach after it has forked. `body` may name a process (`{"pid": 123}`)
     /// whose exit also ends the app.
     ///
-    /// To report the app's health or how it exited, use `muster_client_request` with
-    /// `PUT /v1/apps/{app}/health` or `DELETE /v1/apps/{app}`.
+    /// To report how the app exited, use `muster_client_request` with `DELETE /v1/apps/{app}`.
     fn muster_client_attach(
         client: Option<&Client>,
         app: *const c_char,

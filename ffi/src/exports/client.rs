@@ -83,7 +83,7 @@ export! {
     ///
     /// Free the call with `muster_call_free`, which is also allowed before the response arrives. A
     /// `muster_call` is a pending HTTP request. For calls between members, see
-    /// `muster_client_lines`.
+    /// `muster_client_start_call`.
     fn muster_client_call(
         client: Option<&Client>,
         method: *const c_char,

@@ -1,0 +1,108 @@
+use std::ffi::c_char;
+
+use crate::attached::Attached;
+use crate::client::Client;
+use crate::guard::{Out, export, lend};
+use crate::handles::live::{Endpoint, Endpoints};
+use crate::options::Options;
+use crate::text::pointer;
+
+export! {
+    /// Like `muster_client_attach`, for an app that is an endpoint of a service. It is listed while
+    /// its check passes.
+    fn muster_client_register(
+        client: Option<&Client>,
+        app: *const c_char,
+        port: u16,
+        options: *const Options,
+        timeout_ms: i64,
+        attached: Out<'_, Attached>,
+    ) -> Status {
+        attached.put(Attached::register(client, app.non_empty()?, port, options, timeout_ms)?);
+        Ok(())
+    }
+
+    /// Reports the app's health: `passing`, `warning` or `failing`. `note` may be NULL. It has the
+    /// timeout with which the app was attached.
+    fn muster_attached_set_health(
+        attached: Option<&Attached>,
+        health: *const c_char,
+        note: *const c_char,
+    ) -> Status {
+        let (health, note) = (health.required()?, note.optional()?.unwrap_or_default());
+        attached.with(|app| Ok(app.set_health(health, note)?))
+    }
+
+    /// Waits until the app has ended permanently, so it keeps waiting while the agent is down.
+    /// Returns `MUSTER_STATUS_BROKEN` if the app could not be attached again. Other threads may set
+    /// the health meanwhile.
+    fn muster_attached_wait_for_end(attached: Option<&Attached>, timeout_ms: i64) -> Status {
+        attached.wait_for_end(timeout_ms)
+    }
+
+    /// Ends the app gracefully, and closes its descriptor. If the handle is only freed, the app
+    /// counts as `lost`. Afterwards, its functions return `MUSTER_STATUS_ENDED`.
+    fn muster_attached_detach(attached: Option<&Attached>) -> Status {
+        attached.detach()
+    }
+
+    /// Returns the number of endpoints in the list.
+    fn muster_endpoints_count(endpoints: Option<&Endpoints>) -> usize {
+        endpoints.all.len()
+    }
+
+    /// Returns the endpoint at `index`, borrowed from the list, or NULL if it is out of range.
+    fn muster_endpoints_at(endpoints: Option<&Endpoints>, index: usize) -> *const Endpoint {
+        lend(endpoints.all.get(index))
+    }
+
+    /// Frees a list of endpoints. Accepts NULL.
+    fn muster_endpoints_free(endpoints: Option<Box<Endpoints>>) -> () {
+        drop(endpoints);
+    }
+
+    /// Returns the endpoints as a JSON array, including the fields that have no getter.
+    fn muster_endpoints_json(endpoints: Option<&Endpoints>) -> *const c_char {
+        endpoints.json.as_ptr()
+    }
+
+    /// Returns the member on which the endpoint runs.
+    fn muster_endpoint_member(endpoint: Option<&Endpoint>) -> *const c_char {
+        endpoint.member.as_ptr()
+    }
+
+    /// Returns the endpoint's app.
+    fn muster_endpoint_app(endpoint: Option<&Endpoint>) -> *const c_char {
+        endpoint.app.as_ptr()
+    }
+
+    /// Returns the IP address that clients connect to.
+    fn muster_endpoint_address(endpoint: Option<&Endpoint>) -> *const c_char {
+        endpoint.address.as_ptr()
+    }
+
+    /// Returns the port that clients connect to.
+    fn muster_endpoint_port(endpoint: Option<&Endpoint>) -> u16 {
+        endpoint.port
+    }
+
+    /// Returns `passing`, `warning` or `failing`.
+    fn muster_endpoint_health(endpoint: Option<&Endpoint>) -> *const c_char {
+        endpoint.health.as_ptr()
+    }
+
+    /// Returns the `zone` tag of the endpoint's member, or NULL.
+    fn muster_endpoint_zone(endpoint: Option<&Endpoint>) -> *const c_char {
+        pointer(endpoint.zone.as_ref())
+    }
+
+    /// Returns the endpoint's tag at `index`, or NULL if it is out of range.
+    fn muster_endpoint_tag(endpoint: Option<&Endpoint>, index: usize) -> *const c_char {
+        pointer(endpoint.tags.get(index))
+    }
+
+    /// Returns the endpoint's metadata for `key`, or NULL.
+    fn muster_endpoint_meta(endpoint: Option<&Endpoint>, key: *const c_char) -> *const c_char {
+        pointer(endpoint.meta.get(key.required()?))
+    }
+}
