@@ -2,6 +2,7 @@ package muster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"syscall"
@@ -11,10 +12,14 @@ import (
 // maxBusyDelay is the longest pause between two attempts of a request in a burst.
 const maxBusyDelay = 500 * time.Millisecond
 
+// errEvicted marks a connection that was closed before anything was written. An agent that is over
+// its limit does that to a slow client.
+var errEvicted = errors.New("the request was not sent")
+
 // isBusy reports whether a request had no effect, because there are too many others.
 func isBusy(err error) bool {
 	return err != nil && isAny(err, Code("too-many-connections"), Code("too-many-waiting"),
-		syscall.EAGAIN, syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM)
+		errEvicted, syscall.EAGAIN, syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM)
 }
 
 // whileBusy repeats an attempt until it is admitted, ctx ends or the timeout has passed. A timeout

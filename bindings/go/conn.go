@@ -154,6 +154,9 @@ func (c *conn) send(ctx context.Context, r request) error {
 	}
 	var err error
 	if c.response, err = http.ReadResponse(c.reader, asked); err != nil {
+		if !c.isSent && errors.Is(writeErr, syscall.EPIPE) {
+			return fmt.Errorf("%w: %w", errEvicted, c.explain(err))
+		}
 		return c.explain(err)
 	}
 	switch mediaType := c.mediaType(); {

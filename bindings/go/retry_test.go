@@ -74,6 +74,19 @@ func TestACallWaitsForABusyAgentUntilItsTimeout(t *testing.T) {
 	}
 }
 
+func TestARequestThatCouldNotBeWrittenIsRepeated(t *testing.T) {
+	ctx, client := fakeAgent(t, heldForAnHour)
+	conn, err := dial(ctx, client.socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.close()
+	conn.raw.CloseWrite()
+	if err := conn.send(ctx, newRequest("GET", "/")); !isBusy(err) {
+		t.Fatalf("got %v", err)
+	}
+}
+
 func TestACheckAfterAPauseFindsTheUnreadRenewal(t *testing.T) {
 	// With one CPU, the reader runs only if the check waits for it.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
