@@ -2,8 +2,10 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 pub use muster_client::socket_candidates;
 
@@ -28,7 +30,29 @@ pub fn prepare_directory(socket: &Path) -> io::Result<()> {
     if directory == private_directory() {
         return prepare_private(directory);
     }
+    if !directory.exists() && create_searchable(directory).is_ok() {
+        return Ok(());
+    }
+    // Another agent may have been faster, or the file system lacks an exclusive rename.
     fs::create_dir_all(directory)
+}
+
+/// Where to create a temporary directory, so that a socket at `suffix` below it fits the limit.
+pub(crate) fn temporary_root(suffix: &str) -> PathBuf {
+    let wanted = std::env::temp_dir();
+    let fits = wanted.as_os_str().len() + suffix.len() <= PATH_BYTES;
+    if fits { wanted } else { "/tmp".into() }
+}
+
+/// Creates a directory that appears with mode 0755 whatever the umask, so that only the socket's
+/// mode decides who may connect.
+fn create_searchable(directory: &Path) -> io::Result<()> {
+    let parent = directory.parent().ok_or(io::ErrorKind::NotFound)?;
+    let mut staged = tempfile::tempdir_in(parent)?;
+    fs::set_permissions(&staged, fs::Permissions::from_mode(0o755))?;
+    renameat_with(CWD, staged.path(), CWD, directory, RenameFlags::NOREPLACE)?;
+    staged.disable_cleanup(true);
+    Ok(())
 }
 
 fn prepare_private(directory: &Path) -> io::Result<()> {

@@ -1,10 +1,11 @@
 //! Creates the socket file, so that two agents never share a path and a socket in use is never
 //! deleted.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::ffi::OsStrExt;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::os::unix::net::UnixListener;
 use std::path::{self, Path, PathBuf};
@@ -111,9 +112,10 @@ pub enum SocketError {
 ///
 /// The whole operation runs under an `flock` of the *directory*. Otherwise two starting agents
 /// could both find the file stale, and the second would delete the first one's new socket. A
-/// separate lock file could never be removed without bringing the race back, and renaming a socket
-/// onto the path would replace one that is in use. The kernel refuses connections until `listen`,
-/// so the mode and group are set before any client can connect.
+/// separate lock file could never be removed without bringing the race back.
+///
+/// The socket gets its mode and group under another name. The kernel checks them even before
+/// `listen`, so a client that reconnects would otherwise be denied access for a moment.
 pub fn bind(path: &Path, access: &Access) -> Result<Listener, SocketError> {
     access.check()?;
     let bytes = path.as_os_str().as_bytes().len();
@@ -125,6 +127,8 @@ pub fn bind(path: &Path, access: &Access) -> Result<Listener, SocketError> {
     }
     let _lock = lock_directory(path)?;
     remove_stale(path)?;
+    let staged = staging_path(path);
+    remove_stale(&staged)?;
     let system = |step| move |error: io::Error| system(path, step, error);
     let socket = ProcessLocal::open(|| unbound().map(UnixListener::from));
     let socket = socket.map_err(system("create a socket"))?;
@@ -132,13 +136,24 @@ pub fn bind(path: &Path, access: &Access) -> Result<Listener, SocketError> {
     rustix::fs::fchmod(&socket, Mode::RUSR | Mode::WUSR)
         .map_err(|error| system("set its mode")(error.into()))?;
     let address =
-        SocketAddrUnix::new(path).map_err(|error| system("use this path")(error.into()))?;
+        SocketAddrUnix::new(&staged).map_err(|error| system("use this path")(error.into()))?;
     net::bind(&socket, &address).map_err(|error| system("bind")(error.into()))?;
-    let file = SocketFile::new(path).map_err(system("stat the new file"))?;
-    set_permissions(path, access)?;
+    let mut file = SocketFile::new(&staged).map_err(system("stat the new file"))?;
+    set_permissions(&staged, path, access)?;
     net::listen(&socket, BACKLOG).map_err(|error| system("listen")(error.into()))?;
     let inner = Async::new(socket).map_err(system("register it for polling"))?;
+    file.rename(path).map_err(system("move it into place"))?;
     Ok(Listener { _file: file, inner })
+}
+
+/// Where the socket is prepared. The name is fixed, so that the next start removes what a crash
+/// left, and resembles `path`, because `ss` keeps showing it.
+fn staging_path(path: &Path) -> PathBuf {
+    let mut bytes = path.as_os_str().as_bytes().to_vec();
+    let mark = if bytes.ends_with(b"~") { b'#' } else { b'~' };
+    bytes.truncate(PATH_BYTES - 1);
+    bytes.push(mark);
+    OsString::from_vec(bytes).into()
 }
 
 /// Opens and locks the directory of `path`, so that only one starting agent at a time inspects it.
@@ -223,15 +238,15 @@ fn holder(connection: &OwnedFd) -> String {
 
 /// Sets the group and mode of the new file. The group comes first, so that the mode never grants
 /// access to the wrong group.
-fn set_permissions(path: &Path, access: &Access) -> Result<(), SocketError> {
+fn set_permissions(staged: &Path, path: &Path, access: &Access) -> Result<(), SocketError> {
     if let Some(group) = &access.group {
         let id = rustix::process::Gid::from_raw(group_id(group)?);
         let step =
             "change its group to `socket_group` (the agent's user must belong to that group)";
-        rustix::fs::chown(path, None, Some(id)).map_err(|e| system(path, step, e.into()))?;
+        rustix::fs::chown(staged, None, Some(id)).map_err(|e| system(path, step, e.into()))?;
     }
     let mode = fs::Permissions::from_mode(access.mode & 0o777);
-    fs::set_permissions(path, mode).map_err(|error| system(path, "set its mode", error))
+    fs::set_permissions(staged, mode).map_err(|error| system(path, "set its mode", error))
 }
 
 fn unbound() -> io::Result<OwnedFd> {
@@ -272,6 +287,13 @@ impl SocketFile {
             device,
             inode,
         })
+    }
+
+    fn rename(&mut self, path: &Path) -> io::Result<()> {
+        let path = path::absolute(path)?;
+        fs::rename(&self.path, &path)?;
+        self.path = path;
+        Ok(())
     }
 }
 
