@@ -300,12 +300,13 @@ paths:
         continues from the cursor of that event. A client that falls behind the buffer also receives `reset`, so events
         are never lost silently. After 15 s without an event, the agent sends a keep-alive comment. The first message
         and each keep-alive may have an `id` but no data. As the standard specifies, such a message advances the cursor
-        and is not an event.
+        and is not an event. A starting agent holds back `reset` until it knows all members of the agreed view or, without a
+        quorum, those that its peers know. Until then, it sends only keep-alives without an `id`.
       query:
         since:
           description: >-
             Resume after this cursor: the `id` of an event, or the `cursor` from `GET /v1/members`. `oldest` starts with
-            the oldest event that the agent still has.
+            the oldest event that the agent still has. `0.0` always starts with a `reset`.
           schema: { type: string, pattern: '^([0-9]+\.[0-9]+|oldest)$' }
         types:
           description: >-

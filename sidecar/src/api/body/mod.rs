@@ -13,6 +13,7 @@ pub(super) mod shard_worker;
 
 use std::convert::Infallible;
 use std::pin::Pin;
+use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -25,14 +26,18 @@ use self::call::{CallBody, InboxBody};
 use self::lock::LockBody;
 use self::member_list::{CHUNK_BYTES, MemberList};
 use self::shard_worker::WorkerBody;
-use super::state::Stopping;
+use super::state::member_table::MemberTable;
 use super::state::sessions::Session;
+use super::state::{Shared, Stopping};
 use crate::agent::events::{Gap, ReaderId, Types};
 use crate::agent::{Handle, Watching};
 use crate::shapes::Cursor;
 
 /// The `retry` field: how long a client waits before it reconnects, in milliseconds.
 const RETRY_MS: u32 = 1000;
+
+/// How often a stream that holds back a `reset` checks the member table.
+const TABLE_CHECK: Duration = Duration::from_millis(100);
 
 /// The body of a response.
 pub(crate) enum ResponseBody {
@@ -158,6 +163,8 @@ pub(crate) struct EventStream {
     reader: ReaderId,
     types: Types,
     position: Position,
+    member_table: Rc<MemberTable>,
+    table_check: Timer,
     greeting: Option<Vec<u8>>,
     yielder: Yielder,
     keep_alive: Timer,
@@ -170,7 +177,7 @@ pub(crate) struct EventStream {
 enum Position {
     /// After the event with this sequence number.
     After(u64),
-    /// Events were missed, so a snapshot must be sent.
+    /// Events were missed, so a snapshot must be sent once the member table is complete.
     Lost(Gap),
     /// Sending a snapshot, after which the stream continues after this sequence number.
     Snapshot(MemberList, u64),
@@ -179,12 +186,12 @@ enum Position {
 impl EventStream {
     /// Creates a stream that resumes after `since`, or starts with the next event.
     pub(crate) fn new(
-        handle: &Handle,
+        shared: &Shared,
         since: Option<Cursor>,
         (types, watching): (Types, Vec<Watching>),
         keep_alive_interval: Duration,
-        stopping: Stopping,
     ) -> EventStream {
+        let handle = &shared.handle;
         let mut log = handle.log().borrow_mut();
         let now = log.cursor();
         let position = match since.map(|cursor| log.resume(cursor)) {
@@ -201,11 +208,13 @@ impl EventStream {
             handle: handle.clone(),
             types,
             position,
+            member_table: Rc::clone(&shared.member_table),
+            table_check: Timer::never(),
             greeting: Some(greeting.into_bytes()),
             yielder: Yielder::default(),
             keep_alive: Timer::after(keep_alive_interval),
             keep_alive_interval,
-            stopping,
+            stopping: Rc::clone(&shared.stopping),
             _watching: watching,
         }
     }
@@ -228,6 +237,7 @@ impl EventStream {
     fn next_chunk(&mut self) -> Option<Vec<u8>> {
         loop {
             match &mut self.position {
+                Position::Lost(_) if !self.member_table.is_complete(&self.handle) => return None,
                 Position::Lost(gap) => {
                     let (listing, cursor) = MemberList::reset(&self.handle, gap.as_str());
                     self.position = Position::Snapshot(listing, cursor.seq);
@@ -259,11 +269,16 @@ impl EventStream {
     fn poll_idle(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
         let mut log = self.handle.log().borrow_mut();
         let last = log.cursor();
-        let Position::After(seq) = self.position else {
-            unreachable!("a stream that lost its place has a snapshot to send");
+        let has_more = match self.position {
+            // No event has matched so far, but more may remain.
+            Position::After(seq) => seq < last.seq,
+            Position::Lost(_) => {
+                self.table_check.set_after(TABLE_CHECK);
+                Pin::new(&mut self.table_check).poll(context).is_ready()
+            }
+            Position::Snapshot(..) => true,
         };
-        if seq < last.seq {
-            // No event has matched so far, but more remain. Continue after yielding.
+        if has_more {
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
@@ -273,6 +288,10 @@ impl EventStream {
         log.wait(self.reader, context.waker());
         ready!(Pin::new(&mut self.keep_alive).poll(context));
         self.keep_alive.set_after(self.keep_alive_interval);
+        if matches!(self.position, Position::Lost(_)) {
+            // With a cursor, a client that reconnects would never get its `reset`.
+            return Poll::Ready(Some(b": keep-alive\n\n".to_vec()));
+        }
         Poll::Ready(Some(format!(": keep-alive\nid: {last}\n\n").into_bytes()))
     }
 }

@@ -178,8 +178,7 @@ impl Handler {
             watching.push(self.handle.watch_shards().await?);
         }
         let is_polled = !watching.is_empty();
-        let (types, stopping) = ((types, watching), self.stopping.clone());
-        let stream = EventStream::new(&self.handle, since, types, self.keep_alive, stopping);
+        let stream = EventStream::new(self, since, (types, watching), self.keep_alive);
         if is_polled {
             // The head of the response tells the client that it misses nothing from then on.
             let has_begun = |node: &Node| (!node.is_starting_watch()).then_some(());

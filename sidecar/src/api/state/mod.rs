@@ -1,6 +1,7 @@
 //! The state that all listeners and responses share.
 
 pub(super) mod ledger_owners;
+pub(super) mod member_table;
 pub(super) mod readiness;
 pub(super) mod sessions;
 
@@ -8,6 +9,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use self::ledger_owners::LedgerOwners;
+use self::member_table::MemberTable;
 use self::sessions::Sessions;
 use super::listener::ListenerTraffic;
 use crate::access::Rules;
@@ -22,6 +24,7 @@ pub(crate) struct Shared {
     pub(crate) rules: Rules,
     pub(crate) sessions: Rc<Sessions>,
     pub(crate) ledger_owners: LedgerOwners,
+    pub(crate) member_table: Rc<MemberTable>,
     pub(crate) started: muster_swim::Time,
     pub(crate) stopping: Stopping,
     pub(crate) listeners: ListenerTraffic,
@@ -35,6 +38,7 @@ impl Shared {
             rules: rules.into(),
             sessions: Rc::default(),
             ledger_owners: LedgerOwners::default(),
+            member_table: Rc::default(),
             stopping: Rc::default(),
             listeners: ListenerTraffic::default(),
         }

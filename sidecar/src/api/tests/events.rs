@@ -143,6 +143,23 @@ fn a_gap_sends_a_snapshot_and_continues_after_it() {
 }
 
 #[test]
+fn the_cursor_stays_while_a_snapshot_is_held_back() {
+    let mut world = World::deciding(10);
+    world.bounds.keep_alive = Duration::from_millis(20);
+    world.handle.wait_for(Some("web".to_owned()));
+    world.run(async |_| {
+        let mut stream = Stream::open(&world.path, "?since=0.0", "").await;
+        world.publish(1);
+        for comment in ["", "keep-alive", "keep-alive"] {
+            let block = stream.next_block().await.expect("a message");
+            assert_eq!((block.comment.as_str(), block.id.as_str()), (comment, ""));
+        }
+        world.handle.wait_for(None);
+        assert_eq!(stream.next().await.expect("a reset").event, "reset");
+    });
+}
+
+#[test]
 fn the_cursor_advances_past_filtered_events() {
     let mut world = World::new(20_000);
     world.bounds.keep_alive = Duration::from_millis(20);
