@@ -1,8 +1,9 @@
 //! The Muster agent: the protocol of `muster_swim` on real sockets, with a local API and the
 //! `muster` command line.
 //!
-//! To run a member in your program, pass [`settings::Settings`] to [`daemon::run_embedded`], and
-//! stop it with [`daemon::Orders`]. The other modules are the parts of the `muster` binary.
+//! To run a member in your program, use [`Member::builder`]. With `default-features = false`, the
+//! command line and the simulator are not compiled. The modules are the parts of the `muster`
+//! binary.
 //!
 //! | task | where to look |
 //! |---|---|
@@ -12,11 +13,20 @@
 
 // These macros panic when the reader of the stream is gone.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
+#![cfg_attr(
+    not(feature = "cli"),
+    allow(
+        dead_code,
+        unused_imports,
+        reason = "the default build finds what the command line does not use either"
+    )
+)]
 
 pub mod access;
 pub mod agent;
 pub mod api;
 mod catalog;
+#[cfg(feature = "cli")]
 pub mod cli;
 pub mod clock;
 mod compat;
@@ -34,3 +44,5 @@ mod service;
 mod service_manager;
 pub mod settings;
 pub mod shapes;
+
+pub use daemon::{Member, MemberBuilder, MemberError};

@@ -38,6 +38,7 @@ build_shipped() {
 step_features() {
     RUSTDOCFLAGS="-D warnings" cargo doc --quiet "${WORKSPACE[@]}" --no-deps --document-private-items &&
         cargo clippy --package muster-swim --locked -- -D warnings &&
+        cargo clippy --package muster-cluster --no-default-features --lib --example embedded --locked -- -D warnings &&
         CUSTOM_LIBFUZZER_PATH=/dev/null cargo clippy --manifest-path tests/fuzz/.crate/Cargo.toml --config Cargo.toml \
             --target-dir "$TARGET" --locked -- -D warnings
 }

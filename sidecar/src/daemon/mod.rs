@@ -2,6 +2,7 @@
 
 mod discovery;
 mod embedded;
+mod member;
 #[cfg(test)]
 mod tests;
 
@@ -15,6 +16,7 @@ use smol::LocalExecutor;
 use smol::channel::{Receiver, bounded};
 
 pub use embedded::{Orders, run_embedded};
+pub use member::{Member, MemberBuilder, MemberError};
 
 use crate::access::Rules;
 use crate::agent::{

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use super::lookalikes;
 use super::problem::{Place, Problem};
 use super::services::Defined;
-use super::table::{Form, Setting, TABLE};
+use super::table::{self, Form, Setting, TABLE};
 
 /// One value from a source.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,6 +51,13 @@ impl Layer {
     pub(super) fn add(&mut self, name: &'static str, given: Given) {
         self.values.entry(name).or_default().push(given);
     }
+
+    fn add_flag(&mut self, setting: &Setting, text: &str, place: &Place) {
+        let separator = separator(setting).filter(|_| !matches!(setting.form, Form::Tags));
+        for item in items(text, separator) {
+            self.add(setting.name, given(setting, item, place.clone()));
+        }
+    }
 }
 
 /// Builds a layer from flag values, keyed by setting name.
@@ -58,11 +65,30 @@ pub(super) fn from_flags(flags: &BTreeMap<&'static str, Vec<String>>) -> Layer {
     let mut layer = Layer::default();
     for setting in TABLE {
         for text in flags.get(setting.name).into_iter().flatten() {
-            let separator = separator(setting).filter(|_| !matches!(setting.form, Form::Tags));
-            for item in items(text, separator) {
-                let place = Place::Flag(format!("--{}", setting.flag()));
-                layer.add(setting.name, given(setting, item, place));
-            }
+            let place = Place::Flag(format!("--{}", setting.flag()));
+            layer.add_flag(setting, text, &place);
+        }
+    }
+    layer
+}
+
+/// Builds a layer from the names and values that an embedding program has set.
+pub(super) fn from_pairs(pairs: &[(String, OsString)], problems: &mut Vec<Problem>) -> Layer {
+    let mut layer = Layer::default();
+    for (name, value) in pairs {
+        let place = Place::Flag("MemberBuilder".to_owned());
+        match (table::find(name), value.to_str()) {
+            (Some(setting), Some(text)) => layer.add_flag(setting, text, &place),
+            (Some(_), None) => problems.push(Problem::Other {
+                place,
+                text: format!("{name} is {value:?}, but must be valid UTF-8"),
+            }),
+            (None, _) => problems.push(Problem::Unknown {
+                place,
+                what: "setting",
+                key: name.clone(),
+                nearest: table::nearest(name, |_| true).map(str::to_owned),
+            }),
         }
     }
     layer

@@ -3,6 +3,8 @@
 //! [`TABLE`] defines each setting's name, description, valid values and parser. The flags,
 //! variables, file keys and help are generated from it.
 
+#[cfg(feature = "cli")]
+mod arguments;
 mod document;
 mod effective;
 mod file;
@@ -55,6 +57,7 @@ pub(crate) use interface::Selector;
 pub(crate) use layer::Layer;
 pub(crate) use misplaced::setting_named_by_tag;
 pub(crate) use protocol::{merge_protocol, protocol_of_file, protocol_of_flags};
+pub(crate) use socket::temporary_root;
 pub(crate) use tolerance::undercut;
 pub(crate) use values::{human, is_secret, key_grace, nearest, seed, tidy_range};
 
@@ -274,6 +277,17 @@ impl Settings {
         let mut problems = Vec::new();
         let layers = Layers {
             file: file::of_text(name, text, Scope::Agent, &mut problems),
+            ..Layers::default()
+        };
+        let settings = merge(layers, &mut problems);
+        problem::into_result(problems).map(|()| settings)
+    }
+
+    /// Parses pairs of a setting's name and a value in the form of its flag, ignoring variables.
+    pub(crate) fn of_pairs(pairs: &[(String, OsString)]) -> Result<Settings, SettingsError> {
+        let mut problems = Vec::new();
+        let layers = Layers {
+            flags: layer::from_pairs(pairs, &mut problems),
             ..Layers::default()
         };
         let settings = merge(layers, &mut problems);

@@ -84,7 +84,7 @@ pub enum Problem {
 /// Where a value was given.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// A flag, including its dashes.
+    /// A flag, including its dashes, or `MemberBuilder`.
     Flag(String),
     /// An environment variable.
     Variable(String),
