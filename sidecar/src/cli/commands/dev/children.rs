@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child as Process, Command, ExitStatus, Stdio};
@@ -22,6 +22,10 @@ pub(super) struct Setup {
     pub(super) folder: PathBuf,
     /// Additional arguments for `muster agent`.
     pub(super) arguments: Vec<String>,
+    /// The loopback address at which the agents reach each other.
+    pub(super) ip: Ipv4Addr,
+    /// Whether to run the demo service, DNS and the web page.
+    pub(super) has_demo: bool,
 }
 
 impl Setup {
@@ -29,7 +33,7 @@ impl Setup {
     fn listener(&self, flag: &str, earlier: Option<SocketAddr>) -> Option<String> {
         let is_given = |given: &String| given.split('=').next() == Some(flag);
         let addr = earlier.unwrap_or(([127, 0, 0, 1], 0).into());
-        (!self.arguments.iter().any(is_given)).then(|| format!("{flag}={addr}"))
+        (self.has_demo && !self.arguments.iter().any(is_given)).then(|| format!("{flag}={addr}"))
     }
 }
 
@@ -113,9 +117,7 @@ impl Child {
     /// exits.
     pub(super) fn start(&mut self, setup: &Setup, seeds: &[SocketAddr]) -> io::Result<()> {
         let log = File::options().create(true).append(true).open(&self.log)?;
-        let bind = self
-            .addr
-            .map_or_else(|| "127.0.0.1:0".to_owned(), |addr| addr.to_string());
+        let bind = self.addr.unwrap_or((setup.ip, 0).into()).to_string();
         let mut command = Command::new(&setup.program);
         command
             .arg("agent")

@@ -107,6 +107,46 @@ impl Cluster {
         count
     }
 
+    pub(super) fn children(&self) -> impl Iterator<Item = &Child> {
+        self.sidecars.iter().map(|sidecar| &sidecar.child)
+    }
+
+    /// Whether every agent has all members in its view, a coordinator, and this fault tolerance.
+    pub(super) fn is_ready(&self, fault_tolerance: u64) -> bool {
+        let is_ready = |snapshot: &Snapshot| {
+            let members = snapshot.members.members.iter();
+            let up = members.filter(|member| member.verdict.as_deref() == Some("up"));
+            up.count() >= self.sidecars.len()
+                && snapshot.coordinator.is_some()
+                && snapshot.fault_tolerance >= fault_tolerance
+        };
+        let mut sidecars = self.sidecars.iter();
+        sidecars.all(|sidecar| sidecar.last_snapshot.as_deref().is_some_and(is_ready))
+    }
+
+    /// Whether `act` has taken effect on an agent. Fails if it no longer can.
+    pub(super) fn has_effect(&self, act: Act, name: &str) -> Result<bool, String> {
+        let mut sidecars = self.sidecars.iter();
+        let Some(sidecar) = sidecars.find(|sidecar| sidecar.child.name == name) else {
+            // An endpoint of the demo service.
+            return Ok(true);
+        };
+        let child = &sidecar.child;
+        match (act, child.state) {
+            (Act::Kill | Act::Leave, state) => Ok(!state.is_alive()),
+            (_, ProcessState::Ended(_)) => Err(format!(
+                "{name} {}; its log ends with: {}",
+                child.state.describe(),
+                child.log_tail().join(" | ")
+            )),
+            (Act::Pause, _) => Ok(child.is_stopped()),
+            (Act::Resume, _) => Ok(!child.is_stopped()),
+            (Act::Restart, state) => {
+                Ok(state == ProcessState::Running && !sidecar.restart_when_ended)
+            }
+        }
+    }
+
     /// Executes a line that the user typed. Returns true for `quit`.
     pub(super) fn execute(&mut self, line: &str) -> bool {
         let now = SystemTime::now();
@@ -154,7 +194,9 @@ impl Cluster {
                     (sidecar.child.dns, sidecar.child.http) = (snapshot.dns, snapshot.http);
                     if sidecar.child.state == ProcessState::Starting {
                         sidecar.child.state = ProcessState::Running;
-                        starts_web = source.start_count == 1 && source.child < demo::ENDPOINTS;
+                        starts_web = self.setup.has_demo
+                            && source.start_count == 1
+                            && source.child < demo::ENDPOINTS;
                     }
                 }
                 sidecar.last_snapshot = snapshot;
@@ -229,7 +271,8 @@ impl Cluster {
             .collect()
     }
 
-    fn act(&mut self, act: Act, name: &str) -> Result<(), String> {
+    /// Sends the signal for `act`, or starts the process. It does not wait for the effect.
+    pub(super) fn act(&mut self, act: Act, name: &str) -> Result<(), String> {
         if let Some(number) = name
             .strip_prefix("web")
             .and_then(|number| number.parse().ok())

@@ -9,13 +9,15 @@ mod commands;
 mod demo;
 mod event_log;
 mod janitor;
+mod json;
 mod plain;
 mod screen;
 mod signals;
 mod watchers;
 
 use std::io::{self, BufRead, IsTerminal};
-use std::path::{Path, PathBuf};
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -30,10 +32,13 @@ use self::children::Setup;
 use self::cluster::Cluster;
 use self::event_log::EventLog;
 use self::janitor::Janitor;
+use self::json::Json;
 use self::plain::Plain;
 use self::screen::{Screen, Typed};
 use self::watchers::{Report, Source};
+use crate::cli::output::Format;
 use crate::cli::output::table::{Cell, Style, Table};
+use crate::settings::temporary_root;
 
 pub(crate) use self::demo::{DEMO, DemoArgs, serve as serve_demo};
 pub(crate) use self::janitor::{JANITOR, JanitorArgs, clean_up};
@@ -43,9 +48,6 @@ const TICK: Duration = Duration::from_millis(100);
 
 /// The capacity of the input queue. Watchers wait while it is full.
 const INPUT_QUEUE: usize = 1024;
-
-/// The maximum length of a UNIX socket path without its terminating NUL; see unix(7).
-const MAX_SOCKET_PATH: usize = 107;
 
 const EXAMPLES: &str = "\
 The agents listen on loopback and keep their files in one temporary directory. The agents and the
@@ -58,9 +60,16 @@ The first three agents have an endpoint of the demo service `web`, and all agent
 the `dig` command from the screen, type `kill web2`, and run it again. `restart web2` undoes that.
 Open the address of the web page in a browser to watch the cluster.
 
+With --output json, a test controls the cluster. The first line has the `type` `ready`, once the
+cluster has formed. Each command on standard input is answered by one line: `done` once the process
+has exited, paused, resumed or opened its socket, or else `error`. Every line lists the `members`,
+with `name`, `socket`, `log`, `pid` and `process`. The end of the input stops the cluster. There is
+no demo service, DNS or web page, and several clusters can run in parallel.
+
 Examples:
   muster dev
   muster dev --members 9
+  muster dev --members 3 --output json  for a failover test
   muster dev --preset lan               use the slower production timings
   muster dev -- --period 500ms --suspicion 200ms";
 
@@ -79,9 +88,13 @@ pub(crate) struct DevArgs {
     #[arg(long, default_value = "local", value_parser = ["lan", "wan", "local", "fast"])]
     preset: String,
 
-    /// Name of the cluster
-    #[arg(long, default_value = "dev", value_name = "NAME")]
-    cluster: String,
+    /// Name of the cluster [default: dev, or a unique name with --output json]
+    #[arg(long, value_name = "NAME")]
+    cluster: Option<String>,
+
+    /// Output format
+    #[arg(long, value_enum, default_value_t, value_name = "FORMAT")]
+    output: Format,
 
     /// Additional arguments for every `muster agent`
     #[arg(last = true, value_name = "AGENT-ARGUMENTS")]
@@ -161,9 +174,11 @@ async fn run_cluster(
         program,
         folder: folder.path().to_owned(),
         arguments: agent_arguments(args),
+        ip: loopback_address(args.output),
+        has_demo: args.output == Format::Table,
     };
     let mut cluster = Cluster::new(setup, Rc::clone(executor), inputs.clone());
-    let result = show_until_end(&mut cluster, usize::from(args.members), inputs, incoming).await;
+    let result = show_until_end(&mut cluster, args, inputs, incoming).await;
     let count = cluster.stop();
     let place = folder.path().display().to_string();
     let removed = folder.close().map_err(|error| DevError::Folder {
@@ -172,6 +187,9 @@ async fn run_cluster(
     });
     janitor.dismiss();
     result.and(removed)?;
+    if args.output == Format::Json {
+        return Ok(());
+    }
     let summary = format!("Stopped {count} agents and removed their directory.");
     // The cleanup has succeeded, even if this line cannot be written.
     crate::cli::output::print_line(summary).or(Ok(()))
@@ -179,12 +197,12 @@ async fn run_cluster(
 
 async fn show_until_end(
     cluster: &mut Cluster,
-    members: usize,
+    args: &DevArgs,
     inputs: Sender<Input>,
     incoming: Receiver<Input>,
 ) -> Result<(), DevError> {
-    let mut display = Output::begin(inputs).map_err(DevError::Output)?;
-    for _ in 0..members {
+    let mut display = Output::begin(args, inputs).map_err(DevError::Output)?;
+    for _ in 0..args.members {
         cluster.add();
     }
     cluster.start_waiting()?;
@@ -202,17 +220,31 @@ async fn show_until_end(
             }
             next = incoming.try_recv().ok();
         }
+        if let Output::Json(json) = &mut display
+            && json.advance(cluster)?
+        {
+            return Ok(());
+        }
     }
 }
 
-/// The display: full screen on a terminal, otherwise plain lines.
+/// The display: full screen on a terminal, otherwise plain lines, or JSON on request.
 enum Output {
     Screen(Screen),
     Plain(Plain),
+    Json(Json),
 }
 
 impl Output {
-    fn begin(inputs: Sender<Input>) -> io::Result<Output> {
+    fn begin(args: &DevArgs, inputs: Sender<Input>) -> io::Result<Output> {
+        if args.output == Format::Json {
+            std::thread::spawn(move || {
+                read_lines(&inputs);
+                // The test has finished or died.
+                let _ = inputs.send_blocking(Input::Line("quit".to_owned()));
+            });
+            return Ok(Output::Json(Json::new(args)));
+        }
         if io::stdin().is_terminal() && io::stdout().is_terminal() {
             let screen = Screen::take()?;
             std::thread::spawn(move || read_terminal(&inputs));
@@ -232,6 +264,7 @@ impl Output {
         match self {
             Output::Screen(screen) => screen.draw(&cluster.frame()),
             Output::Plain(plain) => plain.show(&cluster.frame(), &news),
+            Output::Json(_) => Ok(()),
         }
     }
 
@@ -239,7 +272,10 @@ impl Output {
     fn apply(&mut self, input: Input, cluster: &mut Cluster) -> Result<bool, DevError> {
         match input {
             Input::Quit => return Ok(true),
-            Input::Line(line) => return Ok(cluster.execute(&line)),
+            Input::Line(line) => match self {
+                Output::Json(json) => json.enqueue(line),
+                Output::Screen(_) | Output::Plain(_) => return Ok(cluster.execute(&line)),
+            },
             Input::Report(source, report) => cluster.report(source, report)?,
             Input::Tick => cluster.poll_processes()?,
             Input::Terminal(event) => {
@@ -277,9 +313,22 @@ fn read_lines(inputs: &Sender<Input>) {
     }
 }
 
+/// A test's cluster has its own address, so that no other test takes the port of a killed agent.
+fn loopback_address(output: Format) -> Ipv4Addr {
+    match output {
+        Format::Table => Ipv4Addr::LOCALHOST,
+        // A pid has at most 22 bits.
+        Format::Json => (Ipv4Addr::new(127, 64, 0, 0).to_bits() | std::process::id()).into(),
+    }
+}
+
 fn agent_arguments(args: &DevArgs) -> Vec<String> {
+    let cluster = args.cluster.clone().unwrap_or_else(|| match args.output {
+        Format::Table => "dev".to_owned(),
+        Format::Json => format!("dev-{:08x}", fastrand::u32(..)),
+    });
     let mut arguments = vec![
-        format!("--cluster={}", args.cluster),
+        format!("--cluster={cluster}"),
         format!("--preset={}", args.preset),
     ];
     arguments.extend(args.agent_arguments.iter().cloned());
@@ -288,19 +337,12 @@ fn agent_arguments(args: &DevArgs) -> Vec<String> {
 
 /// Creates a private directory whose path is short enough for the sockets in it.
 fn make_folder() -> Result<TempDir, DevError> {
-    let wanted = std::env::temp_dir();
-    let longest = "/muster-dev-123456/n9999.sock".len();
-    let fits = wanted.as_os_str().len() + longest <= MAX_SOCKET_PATH;
-    let place = if fits {
-        wanted.as_path()
-    } else {
-        Path::new("/tmp")
-    };
+    let place = temporary_root("/muster-dev-123456/n9999.sock");
     tempfile::Builder::new()
         .prefix("muster-dev-")
-        .tempdir_in(place)
+        .tempdir_in(&place)
         .map_err(|error| DevError::Folder {
-            folder: place.to_owned(),
+            folder: place,
             error,
         })
 }

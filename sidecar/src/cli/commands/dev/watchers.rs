@@ -55,6 +55,8 @@ pub(super) struct Snapshot {
     pub(super) members: Members,
     /// The coordinator, if there is one.
     pub(super) coordinator: Option<String>,
+    /// How many voters may fail.
+    pub(super) fault_tolerance: u64,
     /// The address of its DNS listener.
     pub(super) dns: Option<SocketAddr>,
     /// The address of its web page.
@@ -119,6 +121,7 @@ async fn fetch_snapshot(client: &AsyncClient) -> Option<Snapshot> {
     Some(Snapshot {
         members,
         coordinator: coordinator.ok().map(|coordinator| coordinator.name),
+        fault_tolerance: status.fault_tolerance.unwrap_or_default(),
         dns: status.dns,
         http: status.http,
     })
