@@ -20,14 +20,7 @@ use crate::settings::{Preset, Settings, SettingsError, temporary_root};
 /// A member that runs inside this program. Dropping it without [`Member::leave`] stops it
 /// immediately, which the other members treat as a crash.
 ///
-/// ```
-/// use muster_sidecar::Member;
-///
-/// let member = Member::builder().name("a").bind(([127, 0, 0, 1], 0)).start()?;
-/// member.client().set_tag("role", "cache")?;
-/// member.leave()?;
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
+/// `sidecar/examples/embedded.rs` is a complete program.
 #[derive(Debug)]
 #[must_use = "dropping the member stops it"]
 pub struct Member {
