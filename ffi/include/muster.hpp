@@ -1,15 +1,19 @@
 // Muster for C++17: RAII wrappers for muster.h. Failures throw muster::error. To read a handle,
-// pass its get() to the functions of muster.h.
+// pass its get() to the functions of muster.h, which also documents the methods of the same name.
+//
+// A wait returns false or nothing after its timeout or a signal, and when has_ended() is true.
 
 #ifndef MUSTER_HPP
 #define MUSTER_HPP
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <stdexcept>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "muster.h"
@@ -66,6 +70,8 @@ using response = owner<muster_response, muster_response_free>;
 using coordinator = owner<muster_coordinator, muster_coordinator_free>;
 using attached = owner<muster_attached, muster_attached_free>;
 using lines = owner<muster_lines, muster_lines_free>;
+using endpoints = owner<muster_endpoints, muster_endpoints_free>;
+using ledgers = owner<muster_ledgers, muster_ledgers_free>;
 
 namespace detail {
 // Calls a function whose last two arguments return a handle and an error. Throws on failure.
@@ -102,7 +108,261 @@ inline const char *whole(const std::string &text) {
 inline const char *text(const std::string &text) {
   return text.empty() ? nullptr : whole(text);
 }
+
+inline std::string copy(const char *borrowed) { return borrowed != nullptr ? borrowed : ""; }
+
+// The base of the classes that own one handle.
+template <typename Handle, void (*Free)(Handle *)> class handle {
+public:
+  using pointer = Handle *;
+
+  explicit handle(Handle *owned) noexcept : owned_(owned) {}
+  handle(handle &&other) noexcept : owned_(std::move(other.owned_)), ended_(other.has_ended()) {}
+  handle &operator=(handle &&other) noexcept {
+    owned_ = std::move(other.owned_);
+    ended_ = other.has_ended();
+    return *this;
+  }
+
+  // Whether a wait has found that nothing more can come.
+  bool has_ended() const noexcept { return ended_; }
+
+  const Handle *get() const noexcept { return owned_.get(); }
+
+protected:
+  ~handle() = default;
+
+  template <typename Function, typename... Arguments>
+  bool ready(Function function, Arguments... arguments) const {
+    muster_error *failed = nullptr;
+    const muster_status status = function(get(), arguments..., &failed);
+    if (failed != nullptr) {
+      throw error(status, failed);
+    }
+    if (status == MUSTER_STATUS_ENDED) {
+      ended_ = true;
+    }
+    return status == MUSTER_STATUS_OK;
+  }
+
+  template <typename Result, typename Function>
+  std::optional<Result> next(Function function, milliseconds timeout) const {
+    typename Result::pointer result = nullptr;
+    const bool is_ready = ready(function, timeout.count(), &result);
+    return is_ready ? std::make_optional<Result>(result) : std::nullopt;
+  }
+
+private:
+  owner<Handle, Free> owned_;
+  mutable std::atomic<bool> ended_{false};
+};
 } // namespace detail
+
+// Optional arguments: options().set(MUSTER_OPTION_VALUE, "10.0.0.1:5672").
+class options {
+public:
+  options() : handle_(detail::made<decltype(handle_)>(muster_options_new)) {}
+
+  options &set(muster_option option, const std::string &value) {
+    detail::done(muster_options_set_text, get(), option, detail::whole(value));
+    return *this;
+  }
+  options &set(muster_option option, std::uint64_t value) {
+    detail::done(muster_options_set_number, get(), option, value);
+    return *this;
+  }
+
+  const muster_options *get() const noexcept { return handle_.get(); }
+
+private:
+  owner<muster_options, muster_options_free> handle_;
+};
+
+// A lock that is awaited, held or lost. The destructor releases it.
+class lock : public detail::handle<muster_lock, muster_lock_free> {
+public:
+  using handle::handle;
+
+  int fd() const noexcept { return muster_lock_fd(get()); }
+  bool is_held() const noexcept { return muster_lock_is_held(get()); }
+  std::uint64_t token() const noexcept { return muster_lock_token(get()); }
+  std::string reason() const { return detail::copy(muster_lock_reason(get())); }
+  void progress() const noexcept { muster_lock_progress(get()); }
+  void release() const noexcept { muster_lock_release(get()); }
+  [[nodiscard]] bool wait(milliseconds timeout = forever) const {
+    return ready(muster_lock_wait, timeout.count());
+  }
+  [[nodiscard]] bool wait_for_loss(milliseconds timeout = forever) const {
+    return ready(muster_lock_wait_for_loss, timeout.count());
+  }
+  void publish(const std::string &value) const {
+    detail::done(muster_lock_publish, get(), detail::whole(value));
+  }
+  void fail(const std::string &why) const {
+    detail::done(muster_lock_fail, get(), detail::whole(why));
+  }
+};
+
+// A call that has begun. Without an answer, its outcome is unknown.
+class incoming : public detail::handle<muster_incoming, muster_incoming_free> {
+public:
+  using handle::handle;
+
+  std::string sender() const { return detail::copy(muster_incoming_sender(get())); }
+  std::string topic() const { return detail::copy(muster_incoming_topic(get())); }
+  std::uint32_t shard() const noexcept { return muster_incoming_shard(get()); }
+  std::uint64_t token() const noexcept { return muster_incoming_token(get()); }
+  std::string body() const {
+    return std::string(
+        std::string_view(muster_incoming_body(get()), muster_incoming_length(get())));
+  }
+
+  // Returns false if the caller no longer waits.
+  bool answer(std::uint8_t status, std::string_view bytes = {}) const {
+    return ready(muster_incoming_answer, status, bytes.data(), bytes.size());
+  }
+};
+
+// The incoming calls of a topic. Only one thread may use it at a time.
+class inbox : public detail::handle<muster_inbox, muster_inbox_free> {
+public:
+  using handle::handle;
+
+  int fd() const noexcept { return muster_inbox_fd(get()); }
+  [[nodiscard]] std::optional<incoming> wait(milliseconds timeout = forever) const {
+    return next<incoming>(muster_inbox_wait, timeout);
+  }
+};
+
+// An owned shard. The destructor releases it.
+class shard : public detail::handle<muster_shard, muster_shard_free> {
+public:
+  using handle::handle;
+
+  std::uint32_t number() const noexcept { return muster_shard_number(get()); }
+  std::uint64_t token() const noexcept { return muster_shard_token(get()); }
+  bool is_active() const noexcept { return muster_shard_is_active(get()); }
+  std::string reason() const { return detail::copy(muster_shard_reason(get())); }
+  void progress() const noexcept { muster_shard_progress(get()); }
+  [[nodiscard]] bool wait_for_stop(milliseconds timeout = forever) const {
+    return ready(muster_shard_wait_for_stop, timeout.count());
+  }
+  void fail(const std::string &why) const {
+    detail::done(muster_shard_fail, get(), detail::whole(why));
+  }
+};
+
+// A shard that was acquired, or must stop.
+class shard_change : public detail::handle<muster_shard_change, muster_shard_change_free> {
+public:
+  using handle::handle;
+
+  std::uint32_t number() const noexcept { return muster_shard_change_number(get()); }
+  std::uint64_t token() const noexcept { return muster_shard_change_token(get()); }
+
+  // Returns the acquired shard, or nothing if it must stop.
+  [[nodiscard]] std::optional<shard> take() const {
+    muster_shard *taken = muster_shard_change_take(get());
+    return taken != nullptr ? std::make_optional<shard>(taken) : std::nullopt;
+  }
+};
+
+// A worker of a shard group.
+class worker : public detail::handle<muster_worker, muster_worker_free> {
+public:
+  using handle::handle;
+
+  int fd() const noexcept { return muster_worker_fd(get()); }
+  void leave() const noexcept { muster_worker_leave(get()); }
+  [[nodiscard]] std::optional<shard> wait(milliseconds timeout = forever) const {
+    return next<shard>(muster_worker_wait, timeout);
+  }
+  [[nodiscard]] std::optional<shard_change> wait_for_change(milliseconds timeout = forever) const {
+    return next<shard_change>(muster_worker_wait_for_change, timeout);
+  }
+  [[nodiscard]] inbox serve(const std::string &topic) const {
+    return detail::made<inbox>(muster_worker_serve, get(), detail::whole(topic));
+  }
+};
+
+// The outcome of a call on one member.
+class outcome : public detail::handle<muster_outcome, muster_outcome_free> {
+public:
+  using handle::handle;
+
+  muster_result result() const noexcept { return muster_outcome_result(get()); }
+  int status() const noexcept { return muster_outcome_status(get()); }
+  std::string member() const { return detail::copy(muster_outcome_member(get())); }
+  std::string reason() const { return detail::copy(muster_outcome_reason(get())); }
+  std::string body() const {
+    return std::string(std::string_view(muster_outcome_body(get()), muster_outcome_length(get())));
+  }
+};
+
+// A call in progress. The destructor cancels it wherever it has not started.
+class outgoing : public detail::handle<muster_outgoing, muster_outgoing_free> {
+public:
+  using handle::handle;
+
+  int fd() const noexcept { return muster_outgoing_fd(get()); }
+  [[nodiscard]] std::optional<outcome> wait(milliseconds timeout = forever) const {
+    return next<outcome>(muster_outgoing_wait, timeout);
+  }
+};
+
+// A registered endpoint of a service. Without detach(), its app ends as lost.
+class registration : public detail::handle<muster_attached, muster_attached_free> {
+public:
+  using handle::handle;
+
+  int fd() const noexcept { return muster_attached_fd(get()); }
+  [[nodiscard]] bool wait_for_end(milliseconds timeout = forever) const {
+    return ready(muster_attached_wait_for_end, timeout.count());
+  }
+  void set_health(const std::string &health, const std::string &note = {}) const {
+    detail::done(muster_attached_set_health, get(), detail::whole(health), detail::whole(note));
+  }
+  void detach() const { detail::done(muster_attached_detach, get()); }
+};
+
+// The members that have not died or left. The first wait() is for the first list.
+class live_members : public detail::handle<muster_live_members, muster_live_members_free> {
+public:
+  using handle::handle;
+
+  int fd() const noexcept { return muster_live_members_fd(get()); }
+  bool is_fresh() const noexcept { return muster_live_members_is_fresh(get()); }
+  void cancel() const noexcept { muster_live_members_cancel(get()); }
+  [[nodiscard]] bool wait(milliseconds timeout = forever) const {
+    return ready(muster_live_members_wait, timeout.count());
+  }
+  members current() const { return detail::made<members>(muster_live_members_current, get()); }
+};
+
+// The listed endpoints of a service. The first wait() is for the first list.
+class live_service : public detail::handle<muster_live_service, muster_live_service_free> {
+public:
+  using handle::handle;
+
+  int fd() const noexcept { return muster_live_service_fd(get()); }
+  bool is_fresh() const noexcept { return muster_live_service_is_fresh(get()); }
+  void cancel() const noexcept { muster_live_service_cancel(get()); }
+  [[nodiscard]] bool wait(milliseconds timeout = forever) const {
+    return ready(muster_live_service_wait, timeout.count());
+  }
+  endpoints current() const { return detail::made<endpoints>(muster_live_service_current, get()); }
+};
+
+// A request about ledgers, which is complete when wait() has returned its result.
+class ledger_request : public detail::handle<muster_ledger_request, muster_ledger_request_free> {
+public:
+  using handle::handle;
+
+  int fd() const noexcept { return muster_ledger_request_fd(get()); }
+  [[nodiscard]] std::optional<ledgers> wait(milliseconds timeout = forever) const {
+    return next<ledgers>(muster_ledger_request_wait, timeout);
+  }
+};
 
 // An event stream. Only one thread may use it at a time.
 class events {
@@ -181,6 +441,85 @@ public:
                           milliseconds timeout = milliseconds{10000}) const {
     return detail::made<muster::attached>(muster_client_attach, get(), detail::whole(app),
                                           detail::text(body), std::int64_t{timeout.count()});
+  }
+
+  // Returns when the lock is held. Signals do not interrupt it.
+  [[nodiscard]] lock acquire(const std::string &name, const options &given = {}) const {
+    lock wanted = request_lock(name, given);
+    while (!wanted.wait()) {
+    }
+    return wanted;
+  }
+
+  // Never blocks. The lock is NOT held until its wait() returns true.
+  [[nodiscard]] lock request_lock(const std::string &name, const options &given = {}) const {
+    return detail::made<lock>(muster_client_request_lock, get(), detail::whole(name), given.get());
+  }
+
+  [[nodiscard]] muster::worker worker(const std::string &group, std::uint32_t count,
+                                      const options &given = {}) const {
+    return detail::made<muster::worker>(muster_client_worker, get(), detail::whole(group), count,
+                                        given.get());
+  }
+
+  [[nodiscard]] inbox serve(const std::string &topic,
+                            milliseconds timeout = milliseconds{10000}) const {
+    return detail::made<inbox>(muster_client_serve, get(), detail::whole(topic), timeout.count());
+  }
+
+  [[nodiscard]] outcome invoke(const std::string &target, const std::string &topic,
+                               std::string_view body, const options &given = {}) const {
+    return detail::made<outcome>(muster_client_invoke, get(), detail::whole(target),
+                                 detail::whole(topic), body.data(), body.size(), given.get());
+  }
+
+  [[nodiscard]] outgoing start_call(const std::string &target, const std::string &topic,
+                                    std::string_view body, const options &given = {}) const {
+    return detail::made<outgoing>(muster_client_start_call, get(), detail::whole(target),
+                                  detail::whole(topic), body.data(), body.size(), given.get());
+  }
+
+  [[nodiscard]] registration register_endpoint(const std::string &app, std::uint16_t port,
+                                               const options &given = {},
+                                               milliseconds timeout = milliseconds{10000}) const {
+    return detail::made<registration>(muster_client_register, get(), detail::whole(app), port,
+                                      given.get(), timeout.count());
+  }
+
+  [[nodiscard]] muster::live_members live_members(const options &given = {}) const {
+    return detail::made<muster::live_members>(muster_client_live_members, get(), given.get());
+  }
+
+  [[nodiscard]] muster::live_service live_service(const std::string &name,
+                                                  const options &given = {}) const {
+    return detail::made<muster::live_service>(muster_client_live_service, get(),
+                                              detail::whole(name), given.get());
+  }
+
+  [[nodiscard]] ledger_request write_ledger(const std::string &name, std::string_view body,
+                                            const options &given = {}) const {
+    return detail::made<ledger_request>(muster_client_write_ledger, get(), detail::whole(name),
+                                        body.data(), body.size(), given.get());
+  }
+
+  [[nodiscard]] ledger_request orphaned_ledgers(const options &given = {}) const {
+    return detail::made<ledger_request>(muster_client_orphaned_ledgers, get(), given.get());
+  }
+
+  [[nodiscard]] ledger_request read_ledger(const muster_ledger *ledger,
+                                           const options &given = {}) const {
+    return detail::made<ledger_request>(muster_client_read_ledger, get(), ledger, given.get());
+  }
+
+  [[nodiscard]] ledger_request find_ledger(const std::string &writer, const std::string &name,
+                                           const options &given = {}) const {
+    return detail::made<ledger_request>(muster_client_find_ledger, get(), detail::whole(writer),
+                                        detail::whole(name), given.get());
+  }
+
+  [[nodiscard]] ledger_request delete_ledger(const muster_ledger *ledger,
+                                             const options &given = {}) const {
+    return detail::made<ledger_request>(muster_client_delete_ledger, get(), ledger, given.get());
   }
 
   muster::response request(const std::string &method, const std::string &path,

@@ -1,48 +1,56 @@
-/* Calls members and prints the outcomes as JSON: call TARGET TOPIC BODY [SOCKET] */
+/* Calls members and prints the outcomes: call TARGET TOPIC BODY [SOCKET] */
 
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include <muster.h>
 
+static void print(const muster_outcome *outcome) {
+    const char *member = muster_outcome_member(outcome);
+    switch (muster_outcome_result(outcome)) {
+    case MUSTER_RESULT_ANSWERED:
+        printf("%s answered %s\n", member, muster_outcome_body(outcome));
+        break;
+    case MUSTER_RESULT_DELIVERED:
+        printf("%s told\n", member);
+        break;
+    case MUSTER_RESULT_NOT_DONE: /* safe to repeat */
+        printf("%s not-done %s\n", member, muster_outcome_reason(outcome));
+        break;
+    case MUSTER_RESULT_UNKNOWN: /* may have been executed */
+        printf("%s unknown %s\n", member, muster_outcome_reason(outcome));
+        break;
+    }
+}
+
 int main(int argc, char **argv) {
     if (argc < 4) {
         fprintf(stderr, "usage: call TARGET TOPIC BODY [SOCKET]\n");
         return 2;
     }
-    char path[512]; /* encode names with special characters with muster_encode first */
-    snprintf(path, sizeof path, "/v1/calls/%s/%s?deadline=5s", argv[1], argv[2]);
     muster_error *error = NULL;
     muster_client *client = NULL;
-    muster_lines *lines = NULL;
-    muster_status status = muster_client_open(argc > 4 ? argv[4] : NULL, 0, &client, &error);
-    if (status == MUSTER_STATUS_OK) {
-        do { /* retry while the agent cannot accept another connection */
-            status =
-                muster_client_lines(client, "POST", path, argv[3], strlen(argv[3]), &lines, &error);
-        } while (status == MUSTER_STATUS_AGAIN && poll(NULL, 0, 20) == 0);
-    }
-    while (status == MUSTER_STATUS_OK) {
-        muster_response *line = NULL;
-        status = muster_lines_next(lines, &line, &error);
-        if (status == MUSTER_STATUS_AGAIN) {
-            struct pollfd more = {.fd = muster_lines_fd(lines), .events = POLLIN, .revents = 0};
-            poll(&more, 1, -1);
-            status = MUSTER_STATUS_OK;
-        } else if (line != NULL) {
-            puts(muster_response_body(line));
-            muster_response_free(line);
-        } else {
-            break; /* the end of the response, or an error */
+    muster_options *options = NULL;
+    muster_outgoing *call = NULL;
+    muster_outcome *outcome = NULL;
+    muster_options_new(&options, NULL);
+    muster_options_set_number(options, MUSTER_OPTION_TIMEOUT_MS, 5000, NULL);
+    if (muster_client_open(argv[4], 0, &client, &error) == MUSTER_STATUS_OK &&
+        muster_client_start_call(client, argv[1], argv[2], argv[3], strlen(argv[3]), options, &call,
+                                 &error) == MUSTER_STATUS_OK) {
+        while (muster_outgoing_wait(call, -1, &outcome, &error) == MUSTER_STATUS_OK) {
+            print(outcome);
+            muster_outcome_free(outcome);
         }
     }
-    if (status != MUSTER_STATUS_OK) {
+    int exit_status = error == NULL ? EXIT_SUCCESS : EXIT_FAILURE;
+    if (error != NULL) {
         fprintf(stderr, "call: %s\n", muster_error_message(error));
     }
     muster_error_free(error);
-    muster_lines_free(lines);
+    muster_outgoing_free(call);
+    muster_options_free(options);
     muster_client_free(client);
-    return status == MUSTER_STATUS_OK ? EXIT_SUCCESS : EXIT_FAILURE;
+    return exit_status;
 }

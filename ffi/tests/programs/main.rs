@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 use std::{env, fs};
 
-use muster_tests::{Agent, TestDir, stdout};
+use muster_tests::{Agent, Running, TestDir, stdout, wait_for};
 
 /// How a program is built and run.
 #[derive(Clone, Copy, Debug)]
@@ -43,6 +43,10 @@ fn usual_variant() -> Variant {
 }
 
 const WARNINGS: [&str; 4] = ["-Wall", "-Wextra", "-Wpedantic", "-Werror"];
+
+/// What the README's programs omit. It also makes them print immediately.
+const README_PRELUDE: &str = "#include <muster.h>\n#include <pthread.h>\n#include <stdio.h>\n\
+    __attribute__((constructor)) static void unbuffer(void) { setbuf(stdout, NULL); }\n";
 
 fn prefix() -> PathBuf {
     let prefix = env::var_os("MUSTER_PREFIX");
@@ -188,11 +192,26 @@ fn missing_or_faulty_agents_cause_clear_errors() {
 }
 
 #[test]
+fn typed_handles_wait_end_and_reject_invalid_arguments() {
+    run_with_agent("handles.c", &[]);
+}
+
+#[test]
+fn typed_handles_keep_their_descriptors_over_an_agent_restart() {
+    run_with_restarts("descriptors.c");
+}
+
+#[test]
 fn an_event_stream_survives_agent_restarts() {
+    run_with_restarts("restart.c");
+}
+
+/// Restarts the agent whenever the program prints `watching`.
+fn run_with_restarts(source: &str) {
     for variant in variants() {
         let folder = TestDir::new();
         let mut agent = Agent::start(&folder, "n1");
-        let program = build(&sources().join("restart.c"), variant, folder.path());
+        let program = build(&sources().join(source), variant, folder.path());
         let mut command = command(&program, variant);
         let command = command.arg(&agent.socket).stdout(Stdio::piped());
         let mut child = command.spawn().expect("run the program");
@@ -259,7 +278,7 @@ fn the_c_example_calls_all_members() {
     );
     let mut command = command(&program, variant);
     let printed = stdout(command.args(["@all", "kill", "4711"]).arg(&agent.socket));
-    assert!(printed.contains("\"reason\":\"no-consumer\""), "{printed}");
+    assert_eq!(printed, "n1 not-done no-consumer\n");
 }
 
 #[test]
@@ -344,24 +363,40 @@ fn the_c_example_shares_its_shards_and_leaves() {
 }
 
 #[test]
-fn the_readme_example_compiles_and_runs() {
-    let readme = include_str!("../../README.md");
-    let example = readme
-        .split("```c\n")
-        .nth(1)
-        .expect("the README has a C example");
-    let example = example.split("```").next().expect("the code block ends");
+fn the_readme_programs_are_short_and_work() {
+    let blocks = include_str!("../../README.md").split("```c\n").skip(1);
+    let mut blocks = blocks.filter_map(|rest| rest.split("```").next());
     let folder = TestDir::new();
-    let source = folder.path().join("readme.c");
-    fs::write(&source, example).expect("write temporary files");
-    let program = build(&source, usual_variant(), folder.path());
-    let mut command = command(&program, usual_variant());
-    let output = command.env("MUSTER_SOCKET", "/nowhere").output();
-    let printed = String::from_utf8_lossy(&output.expect("run the program").stderr).into_owned();
-    assert!(
-        printed.contains("/nowhere: there is no such file"),
-        "{printed}"
-    );
+    let agent = Agent::start(&folder, "n1");
+    for (limit, wanted) in [
+        (15, "leading with"),
+        (15, "stopping job"),
+        (25, "working on"),
+    ] {
+        let text = blocks.next().expect("the README has three programs");
+        assert!(text.lines().count() <= limit, "{text}");
+        let source = folder.path().join("readme.c");
+        fs::write(&source, format!("{README_PRELUDE}{text}")).expect("write temporary files");
+        let mut command = Command::new(build(&source, usual_variant(), folder.path()));
+        let output = command.env("MUSTER_SOCKET", "/nowhere").output();
+        let output = output.expect("run the program");
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            printed.contains("/nowhere: there is no such file"),
+            "{printed}"
+        );
+
+        let running = Running::start(command.env("MUSTER_SOCKET", &agent.socket));
+        let printed = || running.stdout.get();
+        wait_for(wanted, printed, || {
+            drop(
+                agent
+                    .client()
+                    .invoke(&muster_client::Call::new("n1", "stop")),
+            );
+            printed().starts_with(wanted).then_some(())
+        });
+    }
 }
 
 #[test]

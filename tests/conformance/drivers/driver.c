@@ -1,45 +1,22 @@
-/* The driver of libmuster. ../README.md describes its protocol. It has one thread, which looks for
- * orders while it waits. */
+/* The driver of libmuster. ../README.md describes its protocol. Except in a burst, it has one
+ * thread, which looks for orders while it waits. */
 
 #define _GNU_SOURCE
 #include <inttypes.h>
 #include <poll.h>
-#include <stdarg.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include <muster.h>
 
-enum { TIMEOUT_MS = 30000, STEP_MS = 20, MOST_SHARDS = 16, TEXT = 65536 };
+enum { TIMEOUT_MS = 30000, STEP_MS = 20, TEXT = 65536 };
 
 static muster_client *client;
-static muster_error *error;
+static muster_options *options;
+static _Thread_local muster_error *error;
 static bool is_stopped, is_hanging;
-
-/* Returns a formatted string, which is valid until the next call. */
-__attribute__((format(printf, 1, 2))) static const char *format(const char *pattern, ...) {
-    static char text[512];
-    va_list arguments;
-    va_start(arguments, pattern);
-    vsnprintf(text, sizeof text, pattern, arguments);
-    va_end(arguments);
-    return text;
-}
-
-/* Returns a string or number of a JSON text, or "". It is valid for the next three calls. */
-static const char *field(const char *json, const char *name) {
-    static char values[4][TEXT], key[64];
-    static int turn;
-    char *value = values[turn++ % 4];
-    snprintf(key, sizeof key, "\"%s\":", name);
-    const char *start = strstr(json, key);
-    start = start == NULL ? "" : start + strlen(key);
-    start += *start == '"';
-    snprintf(value, TEXT, "%.*s", (int)strcspn(start, "\",}"), start);
-    return value;
-}
 
 static bool is(const char *one, const char *other) { return strcmp(one, other) == 0; }
 
@@ -49,6 +26,7 @@ static void print_error(void) {
     const char *problem = muster_error_problem(error);
     bool is_missing = muster_error_status(error) == MUSTER_STATUS_NO_AGENT;
     problem = problem != NULL ? strrchr(problem, ':') + 1 : muster_error_message(error);
+    problem = problem != NULL ? problem : "incomplete";
     printf("error %s\n", is_missing ? "no-agent" : problem);
 }
 
@@ -59,20 +37,26 @@ static void must(muster_status status) {
     }
 }
 
-/* Exits unless the error is one of those that a restart of the agent causes. */
-static void must_be_restart(muster_status status) {
-    if (status == MUSTER_STATUS_REFUSED && muster_error_http_status(error) != 503) {
+/* Returns whether a wait has a result. Exits after an error. */
+static bool is_ready(muster_status status) {
+    if (status != MUSTER_STATUS_TIMEOUT && status != MUSTER_STATUS_ENDED) {
         must(status);
     }
-    muster_error_free(error);
-    error = NULL;
+    return status == MUSTER_STATUS_OK;
 }
 
-/* Waits one step, or until the descriptor is readable. Returns the order that came, or "". */
+/* Sets an option, unless its argument is missing. */
+static void set(muster_option option, const char *argument) {
+    if (argument != NULL) {
+        must(muster_options_set_number(options, option, number(argument), &error));
+    }
+}
+
+/* Waits until the descriptor is readable, or one step for -1. Returns the order that came, or "". */
 static const char *next_order(int descriptor) {
     static char order[256];
     struct pollfd ready[] = {{.fd = 0, .events = POLLIN}, {.fd = descriptor, .events = POLLIN}};
-    if (poll(ready, 2, STEP_MS) <= 0 || ready[0].revents == 0) {
+    if (poll(ready, 2, descriptor < 0 ? STEP_MS : -1) <= 0 || ready[0].revents == 0) {
         return "";
     }
     if (fgets(order, sizeof order, stdin) == NULL) {
@@ -85,21 +69,6 @@ static const char *next_order(int descriptor) {
         puts("hanging");
     }
     return order;
-}
-
-/* Copies the next line to `text`. The end of the response counts as MUSTER_STATUS_BROKEN. */
-static muster_status next_line(muster_lines *lines, char text[static 2 * TEXT]) {
-    muster_response *line = NULL;
-    muster_status status = muster_lines_next(lines, &line, &error);
-    snprintf(text, 2 * TEXT, "%s", line == NULL ? "" : muster_response_body(line));
-    muster_response_free(line);
-    return status == MUSTER_STATUS_OK && line == NULL ? MUSTER_STATUS_BROKEN : status;
-}
-
-static muster_response *request(const char *method, const char *path) {
-    muster_response *response = NULL;
-    must(muster_client_request(client, method, path, NULL, NULL, TIMEOUT_MS, &response, &error));
-    return response;
 }
 
 static void members(void) {
@@ -144,300 +113,332 @@ static void watch(void) {
     muster_events_free(events);
 }
 
-static void attach(const char *app, const char *port) {
-    muster_attached *attached = NULL;
-    const char *body = format("{\"port\": %s, \"check\": \"none\"}", port);
-    must(muster_client_attach(client, app, body, TIMEOUT_MS, &attached, &error));
-    puts("attached");
-    while (!is_stopped) {
-        const char *order = next_order(-1);
-        if (strncmp(order, "write ", 6) != 0) {
-            continue;
-        }
-        muster_response *response = NULL;
-        const char *path = format("/v1/ledgers/%s", app), *type = "application/octet-stream";
-        muster_client_request(client, "PUT", path, type, order + 6, TIMEOUT_MS, &response, &error);
-        error == NULL ? (void)puts("written") : print_error();
-        muster_response_free(response);
-        muster_error_free(error);
-    }
-    muster_response_free(request("DELETE", format("/v1/apps/%s", app)));
-    muster_attached_free(attached);
-}
-
-static void service(const char *name) {
-    muster_response *list = request("GET", format("/v1/services/%s?wait=20s", name));
-    for (const char *at = muster_response_body(list); (at = strstr(at, "{\"member\":")); at++) {
-        printf("endpoint %s %s\n", field(at, "member"), field(at, "port"));
-    }
-    muster_response_free(list);
-}
-
-static void take_over(void) {
-    muster_response *list = request("GET", "/v1/ledgers?state=dead");
-    for (const char *at = muster_response_body(list); (at = strstr(at, "{\"member\":")); at++) {
-        const char *member = field(at, "member"), *name = field(at, "name");
-        const char *path = format("/v1/members/%s/ledgers/%s?instance=%s&attachment=%s", member,
-                                  name, field(at, "instance"), field(at, "attachment"));
-        muster_response *ledger = request("GET", path);
-        printf("ledger %s %s %s\n", member, name, muster_response_body(ledger));
-        muster_response_free(ledger);
-        muster_response_free(request("DELETE", path));
-    }
-    muster_response_free(list);
-}
-
-/* Returns the token, or 0 if the request has ended without a valid grant. */
-static uint64_t acquire(muster_lines *lines) {
-    static char line[2 * TEXT];
-    while (!is_stopped) {
-        muster_status status = next_line(lines, line);
-        if (status == MUSTER_STATUS_AGAIN) {
-            next_order(muster_lines_fd(lines));
-        } else if (status != MUSTER_STATUS_OK) {
-            must_be_restart(status);
-            break;
-        } else if (is(field(line, "state"), "held")) {
-            return muster_lines_lease_left_us(lines) > 0 ? number(field(line, "token")) : 0;
-        }
-    }
-    return 0;
-}
-
-/* Reads the available lines, and returns why the lock is lost, or NULL. */
-static const char *loss(muster_lines *lines) {
-    static char line[2 * TEXT];
-    bool has_expired = muster_lines_lease_left_us(lines) == 0;
-    muster_status status;
-    while ((status = next_line(lines, line)) == MUSTER_STATUS_OK) {
-        const char *reason = field(line, "reason");
-        if (*reason != '\0') {
-            return is(reason, "moving") ? "moved" : reason;
-        }
-    }
-    if (status != MUSTER_STATUS_AGAIN || (has_expired && muster_lines_is_resuming(lines))) {
-        return "agent-gone";
-    }
-    return has_expired ? "not-renewed" : NULL;
-}
-
-static void hold(muster_lines *lines, uint64_t token, uint64_t progress_ms) {
-    for (const char *reason = NULL; !is_stopped;) {
-        if (progress_ms != 0 && !is_hanging) {
-            muster_lines_expect_progress(lines, progress_ms);
-        }
-        if (reason == NULL && (reason = loss(lines)) != NULL) {
-            if (!is(reason, "moved")) {
-                muster_lines_stop_renewing(lines);
+static void live_members(void) {
+    muster_live_members *live = NULL;
+    must(muster_client_live_members(client, NULL, &live, &error));
+    for (; !is_stopped; next_order(muster_live_members_fd(live))) {
+        if (is_ready(muster_live_members_wait(live, 0, &error))) {
+            muster_members *list = NULL;
+            must(muster_live_members_current(live, &list, &error));
+            printf("list");
+            for (size_t index = 0; index < muster_members_count(list); index++) {
+                printf(" %s", muster_member_name(muster_members_at(list, index)));
             }
-            printf("lost %s\n", reason);
-        }
-        if (is(next_order(-1), "check")) {
-            bool is_held = reason == NULL && muster_lines_lease_left_us(lines) > 0;
-            puts(is_held ? format("valid %" PRIu64, token) : "valid");
+            puts("");
+            muster_members_free(list);
         }
     }
+    muster_live_members_free(live);
 }
 
-static void lock(const char *name, bool waits, uint64_t progress_ms) {
-    for (uint64_t token = 0; token == 0 && !is_stopped; next_order(-1)) {
-        muster_lines *lines = NULL;
-        const char *path = format("/v1/locks/%s%s", name, waits ? "" : "?timeout=0s");
-        muster_status status = muster_client_lease(client, path, &lines, &error);
-        if (status != MUSTER_STATUS_OK) {
-            must_be_restart(status);
-        } else if ((token = acquire(lines)) != 0) {
-            printf("held %" PRIu64 "\n", token);
-            if (waits) {
-                hold(lines, token, progress_ms);
-            }
-        }
-        muster_lines_free(lines);
+static void print_endpoints(const muster_live_service *live, const char *pattern) {
+    muster_endpoints *list = NULL;
+    must(muster_live_service_current(live, &list, &error));
+    for (size_t index = 0; index < muster_endpoints_count(list); index++) {
+        const muster_endpoint *endpoint = muster_endpoints_at(list, index);
+        printf(pattern, muster_endpoint_member(endpoint), muster_endpoint_port(endpoint));
     }
+    muster_endpoints_free(list);
 }
 
-/* Begins a call, and returns false if its caller no longer waits. */
-static bool begin(const char *id) {
-    muster_response *response = NULL;
-    const char *path = format("/v1/inbox/%s/begin", id);
-    muster_client_request(client, "POST", path, NULL, NULL, TIMEOUT_MS, &response, NULL);
-    muster_response_free(response);
-    return response != NULL;
-}
-
-static void send_answer(const char *id, int status, const char *body) {
-    muster_response *response = NULL;
-    const char *path = format("/v1/inbox/%s/answer?status=%d", id, status);
-    muster_client_request(client, "POST", path, "text/plain", body, TIMEOUT_MS, &response, NULL);
-    muster_response_free(response);
-}
-
-/* One membership of a shard group. */
-struct worker {
-    muster_lines *lines, *inbox;
-    uint64_t progress_ms;
-    struct {
-        uint64_t token; /* 0 once the work has returned */
-        bool has_ended;
-    } work[MOST_SHARDS];
-};
-
-/* Does one step of the work on every shard, and returns whether any work still runs. */
-static bool work(struct worker *worker) {
-    bool is_working = false;
-    for (uint32_t shard = 0; shard < MOST_SHARDS; shard++) {
-        uint64_t *token = &worker->work[shard].token;
-        uint64_t owned = muster_lines_shard_token(worker->lines, shard);
-        bool *has_ended = &worker->work[shard].has_ended;
-        if (*token == 0 && muster_lines_shard_is_active(worker->lines, shard, owned)) {
-            *token = owned, *has_ended = false;
-            printf("start %" PRIu32 " %" PRIu64 "\n", shard, owned);
-        }
-        if (*token == 0) {
-            continue;
-        }
-        if (worker->progress_ms != 0 && !is_hanging) {
-            muster_lines_expect_shard_progress(worker->lines, shard, *token, worker->progress_ms,
-                                               NULL);
-        }
-        if (!*has_ended && !muster_lines_shard_is_active(worker->lines, shard, *token)) {
-            *has_ended = true;
-            printf("end %" PRIu32 " %" PRIu64 "\n", shard, *token);
-        }
-        if (*has_ended && !is_hanging) {
-            muster_lines_release_shard(worker->lines, shard, *token, NULL);
-            *token = 0;
-        }
-        is_working |= *token != 0;
-    }
-    return is_working;
-}
-
-/* Reads the worker's lines and calls. Returns false once the membership has ended. */
-static bool serve(struct worker *worker) {
-    static char line[2 * TEXT];
-    muster_status status;
-    while (worker->inbox != NULL && next_line(worker->inbox, line) == MUSTER_STATUS_OK) {
-        char token[32];
-        uint64_t shard = number(field(line, "shard")) % MOST_SHARDS;
-        snprintf(token, sizeof token, "%" PRIu64, worker->work[shard].token);
-        if (begin(field(line, "id"))) {
-            send_answer(field(line, "id"), 0, token);
-        }
-    }
-    while ((status = next_line(worker->lines, line)) == MUSTER_STATUS_OK) {
-        if (is(field(line, "state"), "joined")) {
-            const char *path = format("/v1/inbox/token?session=%s", field(line, "session"));
-            muster_lines_free(worker->inbox);
-            muster_client_lines(client, "POST", path, NULL, 0, &worker->inbox, NULL);
-        }
-    }
-    must_be_restart(status);
-    return status == MUSTER_STATUS_AGAIN;
-}
-
-static void run_worker(struct worker *worker) {
-    bool is_member = true;
-    while ((is_member = is_member && serve(worker)) | work(worker)) {
-        const char *order = next_order(-1);
-        if (is(order, "stop")) {
-            must(muster_lines_leave_shards(worker->lines, &error));
-        } else if (is(order, "check")) {
-            printf("valid");
-            for (uint32_t shard = 0; shard < MOST_SHARDS; shard++) {
-                if (muster_lines_shard_is_active(worker->lines, shard, worker->work[shard].token)) {
-                    printf(" %" PRIu32, shard);
-                }
-            }
+static void live_service(const char *name) {
+    muster_live_service *live = NULL;
+    must(muster_client_live_service(client, name, NULL, &live, &error));
+    for (; !is_stopped; next_order(muster_live_service_fd(live))) {
+        if (is_ready(muster_live_service_wait(live, 0, &error))) {
+            printf("list");
+            print_endpoints(live, " %s:%d");
             puts("");
         }
     }
+    muster_live_service_free(live);
 }
 
-static void shards(const char *group, const char *count, uint64_t progress_ms) {
-    for (; !is_stopped; next_order(-1)) {
-        struct worker worker = {.progress_ms = progress_ms};
-        const char *path = format("/v1/shards/%s?count=%s", group, count);
-        muster_status status = muster_client_lease(client, path, &worker.lines, &error);
-        status == MUSTER_STATUS_OK ? run_worker(&worker) : must_be_restart(status);
-        muster_lines_free(worker.inbox);
-        muster_lines_free(worker.lines);
+static void service(const char *name) {
+    muster_live_service *live = NULL;
+    must(muster_client_live_service(client, name, NULL, &live, &error));
+    if (!is_ready(muster_live_service_wait(live, 20000, &error))) {
+        must(muster_live_service_check(live, &error));
+    }
+    print_endpoints(live, "endpoint %s %d\n");
+    muster_live_service_free(live);
+}
+
+static void write_ledger(const char *name, const char *body) {
+    muster_ledger_request *request = NULL;
+    muster_ledgers *written = NULL;
+    if (muster_client_write_ledger(client, name, body, strlen(body), NULL, &request, &error) ||
+        muster_ledger_request_wait(request, -1, &written, &error)) {
+        print_error();
+    } else {
+        puts("written");
+    }
+    muster_error_free(error);
+    muster_ledgers_free(written);
+    muster_ledger_request_free(request);
+}
+
+static void attach(const char *app, uint16_t port) {
+    muster_attached *attached = NULL;
+    must(muster_options_set_text(options, MUSTER_OPTION_CHECK, "none", &error));
+    must(muster_client_register(client, app, port, options, TIMEOUT_MS, &attached, &error));
+    puts("attached");
+    while (!is_stopped) {
+        const char *order = next_order(-1);
+        if (strncmp(order, "write ", 6) == 0) {
+            write_ledger(app, order + 6);
+        }
+    }
+    must(muster_attached_detach(attached, &error));
+    muster_attached_free(attached);
+}
+
+static muster_ledgers *finish(muster_ledger_request *request) {
+    muster_ledgers *result = NULL;
+    must(muster_ledger_request_wait(request, -1, &result, &error));
+    muster_ledger_request_free(request);
+    return result;
+}
+
+static void take_over(void) {
+    muster_ledger_request *request = NULL;
+    must(muster_client_orphaned_ledgers(client, NULL, &request, &error));
+    muster_ledgers *list = finish(request);
+    for (size_t index = 0; index < muster_ledgers_count(list); index++) {
+        const muster_ledger *orphan = muster_ledgers_at(list, index);
+        must(muster_client_read_ledger(client, orphan, NULL, &request, &error));
+        muster_ledgers *found = finish(request);
+        printf("ledger %s %s %s\n", muster_ledger_member(orphan), muster_ledger_name(orphan),
+               muster_ledger_body(muster_ledgers_at(found, 0)));
+        muster_ledgers_free(found);
+        must(muster_client_delete_ledger(client, orphan, NULL, &request, &error));
+        muster_ledgers_free(finish(request));
+    }
+    muster_ledgers_free(list);
+}
+
+static void hold(const muster_lock *lock) {
+    for (bool is_lost = false; !is_stopped;) {
+        if (!is_hanging) {
+            muster_lock_progress(lock);
+        }
+        if (!is_lost && (is_lost = is_ready(muster_lock_wait_for_loss(lock, 0, &error)))) {
+            printf("lost %s\n", muster_lock_reason(lock));
+        }
+        if (is(next_order(-1), "check")) {
+            muster_lock_is_held(lock) ? printf("valid %" PRIu64 "\n", muster_lock_token(lock))
+                                      : puts("valid");
+        }
     }
 }
 
-static void call(const char *target, const char *topic, const char *body, const char *deadline) {
-    static char line[2 * TEXT];
-    muster_lines *lines = NULL;
-    const char *path = format("/v1/calls/%s/%s?deadline=%sms", target, topic, deadline);
-    must(muster_client_lines(client, "POST", path, body, strlen(body), &lines, &error));
-    muster_status status;
-    while ((status = next_line(lines, line)) == MUSTER_STATUS_AGAIN && !is_stopped) {
-        next_order(muster_lines_fd(lines));
+static void lead(const char *name, bool holds) {
+    muster_lock *lock = NULL;
+    must(muster_client_request_lock(client, name, options, &lock, &error));
+    while (!is_stopped && !is_ready(muster_lock_wait(lock, 0, &error))) {
+        next_order(muster_lock_fd(lock));
     }
-    if (status == MUSTER_STATUS_BROKEN) {
-        puts("unknown agent-gone");
-    } else if (is(field(line, "outcome"), "answered")) {
-        printf("answered %s %s\n", field(line, "status"), field(line, "answer"));
+    if (!is_stopped) {
+        printf("held %" PRIu64 "\n", muster_lock_token(lock));
+    }
+    if (holds) {
+        hold(lock);
+    }
+    muster_lock_free(lock);
+}
+
+/* The work that has not returned, sorted by shard. */
+static struct work {
+    muster_shard *shard;
+    bool has_ended;
+    struct work *next;
+} *running;
+
+static void print_shard(const char *word, const muster_shard *shard) {
+    printf("%s %" PRIu32 " %" PRIu64 "\n", word, muster_shard_number(shard),
+           muster_shard_token(shard));
+}
+
+static void start_work(muster_shard *shard) {
+    struct work **place = &running, *work = malloc(sizeof *work);
+    while (*place != NULL && muster_shard_number((*place)->shard) < muster_shard_number(shard)) {
+        place = &(*place)->next;
+    }
+    *work = (struct work){.shard = shard, .next = *place};
+    *place = work;
+    print_shard("start", shard);
+}
+
+static void step_work(void) {
+    for (struct work **place = &running, *work; (work = *place) != NULL;) {
+        if (!is_hanging) {
+            muster_shard_progress(work->shard);
+        }
+        if (!work->has_ended && (work->has_ended = !muster_shard_is_active(work->shard))) {
+            print_shard("end", work->shard);
+        }
+        if (work->has_ended && !is_hanging) {
+            *place = work->next;
+            muster_shard_free(work->shard);
+            free(work);
+        } else {
+            place = &work->next;
+        }
+    }
+}
+
+static void check_work(void) {
+    printf("valid");
+    for (const struct work *work = running; work != NULL; work = work->next) {
+        if (muster_shard_is_active(work->shard)) {
+            printf(" %" PRIu32, muster_shard_number(work->shard));
+        }
+    }
+    puts("");
+}
+
+static void reply(muster_incoming *call, uint8_t status, const char *body) {
+    is_ready(muster_incoming_answer(call, status, body, strlen(body), &error));
+    muster_incoming_free(call);
+}
+
+static void shards(const char *group, uint32_t count) {
+    muster_worker *worker = NULL;
+    muster_inbox *inbox = NULL;
+    must(muster_client_worker(client, group, count, options, &worker, &error));
+    must(muster_worker_serve(worker, "token", &inbox, &error));
+    for (muster_status status = MUSTER_STATUS_OK; status != MUSTER_STATUS_ENDED; step_work()) {
+        muster_shard *shard = NULL;
+        muster_incoming *call = NULL;
+        while (is_ready(status = muster_worker_wait(worker, 0, &shard, &error))) {
+            start_work(shard);
+        }
+        while (is_ready(muster_inbox_wait(inbox, 0, &call, &error))) {
+            char token[32];
+            snprintf(token, sizeof token, "%" PRIu64, muster_incoming_token(call));
+            reply(call, 0, token);
+        }
+        const char *order = next_order(-1);
+        if (is(order, "stop")) {
+            muster_worker_leave(worker);
+        } else if (is(order, "check")) {
+            check_work();
+        }
+    }
+    muster_inbox_free(inbox);
+    muster_worker_free(worker);
+}
+
+static void send_call(const char *to, const char *topic, const char *body) {
+    muster_outgoing *call = NULL;
+    muster_outcome *outcome = NULL;
+    must(muster_client_start_call(client, to, topic, body, strlen(body), options, &call, &error));
+    while (!is_stopped && !is_ready(muster_outgoing_wait(call, 0, &outcome, &error))) {
+        next_order(muster_outgoing_fd(call));
+    }
+    muster_result result = muster_outcome_result(outcome);
+    if (result == MUSTER_RESULT_ANSWERED) {
+        printf("answered %d %s\n", muster_outcome_status(outcome), muster_outcome_body(outcome));
     } else if (!is_stopped) {
-        must(status);
-        printf("%s %s\n", field(line, "outcome"), field(line, "reason"));
+        printf("%s %s\n", result == MUSTER_RESULT_NOT_DONE ? "not-done" : "unknown",
+               muster_outcome_reason(outcome));
     }
-    muster_lines_free(lines);
+    muster_outcome_free(outcome);
+    muster_outgoing_free(call);
 }
 
-static muster_status consume(muster_lines *inbox) {
-    static char line[2 * TEXT];
-    for (bool is_ready = false; !is_stopped;) {
-        muster_status status = next_line(inbox, line);
-        if (!is_ready && (is_ready = muster_lines_is_agreed(inbox))) {
-            puts("ready");
-        }
-        if (status == MUSTER_STATUS_AGAIN) {
-            next_order(muster_lines_fd(inbox));
-        } else if (status != MUSTER_STATUS_OK) {
-            return status;
-        } else if (begin(field(line, "id"))) {
-            printf("call %s\n", field(line, "body"));
-            while (is_hanging) {
-                next_order(-1);
-            }
-            send_answer(field(line, "id"), 3, field(line, "body"));
+static pthread_barrier_t burst_start;
+static _Atomic unsigned burst_outcomes;
+
+static void *burst_call(void *target_and_topic) {
+    char **words = target_and_topic;
+    muster_outcome *outcome = NULL;
+    pthread_barrier_wait(&burst_start);
+    must(muster_client_invoke(client, words[0], words[1], "x", 1, options, &outcome, &error));
+    const char *reason = muster_outcome_reason(outcome);
+    burst_outcomes += reason == NULL || !(is(reason, "agent-gone") || is(reason, "agent-silent"));
+    muster_outcome_free(outcome);
+    return NULL;
+}
+
+static void *burst_query(void *unused) {
+    muster_members *list = NULL;
+    pthread_barrier_wait(&burst_start);
+    must(muster_client_members(client, NULL, TIMEOUT_MS, &list, &error));
+    muster_members_free(list);
+    return unused;
+}
+
+static void burst(unsigned count, char **target_and_topic) {
+    pthread_t threads[2 * count];
+    pthread_barrier_init(&burst_start, NULL, 2 * count);
+    for (unsigned index = 0; index < 2 * count; index++) {
+        void *(*run)(void *) = index % 2 ? burst_query : burst_call;
+        if (pthread_create(&threads[index], NULL, run, target_and_topic) != 0) {
+            puts("error no-thread");
+            exit(1);
         }
     }
-    return MUSTER_STATUS_OK;
+    for (unsigned index = 0; index < 2 * count; index++) {
+        pthread_join(threads[index], NULL);
+    }
+    printf("done %u\n", burst_outcomes);
 }
 
 static void answer(const char *topic) {
-    for (; !is_stopped; next_order(-1)) {
-        muster_lines *inbox = NULL;
-        const char *path = format("/v1/inbox/%s", topic);
-        muster_status status = muster_client_lines(client, "POST", path, NULL, 0, &inbox, &error);
-        must_be_restart(status == MUSTER_STATUS_OK ? consume(inbox) : status);
-        muster_lines_free(inbox);
+    muster_inbox *inbox = NULL;
+    must(muster_client_serve(client, topic, TIMEOUT_MS, &inbox, &error));
+    puts("ready");
+    while (!is_stopped) {
+        muster_incoming *call = NULL;
+        if (!is_ready(muster_inbox_wait(inbox, 0, &call, &error))) {
+            next_order(muster_inbox_fd(inbox));
+            continue;
+        }
+        printf("call %s\n", muster_incoming_body(call));
+        while (is_hanging) {
+            next_order(-1);
+        }
+        reply(call, 3, muster_incoming_body(call));
     }
+    muster_inbox_free(inbox);
 }
 
 int main(int argc, char **argv) {
     setvbuf(stdin, NULL, _IONBF, 0);
     setvbuf(stdout, NULL, _IOLBF, 2 * TEXT);
     must(muster_client_open(NULL, 0, &client, &error));
-    const char *command = argv[1];
+    must(muster_options_new(&options, &error));
+    const char *command = argc > 1 ? argv[1] : "";
     if (is(command, "members")) {
         members();
     } else if (is(command, "watch")) {
         watch();
     } else if (is(command, "attach")) {
-        attach(argv[2], argv[3]);
+        attach(argv[2], (uint16_t)number(argv[3]));
     } else if (is(command, "service")) {
         service(argv[2]);
     } else if (is(command, "takeover")) {
         take_over();
-    } else if (is(command, "lock") || is(command, "try-lock")) {
-        lock(argv[2], is(command, "lock"), argc > 3 ? number(argv[3]) : 0);
+    } else if (is(command, "live-members")) {
+        live_members();
+    } else if (is(command, "live-service")) {
+        live_service(argv[2]);
+    } else if (is(command, "lock")) {
+        set(MUSTER_OPTION_PROGRESS_TIMEOUT_MS, argv[3]);
+        lead(argv[2], true);
+    } else if (is(command, "try-lock")) {
+        set(MUSTER_OPTION_TIMEOUT_MS, "0");
+        lead(argv[2], false);
     } else if (is(command, "shards")) {
-        shards(argv[2], argv[3], argc > 4 ? number(argv[4]) : 0);
+        set(MUSTER_OPTION_PROGRESS_TIMEOUT_MS, argv[4]);
+        shards(argv[2], (uint32_t)number(argv[3]));
     } else if (is(command, "call")) {
-        call(argv[2], argv[3], argv[4], argv[5]);
+        set(MUSTER_OPTION_TIMEOUT_MS, argv[5]);
+        send_call(argv[2], argv[3], argv[4]);
+    } else if (is(command, "burst")) {
+        set(MUSTER_OPTION_TIMEOUT_MS, "30000");
+        burst((unsigned)number(argv[2]), argv + 3);
     } else if (is(command, "answer")) {
         answer(argv[2]);
     }
@@ -446,6 +447,7 @@ int main(int argc, char **argv) {
         while (getchar() != EOF) {
         }
     }
+    muster_options_free(options);
     muster_client_free(client);
     return 0;
 }

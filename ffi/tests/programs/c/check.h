@@ -31,8 +31,7 @@
                     muster_status_text((int)(expected)));                                          \
             exit(1);                                                                               \
         }                                                                                          \
-        int silent_ = status_ == MUSTER_STATUS_OK || status_ == MUSTER_STATUS_AGAIN ||             \
-                      status_ == MUSTER_STATUS_TIMEOUT || status_ == MUSTER_STATUS_INTERRUPTED;    \
+        int silent_ = status_ <= MUSTER_STATUS_ENDED;                                              \
         CHECK((error == NULL) == silent_);                                                         \
         CHECK(silent_ || (muster_error_status(error) == status_ &&                                 \
                           strlen(muster_error_message(error)) > 20));                              \

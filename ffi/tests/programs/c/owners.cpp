@@ -12,6 +12,52 @@ static void check(bool claim, const char *what) {
     }
 }
 
+static void check_leases(const muster::client &client) {
+    std::optional<muster::lock> first = client.acquire("db");
+    muster::lock second = client.request_lock("db");
+    check(first->is_held() && !second.wait(muster::milliseconds{10}), "there is one holder");
+    try {
+        (void)client.acquire("db", muster::options().set(MUSTER_OPTION_TIMEOUT_MS, 0));
+        check(false, "a held lock throws");
+    } catch (const muster::error &error) {
+        check(error.problem() == "urn:muster:problem:lock-held", "the lock is held");
+    }
+    first.reset();
+    check(second.wait() && second.reason().empty(), "the destructor releases a lock");
+
+    muster::worker worker = client.worker("orders", 1);
+    std::optional<muster::shard> shard = worker.wait_for_change().value().take();
+    check(shard.value().is_active(), "the shard is active");
+    worker.leave();
+    check(shard->wait_for_stop() && !worker.has_ended(), "the shard must stop");
+    shard.reset();
+    check(!worker.wait() && worker.has_ended(), "the destructor releases a shard");
+}
+
+static void check_calls_lists_and_ledgers(const muster::client &client) {
+    const std::string binary("a\0\xff", 3);
+    muster::inbox inbox = client.serve("echo");
+    muster::outgoing call = client.start_call("n1", "echo", binary);
+    muster::incoming incoming = inbox.wait().value();
+    check(incoming.answer(0, incoming.body()), "the caller waits");
+    check(call.wait().value().body() == binary, "the answer is complete");
+    check(!call.wait() && call.has_ended(), "there is one outcome");
+    check(client.invoke("n1", "other", {}).reason() == "no-consumer", "the reason");
+
+    muster::live_members members = client.live_members();
+    check(members.wait() && muster_members_count(members.current().get()) == 1, "a live member");
+    auto web = client.register_endpoint("web", 80, muster::options().set(MUSTER_OPTION_CHECK, "none"));
+    muster::live_service service = client.live_service("web");
+    while (muster_endpoints_count(service.current().get()) != 1) {
+        check(service.wait(muster::milliseconds{30000}), "the endpoint is listed");
+    }
+    web.detach();
+
+    check(client.write_ledger("jobs", binary).wait().has_value(), "the ledger is written");
+    muster::ledgers found = client.find_ledger("n1", "jobs").wait().value();
+    check(muster_ledger_length(muster_ledgers_at(found.get(), 0)) == 3, "the ledger is read");
+}
+
 int main(int, char **argv) {
     try {
         muster::client nobody("/nowhere/muster.sock");
@@ -31,6 +77,8 @@ int main(int, char **argv) {
     check(!events.next().has_value(), "no second event");
     check(!events.wait(muster::milliseconds{10}).has_value(), "no second event later");
     check(client.coordinator(muster::milliseconds{20000}) != nullptr, "there is a coordinator");
+    check_leases(client);
+    check_calls_lists_and_ledgers(client);
     try {
         client.request("GET", "/v1/members/nobody");
         check(false, "an unknown member throws");
