@@ -211,7 +211,7 @@ def test_bad_responses_raise_specific_errors(tmp_path: Path, answer: bytes, erro
 
 def test_an_agent_that_is_too_old_for_locks(tmp_path: Path) -> None:
     Peer(tmp_path / "x.sock", b"x", UNKNOWN, b"x")
-    with pytest.raises(muster.VersionMismatch, match="it does not support /v1/locks/a"):
+    with pytest.raises(muster.VersionMismatch, match="is incompatible .*: no such path here; upgrade the older"):
         muster.Client(tmp_path / "x.sock").lock("a")
 
 
@@ -371,12 +371,23 @@ def test_invalid_numbers_strings_and_paths(sidecar: Any) -> None:
 def test_the_connection_limit_is_reported(sidecar: Any, form: str) -> None:
     # A connection of the fixture that closes later would free a slot. Only the listener may be left.
     gc.collect()
-    eventually(lambda: Path("/proc/net/unix").read_text().count(f" {sidecar.socket}\n") == 1)
+    eventually(lambda: unix_sockets(sidecar.process.pid) == 1)
     with contextlib.ExitStack() as idle:
         for _ in range(256):
             idle.enter_context(socket.socket(socket.AF_UNIX)).connect(sidecar.socket)
         with pytest.raises(muster.Refused, match="connections"):
             sidecar.client().members(timeout=3) if form == "blocking" else asyncio.run(members(sidecar, 3))
+
+
+def unix_sockets(pid: int) -> int:
+    """The number of a process's UNIX listeners, and of the connections that they have accepted."""
+    rows = [line.split() for line in Path("/proc/net/unix").read_text().splitlines()[1:]]
+    names = {f"socket:[{row[6]}]" for row in rows if len(row) > 7}
+    count = 0
+    for entry in Path(f"/proc/{pid}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            count += os.readlink(entry) in names
+    return count
 
 
 async def members(sidecar: Any, timeout: float) -> Any:

@@ -9,6 +9,7 @@ from . import _lib, aio
 from ._agent import Agent
 from ._calls import Call, Inbox, Outcomes
 from ._client import App, Client, Events
+from ._live import LiveList
 from ._locks import Lock
 from ._shard_threads import Shard, Worker
 from ._shards import shard_of
@@ -89,6 +90,7 @@ __all__ = [
     "Ledger",
     "LeftLedger",
     "LibraryPanic",
+    "LiveList",
     "Lock",
     "LockHolder",
     "LockInfo",

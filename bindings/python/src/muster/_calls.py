@@ -12,8 +12,9 @@ import weakref
 from typing import Any, Callable, Generator, Generic, Iterator, List, Optional, Set, Type, TypeVar
 
 from . import _lib, _operations, model
-from ._waiting import GRACE, TIMEOUT, RETRY_DELAY, Bell, Closing, Deadline, Waits, ask
-from .errors import Broken, Closed, MusterError, NoAgent, Refused, Silent, UsageError, WrongUse
+from ._retries import BUSY_PROBLEMS, RETRY_DELAY, Retry, ignoring_transient, is_transient
+from ._waiting import GRACE, TIMEOUT, Bell, Closing, Deadline, Waits, ask
+from .errors import Broken, Closed, Denied, MusterError, NoAgent, Refused, Silent, UsageError, WrongUse
 
 OfferT = TypeVar("OfferT", bound="Offer")
 
@@ -30,6 +31,7 @@ class Lines:
     def __init__(self, client: Any, path: str, body: bytes = b"") -> None:
         self._client, self._path, self._body = client, path, body
         self._handle: Any = None
+        self.retry = Retry()
         #: The path of the agent's socket.
         self.socket = _lib.text(_lib.lib.muster_client_socket(client))
 
@@ -37,6 +39,10 @@ class Lines:
     def descriptor(self) -> Optional[int]:
         """Readable when a line may be ready. None if the request is not sent yet: retry shortly."""
         return None if self._handle is None else int(_lib.lib.muster_lines_fd(self._handle))
+
+    @property
+    def is_sent(self) -> bool:
+        return self._handle is not None
 
     @property
     def is_agreed(self) -> bool:
@@ -57,7 +63,7 @@ class Lines:
     def _begin(self, path: Any) -> Any:
         method, body = _lib.c_string("POST"), _lib.ffi.from_buffer(self._body)
         begin = _lib.lib.muster_client_lines
-        return _lib.try_for_handle("muster_lines", begin, self._client, method, path, body, len(self._body))[1]
+        return self.retry.connect("muster_lines", begin, self._client, method, path, body, len(self._body))
 
     def next_now(self) -> Optional[model.Json]:
         """Returns the next line if one is ready."""
@@ -68,8 +74,9 @@ class Lines:
         except Refused as refused:
             if refused.problem == "no-such-route":
                 raise _operations.unsupported(self.socket, self._path) from None
-            if refused.problem != "too-many-connections":
+            if refused.problem not in BUSY_PROBLEMS:
                 raise
+            self.retry.fail(refused)
             self._handle = None
             return None
         if status != _lib.OK:
@@ -115,22 +122,16 @@ class Lines:
 
 
 class LeaseLines(Lines):
-    """A request for a lock or shards. A native thread renews it, without the GIL."""
+    """A request for shards. A native thread renews it, without the GIL."""
 
     def _begin(self, path: Any) -> Any:
-        return _lib.try_for_handle("muster_lines", _lib.lib.muster_client_lease, self._client, path)[1]
+        return self.retry.connect("muster_lines", _lib.lib.muster_client_lease, self._client, path)
 
     @property
     def lease_left(self) -> float:
         """The seconds until the lease counts as lost, with the renewals that are still unread."""
         handle = self._handle
         return 0.0 if handle is None else int(_lib.lib.muster_lines_lease_left_us(handle)) / 1e6
-
-    def expect_progress(self, milliseconds: int) -> None:
-        """Gives up the lock unless this is called again in time."""
-        handle = self._handle
-        if handle is not None:
-            _lib.lib.muster_lines_expect_progress(handle, milliseconds)
 
     def expect_shard_progress(self, number: int, token: int, milliseconds: int) -> None:
         """Gives up the shard unless this is called again in time."""
@@ -158,7 +159,7 @@ def wait(lines: Lines, deadline: Deadline, *others: int) -> None:
     """Waits until a line may be ready, one of ``others`` is readable, or the deadline passes."""
     descriptor = lines.descriptor
     if descriptor is None:
-        Deadline(min(RETRY_DELAY, deadline.left)).wait(*others)
+        Deadline(min(lines.retry.delay, deadline.left)).wait(*others)
     else:
         deadline.wait(descriptor, *others)
 
@@ -176,6 +177,8 @@ class Calling:
 
     def next_now(self) -> Optional[model.Called]:
         """Returns the next member's outcome if one is ready."""
+        if not self.lines.is_sent and not self.is_over and self.lines.retry.error is not None:
+            self.check()
         line = None if self.is_over else self.lines.next_now()
         if line is None:
             return None
@@ -191,7 +194,7 @@ class Calling:
 
     def check(self) -> None:
         """Raises if the call's deadline and the grace period have passed."""
-        self.deadline.check(self.lines.socket)
+        self.deadline.check(self.lines.socket, None if self.lines.is_sent else self.lines.retry.error)
 
 
 class Connections:
@@ -344,10 +347,10 @@ class Offer:
         """Suppresses errors that mean that the caller is no longer waiting, and ends the call."""
         try:
             yield
-        except (NoAgent, Broken):  # A call does not outlive its agent.
+        except (NoAgent, Denied, Broken):  # A call does not outlive its agent.
             self._finish()
         except Refused as refused:
-            if refused.problem != "no-such-call":
+            if refused.problem not in ("no-such-call", "stopping"):
                 raise
             self._finish()
 
@@ -443,15 +446,13 @@ class Offers(Generic[OfferT]):
     def _take(self) -> Optional[OfferT]:
         try:
             line = self.lines.next_now()
-        except Refused as refused:
-            if refused.problem != "invalid-request" or not self._begins_on_delivery:
-                raise
-            # Agents before 0.3 reject the parameters.
-            self._begins_on_delivery = False
-            self.lines = self._request()
-            return self._take()
-        except (NoAgent, Broken):
-            if not self.is_agreed:
+        except MusterError as error:
+            if isinstance(error, Refused) and error.problem == "invalid-request" and self._begins_on_delivery:
+                # Agents before 0.3 reject the parameters.
+                self._begins_on_delivery = False
+                self.lines = self._request()
+                return self._take()
+            if not (self.is_agreed and is_transient(error)):
                 raise
             # Keep reconnecting, in case the agent restarts.
             self._before.clear()
@@ -483,7 +484,11 @@ class Waking(Closing):
             self._bell.ring()
 
     def _wait(self, lines: Lines, deadline: Deadline) -> None:
-        bell = self._bell = self._bell or Bell()
+        try:
+            bell = self._bell = self._bell or Bell()
+        except OSError:  # The process has no descriptor left.
+            wait(lines, Deadline(min(RETRY_DELAY, deadline.left)))
+            return
         self._owned.use()
         wait(lines, deadline, bell.descriptor)
 
@@ -663,7 +668,7 @@ class Inbox(Waking):
             offers: Offers[Call] = self._owned.use()
             call = offers.next_now()
             if call is not None:
-                with contextlib.suppress(Silent):  # If the agent recovers, it offers the call again.
+                with ignoring_transient():  # If the agent recovers, it offers the call again.
                     if call.begin():
                         return call
             elif deadline.is_over:

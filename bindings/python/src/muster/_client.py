@@ -10,6 +10,7 @@ from typing import Any, Dict, Iterable, Iterator, List, Mapping, Optional, Type,
 
 from . import _lib, _operations, _services, model
 from ._calls import MAX_CONCURRENT, Connections, Inbox, Outcomes, call_one
+from ._live import LiveList, follow_members, follow_service
 from ._locks import Lease, Lock
 from ._operations import Operation
 from ._shard_threads import Handler, Work, Worker
@@ -80,6 +81,16 @@ class Client(Closing):
         """
         operation = _operations.members(state, tags, app, at_least, consistent, timeout)
         return self._ask(operation, timeout)
+
+    def live_members(self, *, timeout: Optional[float] = TIMEOUT) -> LiveList[model.Member]:
+        """Returns a live list of the members that have not died or left, sorted by name. Waits up
+        to ``timeout`` seconds until it is complete.
+
+        >>> with Client(SOCKET).live_members() as members:
+        ...     [member.name for member in members.current]
+        ['n1']
+        """
+        return LiveList(follow_members(self._handle), self._waits, timeout)
 
     def member(self, name: str, *, timeout: Optional[float] = TIMEOUT) -> model.Member:
         """Looks up a member by name."""
@@ -488,6 +499,22 @@ class Client(Closing):
         """
         query = _services.Query(tag, tags, all, key, near, since, wait)
         return self._ask(query.service(name), query.total_timeout(timeout))
+
+    def live_service(
+        self,
+        name: str,
+        *,
+        tag: Optional[str] = None,
+        tags: Optional[Iterable[str]] = None,
+        all: bool = False,
+        key: Optional[str] = None,
+        near: bool = False,
+        timeout: Optional[float] = TIMEOUT,
+    ) -> LiveList[model.Endpoint]:
+        """Returns a live list of the endpoints that ``service`` returns. Waits up to ``timeout``
+        seconds until it is complete."""
+        query = _services.Query(tag, tags, all, key, near, None, None)
+        return LiveList(follow_service(self._handle, name, query), self._waits, timeout)
 
     def services(
         self,

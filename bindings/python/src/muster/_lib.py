@@ -20,7 +20,7 @@ lib: Any = _native.lib
 
 T = TypeVar("T")
 
-OK, AGAIN, TIMEOUT, INTERRUPTED = range(4)
+OK, AGAIN, TIMEOUT, INTERRUPTED, ENDED = range(5)
 
 #: Seconds after which a pending request checks whether its client was closed.
 CHECK_INTERVAL = 0.1
@@ -42,6 +42,20 @@ def c_string(value: Optional[str]) -> Any:
         return ffi.new("char[]", value.encode("utf-8"))
     except UnicodeEncodeError as error:
         raise errors.UsageError(f"cannot encode {value!r} as UTF-8: {error.reason}") from None
+
+
+def c_name(kind: str, name: object) -> Any:
+    """Validates the name of a lock or a service, and converts it to a C argument."""
+    if not name:
+        raise errors.UsageError(f"the {kind} name must not be empty")
+    if not isinstance(name, (str, bytes)):
+        raise TypeError(f"a name must be a string, not {name!r}")
+    return c_string(string_of(name))
+
+
+def string_of(value: object) -> str:
+    """Like ``str``, but decodes bytes."""
+    return value.decode("utf-8", "surrogateescape") if isinstance(value, bytes) else str(value)
 
 
 def seconds(timeout: Optional[float]) -> Optional[float]:
@@ -78,11 +92,11 @@ def exception_for(status: int, error: Any) -> errors.MusterError:
 
 
 def call_for_status(function: Any, *arguments: Any) -> int:
-    """Calls a function that returns only a status. Raises unless that is OK or means "call
-    again"."""
+    """Calls a function that returns only a status. Raises unless that is OK, ENDED or means
+    "call again"."""
     error = ffi.new("muster_error **")
     status = int(function(*arguments, error))
-    if status == OK or (status in (AGAIN, TIMEOUT, INTERRUPTED) and error[0] == ffi.NULL):
+    if status == OK or (status in (AGAIN, TIMEOUT, INTERRUPTED, ENDED) and error[0] == ffi.NULL):
         return status
     raise exception_for(status, error[0])
 
@@ -113,6 +127,21 @@ def call_for_handle(kind: str, function: Any, *arguments: Any) -> Any:
     status, handle = try_for_handle(kind, function, *arguments)
     if status != OK:
         raise errors.from_status(status, text(lib.muster_status_text(status)))
+    return handle
+
+
+def options(values: "Iterable[Tuple[str, str | int | None]]") -> Any:
+    """Returns a handle with the options that are not None. Their names omit ``MUSTER_OPTION_``."""
+    handle = ffi.NULL
+    for name, value in values:
+        if value is None:
+            continue
+        handle = handle or call_for_handle("muster_options", lib.muster_options_new)
+        option = getattr(lib, "MUSTER_OPTION_" + name)
+        if isinstance(value, str):
+            call_for_status(lib.muster_options_set_text, handle, option, c_string(value))
+        else:
+            call_for_status(lib.muster_options_set_number, handle, option, value)
     return handle
 
 

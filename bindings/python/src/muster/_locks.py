@@ -1,4 +1,4 @@
-"""Locks and their leases."""
+"""Locks. A thread of the C library waits for each, renews it and resumes it."""
 
 from __future__ import annotations
 
@@ -6,36 +6,12 @@ import contextlib
 import math
 import os
 import threading
-import time
 import weakref
-from typing import Any, Callable, Generator, Mapping, Optional, Protocol, Tuple
+from typing import Any, Generator, Optional, Protocol
 
-from . import _lib, _operations, model
-from ._calls import LeaseLines, wait
+from . import _lib
 from ._waiting import TIMEOUT, Closing, Deadline, Waits
-from .errors import Broken, MusterError, NoAgent, Refused, UsageError, WrongUse
-
-#: The fraction of a lease in which the holder stops, if an agent before release 0.4 names no grace.
-SHUTDOWN_FRACTION = 1 / 3
-
-#: The problem type and HTTP status for each reason in a `refused` line.
-REFUSED = {
-    "held": ("lock-held", 409),
-    "unsure": ("no-coordinator", 503),
-    "no-coordinator": ("no-coordinator", 503),
-    "full": ("locks-full", 429),
-    "earlier-release": ("earlier-release", 501),
-    "leaving": ("stopping", 503),
-}
-
-#: The problem types that occur while an agent restarts. None stands for a connection error.
-RESTART_PROBLEMS = (None, "stopping", "not-ready")
-
-
-def refusal(line: model.Json, problems: Mapping[str, Tuple[str, int]]) -> Refused:
-    """The exception for a `refused` line."""
-    problem, status = problems.get(line["reason"], (line["reason"], 0))
-    return Refused(f"the agent rejected the request: {line['detail']}", problem, status)
+from .errors import Closed, UsageError, WrongUse
 
 
 def progress_milliseconds(timeout: Optional[float]) -> Optional[int]:
@@ -53,71 +29,8 @@ class Losable(Protocol):
         """Why it was lost, or None if it has not been."""
 
 
-class Expiry:
-    """Tracks when the lease of a lock or of a shard worker counts as lost. Any thread may read
-    it."""
-
-    lines: LeaseLines
-
-    def __init__(self) -> None:
-        self._process = os.getpid()
-        self._reset()
-
-    def _reset(self) -> None:
-        self.until, self._end, self._grace = 0.0, 0.0, 0.0
-        self._reason: Optional[str] = None
-
-    @property
-    def is_in_use(self) -> bool:
-        """Whether anything depends on the lease. It cannot expire otherwise."""
-        raise NotImplementedError
-
-    def _renew(self, line: model.Json) -> None:
-        self._grace = line.get("grace_ms", line["lease_ms"] * SHUTDOWN_FRACTION) / 1000
-        self._end = line["until"] - self._grace
-        self.until = line["until"]
-
-    @property
-    def left(self) -> float:
-        """The seconds until the lease counts as lost, unless it is renewed."""
-        now, end = time.clock_gettime(time.CLOCK_BOOTTIME), self._end
-        if end <= now and self._reason is None:
-            # The thread that reads the lines may be waiting for the GIL.
-            end = self._end = now + self.lines.lease_left
-        return end - now
-
-    @property
-    def until_expiry(self) -> float:
-        """The seconds until the lease has expired at the latest, once it is no longer renewed."""
-        return self.lines.lease_left + self._grace
-
-    @property
-    def is_inherited(self) -> bool:
-        """Whether this process is a forked child of the one that requested the lease."""
-        return self._process != os.getpid()
-
-    @property
-    def reason(self) -> Optional[str]:
-        """Why the lease was lost, or None if it has not been."""
-        is_renewed = self.left > 0 and not self.is_inherited
-        if self._reason is None and self.is_in_use and not is_renewed:
-            self._reason = "agent-gone" if self.lines.is_resuming else "not-renewed"
-        return self._reason
-
-    def lose(self, reason: str) -> None:
-        """Marks the lease as permanently lost. An earlier reason takes precedence."""
-        self._reason = self.reason or reason
-
-    def let_expire(self) -> None:
-        """Ends the renewals, so that work that ignores the loss cannot keep the lease."""
-        self.lose("not-renewed")
-        # A holder may take its time to stop, and the coordinator limits that.
-        if self._reason != "moved":
-            self.lines.stop_renewing()
-
-
-class Lease(Expiry):
-    """The state of a lock request, according to the lines received so far. No method blocks."""
+class Lease:
+    """A request for a lock. No method blocks, and any thread may call them."""
 
     def __init__(
         self,
@@ -129,98 +42,70 @@ class Lease(Expiry):
         waits: Waits,
         progress_timeout: Optional[float] = None,
     ) -> None:
-        super().__init__()
-        self._progress_ms = progress_milliseconds(progress_timeout)
-        self._waits = waits
-        self._client, self._wanted = client, (name, value, app)
-        #: `_wait_limit` limits the wait for the lock. `deadline` is later, and limits the wait for
-        #: the agent to report that timeout.
-        self._wait_limit = Deadline(timeout)
-        seconds = _lib.seconds(timeout)
-        self.deadline = Deadline(None if seconds is None else seconds + TIMEOUT)
-        self._send_request()
-
-    def _send_request(self) -> None:
-        name, value, app = self._wanted
-        path = _operations.wanted_lock(name, self._wait_limit.remaining, value, app)
-        self.lines = LeaseLines(self._client, path)
+        limit = _lib.milliseconds(timeout)
+        options = {
+            "VALUE": _lib.string_of(value) if value else None,
+            "APP": None if app is None else _lib.string_of(app),
+            "TIMEOUT_MS": None if limit < 0 else limit,
+            "REQUEST_TIMEOUT_MS": None if limit < 0 else _lib.milliseconds(TIMEOUT),
+            "PROGRESS_TIMEOUT_MS": progress_milliseconds(progress_timeout),
+        }
+        wanted = _lib.c_name("lock", name), _lib.options(options.items())
+        # A closed client must not take the lock, even briefly.
+        waits.checker(indefinite=True)()
+        self._waits, self._process = waits, os.getpid()
+        self._handle = _lib.call_for_handle("muster_lock", _lib.lib.muster_client_request_lock, client, *wanted)
         self.token = 0
-        self._reset()
 
     @property
-    def is_in_use(self) -> bool:
-        return bool(self.token)
+    def descriptor(self) -> int:
+        """Readable when the wait has a result, and after that from the loss on."""
+        return int(_lib.lib.muster_lock_fd(self._handle))
+
+    @property
+    def until(self) -> float:
+        return float(_lib.lib.muster_lock_until(self._handle))
+
+    @property
+    def is_inherited(self) -> bool:
+        """Whether this process is a forked child of the one that requested the lock."""
+        return self._process != os.getpid()
+
+    @property
+    def reason(self) -> Optional[str]:
+        """Why the lock was lost, or None if it has not been."""
+        if self.is_inherited:
+            return "not-renewed"
+        reason = _lib.lib.muster_lock_reason(self._handle)
+        code = _lib.text(reason) if reason else None
+        # A suspended holder gets one reason, whether the agent or its own clock tells it first.
+        return "not-renewed" if code == "not-read" else code
 
     @contextlib.contextmanager
-    def waiting(self) -> Generator[Callable[[], None], None, None]:
-        """The wait for the lock, which closing the client ends. Call the given check before each
-        sleep."""
+    def waiting(self) -> Generator[None, None, None]:
+        """The wait for the lock, which closing the client ends."""
         check = self._waits.checker(indefinite=True)
-        try:
-            # Looked up late: `lines` is replaced when the agent restarts.
-            with self._waits.waking(lambda: self.lines.end()):
-                check()
-                yield check
-        except MusterError:
-            check()
-            raise
-        # The client may have been closed, and the connection with it, just as the lock was granted.
+        with self._waits.reading(self.close, indefinite=True):
+            yield
+        # The client may have been closed, and the request with it, just as the lock was granted.
         check()
 
     def is_acquired(self) -> bool:
-        """Reads the available lines, and returns whether the lock has been acquired."""
-        try:
-            while self.read():
-                if self.reason is not None:
-                    # The lock was granted and expired while this process was suspended.
-                    self.lines.end()
-                    self._send_request()
-                elif self.token:
-                    self.note_progress()
-                    return True
-        except (NoAgent, Broken, Refused) as error:
-            if not self._is_restarting(error):
-                raise
-            # Queue again when the agent is back.
-            self._send_request()
-        self.deadline.check(self.lines.socket)
-        return False
-
-    def _is_restarting(self, error: MusterError) -> bool:
-        """Whether the error may be due to an agent restart, and there is time left to wait. An
-        agent was running when the client was created, so a missing one is assumed to be
-        restarting."""
-        problem = error.problem if isinstance(error, Refused) else None
-        return problem in RESTART_PROBLEMS and not self._wait_limit.is_over
-
-    def read(self) -> bool:
-        """Processes the next line. Returns False if none is ready."""
-        line = self.lines.next_now()
-        if line is not None:
-            _operations.read(self.lines.socket, self._on_line, line)
-        return line is not None
-
-    def _on_line(self, line: model.Json) -> None:
-        state = line["state"]
-        if state == "held":
-            self._renew(line)
-            self.token = line["token"]
-            if line.get("reason") == "moving":
-                self.lose("moved")
-        elif state == "lost":
-            self.lose(line["reason"])
-        elif state == "refused":
-            raise refusal(line, REFUSED)
+        """Returns whether the lock has been acquired. Raises if it never will be."""
+        status = _lib.call_for_status(_lib.lib.muster_lock_wait, self._handle, 0)
+        if status == _lib.ENDED:
+            raise Closed("the client was closed: create a new client to continue")
+        if status == _lib.OK:
+            self.token = int(_lib.lib.muster_lock_token(self._handle))
+        return status == _lib.OK
 
     def note_progress(self) -> None:
         """Restarts the deadline for progress, if there is one."""
-        if self._progress_ms is not None:
-            self.lines.expect_progress(self._progress_ms)
+        _lib.lib.muster_lock_progress(self._handle)
 
     def close(self) -> None:
-        """Releases the lock."""
-        self.lose("freed")
-        self.lines.end()
+        """Releases the lock, or leaves its queue."""
+        _lib.lib.muster_lock_release(self._handle)
 
 
 class Held:
@@ -292,12 +177,12 @@ class Lock(Held, Closing):
         super().__init__(name, lease)
         self.lost: threading.Event = Lost(lease)
         try:
-            with lease.waiting() as check:
+            with lease.waiting():
                 while not lease.is_acquired():
-                    check()
-                    wait(lease.lines, lease.deadline)
-            reading = weakref.ref(self), lease, self.lost
-            threading.Thread(target=read_renewals, args=reading, name="muster-lock", daemon=True).start()
+                    Deadline(None).wait(lease.descriptor)
+            # Not at exit, when daemon threads may still be working under the lock.
+            weakref.finalize(self, lease.close).atexit = False
+            threading.Thread(target=signal_loss, args=(lease, self.lost), name="muster-lock", daemon=True).start()
         except BaseException:
             lease.close()
             raise
@@ -321,16 +206,10 @@ class Lock(Held, Closing):
         self._lease.close()
 
 
-def read_renewals(lock: "weakref.ref[Lock]", lease: Lease, lost: threading.Event) -> None:
-    """Reads the renewals until the lock is lost or garbage-collected."""
+def signal_loss(lease: Lease, lost: threading.Event) -> None:
+    """Wakes the threads that wait for the loss."""
     try:
         while lease.reason is None:
-            if lock() is None:
-                lease.close()
-            elif not lease.read():
-                wait(lease.lines, Deadline(lease.left))
-    except MusterError:
-        lease.lose("agent-gone")
+            Deadline(None).wait(lease.descriptor)
     finally:
-        lease.let_expire()
         lost.set()

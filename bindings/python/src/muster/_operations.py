@@ -22,6 +22,7 @@ from typing import (
 from urllib.parse import quote, urlencode
 
 from . import _lib, errors, model
+from ._retries import BUSY_PROBLEMS, Retry
 
 T = TypeVar("T")
 
@@ -80,8 +81,8 @@ class Operation(Generic[T]):
             )
         return read(socket, self.read, content)
 
-    def begin(self, client: Any) -> Any:
-        """Sends the request without blocking. Returns None if the agent's listen queue is full."""
+    def begin(self, client: Any, retry: Retry) -> Any:
+        """Sends the request without blocking. Returns None if no connection is available now."""
         path = self.path if self.waiting is None else f"{self.path}&{self.waiting.parameter}"
         call, body = _lib.lib.muster_client_call, [_lib.c_string(None)]
         if isinstance(self.body, bytes):
@@ -90,12 +91,11 @@ class Operation(Generic[T]):
         elif self.body is not None:
             body = [_lib.c_string(self.body)]
         head = map(_lib.c_string, [self.method, path, self.content_type])
-        _, pending = _lib.try_for_handle("muster_call", call, client, *head, *body)
-        return pending
+        return retry.connect("muster_call", call, client, *head, *body)
 
     def refused(self, socket: str, refused: errors.Refused) -> Optional[errors.MusterError]:
         """Returns the exception to raise for a rejected request, or None to retry shortly."""
-        if refused.problem == "too-many-connections":
+        if refused.problem in BUSY_PROBLEMS:
             return None
         # The agent's maximum timeout expired, but the caller's has not.
         waiting = self.waiting
@@ -266,19 +266,6 @@ def publish_lock(name: str, token: int, value: str) -> Operation[None]:
 def revoke_lock(name: str, token: Optional[int]) -> Operation[None]:
     path = _lock(name) + ("" if token is None else f"?token={token}")
     return Operation("DELETE", path, _ignore_body)
-
-
-def wanted_lock(name: str, timeout: Optional[float], value: str, app: Optional[str]) -> str:
-    """The path of the long-lived request that waits for a lock and then holds it.
-
-    >>> wanted_lock("a b", 0.5, "10.0.0.1:80", None), wanted_lock("a", None, "", "web")
-    ('/v1/locks/a%20b?timeout=500ms&value=10.0.0.1%3A80', '/v1/locks/a?app=web')
-    """
-    limit = _lib.milliseconds(timeout)
-    query = [] if limit < 0 else [("timeout", f"{limit}ms")]
-    query += [("value", value)] if value else []
-    query += [] if app is None else [("app", app)]
-    return _lock(name) + ("?" + urlencode(query, quote_via=quote) if query else "")
 
 
 def shard_groups() -> Operation[List[model.ShardGroup]]:

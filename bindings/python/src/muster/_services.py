@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import math
 from dataclasses import dataclass
-from typing import Any, Dict, Iterable, List, Mapping, Optional, cast
+from typing import Any, Dict, Iterable, List, Mapping, Optional, Tuple, cast
 from urllib.parse import quote, urlencode
 
 from . import model
@@ -65,13 +65,17 @@ class Query:
         default = 0.0 if self.since is None else DEFAULT_WAIT
         return None if timeout is None else timeout + (default if self.wait is None else max(0.0, self.wait))
 
-    def _string(self) -> str:
+    def parameters(self) -> List[Tuple[str, str]]:
         single = _present(tag=self.tag, key=self.key, since=self.since)
         query = [(name, _string(name, value)) for name, value in single.items()]
         query += [("tag", tag) for tag in _tags(self.tags) or []]
         query += [("all", "true")] if self.all else []
         query += [("near", "true")] if self.near else []
         query += _present(wait=_duration("wait", self.wait)).items()
+        return query
+
+    def _string(self) -> str:
+        query = self.parameters()
         return "?" + urlencode(query, quote_via=quote) if query else ""
 
 

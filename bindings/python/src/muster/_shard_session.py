@@ -3,33 +3,39 @@
 from __future__ import annotations
 
 import logging
+import os
+import time
 from typing import Any, Dict, Optional
 
 from . import _operations, model
 from ._calls import LeaseLines
-from ._locks import REFUSED, Expiry, refusal
-from ._waiting import RETRY_DELAY
+from .errors import Refused
 
 log = logging.getLogger("muster.shards")
 
 #: The problem type and HTTP status for each reason in a `refused` line.
 PROBLEMS = {
-    **REFUSED,
+    "unsure": ("no-coordinator", 503),
+    "no-coordinator": ("no-coordinator", 503),
+    "earlier-release": ("earlier-release", 501),
+    "leaving": ("stopping", 503),
     "full": ("shards-full", 429),
     "shard-count": ("shard-count", 409),
     "stale-token": ("stale-token", 409),
 }
 
 
-class Session(Expiry):
+class Session:
     """The state of one request to join a group. No method blocks.
 
-    The C library sends the releases in batches, and resumes the request when the agent restarts.
+    The C library keeps the lease, sends the releases in batches, and resumes the request when the
+    agent restarts.
     """
 
     def __init__(self, client: Any, group: str, path: str) -> None:
-        super().__init__()
-        self._group = group
+        self._group, self._process = group, os.getpid()
+        self._until = self._valid_until = 0.0
+        self._reason: Optional[str] = None
         self.lines = LeaseLines(client, path)
         #: Both are None until the agent has accepted the worker.
         self.id: Optional[str] = None
@@ -39,8 +45,29 @@ class Session(Expiry):
         self.has_left = False
 
     @property
-    def is_in_use(self) -> bool:
-        return bool(self.owned)
+    def left(self) -> float:
+        """The seconds until the lease must be checked again, or 0 if it counts as lost."""
+        now, end = time.clock_gettime(time.CLOCK_BOOTTIME), self._valid_until
+        if end <= now:
+            # Ask the library only now: each call gives up the GIL, which busy work is slow to return.
+            end = self._valid_until = now + self.lines.lease_left
+        return end - now
+
+    @property
+    def until_expiry(self) -> float:
+        """The seconds until the lease has expired, once it is no longer renewed."""
+        return max(self.lines.lease_left, self._until - time.clock_gettime(time.CLOCK_BOOTTIME))
+
+    @property
+    def reason(self) -> Optional[str]:
+        """Why the lease was lost, or None if it has not been. Any thread may read it."""
+        if self._reason is None and self.owned and (self._process != os.getpid() or self.left <= 0):
+            self._reason = "agent-gone" if self.lines.is_resuming else "not-renewed"
+        return self._reason
+
+    def lose(self, reason: str) -> None:
+        """Marks the lease as permanently lost. An earlier reason takes precedence."""
+        self._reason = self._reason or reason
 
     def read(self) -> Optional[model.Json]:
         """Processes and returns the next line, if one is ready."""
@@ -56,7 +83,7 @@ class Session(Expiry):
         elif state == "waiting":
             log.info("waiting for shards of %s: %s", self._group, line.get("detail"))
         elif state in ("acquired", "renewed"):
-            self._renew(line)
+            self._until = line["until"]
             self.owned.update(tokens_of(line))
         elif state == "lost":
             self.lose(line["reason"])
@@ -65,7 +92,8 @@ class Session(Expiry):
             if self.owned:
                 self.lose("left")
         elif state == "refused":
-            raise refusal(line, PROBLEMS)
+            problem, status = PROBLEMS.get(line["reason"], (line["reason"], 0))
+            raise Refused(f"the agent rejected the request: {line['detail']}", problem, status)
 
     def release(self, number: int, failure: Optional[str] = None) -> None:
         """Releases a shard whose work has ended. After a loss, ``close`` does that instead."""
@@ -80,7 +108,7 @@ class Session(Expiry):
     def timeout(self) -> Optional[float]:
         """The seconds after which ``read`` is due even if nothing is readable."""
         if self.lines.descriptor is None:
-            return RETRY_DELAY
+            return self.lines.retry.delay
         return self.left if self.owned else None
 
     def close(self) -> None:

@@ -11,10 +11,11 @@ from typing import Any, Callable, Dict, Generic, List, Mapping, Optional, Tuple,
 
 from . import _operations, model
 from ._calls import MAX_CONCURRENT, Offer, Offers
-from ._locks import RESTART_PROBLEMS, progress_milliseconds
+from ._locks import progress_milliseconds
+from ._retries import RETRY_DELAY, is_transient
 from ._shard_session import Ownership, Session, log, tokens_of
-from ._waiting import RETRY_DELAY, Bell, Deadline
-from .errors import Broken, MusterError, NoAgent, Refused, UsageError, WrongUse
+from ._waiting import Bell, Deadline
+from .errors import Denied, MusterError, Refused, UsageError, WrongUse
 
 ShardT = TypeVar("ShardT", bound="OwnedShard")
 CallT = TypeVar("CallT", bound=Offer)
@@ -39,15 +40,6 @@ RELEASE_TIMEOUT = 30.0
 
 #: How long one step may spend on starting work before it reads the stream again, in seconds.
 START_BUDGET = 0.02
-
-#: The problem types after which a worker joins again. None stands for a connection error.
-TRANSIENT_PROBLEMS = (
-    *RESTART_PROBLEMS,
-    "no-coordinator",
-    "stale-token",
-    "too-many-connections",
-    "waits-for-app",
-)
 
 
 def shard_of(key: _operations.Bytes, count: int) -> int:
@@ -267,7 +259,8 @@ class BaseWorker(Generic[ShardT, CallT]):
 
     def _on_error(self, session: Session, error: Exception) -> None:
         problem = error.problem if isinstance(error, Refused) else None
-        if not isinstance(error, (NoAgent, Broken, Refused)) or problem not in TRANSIENT_PROBLEMS:
+        lacks_access = isinstance(error, Denied) and self._name is None
+        if lacks_access or not (is_transient(error) or problem == "stale-token"):
             self._error, self._wants_to_leave = error, True
             if self._name is not None:
                 log.error("leaving the shard group %s: %s", self.group, error)
@@ -277,7 +270,7 @@ class BaseWorker(Generic[ShardT, CallT]):
         # The request stays open but unread until the work has ended, so the shards move either
         # then or when the lease expires.
         self._is_lost = True
-        session.let_expire()
+        session.lines.stop_renewing()
         self._stuck = Deadline(session.until_expiry + self._release_timeout)
         self._inboxes.clear()
         self._inbox_pauses.clear()

@@ -11,7 +11,8 @@ from . import _lib, _operations
 from ._calls import Lines, Offer
 from ._locks import Losable
 from ._operations import Operation
-from ._waiting import TIMEOUT, RETRY_DELAY, Deadline, uninterrupted
+from ._retries import Retry
+from ._waiting import TIMEOUT, Deadline, uninterrupted
 from .errors import Refused
 
 T = TypeVar("T")
@@ -29,19 +30,21 @@ async def ask(
     # response.
     deadline, socket = Deadline(timeout), _lib.text(_lib.lib.muster_client_socket(client))
     last: Optional[Refused] = None
+    retry = Retry()
     while True:
-        call = operation.begin(client)
+        call = operation.begin(client, retry)
         if call is not None:
             try:
                 return operation.answer(socket, await _await(socket, call, deadline, last, check))
             except Refused as refused:
-                last = refused
                 error = operation.refused(socket, refused)
                 if error is not None:
                     raise error from None
-        deadline.check(socket, last)
+                last, call = refused, None
+                retry.fail(refused)
         check()
-        await asyncio.sleep(RETRY_DELAY)
+        await asyncio.sleep(min(retry.delay, deadline.left))
+        deadline.check(socket, retry.error)
 
 
 async def _await(
@@ -100,7 +103,7 @@ async def more(lines: Lines, deadline: Deadline, ready: "asyncio.Future[None]") 
     """Waits until a line may be ready, ``ready`` is done, or the deadline passes."""
     descriptor = lines.descriptor
     if descriptor is None:
-        await asyncio.wait([ready], timeout=min(RETRY_DELAY, deadline.left))
+        await asyncio.wait([ready], timeout=min(lines.retry.delay, deadline.left))
     else:
         await readable(descriptor, ready, deadline.left)
 

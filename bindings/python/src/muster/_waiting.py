@@ -12,7 +12,8 @@ from typing import Any, Callable, Dict, Generator, Optional, Type, TypeVar
 
 from . import _lib, _operations
 from ._operations import Operation
-from .errors import Closed, Refused
+from ._retries import Retry
+from .errors import Closed, MusterError, Refused
 
 T = TypeVar("T")
 C = TypeVar("C", bound="Closing")
@@ -29,9 +30,6 @@ LEDGER_TIMEOUT = 20.0
 
 #: How long after a call's deadline the agent may still report the outcome, in seconds.
 GRACE = 2.0
-
-#: The delay before a retry when the agent cannot accept a connection, in seconds.
-RETRY_DELAY = 0.02
 
 #: The longest timeout passed to a system call, in seconds. Longer waits are split.
 MAX_SINGLE_WAIT = 86_400.0
@@ -126,19 +124,21 @@ def ask(
     ``check`` is called regularly while the response is late, and raises to end the wait."""
     deadline, socket = Deadline(timeout), _lib.text(_lib.lib.muster_client_socket(client))
     last: Optional[Refused] = None
+    retry = Retry()
     while True:
-        call = operation.begin(client)
+        call = operation.begin(client, retry)
         if call is not None:
             try:
                 return operation.answer(socket, _await(socket, call, deadline, last, check))
             except Refused as refused:
-                last = refused
                 error = operation.refused(socket, refused)
                 if error is not None:
                     raise error from None
-        deadline.check(socket, last)
+                last, call = refused, None
+                retry.fail(refused)
         check()
-        time.sleep(RETRY_DELAY)
+        time.sleep(min(retry.delay, deadline.left))
+        deadline.check(socket, retry.error)
 
 
 def _await(
@@ -177,8 +177,8 @@ class Deadline:
         """The seconds until the deadline, or None if there is no limit."""
         return None if self._end is None else max(0.0, self._end - time.monotonic())
 
-    def check(self, socket: str, last: Optional[Refused] = None) -> None:
-        """If the deadline has passed, raises the agent's ``last`` rejection, or else ``Silent``."""
+    def check(self, socket: str, last: Optional[MusterError] = None) -> None:
+        """If the deadline has passed, raises the ``last`` error, or else ``Silent``."""
         if self.is_over:
             raise last or _operations.silent(socket, self._timeout)
 
@@ -229,5 +229,7 @@ class Bell:
             os.read(self.descriptor, 65536)
 
     def __del__(self) -> None:
-        self._close(self.descriptor)
-        self._close(self._writing)
+        # Creating the pipe may have failed.
+        if hasattr(self, "_writing"):
+            self._close(self.descriptor)
+            self._close(self._writing)

@@ -9,14 +9,17 @@ import weakref
 from types import TracebackType
 from typing import (
     Any,
+    AsyncContextManager,
     AsyncGenerator,
     AsyncIterator,
+    Callable,
     Dict,
     Generator,
     Iterable,
     List,
     Mapping,
     Optional,
+    Tuple,
     Type,
     TypeVar,
 )
@@ -27,8 +30,10 @@ from ._client import App as BlockingApp
 from ._client import Events as BlockingEvents
 from ._client import Path
 from ._handlers import Handlers
+from ._live import BaseList, Source, follow_members, follow_service
 from ._locks import Held, Lease
 from ._operations import Operation
+from ._retries import ignoring_transient
 from ._shard_tasks import Handler, Work
 from ._shard_tasks import Shard as Shard
 from ._shard_tasks import Worker as Worker
@@ -36,7 +41,7 @@ from ._tasks import Call as Call
 from ._tasks import Lost as Lost
 from ._tasks import ask, in_thread, more, readable, wake
 from ._waiting import LEDGER_TIMEOUT, LONG_TIMEOUT, TIMEOUT, Deadline, Waits
-from .errors import Broken, Closed, MusterError, Silent, WrongUse
+from .errors import Broken, Closed, Silent, WrongUse
 
 T = TypeVar("T")
 
@@ -83,6 +88,11 @@ class Client:
         """Lists the members that match the filters. See ``muster.Client.members``."""
         operation = _operations.members(state, tags, app, at_least, consistent, timeout)
         return await self._ask(operation, timeout)
+
+    def live_members(self, *, timeout: Optional[float] = TIMEOUT) -> AsyncContextManager[LiveList[model.Member]]:
+        """Keeps a live list of the members during the ``async with`` block. See
+        ``muster.Client.live_members``."""
+        return self._follow(lambda: follow_members(self._handle), timeout)
 
     async def member(self, name: str, *, timeout: Optional[float] = TIMEOUT) -> model.Member:
         """Looks up a member by name."""
@@ -202,16 +212,15 @@ class Client:
         """
         lease = Lease(self._handle, name, timeout, value, app, self._waits, progress_timeout)
         with contextlib.closing(lease):
-            with lease.waiting() as check:
+            with lease.waiting():
                 while not lease.is_acquired():
-                    check()
-                    await _more(lease, lease.deadline)
+                    await _changed(lease)
             lock = Lock(name, lease)
-            renewing = asyncio.create_task(_read_renewals(lease, lock.lost))
+            watching = asyncio.create_task(_signal_loss(lease, lock.lost))
             try:
                 yield lock
             finally:
-                renewing.cancel()
+                watching.cancel()
 
     async def locks(self, *, timeout: Optional[float] = LONG_TIMEOUT) -> List[model.LockInfo]:
         """Lists the locks that have a holder or waiters."""
@@ -370,6 +379,22 @@ class Client:
         query = _services.Query(tag, tags, all, key, near, since, wait)
         return await self._ask(query.service(name), query.total_timeout(timeout))
 
+    def live_service(
+        self,
+        name: str,
+        *,
+        tag: Optional[str] = None,
+        tags: Optional[Iterable[str]] = None,
+        all: bool = False,
+        key: Optional[str] = None,
+        near: bool = False,
+        timeout: Optional[float] = TIMEOUT,
+    ) -> AsyncContextManager[LiveList[model.Endpoint]]:
+        """Keeps a live list of a service's endpoints during the ``async with`` block. See
+        ``muster.Client.live_service``."""
+        query = _services.Query(tag, tags, all, key, near, None, None)
+        return self._follow(lambda: follow_service(self._handle, name, query), timeout)
+
     async def services(
         self,
         *,
@@ -485,6 +510,16 @@ class Client:
         """Ends only the waits in progress: the client and its streams may outlive the block."""
         self._waits.interrupt()
 
+    @contextlib.asynccontextmanager
+    async def _follow(
+        self, start: Callable[[], Source[T]], timeout: Optional[float]
+    ) -> AsyncGenerator[LiveList[T], None]:
+        source = start()
+        with contextlib.closing(LiveList(source, self._waits)) as live:
+            if not await live.wait(timeout):
+                source.check()
+            yield live
+
     async def _ask(self, operation: Operation[T], timeout: Optional[float]) -> T:
         return await ask(self._handle, operation, timeout, self._waits.checker())
 
@@ -520,20 +555,38 @@ class Lock(Held):
         self.lost: asyncio.Event = Lost(lease)
 
 
-async def _read_renewals(lease: Lease, lost: asyncio.Event) -> None:
+async def _signal_loss(lease: Lease, lost: asyncio.Event) -> None:
     try:
         while lease.reason is None:
-            if not lease.read():
-                await _more(lease, Deadline(lease.left))
-    except MusterError:
-        lease.lose("agent-gone")
+            await _changed(lease)
     finally:
-        lease.let_expire()
         lost.set()
 
 
-async def _more(lease: Lease, deadline: Deadline) -> None:
-    await more(lease.lines, deadline, asyncio.get_running_loop().create_future())
+async def _changed(lease: Lease) -> None:
+    await readable(lease.descriptor, asyncio.get_running_loop().create_future())
+
+
+class LiveList(BaseList[T]):
+    """Like ``muster.LiveList``, with coroutines."""
+
+    async def wait(self, timeout: Optional[float] = None) -> bool:
+        """Waits until the list has changed since the last wait. Returns False after ``timeout``
+        seconds. Cancelling it loses no change."""
+        deadline = Deadline(timeout)
+        with self._waiting():
+            while not self._source.take_change():
+                if deadline.is_over:
+                    return False
+                await readable(self._source.descriptor, asyncio.get_running_loop().create_future(), deadline.left)
+        return True
+
+    async def updates(self) -> AsyncIterator[Tuple[T, ...]]:
+        """Yields the current list, and then the latest one after each change, until it is closed."""
+        with contextlib.suppress(Closed):
+            while True:
+                yield self.current
+                await self.wait()
 
 
 class Events:
@@ -737,7 +790,7 @@ class Inbox(Waking):
                 if call is None:
                     await self._wait(offers.lines, Deadline(None))
                     continue
-                with contextlib.suppress(Silent):  # If the agent recovers, it offers the call again.
+                with ignoring_transient():  # If the agent recovers, it offers the call again.
                     if await call.begin():
                         break
         self._handlers = Handlers(call)

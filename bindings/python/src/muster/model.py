@@ -261,7 +261,8 @@ def time_of(text: str) -> datetime:
     (5, 123456)
     """
     whole, _, fraction = text.rstrip("Z").partition(".")
-    second = datetime.strptime(whole, "%Y-%m-%dT%H:%M:%S").replace(tzinfo=timezone.utc)
+    # Not `strptime`, whose first call imports a module, which fails without a free descriptor.
+    second = datetime.fromisoformat(whole).replace(tzinfo=timezone.utc)
     return second.replace(microsecond=int((fraction + "000000")[:6]))
 
 
