@@ -9,7 +9,6 @@ import signal
 import socket
 import subprocess
 import sys
-import tempfile
 from pathlib import Path
 from typing import Callable
 
@@ -18,6 +17,7 @@ import pytest
 import muster
 from support import Programs, Sidecar
 from testbed.http import Server
+from testbed.processes import ENVIRONMENT
 from testbed.wait import eventually
 
 ROOT = Path(os.environ["MUSTER_ROOT"])
@@ -125,14 +125,13 @@ def test_a_server_is_listed_and_drains_before_it_exits(
     assert server.wait(20) == 0
 
 
-def test_the_fixture_provides_an_agent(tmp_path: Path) -> None:
-    for name in "conftest.py", "test_scheduler.py":
-        write_recipe(tmp_path, name)
-    # Twice: each test gets a new agent.
-    (tmp_path / "test_again.py").write_text((tmp_path / "test_scheduler.py").read_text())
-    with tempfile.TemporaryDirectory() as folder:
-        command = [sys.executable, "-m", "pytest", "-W", "error", f"--basetemp={folder}"]
-        result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=120)
+def test_the_failover_test_passes(tmp_path: Path) -> None:
+    write_recipe(tmp_path, "test_failover.py")
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin/muster").symlink_to(os.environ["MUSTER_BIN"])
+    environment = {**ENVIRONMENT, "PATH": f"{tmp_path}/bin:{os.environ['PATH']}"}
+    command = [sys.executable, "-m", "pytest", "-W", "error"]
+    result = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=170)
     assert result.returncode == 0 and "2 passed" in result.stdout, result.stdout
 
 
