@@ -27,6 +27,8 @@ pub(super) struct Calls {
     begins: BTreeMap<OfferId, Answer>,
     /// The latest offer to each consumer that has a [`Delivery`].
     offered: BTreeMap<OfferId, ConsumerId>,
+    /// The calls to shards that were offered to a worker, and that it has not asked to begin.
+    shard_offers: BTreeMap<OfferId, WorkerId>,
 }
 
 struct Caller {
@@ -38,6 +40,7 @@ struct Caller {
 struct Consumer {
     offers: Sender<(Offer, Option<u32>)>,
     delivery: Option<Rc<Delivery>>,
+    worker: Option<WorkerId>,
     /// Its key in [`Calls::offered`].
     latest: Option<OfferId>,
     /// The offer that is held back until the node has begun it.
@@ -61,6 +64,7 @@ impl Calls {
                 Ok(Outcome::Attending(self.register_consumer(id, None, handle)))
             }
             CallCommand::Begin(offer) => {
+                self.shard_offers.remove(&offer);
                 // The consumer has read it too late, so the deadline must be checked again.
                 if let Some(delivery) = self.delivery_of(offer) {
                     delivery.undo(offer, handle, now);
@@ -114,6 +118,7 @@ impl Calls {
         let consumer = Consumer {
             offers: sender,
             delivery,
+            worker: None,
             latest: None,
             beginning: None,
         };
@@ -155,7 +160,13 @@ impl Calls {
                 return drop(handle.on_drop(move |handle, _| delivery::begin(id, offer, handle)));
             }
         }
-        let shard = handle.read(|node| node.called_shard(offer.id));
+        let shard_of = |offer| handle.read(|node| node.called_shard(offer));
+        let shard = shard_of(offer.id);
+        if let Some(worker) = consumer.worker {
+            self.shard_offers.retain(|of, _| shard_of(*of).is_some());
+            self.shard_offers.insert(offer.id, worker);
+            forward_if_released(offer.id, worker, handle);
+        }
         let _ = consumer.offers.try_send((offer, shard));
     }
 
@@ -186,12 +197,31 @@ impl Handle {
         self.run_in_loop(move |handle, now| {
             handle.check_running()?;
             let id = handle.change(|node| node.attend_shards(&topic, binding, room, now));
-            Ok(handle
-                .feature::<Calls>()
-                .register_consumer(id, None, handle))
+            let mut calls = handle.feature::<Calls>();
+            let attending = calls.register_consumer(id, None, handle);
+            (calls.consumers.entry(id)).and_modify(|consumer| consumer.worker = Some(binding.0));
+            Ok(attending)
         })
         .await
     }
+
+    pub(super) fn forward_calls_to_released_shards(&self) {
+        for (&offer, &worker) in &self.feature::<Calls>().shard_offers {
+            forward_if_released(offer, worker, self);
+        }
+    }
+}
+
+/// A worker does not ask to begin a call to a shard that it has released. So the agent asks, and
+/// the node's refusal sends the call on to the next owner.
+fn forward_if_released(offer: OfferId, worker: WorkerId, handle: &Handle) {
+    drop(handle.on_drop(move |handle, now| {
+        let shard = handle.read(|node| node.called_shard(offer));
+        if shard.is_some_and(|shard| handle.has_released(worker, shard)) {
+            let refused = handle.change(|node| node.begin_call(offer, now));
+            debug_assert!(refused.is_err(), "the node knows of the release");
+        }
+    }));
 }
 
 impl Feature for Calls {

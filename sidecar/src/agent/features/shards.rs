@@ -55,6 +55,8 @@ struct Client {
     updates: Sender<WorkerUpdate>,
     /// The number of updates so far.
     sent: u64,
+    /// The shards that it has not released.
+    owned: BTreeMap<u32, Token>,
 }
 
 impl Feature for Shards {
@@ -69,6 +71,9 @@ impl Feature for Shards {
             }
             if let Some(client) = self.clients.get_mut(&id) {
                 client.sent += 1;
+                if let WorkerUpdate::Held { acquired, .. } = &update {
+                    client.owned.extend(acquired.iter().copied());
+                }
                 let _ = client.updates.try_send(update);
             }
         }
@@ -111,16 +116,17 @@ impl Handle {
                     handle.change(|node| node.join_group(new, u64::from_le_bytes(nonce), now))
                 }
             };
-            Ok(handle.register_worker(id?))
+            Ok(handle.register_worker(id?, owned))
         })
         .await
     }
 
-    fn register_worker(&self, id: WorkerId) -> Worker {
+    fn register_worker(&self, id: WorkerId, owned: Vec<(u32, Token)>) -> Worker {
         let (sender, updates) = unbounded();
         let client = Client {
             updates: sender,
             sent: 0,
+            owned: owned.into_iter().collect(),
         };
         self.feature::<Shards>().clients.insert(id, client);
         let name = self.read(|node| node.worker_names(id).map(|(_, name)| name.to_string()));
@@ -159,7 +165,9 @@ impl Handle {
     ) -> Result<()> {
         self.run_shard_job(move |handle, now| {
             handle.check_group(&group, id)?;
-            Ok(handle.change(|node| node.release_shards(id, &shards, now))?)
+            handle.change(|node| node.release_shards(id, &shards, now))?;
+            handle.note_released(id, &shards);
+            Ok(())
         })
         .await
     }
@@ -174,8 +182,10 @@ impl Handle {
         self.run_shard_job(move |handle, now| {
             handle.check_group(&group, id)?;
             let (count, first) = (failed.len(), failed.first().cloned());
+            let released = Vec::from_iter(failed.iter().map(|of| (of.0, of.1)));
             let shards = failed.iter().map(|(shard, ..)| *shard).collect();
             handle.change(|node| node.fail_shards(id, failed, now))?;
+            handle.note_released(id, &released);
             if let Some((shard, _, failure)) = first {
                 let me = handle.read(|node| node.identity().name);
                 let mut record = recorder::own_record("shard-failed", &me);
@@ -188,6 +198,22 @@ impl Handle {
             Ok(())
         })
         .await
+    }
+
+    fn note_released(&self, id: WorkerId, released: &[(u32, Token)]) {
+        if let Some(client) = self.feature::<Shards>().clients.get_mut(&id) {
+            for (shard, token) in released {
+                if client.owned.get(shard) == Some(token) {
+                    client.owned.remove(shard);
+                }
+            }
+        }
+        self.forward_calls_to_released_shards();
+    }
+
+    pub(super) fn has_released(&self, id: WorkerId, shard: u32) -> bool {
+        let shards = self.feature::<Shards>();
+        (shards.clients.get(&id)).is_some_and(|client| !client.owned.contains_key(&shard))
     }
 
     /// Revokes all shards of a worker.
