@@ -189,4 +189,8 @@ func withMember(members []Member, member Member) []Member {
 
 func compareNames(a, b Member) int { return strings.Compare(a.Name, b.Name) }
 
-func isGone(member Member) bool { return member.State == "dead" || member.State == "left" }
+func isGone(member Member) bool {
+	// One that was never admitted gets no verdict, and is forgotten without an event.
+	hasVanished := member.State == "unreachable" && member.Verdict == ""
+	return hasVanished || member.State == "dead" || member.State == "left"
+}

@@ -36,7 +36,7 @@
 //! | record work in progress | [`Client::write_ledger`] |
 //! | take over a dead member's work | [`Client::left_ledgers`], [`Client::ledger`] |
 //! | send any other request | [`Client::request`], with [`Request`] and [`Response`] |
-//! | use your own event loop | [`Client::start`], [`Client::request_lock`], and `AsFd` of a handle |
+//! | use your own event loop | [`Client::start`], [`Client::request_lock`], a handle's `AsFd` |
 #![cfg_attr(
     feature = "async",
     doc = "| use tokio, smol or another runtime | [`AsyncClient`], [`AsyncEvents`], [`AsyncAttached`] |"

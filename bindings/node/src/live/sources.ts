@@ -39,6 +39,8 @@ function withMember(members: Member[], member: Member): Member[] {
   return [...members, member].sort((a, b) => Buffer.from(a.name).compare(Buffer.from(b.name)));
 }
 
-function isPresent({ state }: Member): boolean {
+function isPresent({ state, verdict }: Member): boolean {
+  // One that was never admitted gets no verdict, and is forgotten without an event.
+  if (state === "unreachable" && !verdict) return false;
   return state !== "dead" && state !== "left";
 }

@@ -10,8 +10,8 @@ use crate::transport::clock;
 
 /// How long a check waits for the reader. It waits in steps, because another pause of the process
 /// would use up a single timeout.
-const CATCH_UP_STEP: Duration = Duration::from_millis(20);
-const CATCH_UP_STEPS: usize = 5;
+const CATCH_UP_STEP: Duration = Duration::from_millis(50);
+const CATCH_UP_STEPS: usize = 10;
 
 /// Any thread may check it. It has no mutex, so a check in a tight loop cannot delay the reader.
 #[derive(Debug, Default)]

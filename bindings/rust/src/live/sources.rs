@@ -64,7 +64,9 @@ fn apply(member: Member, list: &mut State<Member>) {
 }
 
 fn is_present(member: &Member) -> bool {
-    !["dead", "left"].contains(&&*member.state)
+    // One that was never admitted gets no verdict, and is forgotten without an event.
+    let has_vanished = member.state == "unreachable" && member.verdict.is_none();
+    !has_vanished && !["dead", "left"].contains(&&*member.state)
 }
 
 pub(super) struct ServiceQuery {

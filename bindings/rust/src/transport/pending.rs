@@ -335,8 +335,8 @@ impl<'a> Outgoing<'a> {
         sent: Result<Option<T>, Error>,
     ) -> Result<Option<T>, Error> {
         match sent {
-            Ok(None) => self.retry.schedule(None),
-            Err(error) if error.is_busy() => self.retry.schedule(Some(error)),
+            Ok(None) => self.retry.schedule_in_burst(None),
+            Err(error) if error.is_busy() => self.retry.schedule_in_burst(Some(error)),
             sent => return sent,
         }
         Ok(None)

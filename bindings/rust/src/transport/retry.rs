@@ -1,5 +1,6 @@
 //! The pause before a request is repeated.
 
+use std::hash::{BuildHasher, RandomState};
 use std::panic::AssertUnwindSafe;
 use std::time::{Duration, Instant};
 
@@ -8,6 +9,9 @@ use crate::transport::waiting::Readiness;
 
 const FIRST_DELAY: Duration = Duration::from_millis(5);
 const MAX_DELAY: Duration = Duration::from_millis(100);
+
+/// The same for the requests of a burst, whose retries would otherwise use up the CPU.
+const MAX_BURST_DELAY: Duration = Duration::from_millis(400);
 
 /// An exponential backoff. The first attempt is due immediately.
 #[derive(Debug, Default)]
@@ -20,8 +24,19 @@ pub(crate) struct Retry {
 impl Retry {
     /// Records a failed attempt. A full listen queue has no error.
     pub(crate) fn schedule(&mut self, cause: Option<Error>) {
-        self.delay = (self.delay * 2).clamp(FIRST_DELAY, MAX_DELAY);
-        self.at = Some(Instant::now() + self.delay);
+        self.back_off(MAX_DELAY, cause);
+    }
+
+    /// The same for a request that may be one of thousands.
+    pub(crate) fn schedule_in_burst(&mut self, cause: Option<Error>) {
+        self.back_off(MAX_BURST_DELAY, cause);
+    }
+
+    fn back_off(&mut self, limit: Duration, cause: Option<Error>) {
+        self.delay = (self.delay * 2).clamp(FIRST_DELAY, limit);
+        // Requests that were refused together must not return together.
+        let jitter = (RandomState::new().hash_one(()) % 512) as f64 / 1024.0;
+        self.at = Some(Instant::now() + self.delay.mul_f64(1.0 - jitter));
         *self.cause = cause;
     }
 

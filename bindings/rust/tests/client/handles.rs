@@ -96,3 +96,25 @@ fn requests_and_calls_wait_for_a_busy_agent_but_a_call_that_was_sent_is_not_repe
     let outcome = client.invoke(&Call::new("m3", "stop")).unwrap();
     assert_eq!(outcome, Outcome::Unknown("agent-gone".into()));
 }
+
+#[test]
+fn a_live_list_omits_members_that_are_gone_or_vanished_before_their_admission() {
+    let member = |name, state, verdict: Option<&str>| {
+        json!({"name": name, "state": state, "verdict": verdict, "addr": "10.0.0.1:1", "since": "",
+            "instance": 1, "incarnation": 0, "view": 1, "tags": {}, "voter": false, "self": false})
+    };
+    let members = [
+        member("cut-off", "unreachable", Some("up")),
+        member("dead", "dead", Some("dead")),
+        member("joining", "alive", None),
+        member("vanished", "unreachable", None),
+    ];
+    let reset = json!({"type": "reset", "cursor": "7.1", "time": "", "view": 1, "epoch": 1,
+        "reason": "", "members": members});
+    let head = "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\n\r\n";
+    let peer = Peer::new([Step::Sends(format!(
+        "{head}event: reset\ndata: {reset}\n\n"
+    ))]);
+    let list = Client::at(peer.socket()).live_members().unwrap().current();
+    assert!(list.iter().map(|of| &of.name).eq(["cut-off", "joining"]));
+}

@@ -1,6 +1,6 @@
 //! The driver of the async Rust client. `RUNTIME` selects `tokio` or `smol`.
 //!
-//! Each wait for the next item of a handle is cancelled after a moment and started again, so every
+//! Each wait for the next item of a handle is cancelled once and started again, so every
 //! scenario also shows that `select!` loses nothing.
 
 mod protocol;
@@ -90,6 +90,7 @@ async fn run_until_dropped(client: &AsyncClient, arguments: &[&str]) -> Result<(
         }
         ["burst", count, target, topic] => {
             let call = protocol::call(target, topic, "burst", "30000");
+            let client = &client.clone().with_timeout(call.deadline());
             burst(client, &call, count.parse().expect("a count")).await?;
         }
         ["answer", topic] => answer(client.serve(topic).await?).await?,
@@ -107,8 +108,9 @@ async fn until(condition: fn() -> bool) {
 /// Cancels the wait once, and then relies on the stream's own wakeup.
 async fn next<S: Stream + Unpin>(stream: &mut S) -> Option<S::Item> {
     select! {
+        biased;
         item = stream.next() => item,
-        _ = Timer::after(STEP) => stream.next().await,
+        () = smol::future::yield_now() => stream.next().await,
     }
 }
 
@@ -128,10 +130,8 @@ async fn attach(client: &AsyncClient, app: &str, port: &str) -> Result<(), Error
         .attach_service(app, &protocol::registration(port))
         .await?;
     println!("attached");
-    while !is_stopped() {
-        if let Some(body) = next_order().await {
-            protocol::print_write(client.write_ledger(app, body.as_bytes(), 2, None).await);
-        }
+    while let Some(body) = next_order().await {
+        protocol::print_write(client.write_ledger(app, body.as_bytes(), 2, None).await);
     }
     attached.detach().await
 }
@@ -158,11 +158,11 @@ async fn hold(lock: AsyncLockGuard) {
                 is_lost = true;
                 println!("lost {reason}");
             }
-            order = next_order() => if order.is_some() {
-                print_words("valid", lock.is_held().then(|| lock.token()));
+            Some(_) = next_order() => print_words("valid", lock.is_held().then(|| lock.token())),
+            _ = Timer::after(STEP) => if !is_hanging() {
+                lock.progress();
             },
         }
-        (!is_hanging()).then(|| lock.progress());
     }
 }
 
@@ -176,10 +176,10 @@ async fn work(mut worker: AsyncWorker) -> Result<(), Error> {
         Ok::<(), Error>(())
     });
     spawn(async move {
-        loop {
-            next_order().await.inspect(|_| protocol::check_shards());
-            is_stopped().then(|| group.leave());
+        while next_order().await.is_some() {
+            protocol::check_shards();
         }
+        group.leave();
     });
     while let Some(shard) = next(&mut worker).await {
         let shard = protocol::start(shard?);

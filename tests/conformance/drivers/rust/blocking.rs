@@ -51,6 +51,7 @@ fn run(arguments: &[&str]) -> Result<(), Error> {
         }
         ["burst", count, target, topic] => {
             let call = protocol::call(target, topic, "burst", "30000");
+            let client = &client.clone().with_timeout(call.deadline());
             burst(client, &call, count.parse().expect("a count"))?;
         }
         ["answer", topic] => answer(client.serve(topic)?)?,
@@ -101,7 +102,7 @@ where
 fn attach(client: &Client, app: &str, port: &str) -> Result<(), Error> {
     let attached = client.attach_service(app, &protocol::registration(port))?;
     println!("attached");
-    while let Some(body) = unless_stopped(|| Ok(next_order()))? {
+    while let Some(body) = next_order() {
         protocol::print_write(client.write_ledger(app, body.as_bytes(), 2, None));
     }
     attached.detach()
@@ -124,17 +125,16 @@ fn hold(lock: &LockGuard) {
     println!("held {}", lock.token());
     thread::scope(|scope| {
         scope.spawn(|| {
-            if let Ok(Some(reason)) = unless_stopped(|| Ok(lock.wait_for_loss(STEP))) {
+            let step = || {
+                (!is_hanging()).then(|| lock.progress());
+                Ok(lock.wait_for_loss(STEP))
+            };
+            if let Ok(Some(reason)) = unless_stopped(step) {
                 println!("lost {reason}");
             }
         });
-        while !is_stopped() {
-            if !is_hanging() {
-                lock.progress();
-            }
-            if next_order().is_some() {
-                print_words("valid", lock.is_held().then(|| lock.token()));
-            }
+        while next_order().is_some() {
+            print_words("valid", lock.is_held().then(|| lock.token()));
         }
     });
 }
@@ -149,10 +149,10 @@ fn work(worker: Worker) -> Result<(), Error> {
         })
     });
     thread::spawn(move || {
-        loop {
-            next_order().inspect(|_| protocol::check_shards());
-            is_stopped().then(|| group.leave());
+        while next_order().is_some() {
+            protocol::check_shards();
         }
+        group.leave();
     });
     for shard in worker {
         let shard = protocol::start(shard?);

@@ -9,13 +9,12 @@ use muster_client::shapes::{Endpoint, Member, Registration};
 use muster_client::{Call, Error, Outcome, OwnedShard, StreamData, WantedLock, WantedShards};
 use smol::channel::{Receiver, Sender, unbounded};
 
-/// How often work reports progress, and how often a loop looks for orders.
+/// How often work reports progress, and how often a loop looks for `stop`.
 pub(crate) const STEP: Duration = Duration::from_millis(20);
 
 static IS_HANGING: AtomicBool = AtomicBool::new(false);
-static IS_STOPPED: AtomicBool = AtomicBool::new(false);
 
-/// The orders `check` and `write`.
+/// The orders `check` and `write`. `stop` closes the channel.
 static ORDERS: LazyLock<(Sender<String>, Receiver<String>)> = LazyLock::new(unbounded);
 
 static SHARDS: Mutex<Vec<Weak<OwnedShard>>> = Mutex::new(Vec::new());
@@ -36,7 +35,7 @@ pub(crate) fn main(run: impl FnOnce(&[&str]) -> Result<(), Error>) {
 fn read_orders() {
     for line in io::stdin().lines().map_while(Result::ok) {
         match line.as_str() {
-            "stop" => IS_STOPPED.store(true, Ordering::SeqCst),
+            "stop" => _ = ORDERS.0.close(),
             "go" => IS_HANGING.store(false, Ordering::SeqCst),
             "hang" => {
                 IS_HANGING.store(true, Ordering::SeqCst);
@@ -53,16 +52,12 @@ pub(crate) fn is_hanging() -> bool {
 }
 
 pub(crate) fn is_stopped() -> bool {
-    IS_STOPPED.load(Ordering::SeqCst)
+    ORDERS.0.is_closed()
 }
 
-/// Waits one step for `check`, or for the body of a `write`.
+/// Waits for `check`, or for the body of a `write`. Returns `None` after `stop`.
 pub(crate) async fn next_order() -> Option<String> {
-    let step = async {
-        smol::Timer::after(STEP).await;
-        None
-    };
-    let order = smol::future::or(async { ORDERS.1.recv().await.ok() }, step).await?;
+    let order = ORDERS.1.recv().await.ok()?;
     Some(order.trim_start_matches("write ").to_owned())
 }
 
@@ -124,7 +119,7 @@ pub(crate) fn print_words(first: &str, words: impl IntoIterator<Item = impl std:
 pub(crate) fn print_error(error: &Error) {
     if let Error::Refused(problem) = error {
         println!("error {}", problem.word());
-    } else if let Error::NoAgent(_) = error {
+    } else if matches!(error, Error::NoAgent(_)) && error.is_passing() {
         println!("error no-agent");
     } else {
         println!("error {error}");
