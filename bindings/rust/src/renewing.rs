@@ -128,6 +128,12 @@ impl AsFd for RenewingLines {
     }
 }
 
+impl Drop for RenewingLines {
+    fn drop(&mut self) {
+        self.stop_renewing();
+    }
+}
+
 impl Shared {
     fn read(&self, stop: &Stop) {
         let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
