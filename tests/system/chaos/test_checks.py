@@ -99,6 +99,7 @@ DEATH = [KILLED, event(1), view(2, 1, "h2/1"), view(12, 2, gone=["h2/1"]), event
 # The cluster's tolerance is that of h3.
 TOLERANT = [settings("h1", 2), settings("h3", 8), entry("steady", -80)]
 RETIRED = [entry("retired", -70, "h3"), entry("steady", -60)]
+LAGGING = [entry("live", t, wrong=["h2"]) for t in range(9)]
 END = entry("steady", 100)
 
 # For each rule: what both histories begin with, the correct end, and the wrong end.
@@ -106,6 +107,9 @@ CASES = {
     "one holder": [
         (holds("h1", 1, 1, 3), holds("h2", 2, 4), holds("h2", 2, 2)),
         (holds("h1", 1, 1, 5) + [SPLIT], holds("h2", 2, 2), holds("h2", 2, 4)),
+    ],
+    "live lists are current": [
+        (LAGGING, [entry("live", 9, wrong=["h3"])], [entry("live", 9, wrong=["h2"])]),
     ],
     "separate clusters": [
         ([second(view(1, 2, "h2/7"))], [up(2, "h2/1")], [up(2, "h2/7")]),

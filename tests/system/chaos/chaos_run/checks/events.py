@@ -7,6 +7,9 @@ from collections.abc import Iterator
 from ..history import Entry, having, host_of
 from .base import Violation
 
+# A live list may lag for fewer comparisons in a row than this. They are half a second apart.
+LAG = 10
+
 
 def cursor_of(entry: Entry) -> tuple[int, int]:
     """The run of the agent, and the position in its events."""
@@ -58,3 +61,13 @@ def check_completeness(history: list[Entry]) -> Iterator[Violation]:
             # An agent sends neither `member-left` nor `member-dead` about itself.
             for subject in (admitted - came) | {one for one in removed - went if host_of(one) != host}:
                 yield Violation(after["t"], "no event is lost", f"{host} got no event for the verdict on {subject}")
+
+
+def check_live_lists(history: list[Entry]) -> Iterator[Violation]:
+    streaks: dict[str, dict[str, int]] = defaultdict(dict)
+    for entry in having("live", history):
+        host = entry["host"]
+        streaks[host] = {subject: streaks[host].get(subject, 0) + 1 for subject in entry["wrong"]}
+        for subject, length in streaks[host].items():
+            if length == LAG:
+                yield Violation(entry["t"], "live lists are current", f"the list on {host} stays wrong about {subject}")

@@ -140,6 +140,20 @@ def list_members(client: muster.Client) -> None:
     )
 
 
+def compare_live_lists(client: muster.Client) -> None:
+    """Records by what the live lists differ from the agent's own answers."""
+    with client.live_members() as members, client.live_service("worker") as service:
+        while True:
+            pause(0.5)
+            with contextlib.suppress(muster.MusterError):
+                known = [one for one in client.members() if one.verdict or one.state != "unreachable"]
+                present = {member.name for member in known if member.state not in ("dead", "left")}
+                ports = {str(one.port) for one in client.service("worker").endpoints}
+                wrong = set() if members.is_stale else present ^ {member.name for member in members.current}
+                wrong |= set() if service.is_stale else ports ^ {str(one.port) for one in service.current}
+                record("live", wrong=sorted(wrong))
+
+
 def repeat(workload: Callable[[muster.Client], None]) -> None:
     client = None
     while True:
@@ -154,6 +168,7 @@ def repeat(workload: Callable[[muster.Client], None]) -> None:
         pause(0.1)
 
 
-for workload in lead, own_shards, call, answer, keep_ledger, take_over, list_services, watch, list_members:
+observers = list_services, watch, list_members, compare_live_lists
+for workload in lead, own_shards, call, answer, keep_ledger, take_over, *observers:
     if not selected or workload.__name__ in selected:
         threading.Thread(target=repeat, args=[workload]).start()
