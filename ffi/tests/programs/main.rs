@@ -197,6 +197,11 @@ fn typed_handles_wait_end_and_reject_invalid_arguments() {
 }
 
 #[test]
+fn a_call_follows_a_shard_that_was_released_before_it_was_read() {
+    run_with_agent("moving.c", &[]);
+}
+
+#[test]
 fn typed_handles_keep_their_descriptors_over_an_agent_restart() {
     run_with_restarts("descriptors.c");
 }
