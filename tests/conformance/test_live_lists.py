@@ -1,7 +1,6 @@
-import time
-
 from testbed.agent import Agent
 from testbed.loopback import SHORT_TIMEOUTS
+from testbed.schedule import pause
 from testbed.wait import eventually
 
 #: How long a restarted agent cannot reach its peer, in seconds. Every library reconnects in that time.
@@ -40,7 +39,7 @@ def test_lists_are_never_partial_over_a_restart_of_the_agent(cluster, drive):
         n2.kill()
         # `n2.start` would wait until it has joined.
         Agent.start(n2)
-        time.sleep(ISOLATION)
+        pause(ISOLATION)
     [n3] = cluster(1)
     drive(n3, "attach web 8081")
     shows(members, "n1 n2 n3")

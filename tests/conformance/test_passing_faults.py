@@ -1,8 +1,8 @@
 """A fault that passes ends nothing for good."""
 
 import os
-import time
 
+from testbed.schedule import pause
 from testbed.wait import eventually
 
 #: How long the socket denies access, in seconds. Every library tries to connect in that time.
@@ -33,7 +33,7 @@ def test_a_socket_that_denies_access_during_a_restart_costs_nothing(cluster, dri
     os.chmod(n2.socket, 0)
     n2.kill()
     assert drive(n2, "members").expect("error") != ["no-agent"]
-    time.sleep(DENIAL)
+    pause(DENIAL)
     os.unlink(n2.socket)
     n2.start()
 
@@ -65,7 +65,7 @@ def test_repeated_pauses_within_the_tolerance_cost_no_lease(cluster, drive):
     worker.expect("start 0")
     for _ in range(3):
         with holder.paused(), worker.paused():
-            time.sleep(PAUSE)
+            pause(PAUSE)
             holder.send("check")
             worker.send("check")
         assert holder.expect("valid") == [token]

@@ -1,4 +1,4 @@
-"""Delays that are part of a measured scenario: a drain time, a period under load, or a random moment of failure."""
+"""Delays that are part of a scenario: a drain time, a period under load, or the moment or length of a fault."""
 
 import time
 

@@ -77,9 +77,7 @@ class Lease:
         if self.is_inherited:
             return "not-renewed"
         reason = _lib.lib.muster_lock_reason(self._handle)
-        code = _lib.text(reason) if reason else None
-        # A suspended holder gets one reason, whether the agent or its own clock tells it first.
-        return "not-renewed" if code == "not-read" else code
+        return _lib.text(reason) if reason else None
 
     @contextlib.contextmanager
     def waiting(self) -> Generator[None, None, None]:

@@ -48,6 +48,10 @@ impl LossReason {
     /// Converts the `reason` of a line.
     pub(crate) fn of(code: &str) -> LossReason {
         use LossReason::{Leaving, NotRenewed, Other, Released, Stalled, TakenAway};
+        // A paused holder gets one reason, whether the agent or its own clock reports it first.
+        if code == "not-read" {
+            return NotRenewed;
+        }
         let mut known = [NotRenewed, TakenAway, Stalled, Leaving, Released].into_iter();
         let known = known.find(|reason| reason.as_str() == code);
         known.unwrap_or_else(|| Other(code.to_owned()))

@@ -50,8 +50,6 @@ struct State {
     released: Vec<ShardToken>,
     /// The same for shards whose work has failed.
     failed: Vec<FailedShard>,
-    /// Whether the agent may still count a shard that is not in `owned`.
-    is_releasing: bool,
     is_leaving: bool,
 }
 
@@ -119,11 +117,6 @@ impl ShardHandle {
         self.read(|state| Some(state.owned.get(&shard)?.token))?
     }
 
-    /// Whether the worker does not own this shard, and the agent knows that.
-    pub(crate) fn has_released(&self, shard: u32) -> bool {
-        self.read(|state| !state.is_releasing && !state.owned.contains_key(&shard)) == Some(true)
-    }
-
     pub(crate) fn has_lease(&self) -> bool {
         !self.is_inherited() && !self.deadline.left().is_zero()
     }
@@ -159,7 +152,6 @@ impl State {
             return;
         };
         self.owned.remove(&shard.shard);
-        self.is_releasing = true;
         match stall.map(|(failure, _)| failure).or(failure) {
             Some(failure) => self.failed.push(FailedShard { shard, failure }),
             None => self.released.push(shard),
@@ -244,9 +236,7 @@ impl Session {
     /// Records that the worker has lost its shards, or has left.
     pub(crate) fn end(&mut self) {
         self.is_over = true;
-        let mut state = self.handle.state();
-        state.owned.clear();
-        state.is_releasing = true;
+        self.handle.state().owned.clear();
     }
 
     /// Applies a line, and removes the shards from it that an earlier line has already reported.
@@ -412,7 +402,6 @@ impl Session {
             let body = serde_json::to_vec(&FailedShards { shards }).expect("it has no map");
             return Some((purpose, post("fail").with_body(JSON, body)));
         }
-        state.is_releasing = self.is_over || !state.released.is_empty();
         let shards = Some(take(&mut state.released)).filter(|shards| !shards.is_empty())?;
         let request = with_shards(post("release"), shards.clone());
         Some((Purpose::Release(shards), request))

@@ -5,7 +5,7 @@
 //! next call before that gets a new connection.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use muster_peer::fork::Generation;
 
@@ -15,7 +15,6 @@ use crate::calls::subscription::Subscription;
 use crate::client::Client;
 use crate::error::Error;
 use crate::operations;
-use crate::shapes::Offered;
 use crate::shards::worker::State;
 use crate::shards::{OwnedShard, Worker};
 use crate::transport::background::Monitor;
@@ -33,11 +32,6 @@ pub(crate) struct Receiver {
     current: Option<Box<Consumer>>,
     /// The shard of the call that is being begun.
     shard: Option<OwnedShard>,
-    /// Instead of that, the number of a shard that was released. The agent sends the call on to the
-    /// next owner only when it refuses to begin it.
-    released: Option<u32>,
-    /// A call that began nevertheless, and when: the shard's next `acquired` line is on its way.
-    ahead: Option<(Offered, Instant)>,
     /// Each call in progress has a weak reference to it.
     returned: Arc<Mutex<Returned>>,
     has_connected: bool,
@@ -69,8 +63,6 @@ impl Receiver {
             worker: worker.map(|worker| Arc::clone(&worker.state)),
             current: None,
             shard: None,
-            released: None,
-            ahead: None,
             returned: Arc::default(),
             has_connected: worker.is_some(),
         }
@@ -87,7 +79,7 @@ impl Receiver {
         // A worker cancels the inboxes of a session that has ended.
         (self.current).take_if(|current| current.inbox.canceller.is_cancelled());
         if self.current.is_none() && Arc::weak_count(&self.returned) < CONCURRENT {
-            (self.shard, self.ahead) = (None, None);
+            self.shard = None;
             self.current = self
                 .subscribe()?
                 .map(|inbox| Box::new(Consumer::new(inbox)));
@@ -130,34 +122,20 @@ impl Receiver {
         let Some(current) = self.current.as_mut().filter(|_| is_open) else {
             return Ok(None);
         };
-        // A call can arrive before its shard's `acquired` line was read, or after the work.
-        let may_begin = |number: Option<u32>| {
+        // A call can arrive before its shard's `acquired` line was read, or after the work. In the
+        // second case, the agent forwards it when the shard is released.
+        let next = current.next_if(|number| {
             self.worker.as_ref().is_none_or(|worker| {
                 self.shard = number.and_then(|number| worker.shard_for_call(number));
-                self.released =
-                    number.filter(|&of| self.shard.is_none() && worker.has_released(of));
-                self.shard.is_some() || self.released.is_some()
+                self.shard.is_some()
             })
-        };
-        let (ahead, since) = self.ahead.take().unzip();
-        let next = ahead.map_or_else(|| current.next_if(may_begin), |call| Ok(Some(call)));
-        let mut shard = self.shard.take_if(|_| !current.is_beginning());
+        });
+        let shard = self.shard.take_if(|_| !current.is_beginning());
         let offered = match next.inspect_err(|_| current.disconnect()) {
             Ok(Some(offered)) => offered,
             Err(error) if !error.is_transient() => return Err(error),
             Ok(None) | Err(_) => return Ok(None),
         };
-        if let (Some(worker), Some(number)) = (&self.worker, self.released) {
-            shard = worker.shard_for_call(number);
-            if shard.is_none() {
-                let since = since.unwrap_or_else(Instant::now);
-                match since.elapsed() < Duration::from_millis(offered.left_ms) {
-                    true => self.ahead = Some((offered, since)),
-                    false => current.disconnect(),
-                }
-                return Ok(None);
-            }
-        }
         lock(&self.returned).is_receiver_open = false;
         Ok(Some(IncomingCall {
             body: offered.bytes(),
@@ -185,8 +163,7 @@ impl Pollable for Receiver {
     }
 
     fn awaits(&self) -> Readiness<'_> {
-        let current = self.current.as_deref().filter(|_| self.ahead.is_none());
-        current.map_or_else(Readiness::moment, Consumer::awaits)
+        (self.current.as_deref()).map_or_else(Readiness::moment, Consumer::awaits)
     }
 
     fn timeout_error(&mut self, waited: Duration) -> Error {

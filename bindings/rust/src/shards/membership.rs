@@ -128,7 +128,7 @@ impl Joiner {
         });
         drop(reading);
         let inboxes = self.state.with(|state| {
-            (state.session, state.grants, state.handle) = Default::default();
+            (state.session, state.grants) = Default::default();
             take(&mut state.inboxes)
         })?;
         *(membership.unread.lock()).unwrap_or_else(PoisonError::into_inner) = Some(lines);
@@ -183,7 +183,6 @@ impl Joiner {
             "renewed" => return Ok(()),
             "joined" => self.state.update(|state| {
                 (state.session, state.name) = (line.session.clone(), line.worker.clone());
-                state.handle = Some(membership.handle.clone());
             }),
             "acquired" => {
                 for &shard in &line.shards {

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use super::WantedShards;
 use super::membership::Joiner;
 use super::owned::{Grant, OwnedShard};
-use super::{ShardHandle, WantedShards};
 use crate::client::Client;
 use crate::error::Error;
 use crate::shapes::{ShardLine, ShardToken};
@@ -86,7 +86,6 @@ pub(super) enum Item {
 pub(crate) struct State {
     pub(super) items: VecDeque<Item>,
     pub(super) grants: BTreeMap<u32, Weak<Grant>>,
-    pub(super) handle: Option<ShardHandle>,
     pub(super) name: Option<String>,
     pub(crate) session: Option<String>,
     /// The inboxes of the session, which end with it.
@@ -106,12 +105,6 @@ impl Monitor<State> {
     pub(crate) fn shard_for_call(&self, number: u32) -> Option<OwnedShard> {
         let grant = self.with(|state| state.grants.get(&number)?.upgrade());
         OwnedShard::for_call(grant.ok()??)
-    }
-
-    /// Whether the worker has owned this shard, and the agent has confirmed its release.
-    pub(crate) fn has_released(&self, number: u32) -> bool {
-        let handle = self.with(|state| state.grants.get(&number).and(state.handle.clone()));
-        matches!(handle, Ok(Some(handle)) if handle.has_released(number))
     }
 }
 
