@@ -156,13 +156,12 @@ impl LockGuard {
     /// Why the lock was lost, or `None` while it [is held](LockGuard::is_held).
     pub fn reason(&self) -> Option<LossReason> {
         let state = &self.request.state;
-        let reason = match state.with(|state| state.loss.clone()) {
-            Ok(None) if self.grant.deadline.left().is_zero() => {
-                state.with(|state| Some(state.lose(LossReason::NotRenewed)))
-            }
-            known => known,
-        };
-        reason.unwrap_or(Some(LossReason::NotRenewed))
+        // The lines that are read while the deadline is checked may report a loss.
+        if state.is_quiet() && !self.grant.deadline.left().is_zero() && state.is_quiet() {
+            return None;
+        }
+        let reason = state.with(|state| state.lose(LossReason::NotRenewed));
+        Some(reason.unwrap_or(LossReason::NotRenewed))
     }
 
     /// Waits up to `timeout` until the lock is lost, and returns the [reason](LockGuard::reason).

@@ -1,6 +1,7 @@
 //! The thread behind a handle, and the state that the two share.
 
 use std::os::fd::{AsFd, BorrowedFd};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 #[cfg(feature = "async")]
 use std::task::{Context, Poll, ready};
@@ -88,6 +89,7 @@ pub(crate) trait Awaited {
 #[derive(Debug)]
 pub(crate) struct Monitor<T> {
     state: Mutex<T>,
+    is_ready: AtomicBool,
     ready: Wakeup,
     tasks: Event,
 }
@@ -96,6 +98,7 @@ impl<T: Awaited> Monitor<T> {
     pub(crate) fn new(state: T) -> Result<Monitor<T>, Error> {
         Ok(Monitor {
             state: Mutex::new(state),
+            is_ready: AtomicBool::new(false),
             ready: Wakeup::new().map_err(system)?,
             tasks: Event::new(),
         })
@@ -107,9 +110,8 @@ impl<T: Awaited> Monitor<T> {
             return Err(Error::inherited());
         }
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let was_ready = state.is_ready();
-        let result = act(&mut state);
-        match (was_ready, state.is_ready()) {
+        let (result, is_ready) = (act(&mut state), state.is_ready());
+        match (self.is_ready.swap(is_ready, Ordering::SeqCst), is_ready) {
             (true, false) => _ = self.ready.take(),
             (false, true) => {
                 self.ready.set();
@@ -119,6 +121,11 @@ impl<T: Awaited> Monitor<T> {
             (true, true) | (false, false) => {}
         }
         Ok(result)
+    }
+
+    /// Whether a wait would block. It takes no mutex, so a tight loop cannot starve the thread.
+    pub(crate) fn is_quiet(&self) -> bool {
+        !self.ready.is_inherited() && !self.is_ready.load(Ordering::SeqCst)
     }
 
     /// Like [`Monitor::with`], but does nothing in a forked child.
