@@ -148,13 +148,11 @@ while True:
 def test_events(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
     (watch, take_over, by_hand), (sample,) = commands(*samples("events")), samples("events", "python")
-    (gone,) = samples("programs", "python")
     expected = [
         (here.start(watch), "member-dead         m3"),
         (here.start(take_over), "take-over runs:  member-dead"),
         (here.start(by_hand), "event: member-dead"),
         (here.python(sample.replace("...", "print(event.type.value)")), "member-dead"),
-        (here.python(gone), "m3 is gone"),
     ]
     here.sidecar.await_subscribers(len(expected))
     there.sidecar.kill()
@@ -228,6 +226,12 @@ def test_operating(hosts: Tuple[Host, Host]) -> None:
     here, _ = hosts
     (update,) = commands(*samples("operating"))
     here.start(update).wait_for("update runs")
+
+
+def test_programs(hosts: Tuple[Host, Host]) -> None:
+    here, _ = hosts
+    (sample,) = samples("programs", "python")
+    here.python(sample).wait_for("['m1', 'm3']")
 
 
 @pytest.mark.system
