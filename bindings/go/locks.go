@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -18,6 +20,9 @@ type LockOptions struct {
 	// ProgressTimeout gives up the lock unless [Lock.Progress] is called at least this often. By
 	// default, a program that hangs keeps the lock.
 	ProgressTimeout time.Duration
+	// Priority is from -1000 to 1000. The waiter with the highest one is next. It never displaces a
+	// holder.
+	Priority int
 }
 
 // Lock is a cluster-wide lock that this process has acquired. It is renewed in the background, and
@@ -29,6 +34,7 @@ type Lock struct {
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
 	progress progress
+	isPaused atomic.Bool // Whether an operator has paused its failover.
 	running  sync.WaitGroup
 	closing  sync.Once
 }
@@ -64,6 +70,11 @@ func (c *Client) acquire(
 		return nil, err
 	}
 	r := newRequest("POST", "/v1/locks/%s", name).optional("value", o.Value).optional("app", o.App)
+	if o.Priority < -1000 || o.Priority > 1000 {
+		return nil, invalid("Priority is %d: pass one from -1000 to 1000", o.Priority)
+	} else if o.Priority != 0 {
+		r = r.param("priority", strconv.Itoa(o.Priority))
+	}
 	if waits {
 		r = r.within(0) // The request keeps its place even if the agent is suspended.
 	} else {
@@ -159,6 +170,7 @@ func (l *Lock) apply(line *lockLine) {
 	switch line.State {
 	case "held":
 		l.lease.renew(line.Until, line.LeaseMs, line.GraceMs, line.Secret)
+		l.isPaused.Store(line.Reason == "paused")
 		if line.Reason == "moving" {
 			// The lease is still renewed while the work stops. The coordinator limits that time.
 			l.cancel(&LostError{"moved", "it is being moved to another member"})
@@ -185,6 +197,9 @@ func (l *Lock) watch() {
 	defer l.running.Done()
 	for sleep(l.lease.ctx, l.lease.nextCheck()) {
 		l.lease.check()
+		if l.isPaused.Load() {
+			l.Progress()
+		}
 		if stall := l.progress.check(); stall != nil && l.Err() == nil {
 			l.lease.lose(stall)
 			// This only explains the loss. It must precede the release, so Close waits for it.

@@ -484,6 +484,8 @@ type LockInfo struct {
 	// The earlier holders known to the coordinator, most recent first. Present only in the response
 	// for a single lock.
 	Past []PastLock `json:"past,omitempty"`
+	// When the pause of its failover expires, while there is one. RFC 3339, UTC, milliseconds.
+	PausedUntil time.Time `json:"paused_until,omitempty"`
 	// When the holder acquired the lock. RFC 3339, UTC, milliseconds.
 	Since time.Time `json:"since"`
 	// Whether the lock is `held` or `free`.
@@ -531,9 +533,10 @@ type lockLine struct {
 	// The duration of the lease after each renewal, in milliseconds (`held`).
 	LeaseMs uint64 `json:"lease_ms,omitempty"`
 	// Why the lock was lost or refused (`lost`, `refused`), that it should be released because it
-	// is `moving` (`held`), or that this member is `drained` (`waiting`). More values may be added.
-	// Known values: moving, drained, freed, not-read, not-renewed, taken-away, not-known, leaving,
-	// held, unsure, full, no-coordinator, earlier-release.
+	// is `moving` or that its failover is `paused` (`held`), or that this member is `drained` or
+	// the request `ineligible` (`waiting`). More values may be added. Known values: moving, paused,
+	// drained, ineligible, freed, not-read, not-renewed, taken-away, not-known, leaving, held,
+	// unsure, full, no-coordinator, earlier-release.
 	Reason string `json:"reason,omitempty"`
 	// Needed to resume the lock; do not share it. With `Muster-Resume`, it is in the first `held`
 	// line, and again whenever it changes.
@@ -549,7 +552,7 @@ type lockLine struct {
 
 // locks: A list of locks.
 type locks struct {
-	// The locks that have a holder or waiters, sorted by name.
+	// The locks that have a holder or waiters, or are paused, sorted by name.
 	Locks []LockInfo `json:"locks"`
 }
 

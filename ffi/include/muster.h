@@ -413,6 +413,10 @@ typedef enum {
    Live service, text, repeatable: any parameter of a service query, as `NAME=VALUE`.
    */
   MUSTER_OPTION_PARAMETER = 23,
+  /*
+   Lock: its priority as a waiter, from -1000 to 1000. Cast a negative one to `uint64_t`.
+   */
+  MUSTER_OPTION_PRIORITY = 24,
 } muster_option;
 
 typedef struct muster_agent muster_agent;

@@ -59,9 +59,12 @@ pub enum OptionId {
     Meta = 22,
     /// Live service, text, repeatable: any parameter of a service query, as `NAME=VALUE`.
     Parameter = 23,
+    /// Lock: its priority as a waiter, from -1000 to 1000. Cast a negative one to `uint64_t`.
+    Priority = 24,
 }
 
-const NUMBERS: [(OptionId, &str); 12] = [
+const NUMBERS: [(OptionId, &str); 13] = [
+    (OptionId::Priority, "PRIORITY"),
     (OptionId::TimeoutMs, "TIMEOUT_MS"),
     (OptionId::RequestTimeoutMs, "REQUEST_TIMEOUT_MS"),
     (OptionId::ProgressTimeoutMs, "PROGRESS_TIMEOUT_MS"),

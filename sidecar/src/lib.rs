@@ -46,3 +46,5 @@ pub mod settings;
 pub mod shapes;
 
 pub use daemon::{Member, MemberBuilder, MemberError};
+/// The client of an embedded [`Member`].
+pub use muster_client;

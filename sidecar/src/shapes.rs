@@ -22,7 +22,7 @@ pub use apps::{app, apps_of, ending, health, signal_name};
 pub(crate) use conflict::{CONFLICT_ADVICE, describe_conflict};
 pub use events::event;
 pub use keys::keys;
-pub(crate) use locks::{DRAINED, annotate_lock_line, lock_report};
+pub(crate) use locks::{DRAINED, INELIGIBLE, annotate_lock_line, lock_reports, lock_waiters};
 pub use locks::{lock, lock_event, lock_line};
 pub use muster_client::shapes::{
     App, Apps, Attach, AttachedLine, CallSummary, Called, Case, Contact, Coordinator, Cursor,

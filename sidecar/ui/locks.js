@@ -73,13 +73,15 @@ function summary(locks) {
 }
 
 /** @param {Lock} lock */
-function holder({ holder, waiting }) {
-  if (!holder) return waiting > 0 ? badge("warning", "no holder") : quiet("free");
+function holder({ holder, waiting, paused_until }) {
+  const paused = paused_until && [" ", badge("warning", "failover paused")];
+  if (!holder) return [waiting > 0 ? badge("warning", "no holder") : quiet("free"), paused];
   const state = cluster.members.get(holder.member)?.state ?? "alive";
   return [
     memberLink(holder.member),
     holder.app && quiet([" ", text(holder.app)]),
     state !== "alive" && [" ", badge(state)],
+    paused,
   ];
 }
 
@@ -91,6 +93,7 @@ function lockView(name) {
     const current = facts([
       ["Holder", holder(lock)],
       ["Since", lock.since && [time(lock.since), `, ${age(lock.since)} ago`]],
+      ["Failover paused until", lock.paused_until && time(lock.paused_until)],
       ["Waiters", number(lock.waiting)],
       ["Fencing token", String(lock.token ?? "")],
       ["Value", lock.value && text(lock.value)],
@@ -115,10 +118,16 @@ function waiters({ name, waiting }) {
   const { data, isStale } = resource(`locks/${encodeURIComponent(name)}/waiters`);
   if (!data || isStale || data.waiters.length === 0) return null;
   const queue = [...data.waiters.entries()];
-  const rows = table("Waiters", ["Position", "Member", "App"], queue, ([index, waiter]) => {
-    return [index, number(index + 1), memberLink(waiter.member), waiter.app && text(waiter.app)];
-  });
+  const headings = ["Position", "Member", "App", ">Priority", "Note"];
+  const rows = table("Waiters", headings, queue, ([index, waiter]) => [
+    index,
+    number(index + 1),
+    memberLink(waiter.member),
+    waiter.app && text(waiter.app),
+    number(waiter.priority ?? 0),
+    waiter.detail && text(waiter.detail),
+  ]);
   const rest = queue.length >= MAX_WAITERS ? waiting - queue.length : 0;
   const more = rest > 0 && note(`The queue has ${number(rest)} more.`);
-  return card("Waiters", { aside: "In queue order" }, rows, more);
+  return card("Waiters", { aside: "In the order of their turns" }, rows, more);
 }

@@ -152,7 +152,7 @@
  */
 
 /**
- * @typedef {{ member: string, app: string | null }} Waiter
+ * @typedef {{ member: string, app: string | null, priority?: number, detail?: string }} Waiter
  * @typedef {{ reason: string, detail: string }} Failure
  * @typedef {object} Lock
  * @property {string} name
@@ -162,6 +162,7 @@
  * @property {string} value
  * @property {number} waiting
  * @property {string} known_since
+ * @property {string} [paused_until]
  * @property {(Failure & { token: number })[]} [failures]
  * @property {PastHolder[]} [past]
  */

@@ -96,8 +96,9 @@ pub use features::ledgers::{
     NewLedger,
 };
 pub use features::locks::{
-    InvalidLockSecret, LockAnswer, LockChange, LockEnding, LockError, LockHolder, LockId, LockInfo,
-    LockSecret, LockTicket, LockUpdate, LockWaiter, LostCause, NewLock, PastHolder, Token,
+    Deferral, InvalidLockSecret, LockAnswer, LockChange, LockEnding, LockError, LockHolder, LockId,
+    LockInfo, LockOptions, LockSecret, LockSuccession, LockTicket, LockUpdate, LockWaiter,
+    LostCause, NewLock, PastHolder, Token, WaiterStanding,
 };
 pub use features::records::RecordsMessage;
 pub use features::services::{CatalogState, Endpoint, Listing};

@@ -46,3 +46,13 @@ def test_lists_are_never_partial_over_a_restart_of_the_agent(cluster, drive):
     shows(service, "n1:8080 n3:8081")
     assert all("n1" in names for names in members.printed("list")), members.lines
     assert all("n1:8080" in endpoints for endpoints in service.printed("list")), service.lines
+
+
+def test_a_list_notifies_when_it_becomes_stale(cluster, drive):
+    [n1] = cluster(1)
+    members = drive(n1, "live-members")
+    assert members.expect("list") == ["n1"]
+    members.await_idle()
+    count = len(members.printed("list"))
+    n1.kill()
+    eventually(lambda: members.printed("list")[count:] == [["n1"]], lambda: f"a notification in {members.lines}")

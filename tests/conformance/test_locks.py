@@ -124,3 +124,29 @@ def test_progress_keeps_a_lock_and_a_holder_that_hangs_loses_it(cluster, drive):
     holder.ask("hang", "hanging")
     assert takes_over(waiter, token)
     assert holder.printed("lost") == [["stalled"]]
+
+
+def test_the_waiter_with_the_highest_priority_is_next(cluster, drive, monkeypatch):
+    [n1] = cluster(1)
+    holder, waiters = drive(n1, "lock db"), []
+    [token] = holder.expect("held")
+    for priority in "-5", "7":
+        monkeypatch.setenv("PRIORITY", priority)
+        waiters.append(drive(n1, "lock db"))
+        n1.await_waiters("db", len(waiters))
+    assert [one["priority"] for one in n1.api.get("/v1/locks/db/waiters")["waiters"]] == [7, -5]
+    holder.ask("stop", "stopped")
+    assert takes_over(waiters[1], token)
+
+
+def test_a_pause_of_the_failover_suspends_the_deadline_for_progress(cluster, drive):
+    [n1] = cluster(1, SHORT_TIMEOUTS)
+    holder = drive(n1, "lock db 500")
+    [token] = holder.expect("held")
+    assert n1.api.request("PUT", "/v1/locks/db/pause").status == 200
+    n1.outlast_a_lease()
+    holder.ask("hang", "hanging")
+    n1.outlast_a_lease()
+    assert holder.ask("check", "valid") == [token]
+    assert n1.api.request("DELETE", "/v1/locks/db/pause").status == 200
+    assert holder.expect("lost") == ["stalled"]

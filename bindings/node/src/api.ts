@@ -504,6 +504,17 @@ export interface FailingShard {
   detail: string;
 }
 
+/** Whether a holder whose work is failing should give up its lock. */
+export interface Failover {
+  /**
+   * Absent if it should. Otherwise the failover is `paused`, or `backing-off` because every
+   * candidate has failed recently.
+   */
+  deferred?: "paused" | "backing-off";
+  /** For how many more milliseconds it is deferred. */
+  left_ms?: number;
+}
+
 /** How the work under a lock or on a shard has failed. */
 export interface Failure {
   /**
@@ -811,6 +822,8 @@ export interface Lock {
    * for a single lock.
    */
   past?: Array<PastLock>;
+  /** When the pause of its failover expires, while there is one. RFC 3339, UTC, milliseconds. */
+  paused_until?: string;
 }
 
 /** The failure of an earlier holder of a lock. */
@@ -855,10 +868,12 @@ export interface LockLine {
   lease_ms?: number;
   /**
    * Why the lock was lost or refused (`lost`, `refused`), that it should be released because it is
-   * `moving` (`held`), or that this member is `drained` (`waiting`). More values may be added.
+   * `moving` or that its failover is `paused` (`held`), or that this member is `drained` or the
+   * request `ineligible` (`waiting`). More values may be added.
    */
-  reason?: "moving" | "drained" | "freed" | "not-read" | "not-renewed" | "taken-away" | "not-known"
-    | "leaving" | "held" | "unsure" | "full" | "no-coordinator" | "earlier-release";
+  reason?: "moving" | "paused" | "drained" | "ineligible" | "freed" | "not-read" | "not-renewed"
+    | "taken-away" | "not-known" | "leaving" | "held" | "unsure" | "full" | "no-coordinator"
+    | "earlier-release";
   /**
    * Needed to resume the lock; do not share it. With `Muster-Resume`, it is in the first `held`
    * line, and again whenever it changes.
@@ -879,17 +894,29 @@ export interface LockWaiter {
   member: string;
   /** Its app, if it named one. */
   app: string | null;
+  /** Its priority. */
+  priority: number;
+  /** A human-readable explanation of `reason`. */
+  detail?: string;
+  /**
+   * Why its turn does not follow from its priority: it is `chosen` as the next holder, or yields
+   * because its member has `failed`. It cannot take over if it is `ineligible`, or if its member is
+   * `drained` or `unavailable`. More values may be added.
+   */
+  reason?: "chosen" | "failed" | "ineligible" | "drained" | "unavailable";
 }
 
-/** The first 64 waiters of a lock, in the order of its queue. */
+/** The first 64 waiters of a lock, in the order in which they would get it. */
 export interface LockWaiters {
-  /** The waiters. The first one is next, except after a failure, a move or a drain. */
+  /** The waiters. Those that cannot take over are last. */
   waiters: Array<LockWaiter>;
+  /** The holder's `stop_timeout` in milliseconds, if it has one. */
+  stop_timeout_ms?: number;
 }
 
 /** A list of locks. */
 export interface Locks {
-  /** The locks that have a holder or waiters, sorted by name. */
+  /** The locks that have a holder or waiters, or are paused, sorted by name. */
   locks: Array<Lock>;
 }
 

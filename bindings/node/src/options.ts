@@ -80,6 +80,7 @@ export const LOCK = {
   value: "a string",
   app: "a string",
   progressTimeoutMs: "a number",
+  priority: "a number",
 } as const;
 
 export const WORKER = {

@@ -10,9 +10,9 @@ use crate::http::uri::query;
 use crate::operations;
 use crate::operations::ledgers::LedgerOf;
 use crate::shapes::{
-    Apps, Coordinator, Ended, Evidence, Failure, History, Keys, Ledger, LeftLedgers, Lock,
-    LockReport, LockWaiters, Locks, Member, Members, Reloaded, Removed, Rings, Rtt, Service,
-    Services, ShardGroups, ShardTable, Status, StatusReport, WrittenLedger,
+    Apps, Coordinator, Ended, Evidence, Failover, Failure, History, Keys, Ledger, LeftLedgers,
+    Lock, LockReport, LockReports, LockWaiters, Locks, Member, Members, Reloaded, Removed, Rings,
+    Rtt, Service, Services, ShardGroups, ShardTable, Status, StatusReport, WrittenLedger,
 };
 
 /// Each row defines a method of [`Client`] and one of [`AsyncClient`]. It has the documentation, an
@@ -261,7 +261,28 @@ methods! {
     [r#"let report = client.lock_report("broker")"#, r#"println!("{:?}", report.failures);"#]
     fn lock_report(name: &str) -> LockReport { operations::lock_report(name) }
 
-    /// Lists the first 64 waiters of a lock.
+    /// Like `locks`, with the time until which each is paused.
+    [r#"let all = client.lock_reports()"#, r#"println!("{:?}", all.locks[0].paused_until);"#]
+    fn lock_reports() -> LockReports { operations::lock_reports() }
+
+    /// Keeps failed checks and watchdogs from stopping any holder of a lock, for this time.
+    [r#"client.pause_lock("broker", std::time::Duration::from_secs(3600))"#]
+    fn pause_lock(name: &str, time: Duration) -> LockReport { operations::pause_lock(name, time) }
+
+    /// Ends such a pause.
+    [r#"client.unpause_lock("broker")"#]
+    fn unpause_lock(name: &str) -> LockReport { operations::unpause_lock(name) }
+
+    /// Like `fail_lock`, for a failure that has `lasted` this long and may still pass. If the
+    /// failover is deferred, nothing is recorded: keep the lock, and ask again in a second.
+    [
+        r#"client.propose_failover("db", 17, &muster_client::shapes::Failure::stalled("hangs"), Default::default())"#
+    ]
+    fn propose_failover(name: &str, token: u64, failure: &Failure, lasted: Duration) -> Failover {
+        operations::propose_failover(name, token, failure, lasted)
+    }
+
+    /// Lists the first 64 waiters of a lock, in the order in which they would get it.
     [r#"let list = client.lock_waiters("broker")"#, r#"println!("{:?}", list.waiters);"#]
     fn lock_waiters(name: &str) -> LockWaiters { operations::lock_waiters(name) }
 

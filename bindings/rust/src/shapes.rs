@@ -53,13 +53,13 @@ pub use counters::Counters;
 pub use events::{Cursor, CursorError, Details, EVENT_TYPES, Event, Grounds, RESET, Reset};
 #[doc(hidden)]
 pub use failures::{FailedShard, FailedShards};
-pub use failures::{FailingShard, Failure, LockFailure, LockReport};
+pub use failures::{FailingShard, Failure, LockFailure, LockReport, LockReports};
 pub use history::{History, HistoryGap, HistoryRecord, Incident, MemberPeriod, SummaryPart};
 pub use keys::{KEY_STATES, Key, KeyMember, Keys, PLAINTEXTS};
 pub use ledgers::{Ledger, LeftLedger, LeftLedgers, WrittenLedger};
 #[doc(hidden)]
 pub use locks::ResumableLockLine;
-pub use locks::{Lock, LockHolder, LockLine, LockWaiter, LockWaiters, Locks, PastLock};
+pub use locks::{Failover, Lock, LockHolder, LockLine, LockWaiter, LockWaiters, Locks, PastLock};
 pub use rtt::{MemberRtt, Rtt, ZoneRtt};
 pub use services::{Check, Endpoint, InvalidCheck, Registration, Service, Services};
 pub use shards::{

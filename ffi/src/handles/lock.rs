@@ -30,7 +30,16 @@ impl Lock {
         name: &str,
         mut options: Given,
     ) -> Result<Lock, Failure> {
+        let priority = options
+            .number(OptionId::Priority)
+            .map_or(0, u64::cast_signed);
+        let Ok(priority @ -1000..=1000) = i32::try_from(priority) else {
+            return Err(Failure::invalid(format!(
+                "the priority is {priority}: pass one from -1000 to 1000"
+            )));
+        };
         let wanted = WantedLock::new(name)
+            .with_priority(priority)
             .maybe(options.text(OptionId::Value), WantedLock::with_value)
             .maybe(options.text(OptionId::App), WantedLock::for_app)
             .maybe(options.time(OptionId::TimeoutMs), WantedLock::within)

@@ -824,7 +824,7 @@ paths:
       summary: List the locks and their holders.
       responses:
         200:
-          description: The locks that have a holder or waiters.
+          description: The locks that have a holder or waiters, or are paused.
           json: Locks
       errors: [EarlierRelease, NoCoordinator]
 
@@ -861,11 +861,24 @@ paths:
         app:
           description: The name of the app that holds the lock. It is informational only.
           schema: *name
+        priority:
+          description: >-
+            The waiter with the highest priority is next. It never displaces a holder. The default is 0, and any other
+            value requires voters of release 0.5.
+          schema: { type: integer, minimum: -1000, maximum: 1000 }
+        ineligible:
+          description: >-
+            Why this client must not hold the lock. The request is then listed among the waiters, and never granted.
+            Replace it by a new request when that changes.
+          schema: { type: string }
+        stop_timeout:
+          description: How long the holder gets to stop in a drain, and by default in a move, if that is above 30 s. Up to 1h.
+          schema: *duration
         resume:
           description: >-
             Resume a lock after a restart of the agent: the last `secret` of its `held` lines. Requires `until`. The
             first line is `held` with the same token, or `lost`.
-          schema: { type: string, pattern: '^[A-Za-z0-9_-]+$' }
+          schema: { type: string, pattern: '^[A-Za-z0-9_.-]+$' }
         until:
           description: 'With `resume`: the `until` of the last `held` line.'
           schema: { type: number, format: double }
@@ -912,7 +925,7 @@ paths:
       description: It fails with `no-coordinator` while the coordinator runs release 0.2.
       responses:
         200:
-          description: The waiters, in the order of the queue.
+          description: The waiters, in the order in which they would get the lock.
           json: LockWaiters
       errors: [EarlierRelease, NoCoordinator]
 
@@ -956,6 +969,58 @@ paths:
         204:
           description: The failure is recorded.
       errors: [StaleToken, UnsupportedMediaType, EarlierRelease, NoCoordinator]
+
+  /v1/locks/{name}/failover:
+    path: { name: *lock_name }
+    post:
+      operationId: propose_failover
+      summary: Ask whether a holder whose work is failing should give up its lock.
+      description: >-
+        Unless the failover is deferred, the failure is recorded, and the holder should stop and release the lock.
+        Otherwise it should keep the lock, and ask again every second while the failure lasts.
+      query:
+        token:
+          description: The holder's fencing token.
+          schema: *u64
+          required: true
+        lasted:
+          description: The time since the first such request for this failure.
+          schema: *duration
+      requestBody:
+        description: The failure.
+        required: true
+        json: Failure
+      responses:
+        200:
+          description: The decision.
+          json: Failover
+      errors: [StaleToken, UnsupportedMediaType, EarlierRelease, NoCoordinator]
+
+  /v1/locks/{name}/pause:
+    path: { name: *lock_name }
+    put:
+      operationId: pause_lock
+      summary: Pause a lock's failover.
+      description: >-
+        Failed checks, watchdogs and deadlines for progress then stop no holder of the lock, and its `held` lines have
+        the reason `paused`. A holder that exits or loses its lease is still replaced.
+      query:
+        for:
+          description: When the pause expires, from `1s` to `7d`. The default is `1h`.
+          schema: *duration
+      responses:
+        200:
+          description: The lock.
+          json: Lock
+      errors: [LockFree, LocksFull, EarlierRelease, NoCoordinator]
+    delete:
+      operationId: unpause_lock
+      summary: End the pause of a lock's failover.
+      responses:
+        200:
+          description: The lock.
+          json: Lock
+      errors: [LockFree, EarlierRelease, NoCoordinator]
 
   /v1/locks/{name}/move:
     path: { name: *lock_name }

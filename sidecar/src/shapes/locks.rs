@@ -1,12 +1,15 @@
 //! Converts locks and their updates.
 
-use muster_client::shapes::{Failure, LockFailure, LockReport};
+use std::time::Duration;
+
+use muster_client::shapes::{Failure, LockFailure, LockReport, LockWaiter, LockWaiters};
 use muster_swim::{
-    LockChange, LockEnding, LockError, LockInfo, LockUpdate, LostCause, Node, PastHolder,
+    LockChange, LockEnding, LockError, LockInfo, LockSuccession, LockUpdate, LostCause, Node,
+    PastHolder, Time, WaiterStanding,
 };
 
 use super::events::lease_event;
-use super::{Details, Event, Lock, LockHolder, LockLine, PastLock, millis, time_ago};
+use super::{Details, Event, Lock, LockHolder, LockLine, PastLock, millis, rfc3339, time_ago};
 use crate::clock::Clock;
 
 /// Converts an update for a lock's holder or waiter. Returns `None` for an update to watchers.
@@ -110,8 +113,63 @@ pub fn lock(info: &LockInfo, clock: &Clock) -> Lock {
     }
 }
 
-/// Converts a lock that was requested by name, with what ended its earlier holders.
-pub(crate) fn lock_report(info: &LockInfo, node: &Node, clock: &Clock) -> LockReport {
+/// Converts locks, with their pauses and with what ended their earlier holders.
+pub(crate) fn lock_reports(all: &[LockInfo], node: &Node, clock: &Clock) -> Vec<LockReport> {
+    let now = clock.now();
+    let paused = node.paused_locks(now);
+    let report = |info: &LockInfo| {
+        let mut report = lock_report(info, node, clock);
+        let found = paused.binary_search_by(|(name, _)| name.cmp(&info.name));
+        report.paused_until = found.ok().map(|at| rfc3339(clock.wall(now + paused[at].1)));
+        report
+    };
+    all.iter().map(report).collect()
+}
+
+pub(crate) fn lock_waiters(succession: &LockSuccession) -> LockWaiters {
+    let mut list = LockWaiters::default();
+    list.stop_timeout_ms = succession.stop_timeout.map(millis);
+    for found in &succession.waiters {
+        let mut waiter = LockWaiter::default();
+        waiter.member = found.member.to_string();
+        waiter.app = found.app.as_ref().map(ToString::to_string);
+        waiter.priority = found.priority.into();
+        let explained = explain_standing(&found.standing);
+        (waiter.reason, waiter.detail) = explained
+            .map(|(reason, detail)| (reason.into(), detail))
+            .unzip();
+        list.waiters.push(waiter);
+    }
+    list
+}
+
+fn explain_standing(standing: &WaiterStanding) -> Option<(&'static str, String)> {
+    Some(match standing {
+        WaiterStanding::Chosen => ("chosen", "the lock is passing to it".into()),
+        WaiterStanding::Failed(ms) => {
+            let ago = humantime::format_duration(Duration::from_secs((ms / 1000).into()));
+            (
+                "failed",
+                format!("yields to the others, because the holder on its member failed {ago} ago"),
+            )
+        }
+        WaiterStanding::Ineligible(why) => (
+            "ineligible",
+            format!("passed over, because it is not eligible: {why}"),
+        ),
+        WaiterStanding::Drained => (
+            "drained",
+            "passed over, because its member is drained".into(),
+        ),
+        WaiterStanding::Unavailable => (
+            "unavailable",
+            "passed over, because its member is unreachable or dead".into(),
+        ),
+        WaiterStanding::Ready | _ => return None,
+    })
+}
+
+fn lock_report(info: &LockInfo, node: &Node, clock: &Clock) -> LockReport {
     let mut report = LockReport::default();
     report.lock = lock(info, clock);
     for (past, shown) in info.past.iter().zip(&mut report.lock.past) {
@@ -136,13 +194,22 @@ pub(super) fn failure(failure: &muster_swim::Failure) -> Failure {
 pub(crate) const DRAINED: &str =
     "this member is drained, so its waiters are passed over; undo that with `muster drain --off`";
 
+pub(crate) const INELIGIBLE: &str = "this request is ineligible, so it is passed over";
+
 /// Adds what only the node's present state says about a request.
-pub(crate) fn annotate_lock_line(line: &mut LockLine, news: &LockUpdate, node: &Node) {
+pub(crate) fn annotate_lock_line(line: &mut LockLine, news: &LockUpdate, node: &Node, now: Time) {
     let (reason, detail) = match news {
         LockUpdate::Held { lock, .. } if node.is_lock_moving(*lock) => (
             "moving",
             "the lock is being moved; stop the work and release it",
         ),
+        LockUpdate::Held { lock, .. } if node.is_lock_paused(*lock, now) => (
+            "paused",
+            "its failover is paused; keep it even if the work hangs",
+        ),
+        LockUpdate::Waits { lock, .. } if node.is_lock_ineligible(*lock) => {
+            ("ineligible", INELIGIBLE)
+        }
         LockUpdate::Waits { ahead: Some(_), .. }
         | LockUpdate::Refused {
             error: LockError::Unsure(_),

@@ -4,104 +4,10 @@ use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::process::Command;
 
-use muster_tests::{
-    Agent, Running, TestDir, muster, muster_binary, output, signal, stdout, wait_for,
-};
+use muster_tests::{Agent, Running, muster, muster_binary, signal, stdout, wait_for};
 use rustix::process::Signal;
-use serde_json::Value;
 
-/// Prints `runs`, and `stops` on TERM.
-const SERVER: &str = "trap 'echo stops; exit 0' TERM; echo runs; while :; do sleep 0.05; done";
-
-/// Two members.
-struct Pair {
-    agents: [Agent; 2],
-    dir: TestDir,
-}
-
-impl Pair {
-    fn new() -> Pair {
-        let dir = TestDir::new();
-        let first = Agent::start(&dir, "n1");
-        let second = Agent::start_with(&dir, "n2", &["--join", &first.status_field("addr")]);
-        let agents = [first, second];
-        Pair { agents, dir }
-    }
-
-    /// `muster` with the words of `line`, in which `_` is a space.
-    fn muster(&self, at: usize, line: &str) -> Command {
-        let mut command = muster(&[]);
-        command.args(line.split(' ').map(|word| word.replace('_', " ")));
-        command.env("MUSTER_SOCKET", &self.agents[at].socket);
-        // A killed wrapper leaves its notification socket behind.
-        command.env("TMPDIR", self.dir.path());
-        command.current_dir(self.dir.path());
-        command
-    }
-
-    fn wrap(&self, at: usize, line: &str, script: &str) -> Running {
-        Running::start(self.muster(at, &format!("{line} -- sh -c")).arg(script))
-    }
-
-    fn leader(&self, at: usize, options: &str) -> Running {
-        let leader = self.wrap(at, &format!("lock db{options}"), SERVER);
-        prints(&leader, "runs");
-        leader
-    }
-
-    fn standby(&self, at: usize, options: &str) -> Running {
-        let standby = self.wrap(at, &format!("lock db{options}"), SERVER);
-        logs(&standby, "waiting for db");
-        standby
-    }
-
-    /// Waits until the output of a command contains `text`.
-    fn shows(&self, line: &str, text: &str) {
-        let printed =
-            || String::from_utf8_lossy(&output(&mut self.muster(0, line)).stdout).into_owned();
-        wait_for(text, printed, || printed().contains(text).then_some(()));
-    }
-
-    /// Waits until the second member lists the service `db` on these members.
-    fn lists(&self, expected: &[&str]) {
-        let client = muster_client::Client::at(&self.agents[1].socket);
-        let all = || format!("{:?}", client.service("db", &[("all", "true")]));
-        wait_for(&format!("{expected:?} to be listed"), all, || {
-            let listed = client.service("db", &[]).ok()?.endpoints;
-            assert!(listed.len() <= 1, "{listed:?}");
-            listed
-                .iter()
-                .map(|of| &of.member)
-                .eq(expected)
-                .then_some(())
-        });
-    }
-
-    fn touch(&self, name: &str) {
-        std::fs::write(self.dir.join(name), "").expect("it is written");
-    }
-}
-
-fn json(command: &mut Command) -> Value {
-    serde_json::from_str(&stdout(command)).expect("it prints JSON")
-}
-
-fn prints(running: &Running, text: &str) {
-    running.stdout.line(text, |line| line == text);
-}
-
-fn logs(running: &Running, text: &str) {
-    running.stderr.line(text, |line| line.contains(text));
-}
-
-fn assert_fails(command: &mut Command, status: i32, text: &str) {
-    let ended = output(command);
-    assert_eq!(ended.status.code(), Some(status), "{ended:?}");
-    assert!(
-        String::from_utf8_lossy(&ended.stderr).contains(text),
-        "{ended:?}"
-    );
-}
+use crate::pair::{Pair, SERVER, assert_fails, json, logs, prints};
 
 #[test]
 fn a_leader_is_listed_once_its_check_passes_and_replaced_when_it_keeps_failing() {

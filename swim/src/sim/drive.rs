@@ -372,6 +372,14 @@ impl Cluster {
             process.lock_answers.insert(ticket, answer);
             self.changes += 1;
         }
+        while let Some((ticket, answer)) = process.node.poll_succession() {
+            process.successions.insert(ticket, answer);
+            self.changes += 1;
+        }
+        while let Some((ticket, answer)) = process.node.poll_deferral() {
+            process.deferrals.insert(ticket, answer);
+            self.changes += 1;
+        }
         while let Some((worker, update)) = process.node.poll_worker() {
             let of = process.node.mark().map(|mark| mark.lineage);
             process.worker_updates.push((now, of, worker, update));

@@ -14,7 +14,9 @@ use crate::base::{Config, Time};
 use crate::features::calls::CallUpdate;
 use crate::features::latency::{LatencyRow, LatencyTicket};
 use crate::features::ledgers::{LedgerAnswer, LedgerError, LedgerTicket};
-use crate::features::locks::{LockAnswer, LockError, LockTicket, LockUpdate};
+use crate::features::locks::{
+    Deferral, LockAnswer, LockError, LockSuccession, LockTicket, LockUpdate,
+};
 use crate::features::shards::{
     ShardAnswer, ShardChange, ShardError, ShardTicket, WorkerId, WorkerUpdate,
 };
@@ -248,6 +250,8 @@ pub(super) struct Process {
     /// Pending lock notifications, each with its time and history.
     pub(super) locks: Vec<(Time, Option<Lineage>, LockUpdate)>,
     pub(super) lock_answers: BTreeMap<LockTicket, Result<LockAnswer, LockError>>,
+    pub(super) successions: BTreeMap<LockTicket, Result<LockSuccession, LockError>>,
+    pub(super) deferrals: BTreeMap<LockTicket, Result<Option<Deferral>, LockError>>,
     /// Pending notifications for workers, each with its time and history.
     pub(super) worker_updates: Vec<(Time, Option<Lineage>, WorkerId, WorkerUpdate)>,
     pub(super) shard_changes: Vec<ShardChange>,
@@ -283,6 +287,8 @@ impl Process {
             ledgers: BTreeMap::new(),
             locks: Vec::new(),
             lock_answers: BTreeMap::new(),
+            successions: BTreeMap::new(),
+            deferrals: BTreeMap::new(),
             worker_updates: Vec::new(),
             shard_changes: Vec::new(),
             shard_answers: BTreeMap::new(),

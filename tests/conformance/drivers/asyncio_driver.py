@@ -84,7 +84,8 @@ async def work_until(stop: asyncio.Event, progress: Callable[[], None]) -> None:
 
 
 async def lock(client: aio.Client, name: str, progress: str | None = None) -> None:
-    async with client.lock(name, progress_timeout=seconds(progress)) as held:
+    priority = int(os.environ.get("PRIORITY", "0"))
+    async with client.lock(name, progress_timeout=seconds(progress), priority=priority) as held:
         orders["check"] = lambda: say("valid", *[held.token] * held.is_held)
         say("held", held.token)
         await work_until(held.lost, held.progress)

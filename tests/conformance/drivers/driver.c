@@ -426,6 +426,7 @@ int main(int argc, char **argv) {
         live_service(argv[2]);
     } else if (is(command, "lock")) {
         set(MUSTER_OPTION_PROGRESS_TIMEOUT_MS, argv[3]);
+        set(MUSTER_OPTION_PRIORITY, getenv("PRIORITY"));
         lead(argv[2], true);
     } else if (is(command, "try-lock")) {
         set(MUSTER_OPTION_TIMEOUT_MS, "0");

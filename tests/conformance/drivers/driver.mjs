@@ -100,7 +100,8 @@ const commands = {
   },
 
   async lock(client, name, progressMs) {
-    const lock = await client.lock(name, { progressTimeoutMs: optional(progressMs), signal });
+    const [progressTimeoutMs, priority] = [progressMs, process.env.PRIORITY].map(optional);
+    const lock = await client.lock(name, { progressTimeoutMs, priority, signal });
     inputs.check = () => print("valid", ...(lock.isHeld() ? [lock.token] : []));
     print("held", lock.token);
     aborted(lock.signal).then(() => lock.reason === "released" || print("lost", lock.reason));

@@ -93,7 +93,7 @@ def work_until(stop: threading.Event, progress: Callable[[], None]) -> None:
 
 
 def lock(client: muster.Client, name: str, progress: str | None = None) -> None:
-    with client.lock(name, progress_timeout=seconds(progress)) as held:
+    with client.lock(name, progress_timeout=seconds(progress), priority=int(os.environ.get("PRIORITY", "0"))) as held:
         orders["check"] = lambda: say("valid", *[held.token] * held.is_held)
         say("held", held.token)
         work_until(held.lost, held.progress)

@@ -212,6 +212,7 @@ CASES = {
     "unexplained terminated leader": [
         ([terminated(11, job="leader")], [move(3)], [move(3, "h3")]),
         ([terminated(11, job="leader")], [fault("hang", 3, "h2")], [fault("hang", 3, "h3")]),
+        ([terminated(11, job="leader")], [fault("hang", 3, "h2")], [fault("hang", 3, "h2", is_paused=True)]),
         (
             [terminated(11, job="leader")],
             [fault("drain", 3, "h2", has_standby=True)],

@@ -2,7 +2,7 @@ import { performance } from "node:perf_hooks";
 
 import type { LockLine } from "../api.js";
 import { checkMilliseconds, query, route } from "../arguments.js";
-import { VersionMismatch, isTransient } from "../errors.js";
+import { UsageError, VersionMismatch, isTransient } from "../errors.js";
 import { stringify } from "../json.js";
 import { type Agent, JSON_BODY } from "../transport/agent.js";
 import { Deferred, RETRY_MS, TIMEOUT_MS, limit, pause } from "../waiting.js";
@@ -22,6 +22,8 @@ export interface LockOptions {
   app?: string | undefined;
   /** The lock is lost (`stalled`) unless `lock.progress()` is called at least this often. */
   progressTimeoutMs?: number | undefined;
+  /** From -1000 to 1000. The waiter with the highest one is next. It never displaces a holder. */
+  priority?: number | undefined;
   /** Cancels the wait. It does not release a lock that is held. */
   signal?: AbortSignal | undefined;
 }
@@ -39,11 +41,14 @@ export class Lock implements AsyncDisposable {
   readonly #acquired = new Deferred<boolean>();
   #token: bigint | undefined;
   #isWorking = false;
+  /** Whether an operator has paused its failover. */
+  #isPaused = false;
   #report: Promise<unknown> | undefined;
 
   private constructor(agent: Agent, readonly name: string, leftMs: number, options: LockOptions) {
     const timeout = leftMs > Number.MAX_SAFE_INTEGER ? undefined : `${Math.ceil(leftMs)}ms`;
-    const parameters = query({ timeout, value: options.value, app: options.app });
+    const priority = options.priority ? String(options.priority) : undefined;
+    const parameters = query({ timeout, value: options.value, app: options.app, priority });
     this.#agent = agent;
     this.#progress = new Progress(options.progressTimeoutMs);
     this.#stop = new Stop(`the lock "${name}"`, () => this.#lease.isValid());
@@ -61,7 +66,10 @@ export class Lock implements AsyncDisposable {
 
   /** @internal */
   static async acquire(agent: Agent, name: string, options: LockOptions): Promise<Lock> {
-    const { signal, timeoutMs = Infinity, progressTimeoutMs = Infinity } = options;
+    const { signal, timeoutMs = Infinity, progressTimeoutMs = Infinity, priority = 0 } = options;
+    if (!Number.isInteger(priority) || Math.abs(priority) > 1000) {
+      throw new UsageError(`priority is ${priority}: pass an integer from -1000 to 1000`);
+    }
     checkMilliseconds("progressTimeoutMs", progressTimeoutMs, 1);
     const end = performance.now() + checkMilliseconds("timeoutMs", timeoutMs);
     const leftMs = () => Math.max(0, end - performance.now());
@@ -141,10 +149,12 @@ export class Lock implements AsyncDisposable {
     if (typeof line.token !== "bigint") throw new VersionMismatch("a lock has no token");
     this.#token ??= line.token;
     this.#acquired.resolve(true);
+    this.#isPaused = line.reason === "paused";
     if (line.reason === "moving") this.#stop.request("moved");
   }
 
   #checkProgress(): void {
+    if (this.#isPaused) return this.progress();
     const failure = this.#isWorking && !this.#stop.lost && this.#progress.check();
     if (!failure) return;
     const path = route`/v1/locks/${this.name}/failure` + query({ token: this.token });

@@ -20,36 +20,10 @@ import muster
 
 T = TypeVar("T")
 
-#: Transient errors, as during the election of a coordinator.
-TRANSIENT = (
-    "no-coordinator",
-    "too-few-copies",
-    "holder-silent",
-    "too-many-waiting",
-    "ledgers-full",
-    "stopping",
-)
-
-#: Seconds that a restart of the agent may take.
-RESTART = 3.0
-
 
 def with_retries(ask: Callable[[], T]) -> T:
-    """Repeats a request while it fails for a temporary reason, such as a restart of the agent."""
-    gone_since: Optional[float] = None
-    while True:
-        try:
-            return ask()
-        except (muster.NoAgent, muster.Broken):
-            gone_since = gone_since or time.monotonic()
-            if time.monotonic() > gone_since + RESTART:
-                raise
-        except muster.Refused as refused:
-            if refused.problem not in TRANSIENT:
-                raise
-        except muster.Silent:
-            pass
-        time.sleep(0.02)
+    """Also waits until orphaned ledgers are taken over."""
+    return muster.with_retries(ask, also=["ledgers-full"])
 
 
 class Deliveries:

@@ -33,20 +33,6 @@ BATCH_SIZE = 10
 #: The number of copies of each ledger. Its writer and any two other members may die together.
 COPIES = 3
 
-#: Transient errors, as during the election of a coordinator.
-TRANSIENT = (
-    "no-coordinator",
-    "lock-free",
-    "too-few-copies",
-    "holder-silent",
-    "too-many-waiting",
-    "ledgers-full",
-    "stopping",
-)
-
-#: Seconds that a restart of the agent may take.
-RESTART = 3.0
-
 #: The errors for a ledger that was never written or was deleted, or whose copies are all gone.
 NO_LEDGER = ("no-such-ledger", "lost")
 
@@ -99,21 +85,8 @@ class Plan:
 
 
 def with_retries(ask: Callable[[], T]) -> T:
-    """Repeats a request while it fails for a temporary reason, such as a restart of the agent."""
-    gone_since: Optional[float] = None
-    while True:
-        try:
-            return ask()
-        except (muster.NoAgent, muster.Broken):
-            gone_since = gone_since or time.monotonic()
-            if time.monotonic() > gone_since + RESTART:
-                raise
-        except muster.Refused as refused:
-            if refused.problem not in TRANSIENT:
-                raise
-        except muster.Silent:
-            pass
-        time.sleep(0.02)
+    """Also waits until there is a leader, and orphaned ledgers are taken over."""
+    return muster.with_retries(ask, also=["lock-free", "ledgers-full"])
 
 
 def leader_token(client: muster.Client) -> int:

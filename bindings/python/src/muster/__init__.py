@@ -11,6 +11,7 @@ from ._calls import Call, Inbox, Outcomes
 from ._client import App, Client, Events
 from ._live import LiveList
 from ._locks import Lock
+from ._retries import with_retries
 from ._shard_threads import Shard, Worker
 from ._shards import shard_of
 from .errors import (
@@ -128,4 +129,5 @@ __all__ = [
     "WrongUse",
     "aio",
     "shard_of",
+    "with_retries",
 ]

@@ -307,6 +307,7 @@ class Client(Closing):
         value: str = "",
         app: Optional[str] = None,
         progress_timeout: Optional[float] = None,
+        priority: int = 0,
     ) -> Lock:
         """Waits for a cluster-wide lock, including across agent restarts, and returns it.
 
@@ -314,14 +315,15 @@ class Client(Closing):
         ``Refused`` (``lock-held``). With 0 or less, it does so immediately if the lock is held.
         ``value`` is published by the holder, and is typically its address. ``app`` names the
         holder's app, for information only. With ``progress_timeout``, the lock is lost
-        (``stalled``) unless ``lock.progress()`` is called at least that often, in seconds.
+        (``stalled``) unless ``lock.progress()`` is called at least that often, in seconds. The
+        waiter with the highest ``priority``, from -1000 to 1000, is next.
 
         >>> client = Client(SOCKET)
         >>> with client.lock("scheduler", value="10.0.0.1:80") as lock:
         ...     client.held_lock("scheduler").token == lock.token, lock.lost.wait(0.1)
         (True, False)
         """
-        return Lock(name, Lease(self._handle, name, timeout, value, app, self._waits, progress_timeout))
+        return Lock(name, Lease(self._handle, name, timeout, value, app, self._waits, progress_timeout, priority))
 
     def locks(self, *, timeout: Optional[float] = LONG_TIMEOUT) -> List[model.LockInfo]:
         """Lists the locks that have a holder or waiters."""

@@ -41,7 +41,10 @@ class Lease:
         app: Optional[str],
         waits: Waits,
         progress_timeout: Optional[float] = None,
+        priority: int = 0,
     ) -> None:
+        if type(priority) is not int or not -1000 <= priority <= 1000:
+            raise UsageError(f"priority is {priority!r}: pass an integer from -1000 to 1000")
         limit = _lib.milliseconds(timeout)
         options = {
             "VALUE": _lib.string_of(value) if value else None,
@@ -49,6 +52,7 @@ class Lease:
             "TIMEOUT_MS": None if limit < 0 else limit,
             "REQUEST_TIMEOUT_MS": None if limit < 0 else _lib.milliseconds(TIMEOUT),
             "PROGRESS_TIMEOUT_MS": progress_milliseconds(progress_timeout),
+            "PRIORITY": priority % 2**64 or None,
         }
         wanted = _lib.c_name("lock", name), _lib.options(options.items())
         # A closed client must not take the lock, even briefly.

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import random
-from typing import Any, Generator, Optional
+import time
+from typing import Any, Callable, Collection, Generator, Optional, TypeVar
 
 from . import _lib
 from .errors import Broken, Denied, MusterError, NoAgent, Refused, Silent, SystemFailed
@@ -17,6 +18,11 @@ MAX_RETRY_DELAY = 0.5
 
 #: The problem types of a request that had no effect, because the agent has too many others.
 BUSY_PROBLEMS = ("too-many-connections", "too-many-waiting")
+
+#: The problem types that end when the cluster has settled.
+PASSING_PROBLEMS = ("no-coordinator", "too-few-copies", "holder-silent", "stopping")
+
+T = TypeVar("T")
 
 
 def is_transient(error: BaseException) -> bool:
@@ -33,6 +39,29 @@ def ignoring_transient() -> Generator[None, None, None]:
     except MusterError as error:
         if not is_transient(error):
             raise
+
+
+def with_retries(request: Callable[[], T], *, also: Collection[str] = (), agent_restart: float = 3.0) -> T:
+    """Repeats a request that is safe to repeat, while it fails for a reason that passes.
+
+    That includes an election, too few members for a ledger, the problem types in ``also``, and an
+    agent that is gone for up to ``agent_restart`` seconds.
+    """
+    gone_since: Optional[float] = None
+    while True:
+        try:
+            return request()
+        except (NoAgent, Broken):
+            gone_since = gone_since or time.monotonic()
+            if time.monotonic() > gone_since + agent_restart:
+                raise
+        except Refused as refused:
+            gone_since = None
+            if refused.problem not in (*PASSING_PROBLEMS, *BUSY_PROBLEMS, *also):
+                raise
+        except Silent:
+            pass
+        time.sleep(RETRY_DELAY)
 
 
 class Retry:

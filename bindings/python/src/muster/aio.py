@@ -197,6 +197,7 @@ class Client:
         value: str = "",
         app: Optional[str] = None,
         progress_timeout: Optional[float] = None,
+        priority: int = 0,
     ) -> AsyncGenerator["Lock", None]:
         """Waits for a lock, and holds it during the ``async with`` block. See
         ``muster.Client.lock``.
@@ -210,7 +211,7 @@ class Client:
         >>> asyncio.run(main())
         ('scheduler', True)
         """
-        lease = Lease(self._handle, name, timeout, value, app, self._waits, progress_timeout)
+        lease = Lease(self._handle, name, timeout, value, app, self._waits, progress_timeout, priority)
         with contextlib.closing(lease):
             with lease.waiting():
                 while not lease.is_acquired():

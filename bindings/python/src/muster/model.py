@@ -455,6 +455,8 @@ class LockInfo:
     past: Tuple[PastLock, ...]
     #: When the coordinator's records begin. Earlier holders are not listed.
     known_since: datetime
+    #: When the pause of its failover expires, while there is one.
+    paused_until: Optional[datetime] = None
 
 
 def lock_of(raw: Json) -> LockInfo:
@@ -470,6 +472,7 @@ def lock_of(raw: Json) -> LockInfo:
         waiting=raw["waiting"],
         past=tuple(past_lock_of(one, details.get(one["token"])) for one in raw.get("past", [])),
         known_since=time_of(raw["known_since"]),
+        paused_until=time_of(raw["paused_until"]) if "paused_until" in raw else None,
     )
 
 

@@ -105,7 +105,7 @@ impl AsyncLockGuard {
     /// Completes when the lock is lost. Any number of tasks may wait.
     pub async fn lost(&self) -> LossReason {
         let (state, mut listener) = (&self.0.request.state, None);
-        let lost = poll_fn(|cx| state.poll(&mut listener, cx, || Ok(self.reason())));
+        let lost = poll_fn(|cx| state.poll(&mut listener, cx, || Ok(self.0.known_reason())));
         lost.await.expect("the check has no error")
     }
 

@@ -27,6 +27,11 @@ impl Progress {
         }
     }
 
+    /// Starts the deadline again.
+    pub(crate) fn restart(&mut self) {
+        *self = Progress::within(self.limit);
+    }
+
     /// The failure to report, once the deadline has passed.
     pub(crate) fn check(&mut self, now: f64) -> Option<Failure> {
         self.waited += (now - self.checked_at).clamp(0.0, LONGEST_GAP);

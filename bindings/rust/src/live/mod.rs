@@ -93,11 +93,17 @@ impl<T> Awaited for State<T> {
 
 impl<T: Clone + PartialEq> State<T> {
     fn replace(&mut self, items: Vec<T>, is_stale: bool) {
-        (self.is_stale, self.failure) = (is_stale, None);
+        self.set_stale(is_stale);
+        self.failure = None;
         if self.items.as_ref() != Some(&items) {
             self.items = Some(items);
             self.mark_changed();
         }
+    }
+
+    fn set_stale(&mut self, is_stale: bool) {
+        let was_stale = std::mem::replace(&mut self.is_stale, is_stale);
+        self.has_changed |= was_stale != is_stale && self.items.is_some();
     }
 
     fn mark_changed(&mut self) {
@@ -116,7 +122,7 @@ impl<T: Clone + PartialEq> State<T> {
             true => self.interruption = Some(error),
             false => self.failure = Some(error),
         }
-        self.is_stale = true;
+        self.set_stale(true);
         is_transient
     }
 }
@@ -173,8 +179,9 @@ impl<T: Clone + PartialEq + Send + Sync + 'static> LiveList<T> {
         matches!(self.state.with(|state| state.is_cancelled), Ok(true))
     }
 
-    /// Waits up to `timeout` until the list has changed since the previous wait, and returns it.
-    /// Only one thread should wait. An error, such as a lack of access, does not end the list.
+    /// Waits up to `timeout` until the list has changed, or has become stale or fresh, since the
+    /// previous wait, and returns it. Only one thread should wait. An error, such as a lack of
+    /// access, does not end the list.
     pub fn wait_for_change(&self, timeout: Duration) -> Result<Option<Arc<[T]>>, Error> {
         self.state.wait(timeout, || self.take_change())
     }

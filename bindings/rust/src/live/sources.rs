@@ -20,8 +20,9 @@ use crate::transport::waiting::finish_unless;
 const NO_EVENT: &str = "0.0";
 const NO_INDEX: &str = "0";
 
-/// How long the agent may wait for a change of a service.
-const LONG_POLL: Duration = Duration::from_secs(60);
+/// How long the agent may wait for a change of a service. An agent that hangs is noticed only
+/// after this time.
+const LONG_POLL: Duration = Duration::from_secs(20);
 
 /// Only an error ends the updates.
 pub(super) type Ended = Result<Infallible, Error>;

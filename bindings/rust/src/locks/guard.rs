@@ -164,6 +164,15 @@ impl LockGuard {
         Some(reason.unwrap_or(LossReason::NotRenewed))
     }
 
+    /// Like [`reason`](LockGuard::reason), but `None` in place of waiting for a renewal that may be
+    /// unread. The thread that reads it reports a loss.
+    #[cfg(feature = "async")]
+    pub(crate) fn known_reason(&self) -> Option<LossReason> {
+        let is_undecided =
+            self.request.state.is_quiet() && self.grant.deadline.known_left().is_none();
+        (!is_undecided).then(|| self.reason())?
+    }
+
     /// Waits up to `timeout` until the lock is lost, and returns the [reason](LockGuard::reason).
     pub fn wait_for_loss(&self, timeout: Duration) -> Option<LossReason> {
         let waited = self.request.state.wait(timeout, || Ok(self.reason()));

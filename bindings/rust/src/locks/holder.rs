@@ -31,6 +31,8 @@ pub(crate) struct State {
     pub(super) loss: Option<LossReason>,
     pub(super) until: f64,
     pub(super) progress: Option<Progress>,
+    /// Whether the lock's failover is paused.
+    is_paused: bool,
 }
 
 #[derive(Debug, Default)]
@@ -104,11 +106,13 @@ impl State {
     fn note(&mut self, line: &Renewal) {
         match (&*line.state, line.reason.as_deref()) {
             ("held", Some("moving")) => _ = self.lose(LossReason::Moved),
+            ("held", Some("paused")) => self.progress.iter_mut().for_each(Progress::restart),
             ("lost" | "refused", why) => _ = self.lose(LossReason::of(why.unwrap_or_default())),
             _ => {}
         }
         if line.state == "held" {
             self.until = line.until;
+            self.is_paused = line.reason.as_deref() == Some("paused");
         }
     }
 
@@ -220,7 +224,10 @@ impl Holder {
     }
 
     fn renew(&self, lines: &mut PendingLines, stop: &Stop) -> Result<(), Error> {
-        let check = |state: &mut State| state.progress.as_mut()?.check(clock::now());
+        let check = |state: &mut State| {
+            let failure = state.progress.as_mut()?.check(clock::now());
+            failure.filter(|_| !state.is_paused)
+        };
         while self.state.with(|state| state.needs_renewals())? {
             if let Some(line) = self.next(lines)? {
                 self.state.update(|state| state.note(&line));

@@ -60,6 +60,9 @@ pub struct WantedLock<'a> {
     app: Option<Cow<'a, str>>,
     timeout: Option<Duration>,
     progress_timeout: Option<Duration>,
+    priority: i32,
+    ineligible: Option<String>,
+    stop_timeout: Option<Duration>,
 }
 
 impl<'a> WantedLock<'a> {
@@ -71,6 +74,9 @@ impl<'a> WantedLock<'a> {
             app: None,
             timeout: None,
             progress_timeout: None,
+            priority: 0,
+            ineligible: None,
+            stop_timeout: None,
         }
     }
 
@@ -97,10 +103,32 @@ impl<'a> WantedLock<'a> {
     }
 
     /// Gives up the lock unless [`LockGuard::progress`] is called at least this often. Otherwise a
-    /// program that hangs keeps it. A pause of the whole process counts as at most half a second.
+    /// program that hangs keeps it. A pause of the whole process counts as at most half a second,
+    /// and the deadline is suspended while an operator has paused the lock's failover.
     #[must_use]
     pub fn with_progress_timeout(mut self, timeout: Duration) -> WantedLock<'a> {
         self.progress_timeout = Some(timeout);
+        self
+    }
+
+    /// Sets the priority, from -1000 to 1000; the default is 0. The waiter with the highest one is
+    /// next. It never displaces a holder.
+    #[must_use]
+    pub fn with_priority(self, priority: i32) -> WantedLock<'a> {
+        WantedLock { priority, ..self }
+    }
+
+    /// Makes this a request that is never granted. It shows among the waiters with this reason.
+    #[must_use]
+    pub fn ineligible(self, reason: impl Into<String>) -> WantedLock<'a> {
+        let ineligible = Some(reason.into());
+        WantedLock { ineligible, ..self }
+    }
+
+    /// Gives the holder this long to stop in a drain, and by default in a move, instead of 30 s.
+    #[must_use]
+    pub fn with_stop_timeout(mut self, timeout: Duration) -> WantedLock<'a> {
+        self.stop_timeout = Some(timeout);
         self
     }
 
@@ -111,6 +139,9 @@ impl<'a> WantedLock<'a> {
             app: self.app.as_ref().map(|app| app.to_string().into()),
             timeout: self.timeout,
             progress_timeout: self.progress_timeout,
+            priority: self.priority,
+            ineligible: self.ineligible.clone(),
+            stop_timeout: self.stop_timeout,
         }
     }
 
@@ -124,6 +155,10 @@ impl<'a> WantedLock<'a> {
         parameters.extend(timeout.as_deref().map(|time| ("timeout", time)));
         parameters.extend((!self.value.is_empty()).then_some(("value", &*self.value)));
         parameters.extend(self.app.as_deref().map(|app| ("app", app)));
+        let (priority, stop) = (self.priority.to_string(), self.stop_timeout.map(written));
+        parameters.extend((self.priority != 0).then_some(("priority", &*priority)));
+        parameters.extend(self.ineligible.as_deref().map(|why| ("ineligible", why)));
+        parameters.extend(stop.as_deref().map(|time| ("stop_timeout", time)));
         let path = format!("/v1/locks/{}", percent_encoded(&self.name));
         Request::new("POST", target(&path, &query(&parameters)))
     }

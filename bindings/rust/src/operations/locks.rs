@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{BYTES, CLUSTER_WAIT, Operation, document, ignore_body, path, written};
 use crate::http::uri::{query, target};
-use crate::shapes::{Failure, Lock, LockReport, LockWaiters, Locks};
+use crate::shapes::{Failover, Failure, Lock, LockReport, LockReports, LockWaiters, Locks};
 
 /// `GET /v1/locks`.
 ///
@@ -89,4 +89,38 @@ pub fn move_lock(name: &str, to: Option<&str>, timeout: Duration) -> Operation<'
     parameters.extend(to.map(|to| ("to", to)));
     let target = target(&(path("/v1/locks/", name) + "/move"), &query(&parameters));
     Operation::new("POST", target, document).with_agent_wait(CLUSTER_WAIT)
+}
+
+/// `GET /v1/locks`, including the fields that [`Lock`] lacks.
+pub fn lock_reports() -> Operation<'static, LockReports> {
+    Operation::new("GET", "/v1/locks".to_owned(), document).with_agent_wait(CLUSTER_WAIT)
+}
+
+/// `POST /v1/locks/{name}/failover`.
+pub fn propose_failover(
+    name: &str,
+    token: u64,
+    failure: &Failure,
+    lasted: Duration,
+) -> Operation<'static, Failover> {
+    let (path, lasted) = (path("/v1/locks/", name), lasted.as_millis());
+    let target = format!("{path}/failover?token={token}&lasted={lasted}ms");
+    Operation::new("POST", target, document)
+        .with(failure)
+        .with_agent_wait(CLUSTER_WAIT)
+}
+
+/// `PUT /v1/locks/{name}/pause`.
+pub fn pause_lock(name: &str, time: Duration) -> Operation<'static, LockReport> {
+    let target = target(
+        &(path("/v1/locks/", name) + "/pause"),
+        &query(&[("for", &written(time))]),
+    );
+    Operation::new("PUT", target, document).with_agent_wait(CLUSTER_WAIT)
+}
+
+/// `DELETE /v1/locks/{name}/pause`.
+pub fn unpause_lock(name: &str) -> Operation<'static, LockReport> {
+    let target = path("/v1/locks/", name) + "/pause";
+    Operation::new("DELETE", target, document).with_agent_wait(CLUSTER_WAIT)
 }

@@ -46,8 +46,8 @@ mod shards;
 pub use keys::{add_key, keys, remove_key, spread_key, use_key};
 pub(crate) use locks::fail_lock_at;
 pub use locks::{
-    fail_lock, held_lock, lock_report, lock_waiters, locks, move_lock, publish_lock, revoke_lock,
-    take_lock,
+    fail_lock, held_lock, lock_report, lock_reports, lock_waiters, locks, move_lock, pause_lock,
+    propose_failover, publish_lock, revoke_lock, take_lock, unpause_lock,
 };
 pub use services::{attach_service, drain, drain_locks, service, service_since, services};
 pub use shards::{shard, shard_for_key, shard_groups, shard_inbox, shard_table};

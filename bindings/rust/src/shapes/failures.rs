@@ -63,6 +63,18 @@ pub struct LockReport {
     /// The failures that the holders in `past` have reported, most recent first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<LockFailure>,
+    /// When the pause of its failover expires, while there is one. RFC 3339, UTC, milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
+    pub paused_until: Option<String>,
+}
+
+/// The response of `GET /v1/locks`, including the fields that [`Lock`] lacks.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LockReports {
+    /// The locks that have a holder or waiters, or are paused, sorted by name.
+    pub locks: Vec<LockReport>,
 }
 
 /// The failure of an earlier holder of a lock.

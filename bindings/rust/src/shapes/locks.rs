@@ -43,8 +43,8 @@ pub struct LockLine {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_ms: Option<u64>,
     /// Why the lock was lost or refused (`lost`, `refused`), that it should be released because it
-    /// is `moving` (`held`), or that this member is `drained` (`waiting`). More values may be
-    /// added.
+    /// is `moving` or that its failover is `paused` (`held`), or that this member is `drained` or
+    /// the request `ineligible` (`waiting`). More values may be added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(extend("enum" = schema::LOCK_REASONS)))]
     pub reason: Option<Word>,
@@ -141,12 +141,12 @@ pub struct PastLock {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Locks {
-    /// The locks that have a holder or waiters, sorted by name.
+    /// The locks that have a holder or waiters, or are paused, sorted by name.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<super::LockReport>"))]
     pub locks: Vec<Lock>,
 }
 
-/// The first 64 waiters of a lock, in the order of its queue.
+/// The first 64 waiters of a lock, in the order in which they would get it.
 ///
 /// `GET /v1/locks/{name}/waiters` returns this.
 ///
@@ -160,8 +160,11 @@ pub struct Locks {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct LockWaiters {
-    /// The waiters. The first one is next, except after a failure, a move or a drain.
+    /// The waiters. Those that cannot take over are last.
     pub waiters: Vec<LockWaiter>,
+    /// The holder's `stop_timeout` in milliseconds, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stop_timeout_ms: Option<u64>,
 }
 
 /// A client that waits for a lock.
@@ -179,4 +182,44 @@ pub struct LockWaiter {
     pub member: String,
     /// Its app, if it named one.
     pub app: Option<String>,
+    /// Its priority.
+    #[serde(default)]
+    #[cfg_attr(feature = "schema", schemars(range(min = -1000, max = 1000)))]
+    pub priority: i32,
+    /// Why its turn does not follow from its priority: it is `chosen` as the next holder, or yields
+    /// because its member has `failed`. It cannot take over if it is `ineligible`, or if its member
+    /// is `drained` or `unavailable`. More values may be added.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["chosen", "failed", "ineligible", "drained", "unavailable"])))]
+    pub reason: Option<Word>,
+    /// A human-readable explanation of `reason`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detail: Option<String>,
+}
+
+impl LockWaiter {
+    /// Whether it gets the lock if there is no other waiter.
+    pub fn can_take_over(&self) -> bool {
+        !matches!(
+            self.reason.as_deref(),
+            Some("ineligible" | "drained" | "unavailable")
+        )
+    }
+}
+
+/// Whether a holder whose work is failing should give up its lock.
+///
+/// The response of `POST /v1/locks/{name}/failover`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct Failover {
+    /// Absent if it should. Otherwise the failover is `paused`, or `backing-off` because every
+    /// candidate has failed recently.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["paused", "backing-off"])))]
+    pub deferred: Option<Word>,
+    /// For how many more milliseconds it is deferred.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub left_ms: Option<u64>,
 }

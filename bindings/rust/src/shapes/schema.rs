@@ -81,9 +81,11 @@ pub(super) const CALL_REASONS: [&str; 14] = [
 pub(super) const FAILURES: [&str; 3] = ["error", "check-failed", "stalled"];
 
 /// The reasons in the lines of a lock request.
-pub(super) const LOCK_REASONS: [&str; 13] = [
+pub(super) const LOCK_REASONS: [&str; 15] = [
     "moving",
+    "paused",
     "drained",
+    "ineligible",
     "freed",
     "not-read",
     "not-renewed",

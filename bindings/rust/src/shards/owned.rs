@@ -93,7 +93,10 @@ impl OwnedShard {
     pub async fn stopped(&self) -> LossReason {
         loop {
             let stopped = self.grant.stopped.listen();
-            match self.reason() {
+            // The worker's thread decides that, and the executor must not wait for it.
+            let is_undecided =
+                !self.grant.is_stopped() && self.grant.membership.handle.is_undecided();
+            match (!is_undecided).then(|| self.reason()).flatten() {
                 Some(reason) => return reason,
                 None => stopped.await,
             }

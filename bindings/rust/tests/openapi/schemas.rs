@@ -48,7 +48,8 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
             shapes::WrittenLedger, ResumableAppLine, ResumableLockLine, shapes::ShardEvent,
             shapes::ShardGroups, shapes::ShardLine, shapes::ShardTable, shapes::Rtt,
             shapes::History,
-            shapes::LockWaiters, shapes::LockReport, shapes::AnswerReceipt,
+            shapes::LockWaiters, shapes::Failover,
+            shapes::LockReport, shapes::AnswerReceipt,
         ]
     );
     requests.into_iter().chain(responses).collect()

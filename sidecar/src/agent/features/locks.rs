@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use muster_swim::{
-    LockChange, LockError, LockId, LockSecret, LockTicket, LockUpdate, LockWaiter, Name, NewLock,
-    Node, Time,
+    Deferral, LockChange, LockError, LockId, LockOptions, LockSecret, LockSuccession, LockTicket,
+    LockUpdate, Name, NewLock, Node, Time,
 };
 use smol::channel::{Sender, bounded, unbounded};
 
@@ -26,9 +26,13 @@ const WATCH: Watch = Watch {
 pub(super) struct Locks {
     requests: BTreeMap<LockId, Sender<LockUpdate>>,
     operations: BTreeMap<LockTicket, Answer>,
-    waiter_lists: BTreeMap<LockTicket, Sender<Result<Vec<LockWaiter>, LockError>>>,
+    successions: Pending<LockSuccession>,
+    deferrals: Pending<Option<Deferral>>,
     watchers: Watchers,
 }
+
+/// The clients that wait for one kind of answer.
+type Pending<T> = BTreeMap<LockTicket, Sender<Result<T, LockError>>>;
 
 impl Locks {
     /// `Want` and `Watch` are answered immediately, the rest later.
@@ -96,8 +100,13 @@ impl Feature for Locks {
                 LockUpdate::Changed(change) => publish(change, self.watchers, handle),
             }
         }
-        while let Some((ticket, result)) = handle.change(Node::poll_waiters) {
-            if let Some(client) = self.waiter_lists.remove(&ticket) {
+        while let Some((ticket, result)) = handle.change(Node::poll_succession) {
+            if let Some(client) = self.successions.remove(&ticket) {
+                let _ = client.try_send(result);
+            }
+        }
+        while let Some((ticket, result)) = handle.change(Node::poll_deferral) {
+            if let Some(client) = self.deferrals.remove(&ticket) {
                 let _ = client.try_send(result);
             }
         }
@@ -127,19 +136,35 @@ impl Handle {
     }
 
     /// The first waiters of a lock.
-    pub(crate) async fn lock_waiters(&self, name: Name) -> Result<Vec<LockWaiter>, CommandError> {
-        let (sender, list) = bounded(1);
+    pub(crate) async fn lock_succession(&self, name: Name) -> Result<LockSuccession, CommandError> {
+        let start = move |node: &mut Node, now| node.list_waiters(name, now);
+        self.ask_about_lock(start, |locks| &mut locks.successions)
+            .await
+    }
+
+    /// Runs [`Node::propose_failover`], and waits for its answer.
+    pub(crate) async fn lock_deferral(
+        &self,
+        propose: impl FnOnce(&mut Node, Time) -> LockTicket + 'static,
+    ) -> Result<Option<Deferral>, CommandError> {
+        self.ask_about_lock(propose, |locks| &mut locks.deferrals)
+            .await
+    }
+
+    async fn ask_about_lock<T: 'static>(
+        &self,
+        start: impl FnOnce(&mut Node, Time) -> LockTicket + 'static,
+        pending: fn(&mut Locks) -> &mut Pending<T>,
+    ) -> Result<T, CommandError> {
+        let (sender, answer) = bounded(1);
         let ask = move |handle: &Handle, now| {
             handle.check_running()?;
-            let ticket = handle.change(|node| node.list_waiters(name, now));
-            handle
-                .feature::<Locks>()
-                .waiter_lists
-                .insert(ticket, sender);
+            let ticket = handle.change(|node| start(node, now));
+            pending(&mut handle.feature::<Locks>()).insert(ticket, sender);
             Ok(())
         };
         self.run_in_loop(ask).await?;
-        Ok(list.recv().await.map_err(|_| CommandError::Stopping)??)
+        Ok(answer.recv().await.map_err(|_| CommandError::Stopping)??)
     }
 
     /// Starts an operation that [`LockCommand`] lacks, and waits for its result.
@@ -165,39 +190,40 @@ impl Handle {
         self.run_in_loop(ask).await
     }
 
-    /// Requests a lock that stays held while the agent restarts.
-    pub(crate) async fn lock_resumably(
+    /// Requests a lock. With a resumption, it stays held while the agent restarts.
+    pub(crate) async fn request_lock(
         &self,
-        lock: NewLock,
-        resumption: Resumption<LockSecret>,
+        lock: (NewLock, LockOptions),
+        resumption: Option<Resumption<LockSecret>>,
     ) -> Result<Locking, CommandError> {
-        let request = |handle: &Handle, now| handle.request_lock(lock, resumption, now);
+        let request = |handle: &Handle, now| handle.begin_lock(lock, resumption, now);
         self.run_in_loop(request).await
     }
 
-    fn request_lock(
+    fn begin_lock(
         &self,
-        lock: NewLock,
-        resumption: Resumption<LockSecret>,
+        (lock, options): (NewLock, LockOptions),
+        resumption: Option<Resumption<LockSecret>>,
         now: Time,
     ) -> Result<Locking, CommandError> {
         self.check_running()?;
-        let id = match resumption {
-            Resumption::Later => {
+        let id = self.change(|node| match resumption {
+            None => node.lock_with(lock, options, None, now),
+            Some(Resumption::Later) => {
                 let mut nonce = [0; 8];
-                match crate::agent::fill_random(&mut nonce) {
-                    Ok(()) => {
-                        let nonce = u64::from_le_bytes(nonce);
-                        self.change(|node| node.lock_resumably(lock, nonce, now))
-                    }
-                    // Without a secret the client knows that it cannot resume.
-                    Err(_) => self.change(|node| node.lock(lock, now)),
-                }
+                // Without a secret the client knows that it cannot resume.
+                let filled = crate::agent::fill_random(&mut nonce).ok();
+                node.lock_with(
+                    lock,
+                    options,
+                    filled.map(|()| u64::from_le_bytes(nonce)),
+                    now,
+                )
             }
-            Resumption::Now { secret, until } => {
-                self.change(|node| node.resume_lock(lock, secret, until, now))
+            Some(Resumption::Now { secret, until }) => {
+                node.resume_lock_with(lock, options, (secret, until), now)
             }
-        };
+        });
         let id = id.map_err(CommandError::Lock)?;
         Ok(self.feature::<Locks>().follow(id, self))
     }

@@ -94,8 +94,9 @@ impl LockBody {
             LockUpdate::Refused { .. } => self.stream.end(),
         }
         let mut update = shapes::lock_line(news, self.handle.clock())?;
+        let now = self.handle.clock().now();
         self.handle
-            .read(|node| shapes::annotate_lock_line(&mut update, news, node));
+            .read(|node| shapes::annotate_lock_line(&mut update, news, node, now));
         let client_clock = self.stream.client_clock();
         update.until = update.until.map(|until| client_clock.convert(until));
         let secret = self.handle.read(|node| node.lock_secret(self.locking.id()));

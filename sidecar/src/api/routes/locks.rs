@@ -3,27 +3,23 @@
 use std::time::Duration;
 
 use hyper::http::request::Parts;
-use hyper::{HeaderMap, Response, StatusCode};
-use muster_client::shapes::{LockWaiter, LockWaiters};
+use hyper::{Response, StatusCode};
+use muster_client::shapes::LockReports;
 use muster_swim::{
-    LockAnswer, LockError, LockInfo, LockUpdate, NewLock, Node, Target, Token, limits,
+    LockAnswer, LockError, LockInfo, LockOptions, LockUpdate, NewLock, Node, Target, Token, limits,
 };
+use smol::future::zip;
 
 use super::handler::{Handler, Result, empty, json, unknown_parameter};
 use super::handler::{RequestBody, lines};
-use super::leases::{ResumeParameters, failure};
+use super::leases::ResumeParameters;
+use super::succession::{LONGEST_STOP, duration, too_old};
 use crate::agent::{Command, CommandError, LockCommand, Outcome, Watching};
 use crate::api::body::ResponseBody;
 use crate::api::body::lock::LockBody;
 use crate::api::problem::{Kind, Problem};
 use crate::api::request::query::{name, number};
 use crate::shapes;
-
-/// The default and the longest time that a holder gets to release a lock that is moved.
-const MOVE_TIMEOUT: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(3600));
-
-/// The size limit of a failure. Its detail can be a whole stack trace, which is then shortened.
-const FAILURE_BYTES: usize = 256 * 1024;
 
 impl Handler {
     /// Requests a lock, and streams one line for each change of state. An immediate refusal is
@@ -42,32 +38,51 @@ impl Handler {
             value: String::new(),
             timeout: None,
         };
+        let mut options = LockOptions::default();
         for (key, value) in query {
             match key.as_str() {
+                "priority" => options.priority = priority(value)?,
+                "ineligible" => options.ineligible = Some(value.clone()),
+                "stop_timeout" => {
+                    options.stop_timeout =
+                        Some(duration(key, value, (Duration::ZERO, LONGEST_STOP))?)
+                }
                 "timeout" => lock.timeout = Some(timeout(value)?),
                 "value" => lock.value.clone_from(value),
                 "app" => lock.app = Some(name("app", value)?),
                 "resume" => resume.secret = Some(value.as_str()),
                 "until" => resume.until = Some(value.as_str()),
-                _ => return Err(unknown_parameter(key, "timeout, value, app, resume, until")),
+                _ => {
+                    let known =
+                        "timeout, value, app, priority, ineligible, stop_timeout, resume, until";
+                    return Err(unknown_parameter(key, known));
+                }
             }
         }
-        let locking = match self.resumption(&resume, &head.headers, client.clock)? {
-            Some(resumption) => self.handle.lock_resumably(lock, resumption).await?,
-            None => {
-                let command = Command::Locks(LockCommand::Want(lock));
-                let Outcome::Locking(locking) = self.command(command).await? else {
-                    unreachable!("a lock request returns a guard")
-                };
-                locking
-            }
-        };
+        let (has_priority, is_ineligible) = (options.priority != 0, options.ineligible.is_some());
+        let resumption = self.resumption(&resume, &head.headers, client.clock)?;
+        let locking = self
+            .handle
+            .request_lock((lock, options), resumption)
+            .await?;
         let first = match locking.news().recv().await {
             Ok(LockUpdate::Refused {
                 error: LockError::Unsure(_),
                 ..
             }) if self.handle.read(Node::is_draining_locks) => {
                 return Err(Problem::new(Kind::LockHeld, shapes::DRAINED));
+            }
+            Ok(LockUpdate::Refused {
+                error: LockError::Unsure(_),
+                ..
+            }) if is_ineligible => {
+                return Err(Problem::new(Kind::LockHeld, shapes::INELIGIBLE));
+            }
+            Ok(LockUpdate::Refused {
+                error: LockError::TooOld(old),
+                ..
+            }) if has_priority => {
+                return Err(too_old(&old, "order waiters by priority"));
             }
             Ok(LockUpdate::Refused { error, .. }) => return Err(CommandError::Lock(error).into()),
             Ok(first) => first,
@@ -82,10 +97,35 @@ impl Handler {
 
     /// Lists the locks and their holders.
     pub(super) async fn locks(&self) -> Result<Response<ResponseBody>> {
-        let locks = self.list_locks(LockCommand::List(None)).await?;
+        let mut locks = self.list_with_pauses(None).await?;
         let clock = self.handle.clock();
-        let locks = locks.iter().map(|lock| shapes::lock(lock, clock)).collect();
-        json(StatusCode::OK, &shapes::Locks { locks })
+        for (name, _) in self.handle.read(|node| node.paused_locks(clock.now())) {
+            if let Err(at) = locks.binary_search_by(|lock| lock.name.cmp(&name)) {
+                let (value, past, known_for) = Default::default();
+                locks.insert(
+                    at,
+                    LockInfo {
+                        name,
+                        holder: None,
+                        value,
+                        waiting: 0,
+                        past,
+                        known_for,
+                    },
+                );
+            }
+        }
+        let mut list = LockReports::default();
+        list.locks = self
+            .handle
+            .read(|node| shapes::lock_reports(&locks, node, clock));
+        json(StatusCode::OK, &list)
+    }
+
+    async fn list_with_pauses(&self, name: Option<muster_swim::Name>) -> Result<Vec<LockInfo>> {
+        let pauses = self.handle.operate_on_lock(Node::fetch_pauses);
+        let (locks, pauses) = zip(self.list_locks(LockCommand::List(name)), pauses).await;
+        locks.and_then(|locks| Ok(pauses.map(|()| locks)?))
     }
 
     /// Resolves the call target `@lock.NAME`.
@@ -108,95 +148,14 @@ impl Handler {
     /// Returns one lock, with its earlier holders.
     pub(super) async fn show_lock(&self, of: &str) -> Result<Response<ResponseBody>> {
         let of = name("lock name", of)?;
-        let locks = self.list_locks(LockCommand::List(Some(of))).await?;
-        let lock = locks
+        let locks = self.list_with_pauses(Some(of)).await?;
+        let reports = self
+            .handle
+            .read(|node| shapes::lock_reports(&locks, node, self.handle.clock()));
+        let report = reports
             .first()
             .expect("a lock that is requested by name is always listed");
-        let report = self
-            .handle
-            .read(|node| shapes::lock_report(lock, node, self.handle.clock()));
-        json(StatusCode::OK, &report)
-    }
-
-    /// Records why the holder is about to release its lock.
-    pub(super) async fn fail_lock<B: RequestBody>(
-        &self,
-        of: &str,
-        query: &[(String, String)],
-        headers: &HeaderMap,
-        body: B,
-    ) -> Result<Response<ResponseBody>> {
-        let (name, token) = (name("lock name", of)?, required_token(query)?);
-        let example = r#"{"reason":"error","detail":"no database"}"#;
-        let failure = failure(&self.document(headers, body, FAILURE_BYTES, example).await?)?;
-        self.require_moves().await?;
-        let fail = move |node: &mut Node, now| node.fail_lock(name, token, failure, now);
-        self.handle.operate_on_lock(fail).await?;
-        Ok(empty(StatusCode::NO_CONTENT))
-    }
-
-    /// Begins to move a lock to one of its waiters.
-    pub(super) async fn move_lock(
-        &self,
-        of: &str,
-        query: &[(String, String)],
-    ) -> Result<Response<ResponseBody>> {
-        let (of, mut to, mut timeout) = (name("lock name", of)?, None, MOVE_TIMEOUT.0);
-        for (key, value) in query {
-            match key.as_str() {
-                "to" => to = Some(name("member name", value)?),
-                "timeout" => timeout = move_timeout(value)?,
-                _ => return Err(unknown_parameter(key, "to, timeout")),
-            }
-        }
-        self.require_moves().await?;
-        let list = async || self.list_locks(LockCommand::List(Some(of.clone()))).await;
-        let token_of = |locks: &[LockInfo]| Some(locks.first()?.holder.as_ref()?.token);
-        let before = list().await?;
-        let token =
-            token_of(&before).ok_or_else(|| CommandError::Lock(LockError::Free(of.clone())))?;
-        let (held, target) = ((of.clone(), token), to.clone());
-        let start = move |node: &mut Node, now| node.move_lock(held, target, timeout, now);
-        match self.handle.operate_on_lock(start).await {
-            Ok(()) => json(
-                StatusCode::ACCEPTED,
-                &shapes::lock(&before[0], self.handle.clock()),
-            ),
-            Err(CommandError::Lock(LockError::Stale(_)))
-                if token_of(&list().await?) == Some(token) =>
-            {
-                let place = to.map_or(String::new(), |to| format!(" on {to}"));
-                let detail = format!(
-                    "lock {of:?} has no waiter{place} that could take it, so it was not moved; \
-                     start a standby, or check that its member is reachable and not drained"
-                );
-                Err(Problem::new(Kind::NoWaiter, detail))
-            }
-            Err(error) => Err(error.into()),
-        }
-    }
-
-    /// Refuses a request that this member or the coordinator is too old for.
-    pub(super) async fn require_moves(&self) -> Result<()> {
-        let Some(old) = self.handle.member_without_moves().await? else {
-            return Ok(());
-        };
-        let detail = format!(
-            "{old} runs an earlier release that can neither move locks nor record failures: \
-             upgrade all voters to release 0.4 first"
-        );
-        Err(Problem::new(Kind::EarlierRelease, detail))
-    }
-
-    pub(super) async fn lock_waiters(&self, of: &str) -> Result<Response<ResponseBody>> {
-        let mut list = LockWaiters::default();
-        for found in self.handle.lock_waiters(name("lock name", of)?).await? {
-            let mut waiter = LockWaiter::default();
-            waiter.member = found.member.to_string();
-            waiter.app = found.app.as_ref().map(ToString::to_string);
-            list.waiters.push(waiter);
-        }
-        json(StatusCode::OK, &list)
+        json(StatusCode::OK, report)
     }
 
     /// Publishes the holder's value.
@@ -262,15 +221,17 @@ pub(super) fn required_token(query: &[(String, String)]) -> Result<Token> {
     token(query)?.ok_or_else(|| Problem::invalid(detail))
 }
 
-fn move_timeout(text: &str) -> Result<Duration> {
-    let given = humantime::parse_duration(text).ok();
-    given
-        .filter(|given| *given <= MOVE_TIMEOUT.1)
-        .ok_or_else(|| {
-            Problem::invalid(format!(
-                "`timeout` must be a duration of up to 1h, such as 30s, not {text:?}"
-            ))
-        })
+fn priority(text: &str) -> Result<i16> {
+    let most = limits::LOCK_PRIORITY;
+    let given = text
+        .parse()
+        .ok()
+        .filter(|given| (-most..=most).contains(given));
+    given.ok_or_else(|| {
+        Problem::invalid(format!(
+            "`priority` must be an integer from -{most} to {most}, not {text:?}"
+        ))
+    })
 }
 
 fn timeout(text: &str) -> Result<Duration> {

@@ -17,6 +17,7 @@ mod rtt;
 mod services;
 mod shards;
 mod state;
+mod succession;
 mod table;
 mod timing;
 mod version;
@@ -168,6 +169,7 @@ impl Handler {
             | Endpoint::Ledger
             | Endpoint::LockValue
             | Endpoint::LockFailure
+            | Endpoint::Failover
             | Endpoint::MoveLock
             | Endpoint::FailShards
             | Endpoint::ShardGroup
@@ -178,7 +180,7 @@ impl Handler {
             | Endpoint::PrometheusTargets
             | Endpoint::Recover
             | Endpoint::Apps => false,
-            Endpoint::Drain => deletes,
+            Endpoint::Drain | Endpoint::PauseLock => deletes,
             Endpoint::Key => !deletes,
             Endpoint::Lock => !deletes && !posts,
             Endpoint::Status
@@ -258,6 +260,11 @@ impl Handler {
             Endpoint::LockWaiters => self.lock_waiters(&argument).await,
             Endpoint::LockValue => self.publish_lock(&argument, &query, body).await,
             Endpoint::LockFailure => self.fail_lock(&argument, &query, &head.headers, body).await,
+            Endpoint::Failover => {
+                self.propose_failover(&argument, &query, &head.headers, body)
+                    .await
+            }
+            Endpoint::PauseLock => self.pause_lock(&argument, &query, deletes).await,
             Endpoint::MoveLock => self.move_lock(&argument, &query).await,
             Endpoint::FailShards => {
                 self.fail_shards(&argument, &query, &head.headers, body)

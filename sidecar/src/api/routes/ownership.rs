@@ -9,6 +9,7 @@ use muster_swim::{Attachment, LedgerAnswer, LedgerId, LedgerPick, LockError, New
 use super::handler::{Handler, Result};
 use super::ledgers::pick;
 use super::locks::required_token;
+use super::succession::failover_parameters;
 use super::table::Endpoint;
 use crate::access::{Class, Peer};
 use crate::agent::{CommandError, LedgerCommand, LockCommand};
@@ -34,6 +35,10 @@ impl Handler {
             (Endpoint::App, &Method::DELETE)
             | (Endpoint::AppHealth | Endpoint::DrainApp | Endpoint::WriteLedger, _) => {
                 self.require_own_app(peer, first)
+            }
+            (Endpoint::Failover, _) => {
+                self.require_own_lock(peer, first, failover_parameters(query)?.0)
+                    .await
             }
             (Endpoint::LockValue | Endpoint::LockFailure, _) => {
                 self.require_own_lock(peer, first, required_token(query)?)

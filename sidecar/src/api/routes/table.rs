@@ -39,7 +39,9 @@ pub(crate) enum Endpoint {
     LockValue,
     LockWaiters,
     LockFailure,
+    Failover,
     MoveLock,
+    PauseLock,
     ShardGroups,
     ShardGroup,
     ReleaseShards,
@@ -66,7 +68,7 @@ type Methods = &'static [(&'static str, Class)];
 /// A route of the class `App` that names an app, a lock or a ledger also checks who holds it; see
 /// [`super::ownership`].
 #[rustfmt::skip]
-pub(crate) const ROUTES: [(&str, Endpoint, Methods); 47] = [
+pub(crate) const ROUTES: [(&str, Endpoint, Methods); 49] = [
     ("/v1/status", Endpoint::Status, &[("GET", Read)]),
     ("/v1/members", Endpoint::Members, &[("GET", Read)]),
     ("/v1/members/{name}", Endpoint::Member, &[("GET", Read), ("DELETE", Admin)]),
@@ -99,6 +101,8 @@ pub(crate) const ROUTES: [(&str, Endpoint, Methods); 47] = [
     ("/v1/locks/{name}/value", Endpoint::LockValue, &[("PUT", App)]),
     ("/v1/locks/{name}/waiters", Endpoint::LockWaiters, &[("GET", Read)]),
     ("/v1/locks/{name}/failure", Endpoint::LockFailure, &[("PUT", App)]),
+    ("/v1/locks/{name}/failover", Endpoint::Failover, &[("POST", App)]),
+    ("/v1/locks/{name}/pause", Endpoint::PauseLock, &[("PUT", Admin), ("DELETE", Admin)]),
     ("/v1/locks/{name}/move", Endpoint::MoveLock, &[("POST", Admin)]),
     ("/v1/shards", Endpoint::ShardGroups, &[("GET", Read)]),
     ("/v1/shards/{group}", Endpoint::ShardGroup, &[("GET", Read), ("POST", App)]),

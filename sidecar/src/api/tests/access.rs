@@ -24,7 +24,7 @@ const OTHER_APP: u32 = 40_003;
 const ADMIN: u32 = 40_004;
 
 /// What administers the agent or the cluster, or takes something from another program.
-const ADMINISTRATION: [&str; 16] = [
+const ADMINISTRATION: [&str; 18] = [
     "DELETE /v1/members/{name}",
     "PUT /v1/tags/{key}",
     "DELETE /v1/tags/{key}",
@@ -32,6 +32,8 @@ const ADMINISTRATION: [&str; 16] = [
     "DELETE /v1/drain",
     "DELETE /v1/locks/{name}",
     "POST /v1/locks/{name}/move",
+    "PUT /v1/locks/{name}/pause",
+    "DELETE /v1/locks/{name}/pause",
     "POST /v1/join",
     "POST /v1/leave",
     "POST /v1/recover",

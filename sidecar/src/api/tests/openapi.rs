@@ -121,6 +121,17 @@ fn try_locks() {
             br#"{"reason":"error","detail":"no disk"}"#,
         )
         .await;
+        ask(path, "PUT", "/v1/locks/broker/pause?for=1m", "", b"").await;
+        let failover = failure.replace("failure", "failover");
+        ask(
+            path,
+            "POST",
+            &failover,
+            JSON,
+            br#"{"reason":"stalled","detail":""}"#,
+        )
+        .await;
+        ask(path, "DELETE", "/v1/locks/broker/pause", "", b"").await;
         ask(path, "DELETE", "/v1/locks/broker", "", b"").await;
     });
 }

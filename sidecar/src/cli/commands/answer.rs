@@ -14,7 +14,6 @@ use humantime::parse_duration;
 use muster_client::{AsyncClient, AsyncConsumer, AsyncShardInbox, Error};
 use muster_swim::limits::CALL_BYTES;
 use rustix::io::ioctl_fionread;
-use rustix::process::Signal;
 use smol::channel::{Receiver, bounded};
 use smol::future::{or, pending};
 use smol::io::{AsyncReadExt, AsyncWriteExt};
@@ -24,6 +23,7 @@ use crate::cli::Failure;
 use crate::cli::output::notice;
 use crate::cli::support::retry::wait_for_agent;
 use crate::cli::support::unit;
+use crate::cli::wrapper::stop::StopSignalArg;
 use crate::cli::wrapper::supervisor::{Problem, Program, Role, Signals, Supervised, UNKILLABLE};
 use crate::shapes::Offered;
 
@@ -70,6 +70,9 @@ pub(crate) struct AnswerArgs {
     #[arg(long)]
     no_shard: bool,
 
+    #[command(flatten)]
+    stop: StopSignalArg,
+
     /// The command and its arguments
     #[arg(last = true, required = true, value_name = "CMD")]
     command: Vec<OsString>,
@@ -77,7 +80,8 @@ pub(crate) struct AnswerArgs {
 
 pub(crate) fn run(socket: Option<&Path>, args: &AnswerArgs) -> Result<(), Failure> {
     let program = Program::find(&args.command)?;
-    let mut signals = Signals::install().map_err(|error| program.unsupervised(&error))?;
+    let mut signals =
+        Signals::install(args.stop.stop_signal).map_err(|error| program.unsupervised(&error))?;
     let binding = match args.no_shard {
         true => None,
         false => Binding::from_environment()?,
@@ -107,7 +111,7 @@ pub(crate) fn run(socket: Option<&Path>, args: &AnswerArgs) -> Result<(), Failur
         let signalled = async {
             for channel in [stop, abort] {
                 let signal = signals.terminating().await;
-                if ![Signal::TERM, Signal::INT].contains(&signal) {
+                if !signals.asks_to_stop(signal) {
                     return Err(Failure::Signalled(signal));
                 }
                 channel.close();

@@ -46,7 +46,7 @@ pub(crate) async fn run(client: &AsyncClient, args: &DrainArgs) -> Result<(), Fa
         for lock in switchover::until_drained(client, &report.status.name).await? {
             let name = printable(&lock.name);
             print_line(format!(
-                "{name} stays here until another member waits for it."
+                "{name} stays here until a waiter on another member can take it."
             ))?;
         }
     }

@@ -5,57 +5,83 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use muster_client::AsyncClient;
-use muster_client::shapes::{Failure as WorkFailure, LockReport};
+use muster_client::shapes::{Failure as WorkFailure, LockReport, LockWaiter};
+use muster_swim::limits::LOCK_PAUSE;
 
 use crate::cli::output::table::{Cell, Style, Table, Tone, printable};
 use crate::cli::output::{ago, between, print_json, print_line, print_lines};
-use crate::cli::support::switchover::{self, STOP_TIMEOUT, holder};
+use crate::cli::support::switchover::{self, holder};
 use crate::cli::support::values::duration_within;
+use crate::cli::wrapper::stop::LONGEST_STOP;
 use crate::cli::{Failure, Format, OutputArgs};
 use crate::shapes::{Lock, PastLock};
-
-const LONGEST_STOP: Duration = Duration::from_secs(3600);
 
 const EXAMPLES: &str = "\
 Examples:
   muster locks                         list the holders and the number of waiters
   muster locks --move db --to n2       stop its holder gracefully, and let the waiter on n2 go next
+  muster locks --pause db --for 2h     let no failed check or watchdog stop its holder
+  muster locks --resume db             end that pause
   muster locks --take broker           revoke it; the next waiter gets it once the holder stops
-  muster explain --lock broker         show earlier holders, and why they lost it";
+  muster explain --lock broker         show the order of the waiters, and earlier holders";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
+#[command(group = clap::ArgGroup::new("action").args(["take", "moved", "pause", "resume"]))]
 pub(crate) struct LocksArgs {
     /// Revoke a lock from its holder
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     take: Option<String>,
 
     /// Revoke it only if the holder has this fencing token
-    #[arg(long, value_name = "TOKEN", requires = "take")]
+    #[arg(long, value_name = "TOKEN", requires = "take", conflicts_with_all = ["moved", "pause", "resume"])]
     token: Option<u64>,
 
     /// Move a lock to one of its waiters, and wait until that holds it
-    #[arg(long = "move", value_name = "NAME", conflicts_with = "take")]
+    #[arg(long = "move", value_name = "NAME")]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     moved: Option<String>,
 
-    /// The member of the next holder [default: that of the first waiter on another member]
-    #[arg(long, value_name = "MEMBER", requires = "moved")]
+    /// The member of the next holder [default: that of the next waiter on another member]
+    #[arg(long, value_name = "MEMBER", requires = "moved", conflicts_with_all = ["take", "pause", "resume"])]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     to: Option<String>,
 
-    /// How long the holder may take to stop, before the lock is revoked [default: 30s]
-    #[arg(long, value_name = "DURATION", requires = "moved")]
+    /// How long the holder may take to stop, before the lock is revoked [default: 30s, or as its
+    /// --stop-timeout requires]
+    #[arg(long, value_name = "DURATION", requires = "moved", conflicts_with_all = ["take", "pause", "resume"])]
     #[arg(value_parser = |text: &str| duration_within(text, (Duration::ZERO, LONGEST_STOP)))]
     timeout: Option<Duration>,
+
+    /// Pause a lock's failover: failed checks and watchdogs do not stop its holder
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    pause: Option<String>,
+
+    /// When that pause expires, from 1s to 7d
+    #[arg(
+        long = "for",
+        value_name = "DURATION",
+        default_value = "1h",
+        requires = "pause"
+    )]
+    #[arg(conflicts_with_all = ["take", "moved", "resume"])]
+    #[arg(value_parser = |text: &str| duration_within(text, (Duration::from_secs(1), LOCK_PAUSE)))]
+    pause_time: Duration,
+
+    /// End the pause of a lock's failover
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    resume: Option<String>,
 
     #[command(flatten)]
     output: OutputArgs,
 }
 
 pub(crate) async fn run(client: &AsyncClient, args: &LocksArgs) -> Result<(), Failure> {
+    if let Some(name) = args.pause.as_ref().or(args.resume.as_ref()) {
+        return pause(client, name, args).await;
+    }
     if let Some(name) = &args.moved {
-        let (to, timeout) = (args.to.as_deref(), args.timeout.unwrap_or(STOP_TIMEOUT));
+        let (to, timeout) = (args.to.as_deref(), args.timeout);
         let (before, after) = switchover::move_lock(client, name, to, timeout).await?;
         if args.output.output == Format::Json {
             return print_json(&after);
@@ -77,7 +103,7 @@ pub(crate) async fn run(client: &AsyncClient, args: &LocksArgs) -> Result<(), Fa
             printable(name)
         ));
     }
-    let locks = client.locks().await?;
+    let locks = client.lock_reports().await?;
     if args.output.output == Format::Json {
         return print_json(&locks);
     }
@@ -86,10 +112,39 @@ pub(crate) async fn run(client: &AsyncClient, args: &LocksArgs) -> Result<(), Fa
     }
     let headings = ["LOCK", "HOLDER", "SINCE", "TOKEN", "WAITING", "VALUE"];
     let mut table = Table::new(&headings);
-    for lock in &locks.locks {
-        table.row(row(lock));
+    for report in &locks.locks {
+        table.row(row(&report.lock));
     }
-    print_lines(&table.lines(Style::of_stdout()))
+    let mut lines = table.lines(Style::of_stdout());
+    lines.extend(locks.locks.iter().filter_map(pause_line));
+    print_lines(&lines)
+}
+
+async fn pause(client: &AsyncClient, name: &str, args: &LocksArgs) -> Result<(), Failure> {
+    let result = match args.pause {
+        Some(_) => client.pause_lock(name, args.pause_time).await,
+        None => client.unpause_lock(name).await,
+    };
+    if result
+        .as_ref()
+        .is_err_and(|error| error.is_problem("no-such-route"))
+    {
+        let text = "the agent runs an earlier release that cannot pause a failover: upgrade it and all voters to release 0.5 first";
+        return Err(Failure::Message(text.to_owned()));
+    }
+    let report = result?;
+    match args.output.output {
+        Format::Json => print_json(&report),
+        Format::Table => print_line(
+            pause_line(&report)
+                .unwrap_or_else(|| format!("The failover of {} is not paused.", printable(name))),
+        ),
+    }
+}
+
+fn pause_line(report: &LockReport) -> Option<String> {
+    let (name, until) = (printable(&report.lock.name), report.paused_until.as_ref()?);
+    Some(format!("The failover of {name} is paused until {until}."))
 }
 
 fn row(lock: &Lock) -> Vec<Cell> {
@@ -111,17 +166,26 @@ fn row(lock: &Lock) -> Vec<Cell> {
     ]
 }
 
-/// Prints the holder of a lock, its earlier holders, why they lost it, and the gaps between them.
+#[derive(serde::Serialize)]
+struct Explained {
+    #[serde(flatten)]
+    lock: LockReport,
+    waiters: Vec<LockWaiter>,
+}
+
+/// Prints the holder of a lock, its waiters, its earlier holders, and why they lost it.
 pub(crate) async fn explain(
     client: &AsyncClient,
     name: &str,
     format: Format,
 ) -> Result<(), Failure> {
     let lock = client.lock_report(name).await?;
+    // A coordinator of release 0.2 cannot list them.
+    let waiters = client.lock_waiters(name).await.unwrap_or_default().waiters;
     match format {
-        Format::Json => print_json(&lock),
+        Format::Json => print_json(&Explained { lock, waiters }),
         Format::Table => {
-            let mut lines = history_lines(&lock, SystemTime::now());
+            let mut lines = history_lines(&lock, &waiters, SystemTime::now());
             let incidents = super::history::latest(client, ("lock", name)).await;
             lines.extend(super::history::section(incidents.as_ref()));
             print_lines(&lines)
@@ -129,7 +193,7 @@ pub(crate) async fn explain(
     }
 }
 
-fn history_lines(report: &LockReport, now: SystemTime) -> Vec<String> {
+fn history_lines(report: &LockReport, waiters: &[LockWaiter], now: SystemTime) -> Vec<String> {
     let lock = &report.lock;
     let name = printable(&lock.name);
     let mut lines = vec![match (&lock.holder, &lock.since) {
@@ -142,6 +206,17 @@ fn history_lines(report: &LockReport, now: SystemTime) -> Vec<String> {
         ),
         _ => format!("{name} is free; {} waiting.", lock.waiting),
     }];
+    lines.extend(pause_line(report));
+    if !waiters.is_empty() {
+        lines.push("The waiters, in the order in which they would get it:".to_owned());
+        lines.extend(
+            waiters
+                .iter()
+                .zip(1..)
+                .map(|(waiter, turn)| waiter_line(waiter, turn)),
+        );
+        lines.extend((!lock.past.is_empty()).then(|| "Earlier holders:".to_owned()));
+    }
     let mut next = lock.since.as_deref();
     for past in &lock.past {
         let failure = report.failures.iter().find(|of| of.token == past.token);
@@ -153,6 +228,26 @@ fn history_lines(report: &LockReport, now: SystemTime) -> Vec<String> {
         lock.known_since
     ));
     lines
+}
+
+fn waiter_line(waiter: &LockWaiter, turn: usize) -> String {
+    let turn = if waiter.can_take_over() {
+        format!("{turn}.")
+    } else {
+        "- ".to_owned()
+    };
+    let app = waiter
+        .app
+        .as_ref()
+        .map_or(String::new(), |app| format!(" ({app})"));
+    let detail = waiter
+        .detail
+        .as_ref()
+        .map_or(String::new(), |why| format!(": {why}"));
+    printable(&format!(
+        "  {turn} {}{app}, priority {}{detail}",
+        waiter.member, waiter.priority
+    ))
 }
 
 /// Formats an earlier holder. `next` is the time at which the next holder acquired the lock.

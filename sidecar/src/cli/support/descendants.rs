@@ -29,7 +29,7 @@ const MAX_SCANS: usize = 8;
 pub(crate) struct Process {
     pid: i32,
     name: String,
-    ignores_term: bool,
+    ignored: u64,
     is_hidden: bool,
 }
 
@@ -42,8 +42,8 @@ impl Process {
         Pid::from_raw(self.pid).expect("only positive ids are listed")
     }
 
-    pub(crate) fn ignores_term(&self) -> bool {
-        self.ignores_term
+    pub(crate) fn ignores(&self, signal: Signal) -> bool {
+        self.ignored >> (signal.as_raw() - 1) & 1 == 1
     }
 
     /// It may have exited or belong to another user: the next scan shows whether it is still there.
@@ -123,7 +123,7 @@ fn scan(except: &[Pid], seen: &mut BTreeSet<i32>) -> Vec<Process> {
             found.push(Process {
                 pid: pid.as_raw_pid(),
                 name: stat.name,
-                ignores_term: stat.ignores_term,
+                ignored: stat.ignored,
                 is_hidden,
             });
         }
@@ -206,7 +206,7 @@ struct Stat {
     name: String,
     parent: i32,
     is_alive: bool,
-    ignores_term: bool,
+    ignored: u64,
 }
 
 impl Stat {
@@ -221,7 +221,7 @@ impl Stat {
             name: "a hidden process".to_owned(),
             parent: 0,
             is_alive: !matches!(waitid(WaitId::Pid(pid), peek), Ok(Some(_))),
-            ignores_term: false,
+            ignored: 0,
         })
     }
 
@@ -240,7 +240,7 @@ impl Stat {
             name: String::from_utf8_lossy(bytes.get(open + 1..close)?).into_owned(),
             parent: field(4).parse().ok()?,
             is_alive: !["Z", "X"].contains(&field(3)) || has_threads,
-            ignores_term: ignored >> (Signal::TERM.as_raw() - 1) & 1 == 1,
+            ignored,
         })
     }
 }
@@ -277,7 +277,7 @@ mod tests {
             name: "a) Z 1 (\u{fffd}\n".to_owned(),
             parent: 41,
             is_alive: true,
-            ignores_term: true,
+            ignored: 16384,
         };
         assert_eq!(stat(b"a) Z 1 (\xff\n", "S", 1, 1 << 14), Some(expected));
     }
@@ -293,7 +293,7 @@ mod tests {
         let service = Process {
             pid: 3,
             name: "service".to_owned(),
-            ignores_term: false,
+            ignored: 0,
             is_hidden: false,
         };
         // Each script is a zombie by the time that its children are read.

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use humantime::format_duration;
 use muster_client::AsyncClient;
-use muster_client::shapes::Lock;
+use muster_client::shapes::{Lock, LockWaiters};
 use smol::Timer;
 
 use super::retry::RETRY_INTERVAL;
@@ -22,8 +22,12 @@ pub(crate) async fn move_lock(
     client: &AsyncClient,
     name: &str,
     to: Option<&str>,
-    timeout: Duration,
+    timeout: Option<Duration>,
 ) -> Result<(Lock, Lock), Failure> {
+    let timeout = match timeout {
+        Some(timeout) => timeout,
+        None => time_to_stop(client.lock_waiters(name).await.ok().as_ref()),
+    };
     let limit = time_limit(client, timeout).await?;
     let (before, since) = (client.move_lock(name, to, timeout).await?, Instant::now());
     let shown = printable(name);
@@ -70,14 +74,20 @@ pub(crate) async fn until_drained(
     client: &AsyncClient,
     member: &str,
 ) -> Result<Vec<Lock>, Failure> {
-    let (limit, since) = (time_limit(client, STOP_TIMEOUT).await?, Instant::now());
+    let (margin, since) = (time_limit(client, Duration::ZERO).await?, Instant::now());
+    let mut limit = margin;
     loop {
         let mut held = client.locks().await?.locks;
         held.retain(|lock| holder(lock) == Some(member));
         let mut awaited = None;
         for lock in held.iter().filter(|lock| lock.waiting > 0) {
-            let waiters = client.lock_waiters(&lock.name).await?.waiters;
-            if waiters.iter().any(|waiter| waiter.member != member) {
+            let list = client.lock_waiters(&lock.name).await?;
+            if list
+                .waiters
+                .iter()
+                .any(|of| of.member != member && of.can_take_over())
+            {
+                limit = limit.max(margin + time_to_stop(Some(&list)));
                 awaited = Some(printable(&lock.name));
                 break;
             }
@@ -86,14 +96,19 @@ pub(crate) async fn until_drained(
             None => return Ok(held),
             Some(name) if since.elapsed() > limit => {
                 return Err(Failure::Message(format!(
-                    "this member is drained, but still holds {name} after {}; the members that \
-                     wait for it may be drained too",
+                    "this member is drained, but still holds {name} after {}; see `muster explain \
+                     --lock`",
                     format_duration(limit)
                 )));
             }
             Some(_) => Timer::after(RETRY_INTERVAL).await,
         };
     }
+}
+
+fn time_to_stop(list: Option<&LockWaiters>) -> Duration {
+    let own = list.and_then(|list| list.stop_timeout_ms);
+    STOP_TIMEOUT.max(Duration::from_millis(own.unwrap_or_default()))
 }
 
 pub(crate) fn holder(lock: &Lock) -> Option<&str> {

@@ -12,15 +12,15 @@ const CA_BYTES: u64 = 16 * 1024;
 #[derive(Debug, Args)]
 pub(crate) struct HttpCheckArgs {
     /// A header of the HTTP check, as 'NAME: VALUE'; can be repeated
-    #[arg(long, value_name = "HEADER", requires = "check", value_parser = header)]
+    #[arg(long, value_name = "HEADER", requires = "checks", value_parser = header)]
     check_header: Vec<(String, String)>,
 
     /// PEM file with the authority of the server's certificate, or with that certificate
-    #[arg(long, value_name = "FILE", requires = "check", value_parser = certificates)]
+    #[arg(long, value_name = "FILE", requires = "checks", value_parser = certificates)]
     check_ca: Option<String>,
 
     /// Accept any certificate
-    #[arg(long, requires = "check", conflicts_with = "check_ca")]
+    #[arg(long, requires = "checks", conflicts_with = "check_ca")]
     check_insecure: bool,
 }
 

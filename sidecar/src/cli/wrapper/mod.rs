@@ -3,4 +3,5 @@
 pub(super) mod health;
 pub(super) mod http_check;
 pub(super) mod shutdown;
+pub(super) mod stop;
 pub(super) mod supervisor;

@@ -407,6 +407,15 @@ pub const LISTED_WAITERS: usize = 64;
 /// Maximum size of the value that a lock's holder publishes.
 pub const LOCK_VALUE_BYTES: usize = 256;
 
+/// The highest priority of a lock's waiter. The lowest is its negative.
+pub const LOCK_PRIORITY: i16 = 1000;
+
+/// Maximum number of locks whose failover is paused.
+pub const PAUSED_LOCKS: usize = 256;
+
+/// The longest pause of a lock's failover.
+pub const LOCK_PAUSE: Duration = Duration::from_secs(7 * 24 * 3600);
+
 /// Maximum number of lock requests, held or waiting, on one member.
 pub const LOCKS_WANTED: usize = 4096;
 

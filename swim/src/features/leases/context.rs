@@ -165,6 +165,25 @@ impl LeaseContext<'_> {
             .or_else(|| leader.filter(is_old).cloned())
     }
 
+    /// Whether a member knows the options and pauses of locks; `None` if its record does not show
+    /// it.
+    pub(crate) fn knows_lock_options(&self, name: &Name) -> Option<bool> {
+        if !Profile::agrees(self.config) || *name == self.me.name {
+            return Some(Profile::agrees(self.config));
+        }
+        let record = self.record(name)?;
+        let profile = self.agreed.profile_of(record);
+        (profile.map(Profile::follows_agreed_timing))
+            .or(record.tags.predate_profiles().then_some(false))
+    }
+
+    /// This member or a voter, if it is known to lack those.
+    pub(crate) fn member_before_lock_options(&self) -> Option<Name> {
+        let mut all = std::iter::once(&self.me.name).chain(self.agreed.voter_names());
+        all.find(|name| self.knows_lock_options(name) == Some(false))
+            .cloned()
+    }
+
     /// The coordinator, if a request failed because its release lacks the feature.
     pub(crate) fn old_coordinator(&self, outcome: &CallOutcome) -> Option<Name> {
         let is_old = matches!(

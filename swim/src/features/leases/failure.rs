@@ -56,7 +56,7 @@ impl FailureKind {
     }
 }
 
-fn one_line(text: &str) -> String {
+pub(crate) fn one_line(text: &str) -> String {
     let fits = |(at, one): &(usize, char)| at + one.len_utf8() <= limits::FAILURE_BYTES;
     let kept = text.trim().char_indices().take_while(fits);
     kept.map(|(_, one)| if one.is_control() { ' ' } else { one })

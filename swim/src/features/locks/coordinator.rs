@@ -1,11 +1,14 @@
 //! The coordinator's handling of lock requests.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::message::{Held, Refusal, Request, Requester, Response, Stand, Value, Want};
-use super::table::{Holder, Inherited, Sender, Table, Waiter};
-use super::{Locks, LostCause, Purpose, RESPONSE_TIMEOUT, RETRY, SINCE, Timer, Token};
+use super::message::{Held, Refusal, Request, Requester, Response, Stand, Terms, Value, Want};
+use super::table::{Holder, Inherited, REPORT_TIME, Sender, Table, Waiter};
+use super::{
+    Locks, LostCause, Purpose, RESPONSE_TIMEOUT, RETRY, SINCE, Timer, Token, WaiterStanding,
+};
 use crate::base::limits;
 use crate::features::calls::CallOutcome;
 use crate::features::leases::{Barrier, LeaseContext, millis};
@@ -97,27 +100,22 @@ impl Locks {
             cx.note_request(requester);
         }
         let lease_ms = millis(cx.lease());
-        let is_drained = matches!(request, Request::WantDrained { .. });
+        let plain = |wants: Vec<Want>| wants.into_iter().map(|of| (of, Terms::default())).collect();
         match request {
-            Request::Want { from, wants } | Request::WantDrained { from, wants } => {
-                if let Some(refusal) = self.refuses_new(&wants, cx) {
-                    return Response::Refused(refusal);
-                }
-                let stands = wants.into_iter().map(|want| {
-                    let name = want.name.clone();
-                    let stand = self.on_want((&from, is_drained), want, cx);
-                    self.move_if_drained(&name, cx);
-                    stand
-                });
-                Response::Stand {
-                    lease_ms,
-                    stands: stands.collect(),
-                }
-            }
+            Request::Want { from, wants } => self.on_wants((&from, false), plain(wants), cx),
+            Request::WantDrained { from, wants } => self.on_wants((&from, true), plain(wants), cx),
+            Request::WantOnTerms {
+                from,
+                is_drained,
+                wants,
+            } => self.on_wants((&from, is_drained), wants, cx),
             Request::Resume { from, wants } => {
+                self.share_pauses(&from, wants.iter(), cx);
                 let is_allowed = cx.voter_before(RESUME_SINCE).is_none();
                 let stand = |want: Want| match want.token.filter(|_| is_allowed) {
-                    Some(token) => self.on_claim((&from, false), token, want, cx),
+                    Some(token) => {
+                        self.on_claim((&from, false), token, (want, Terms::default()), cx)
+                    }
                     None => Stand::Lost(LostCause::Leaving),
                 };
                 Response::Stand {
@@ -142,7 +140,31 @@ impl Locks {
             }
             Request::Publish { name, token, value } => self.on_publish(&name, token, value, cx),
             Request::Take { name, token } => self.on_take(&name, token),
-            Request::Waiters { name } => self.table().waiters(&name, cx),
+            Request::Waiters { name } => {
+                let queue = self.table().queue(&name, cx).into_iter();
+                let waiters = queue.filter(|of| of.standing != WaiterStanding::Unavailable);
+                Response::Waiters {
+                    waiters: waiters.map(Into::into).collect(),
+                }
+            }
+            Request::Succession { name } => Response::Succession {
+                waiters: self.table().queue(&name, cx),
+                stop_ms: self
+                    .table()
+                    .holder(&name)
+                    .and_then(|of| of.by.terms.stop_ms),
+            },
+            Request::Pause { name, for_ms } => self.on_pause(name, for_ms, cx),
+            Request::Failing {
+                name,
+                token,
+                failure,
+                for_ms,
+                pause,
+            } => {
+                self.merge_pauses(pause.into_iter().collect(), cx.now);
+                self.on_failing((name, token), (failure, for_ms), cx)
+            }
             Request::List { name, after } => self.on_list(name.as_ref(), after.as_ref(), cx),
             Request::Explain { name } => {
                 let listed = self.on_list(Some(&name), None, cx);
@@ -157,6 +179,7 @@ impl Locks {
             } => self.table().fail(&name, token, failure),
             Request::Offer { .. }
             | Request::Moving { .. }
+            | Request::Pauses(_)
             | Request::MovingTo { .. }
             | Request::Confirm { .. }
             | Request::Move { .. }
@@ -170,9 +193,47 @@ impl Locks {
         }
     }
 
+    fn on_wants(
+        &mut self,
+        sender: Sender<'_>,
+        wants: Vec<(Want, Terms)>,
+        cx: &mut LeaseContext<'_>,
+    ) -> Response {
+        if let Some(refusal) = self.refuses_new(&wants, cx) {
+            return Response::Refused(refusal);
+        }
+        self.share_pauses(sender.0, wants.iter().map(|(want, _)| want), cx);
+        let lease_ms = millis(cx.lease());
+        let stands = wants.into_iter().map(|want| {
+            let name = want.0.name.clone();
+            let stand = self.on_want(sender, want, cx);
+            self.move_if_drained(&name, cx);
+            stand
+        });
+        Response::Stand {
+            lease_ms,
+            stands: stands.collect(),
+        }
+    }
+
+    /// The member may have restarted, or missed a notification.
+    fn share_pauses<'a>(
+        &mut self,
+        to: &Requester,
+        wants: impl Iterator<Item = &'a Want>,
+        cx: &mut LeaseContext<'_>,
+    ) {
+        let pauses = wants.filter_map(|want| self.pauses.get(&want.name, cx.now));
+        self.notify_of_pauses(&to.name, pauses.collect(), cx);
+    }
+
     /// Refuses new locks while a voter runs a release without locks.
-    fn refuses_new(&mut self, wants: &[Want], cx: &mut LeaseContext<'_>) -> Option<Refusal> {
-        if wants.iter().all(|want| want.token.is_some()) {
+    fn refuses_new(
+        &mut self,
+        wants: &[(Want, Terms)],
+        cx: &mut LeaseContext<'_>,
+    ) -> Option<Refusal> {
+        if wants.iter().all(|(want, _)| want.token.is_some()) {
             return None;
         }
         Some(match cx.barrier(SINCE)? {
@@ -181,16 +242,21 @@ impl Locks {
         })
     }
 
-    fn table(&mut self) -> &mut Table {
+    pub(super) fn table(&mut self) -> &mut Table {
         self.table
             .as_mut()
             .expect("an active coordinator has a table")
     }
 
-    fn on_want(&mut self, sender: Sender<'_>, want: Want, cx: &mut LeaseContext<'_>) -> Stand {
+    fn on_want(
+        &mut self,
+        sender: Sender<'_>,
+        (want, terms): (Want, Terms),
+        cx: &mut LeaseContext<'_>,
+    ) -> Stand {
         let (from, name) = (sender.0, want.name.clone());
         if let Some(token) = want.token {
-            return self.on_claim(sender, token, want, cx);
+            return self.on_claim(sender, token, (want, terms), cx);
         }
         let table = self.table();
         if !table.locks.contains_key(&name) && table.locks.len() >= limits::LOCKS {
@@ -206,6 +272,7 @@ impl Locks {
                 Some((_, cause)) => Stand::Lost(cause),
             };
         }
+        let is_first = lock.waiting.is_empty();
         lock.waiting
             .retain(|_, waits| !waits.is(from, want.request));
         lock.forget_silent(cx.now);
@@ -213,15 +280,24 @@ impl Locks {
             return Stand::TooManyWait;
         }
         let place = want.place.unwrap_or_else(|| table.next_place());
+        let (is_carried_over, priority) = (table.is_earlier_place(place), terms.priority);
         let lock = table.locks.entry(name.clone()).or_default();
+        if is_first && is_carried_over {
+            // After a long election, nothing else keeps the fastest waiter from taking the lock.
+            lock.gathers_until = cx.now + REPORT_TIME;
+        }
         lock.waiting
-            .insert(place, Waiter::new(sender, want, cx.now));
+            .insert(place, Waiter::new(sender, (want, terms), cx.now));
         if let Some(token) = self.grant_next(&name, Some(place), cx) {
             return Stand::Held(token);
         }
         let lock = self.table().locks.get(&name);
         let holder = lock.and_then(|lock| lock.holder.as_ref());
-        let ahead = lock.map_or(0, |lock| lock.waiting.range(..place).count());
+        let is_ahead = |(at, of): &(&u64, &Waiter)| {
+            (Reverse(of.terms.priority), **at) < (Reverse(priority), place)
+                && of.terms.ineligible.is_none()
+        };
+        let ahead = lock.map_or(0, |lock| lock.waiting.iter().filter(is_ahead).count());
         Stand::Waits {
             place,
             ahead: u16::try_from(ahead).unwrap_or(u16::MAX),
@@ -235,7 +311,7 @@ impl Locks {
         &mut self,
         sender: Sender<'_>,
         token: Token,
-        want: Want,
+        (want, terms): (Want, Terms),
         cx: &mut LeaseContext<'_>,
     ) -> Stand {
         let from = sender.0;
@@ -279,7 +355,12 @@ impl Locks {
             release_by,
             undelivered,
             ending,
-            ..Holder::new(Waiter::new(sender, want, cx.now), token, ends, cx.now)
+            ..Holder::new(
+                Waiter::new(sender, (want, terms), cx.now),
+                token,
+                ends,
+                cx.now,
+            )
         });
         if is_new {
             table.note(&name, token, &from.name, true);
@@ -326,7 +407,8 @@ impl Locks {
                     .is_some()
         };
         let Some(place) = table.next_waiter(name, cx).filter(can_reach) else {
-            if table.locks[name].waiting.values().any(|of| !of.is_drained) {
+            let may_recover = |of: &Waiter| !of.is_drained && of.terms.ineligible.is_none();
+            if table.locks[name].waiting.values().any(may_recover) {
                 // Its member may be readmitted or restored at any moment.
                 self.timers.set(Timer::Ends(name.clone()), cx.now + RETRY);
             }
@@ -415,6 +497,7 @@ impl Locks {
             }
         }
         for (name, expires) in renewed {
+            self.notify_holder_of_pause(&name, cx);
             self.timers.set(Timer::Ends(name), expires);
         }
         // Repeated with each renewal, because the member may have restarted.

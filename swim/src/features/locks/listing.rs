@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use super::message::{Listed, Response, Value};
 use super::table::{Holder, Lock, Past, Table, Waiter};
-use super::{LockHolder, LockWaiter, Locks, PastHolder};
-use crate::base::{Time, limits};
+use super::{LockHolder, Locks, PastHolder};
+use crate::base::Time;
 use crate::features::leases::LeaseContext;
 use crate::members::Name;
 
@@ -76,28 +76,11 @@ impl Lock {
 
     /// The waiters in order. One that has been offered the lock waits until it accepts.
     fn queue(&self) -> impl Iterator<Item = &Waiter> {
-        let offered = self.holder.iter().filter(|holder| holder.is_offered);
-        offered
-            .map(|holder| &holder.by)
-            .chain(self.waiting.values())
+        self.offered().into_iter().chain(self.waiting.values())
     }
 }
 
 impl Table {
-    /// The first waiters of a lock, in the order of its queue.
-    pub(super) fn waiters(&mut self, name: &Name, cx: &LeaseContext<'_>) -> Response {
-        let mut waiters = Vec::new();
-        if let Some(lock) = self.locks.get_mut(name) {
-            lock.forget_silent(cx.now);
-            let first = lock.live_queue(cx).take(limits::LISTED_WAITERS);
-            waiters.extend(first.map(|waiter| LockWaiter {
-                member: waiter.requester.name.clone(),
-                app: waiter.app.clone(),
-            }));
-        }
-        Response::Waiters { waiters }
-    }
-
     fn describe(&self, name: &Name, lock: Option<&Lock>, cx: &LeaseContext<'_>) -> Listed {
         let holder = lock.and_then(|lock| lock.holder.as_ref());
         let holder = holder.filter(|holder| !holder.is_offered);

@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::message::{Refusal, Request, Response, Stand, Value, WANTS, Want, encode};
-use super::request::{Freed, Hold, LocalRequest, Reported, Sent, Stage, WAITS};
+use super::message::{
+    Refusal, Request, Response, Stand, Value, WANTS, WANTS_ON_TERMS, Want, encode,
+};
+use super::request::{Form, Freed, Hold, LocalRequest, Reported, Sent, Stage, WAITS};
 use super::resume::RESUMABLE;
 use super::{
-    LockError, LockId, LockUpdate, Locks, LostCause, NewLock, Purpose, RESPONSE_TIMEOUT, RETRY,
-    SINCE, Timer, Token,
+    LockError, LockId, LockOptions, LockUpdate, Locks, LostCause, NewLock, Purpose,
+    RESPONSE_TIMEOUT, RETRY, SINCE, Timer, Token,
 };
 use crate::base::{Time, limits};
 use crate::features::calls::CallOutcome;
@@ -51,12 +53,11 @@ impl Local {
         })
     }
 
-    pub(super) fn waits(&self, name: &Name, request: u64) -> bool {
-        !self.is_drained
-            && self
-                .wanted
-                .values()
-                .any(|of| of.request == request && of.name == *name && !of.is_stalled)
+    /// This request, if a lock may be moved to it.
+    pub(super) fn successor(&mut self, name: &Name, request: u64) -> Option<&mut LocalRequest> {
+        let mut all = self.wanted.values_mut();
+        let found = all.find(|of| of.request == request && of.name == *name && !of.is_stalled);
+        found.filter(|_| !self.is_drained)
     }
 
     /// Whether the only remaining locks are those that stay held while this member restarts.
@@ -84,7 +85,7 @@ impl Locks {
     /// `nonce` makes the lock resumable.
     pub(crate) fn want(
         &mut self,
-        new: NewLock,
+        (new, options): (NewLock, LockOptions),
         nonce: Option<u64>,
         cx: &mut LeaseContext<'_>,
     ) -> Result<LockId, LockError> {
@@ -94,7 +95,7 @@ impl Locks {
         self.check_room(cx)?;
         let (id, timeout) = (LockId(self.next()), new.timeout);
         let request = nonce.map_or(id.0, |nonce| nonce | RESUMABLE);
-        let wanted = LocalRequest::new(new, request, nonce.is_some());
+        let wanted = LocalRequest::new((new, options), request, nonce.is_some());
         self.local.wanted.insert(id, wanted);
         if let Some(timeout) = timeout {
             let allowance = if timeout.is_zero() {
@@ -135,6 +136,7 @@ impl Locks {
         if let Stage::Held(hold) = &wanted.stage {
             cx.emit(ToMembership::Holds(hold.token, false));
             self.planned.remove(&hold.token);
+            self.failures.note_release(&wanted.name, hold.token, cx.now);
         }
         if wanted.is_sent {
             let freed = Freed {
@@ -168,6 +170,11 @@ impl Locks {
         self.local.wanted.get(&id).is_some_and(|of| of.is_moving)
     }
 
+    pub(crate) fn is_ineligible(&self, id: LockId) -> bool {
+        let wanted = self.local.wanted.get(&id);
+        wanted.is_some_and(|of| of.options.ineligible.is_some())
+    }
+
     pub(crate) fn is_drained(&self) -> bool {
         self.local.is_drained
     }
@@ -193,6 +200,10 @@ impl Locks {
 
     /// Sends the coordinator all requests and releases that it does not know yet.
     pub(super) fn send_requests(&mut self, cx: &mut LeaseContext<'_>) {
+        let understands = self.understands_terms(cx);
+        let has_terms = |wanted| self.has_terms(wanted, cx.now);
+        let needs_answer = understands.is_none() && self.local.wanted.values().any(has_terms);
+        self.send_pauses(needs_answer, cx);
         if self.local.is_idle() {
             return;
         }
@@ -231,8 +242,12 @@ impl Locks {
         if self.local.asking > 0 {
             return;
         }
+        if understands != Some(true) || cx.member_before_lock_options().is_some() {
+            self.withhold(understands, cx);
+        }
         // Send the requests in queue order.
         let unknown = self.local.wanted.iter();
+        let unknown = unknown.filter(|(_, wanted)| !wanted.is_withheld(understands));
         let unknown =
             unknown.filter(|(_, held)| !held.is_known && !matches!(held.stage, Stage::Lost));
         // Resumed locks have little time left, so they go first, in a separate request.
@@ -247,25 +262,69 @@ impl Locks {
             .into_iter()
             .map(|(_, id)| id)
             .partition(|id| matches!(self.local.wanted[id].stage, Stage::Held(_)));
-        for (at, ids) in holders.chunks(WANTS).enumerate() {
+        let has_terms = |id: &LockId| self.has_terms(&self.local.wanted[id], cx.now);
+        let form = Form {
+            is_drained: !resumes && self.reports_drain(cx),
+            has_terms: !resumes
+                && understands == Some(true)
+                && holders.iter().chain(&waiters).any(has_terms),
+        };
+        let most = if form.has_terms {
+            WANTS_ON_TERMS
+        } else {
+            WANTS
+        };
+        for (at, ids) in holders.chunks(most).enumerate() {
             let urgency = if at == 0 {
                 Urgency::Change
             } else {
                 Urgency::Claim
             };
-            self.send_wants(ids.to_vec(), resumes, urgency, cx);
+            self.send_wants(ids.to_vec(), (resumes, form), urgency, cx);
         }
         // Further waiters follow in later requests.
-        waiters.truncate(WANTS);
+        waiters.truncate(most);
         if !waiters.is_empty() {
-            self.send_wants(waiters, resumes, Urgency::Change, cx);
+            self.send_wants(waiters, (resumes, form), Urgency::Change, cx);
         }
+    }
+
+    /// Refuses a new waiter whose priority an earlier release would ignore, and notifies those that
+    /// such a coordinator must not see.
+    fn withhold(&mut self, understands: Option<bool>, cx: &LeaseContext<'_>) {
+        let coordinator = cx.leader.as_ref().filter(|_| understands == Some(false));
+        let old = (cx.member_before_lock_options()).or(coordinator.map(|(name, ..)| name.clone()));
+        let is_new = |of: &LocalRequest| !of.is_sent && of.token().is_none();
+        let new = self.local.wanted.iter().filter(|(_, of)| is_new(of));
+        for id in new.map(|(id, _)| *id).collect::<Vec<_>>() {
+            let wanted = &self.local.wanted[&id];
+            match &old {
+                Some(old) if wanted.options.priority != 0 => {
+                    self.refuse(id, LockError::TooOld(old.clone()));
+                }
+                Some(_) if wanted.is_withheld(understands) => self.notify_no_coordinator(&[id]),
+                Some(_) | None => {}
+            }
+        }
+    }
+
+    /// The coordinator has turned out to understand terms, or not to.
+    pub(super) fn repeat_requests_with_terms(&mut self, cx: &mut LeaseContext<'_>) {
+        let all = self.local.wanted.iter();
+        let with_terms = all.filter_map(|(id, of)| self.has_terms(of, cx.now).then_some(*id));
+        for id in with_terms.collect::<Vec<_>>() {
+            self.local
+                .wanted
+                .entry(id)
+                .and_modify(|of| of.is_known = false);
+        }
+        self.send_requests(cx);
     }
 
     fn send_wants(
         &mut self,
         ids: Vec<LockId>,
-        resumes: bool,
+        (resumes, form): (bool, Form),
         urgency: Urgency,
         cx: &mut LeaseContext<'_>,
     ) {
@@ -273,16 +332,26 @@ impl Locks {
             let wanted = self.local.wanted.get_mut(id);
             wanted.expect("the id comes from this map").is_sent = true;
         }
-        let wants = ids.iter().map(|id| self.want_of(*id, cx)).collect();
+        let wants: Vec<Want> = ids.iter().map(|id| self.want_of(*id, cx)).collect();
         let from = cx.requester(&mut self.session);
         self.local.asking += 1;
-        let is_drained = !resumes && self.reports_drain(cx);
-        let sent = Sent::Wants(ids, cx.now, is_drained);
-        let request = match (resumes, is_drained) {
+        let request = match (resumes, form.is_drained) {
             (true, _) => Request::Resume { from, wants },
+            (false, is_drained) if form.has_terms => {
+                let terms = ids
+                    .iter()
+                    .map(|id| self.terms_of(&self.local.wanted[id], cx.now));
+                let wants = wants.into_iter().zip(terms).collect();
+                Request::WantOnTerms {
+                    from,
+                    is_drained,
+                    wants,
+                }
+            }
             (false, true) => Request::WantDrained { from, wants },
             (false, false) => Request::Want { from, wants },
         };
+        let sent = Sent::Wants(ids, cx.now, form);
         self.send_to_coordinator(sent, (&request, urgency), cx);
     }
 
@@ -395,12 +464,18 @@ impl Locks {
         cx: &mut LeaseContext<'_>,
     ) {
         match (sent, response) {
-            (Sent::Wants(ids, asked, was_drained), Ok(Response::Stand { lease_ms, stands })) => {
+            (Sent::Wants(ids, asked, form), Ok(Response::Stand { lease_ms, stands })) => {
                 self.local.asking -= 1;
                 let lease = Lease::new(asked, lease_ms);
                 for (id, stand) in ids.into_iter().zip(stands) {
                     self.on_status(id, stand, lease, cx);
-                    let is_current = was_drained == self.reports_drain(cx);
+                    let lacks_terms = |wanted| {
+                        !form.has_terms
+                            && self.has_terms(wanted, cx.now)
+                            && self.understands_terms(cx) == Some(true)
+                    };
+                    let is_current = form.is_drained == self.reports_drain(cx)
+                        && !self.local.wanted.get(&id).is_some_and(lacks_terms);
                     if let Some(wanted) = self.local.wanted.get_mut(&id) {
                         wanted.is_known &= is_current;
                     }

@@ -3,12 +3,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{LockEnding, LockHolder, LockWaiter, LostCause, PastHolder, Token};
+use super::{
+    Deferral, LockEnding, LockHolder, LockWaiter, LostCause, PastHolder, Token, WaiterStanding,
+};
 use crate::base::bounded::at_most;
 use crate::base::limits;
 pub(super) use crate::features::feature::{decode, encode};
-use crate::features::leases::Failure;
 pub(super) use crate::features::leases::Requester;
+use crate::features::leases::{Failure, one_line};
 use crate::history::Epoch;
 use crate::members::Name;
 
@@ -100,8 +102,14 @@ pub(super) enum Request {
     Explain { name: Name },
     /// `Watch`, with an `Explained` response.
     WatchExplained { since: Option<(Epoch, u64)> },
-    /// Asks a member whether this request still waits. This and the following require protocol 7.
-    Confirm { name: Name, request: u64 },
+    /// Asks a member whether this request still waits, to move the lock to it from the holder with
+    /// this token. This and the following require protocol 7.
+    Confirm {
+        name: Name,
+        request: u64,
+        token: Token,
+        timeout_ms: u32,
+    },
     /// `Moving`, with the successor and the time until the lock is revoked.
     MovingTo {
         name: Name,
@@ -119,6 +127,27 @@ pub(super) enum Request {
         free: Vec<Name>,
         wait_ms: u32,
     },
+    /// `Want` or `WantDrained`, with what decides the turn of each request.
+    WantOnTerms {
+        from: Requester,
+        is_drained: bool,
+        #[serde(deserialize_with = "at_most::<{ WANTS_ON_TERMS }, _, _>")]
+        wants: Vec<(Want, Terms)>,
+    },
+    /// `Fail`, unless the failover is paused or backs off. The work has been failing for `for_ms`.
+    Failing {
+        name: Name,
+        token: Token,
+        failure: Failure,
+        for_ms: u32,
+        pause: Option<Pause>,
+    },
+    /// Pauses a lock's failover. Zero ends a pause.
+    Pause { name: Name, for_ms: u32 },
+    /// To any member: some pauses that the sender knows. The response has all of the receiver's.
+    Pauses(#[serde(deserialize_with = "at_most::<{ limits::PAUSED_LOCKS }, _, _>")] Vec<Pause>),
+    /// `Waiters`, with a `Succession` response.
+    Succession { name: Name },
 }
 
 impl Request {
@@ -127,6 +156,7 @@ impl Request {
         match self {
             Request::Want { from, .. }
             | Request::WantDrained { from, .. }
+            | Request::WantOnTerms { from, .. }
             | Request::Resume { from, .. }
             | Request::Renew { from, .. }
             | Request::Free { from, .. } => Some(from),
@@ -139,6 +169,10 @@ impl Request {
             | Request::HandOver { .. }
             | Request::HandOverEarly { .. }
             | Request::Fail { .. }
+            | Request::Failing { .. }
+            | Request::Pause { .. }
+            | Request::Pauses(_)
+            | Request::Succession { .. }
             | Request::Move { .. }
             | Request::Moving { .. }
             | Request::MovingTo { .. }
@@ -184,6 +218,49 @@ pub(super) struct Want {
     pub(super) left_ms: u32,
 }
 
+/// What decides the turn of a request, other than its place.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Terms {
+    pub(super) priority: i16,
+    pub(super) ineligible: Option<Reason>,
+    /// How long it may need to stop as the holder.
+    pub(super) stop_ms: Option<u32>,
+    /// How long ago the last holder on its member has failed.
+    pub(super) failed_ms: Option<u32>,
+    /// The holder from which a coordinator has begun to move the lock to it.
+    pub(super) successor_of: Option<Token>,
+}
+
+/// One short line for humans.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(super) struct Reason(pub(super) String);
+
+impl<'de> Deserialize<'de> for Reason {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Reason, D::Error> {
+        <&str>::deserialize(deserializer).map(|text| Reason(one_line(text)))
+    }
+}
+
+/// One version of the pause of a lock's failover.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Pause {
+    pub(super) name: Name,
+    pub(super) version: Token,
+    /// Zero once it has ended.
+    pub(super) left_ms: u32,
+    /// How long it must be remembered, because an earlier version would still be in effect.
+    pub(super) kept_ms: u32,
+}
+
+/// One waiter in a listing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Queued {
+    pub(super) member: Name,
+    pub(super) app: Option<Name>,
+    pub(super) priority: i16,
+    pub(super) standing: WaiterStanding,
+}
+
 /// A held lock, as it is handed over to the next coordinator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Held {
@@ -195,6 +272,9 @@ pub(super) struct Held {
 
 /// Maximum number of lock requests in one call. Further requests go in later calls.
 pub(super) const WANTS: usize = 100;
+
+/// The same with terms, which make a request longer.
+pub(super) const WANTS_ON_TERMS: usize = 70;
 
 /// The response to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -237,6 +317,15 @@ pub(super) enum Response {
         endings: Vec<(Token, LockEnding)>,
         response: Vec<u8>,
     },
+    /// The holder should keep its lock.
+    Deferred(Deferral),
+    Pauses(#[serde(deserialize_with = "at_most::<{ limits::PAUSED_LOCKS }, _, _>")] Vec<Pause>),
+    /// The first waiters in the order of their turns, and the time that the holder needs to stop.
+    Succession {
+        #[serde(deserialize_with = "at_most::<{ limits::LISTED_WAITERS }, _, _>")]
+        waiters: Vec<Queued>,
+        stop_ms: Option<u32>,
+    },
 }
 
 /// Maximum number of endings in one response.
@@ -255,6 +344,8 @@ pub(super) enum Refusal {
     Gone,
     /// This voter does not support locks.
     TooOld(Name),
+    /// Too many locks are paused.
+    Full,
 }
 
 /// The status of one program's request for a lock.

@@ -14,11 +14,15 @@ mod local;
 mod message;
 mod moves;
 mod operations;
+mod order;
+mod pauses;
 mod planned;
 mod request;
 mod resume;
 mod succession;
 mod table;
+mod terms;
+mod types;
 mod watch;
 
 #[cfg(test)]
@@ -27,10 +31,8 @@ mod tests;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 use crate::agreement::Ticket;
-use crate::base::{Binding, Time, Timers, limits};
+use crate::base::{Binding, Time, Timers};
 use crate::features::calls::{CallOutcome, OfferId};
 use crate::features::feature::{Feature, FeatureContext};
 use crate::features::leases::{DRIFT_DIVISOR, LeaseContext, RELEASE_TIME, RESPONSE_TIMEOUT, RETRY};
@@ -43,270 +45,25 @@ use local::Local;
 use message::{Request, Response};
 use moves::Order;
 use operations::Operation;
+use pauses::Pauses;
 use planned::PlannedMove;
 use request::Sent;
 use table::{Inherited, Table};
+use terms::Failures;
 use watch::Watching;
 
 pub use crate::base::token::Token;
 pub use endings::LockEnding;
+pub use order::WaiterStanding;
+pub use pauses::Deferral;
 pub use resume::{InvalidLockSecret, LockSecret};
+pub use terms::LockOptions;
 #[cfg(test)]
 pub(crate) use tests::samples;
-
-/// Identifies a local program's request for a lock; see the example of
-/// [`Node::lock`](crate::Node::lock).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LockId(pub u64);
-
-/// The parameters of a lock request; see the example of [`Node::lock`](crate::Node::lock).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NewLock {
-    /// The name of the lock.
-    pub name: Name,
-    /// The app that requests it. This is informational only.
-    pub app: Option<Name>,
-    /// The value that the holder publishes, at most [`limits::LOCK_VALUE_BYTES`].
-    pub value: String,
-    /// How long to wait for the lock. `None` waits indefinitely.
-    pub timeout: Option<Duration>,
-}
-
-/// A notification about a lock; see the example of [`Node::lock`](crate::Node::lock).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LockUpdate {
-    /// The request is waiting.
-    Waits {
-        /// The request.
-        lock: LockId,
-        /// The number of waiters ahead of it, or `None` while no coordinator answers.
-        ahead: Option<usize>,
-        /// The member on which the lock is held, if known.
-        holder: Option<Name>,
-    },
-    /// The lock was acquired or renewed. It is renewed again only if the program reads this in
-    /// time.
-    Held {
-        /// The request.
-        lock: LockId,
-        /// The fencing token.
-        token: Token,
-        /// When the lease expires.
-        until: Time,
-        /// The duration of the lease at each renewal.
-        lease: Duration,
-    },
-    /// The lock was lost, and the program must stop acting as its holder. This is the last
-    /// notification for the request.
-    Lost {
-        /// The request.
-        lock: LockId,
-        /// Why the lock was lost.
-        cause: LostCause,
-    },
-    /// The request timed out or was refused. This is the last notification for the request.
-    Refused {
-        /// The request.
-        lock: LockId,
-        /// Why it failed.
-        error: LockError,
-    },
-    /// A lock in the cluster was acquired or released. Reported only while locks are being
-    /// [watched](crate::Node::watch_locks).
-    Changed(LockChange),
-}
-
-/// A lock was acquired or released; see the example of
-/// [`Node::watch_locks`](crate::Node::watch_locks).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LockChange {
-    /// The name of the lock.
-    pub name: Name,
-    /// The token of the new holder, or of the last one if the lock is free.
-    pub token: Token,
-    /// The member on which that holder runs.
-    pub member: Name,
-    /// Whether the lock is now held.
-    pub is_held: bool,
-}
-
-/// Why a program no longer holds a lock.
-///
-/// ```
-/// use muster_swim::LostCause;
-///
-/// assert_eq!(LostCause::Unread.as_str(), "not-read");
-/// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LostCause {
-    /// It released the lock, or exited.
-    Freed,
-    /// It did not read the renewals, because it was suspended or busy.
-    Unread,
-    /// No coordinator renewed the lease in time.
-    NotRenewed,
-    /// The lock was revoked.
-    Taken,
-    /// The coordinator does not know it as the holder.
-    Unknown,
-    /// Its member is leaving.
-    Leaving,
-}
-
-impl LostCause {
-    /// The value used in listings and JSON.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            LostCause::Freed => "freed",
-            LostCause::Unread => "not-read",
-            LostCause::NotRenewed => "not-renewed",
-            LostCause::Taken => "taken-away",
-            LostCause::Unknown => "not-known",
-            LostCause::Leaving => "leaving",
-        }
-    }
-}
-
-/// The holder of a lock; see the example of [`LockInfo`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LockHolder {
-    /// The member on which the holder runs.
-    pub member: Name,
-    /// The instance that the member's process had at its first lock request.
-    pub instance: Instance,
-    /// The holder's app, if it named one.
-    pub app: Option<Name>,
-    /// Its fencing token.
-    pub token: Token,
-    /// How long it has held the lock, in milliseconds.
-    pub held_ms: u64,
-}
-
-/// A program that waits for a lock; see the example of
-/// [`Node::list_waiters`](crate::Node::list_waiters).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct LockWaiter {
-    /// The member on which it runs.
-    pub member: Name,
-    /// Its app, if it named one.
-    pub app: Option<Name>,
-}
-
-/// A lock, as the coordinator knows it.
-///
-/// ```
-/// use muster_swim::LockInfo;
-///
-/// fn line(lock: &LockInfo) -> String {
-///     match &lock.holder {
-///         Some(holder) => format!("{} is held on {}", lock.name, holder.member),
-///         None => format!("{} is free, with {} waiters", lock.name, lock.waiting),
-///     }
-/// }
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LockInfo {
-    /// The name of the lock.
-    pub name: Name,
-    /// The current holder.
-    pub holder: Option<LockHolder>,
-    /// The value that the holder publishes.
-    pub value: String,
-    /// The number of waiters.
-    pub waiting: usize,
-    /// Earlier holders, most recent first. Included only if the lock was requested by name.
-    pub past: Vec<PastHolder>,
-    /// How far back the coordinator's records go. Nothing is known about earlier holders.
-    pub known_for: Duration,
-}
-
-/// An earlier holder of a lock; see the example of [`LockInfo`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PastHolder {
-    /// The member on which the holder ran.
-    pub member: Name,
-    /// Its fencing token.
-    pub token: Token,
-    /// How long it held the lock, in milliseconds.
-    pub held_ms: u64,
-    /// How many milliseconds ago it stopped holding the lock.
-    pub ended_ms: u64,
-    /// Why it stopped holding the lock.
-    pub cause: LostCause,
-}
-
-/// Identifies an operation on a lock. A node never reuses a ticket. See the example of
-/// [`Node::list_locks`](crate::Node::list_locks).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LockTicket(pub u64);
-
-/// The result of a lock operation; see the example of
-/// [`Node::list_locks`](crate::Node::list_locks).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LockAnswer {
-    /// The locks that are held or awaited, sorted by name. A lock that was requested by name is
-    /// always included.
-    Locks(Vec<LockInfo>),
-    /// The operation succeeded.
-    Done,
-}
-
-/// Why a lock request or operation failed.
-///
-/// ```
-/// use muster_swim::LockError;
-///
-/// let error = LockError::TooLong(300);
-/// assert_eq!(error.to_string(), "the lock's value is 300 bytes; the limit is 256");
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum LockError {
-    /// The value to publish is too long.
-    #[error("the lock's value is {0} bytes; the limit is {max}", max = limits::LOCK_VALUE_BYTES)]
-    TooLong(usize),
-    /// The timeout passed while another program held the lock.
-    #[error("lock {name:?} is held on {holder}, and was not released within the timeout")]
-    Held {
-        /// The name of the lock.
-        name: Name,
-        /// The member on which it is held.
-        holder: Name,
-    },
-    /// The timeout passed before a new coordinator knew whether the lock is free.
-    #[error(
-        "timed out waiting for lock {0:?}: the coordinator is new, and waits until the previous \
-         holder reports or its lease expires; try again in a few seconds"
-    )]
-    Unsure(Name),
-    /// The cluster has too many locks.
-    #[error("{max} locks are already held or awaited in the cluster: release some first", max = limits::LOCKS)]
-    TooManyLocks,
-    /// The lock has too many waiters.
-    #[error("lock {0:?} already has {max} waiters: try again later", max = limits::LOCK_WAITERS)]
-    TooManyWait(Name),
-    /// No coordinator answers.
-    #[error(
-        "no coordinator answers: a majority of the voters is unavailable, or an election is in \
-         progress; see `muster status`"
-    )]
-    NoCoordinator,
-    /// A voter runs a release that does not support locks.
-    #[error("{0} runs an earlier release that does not support locks: upgrade it first")]
-    TooOld(Name),
-    /// The token or secret is not the current holder's.
-    #[error("the fencing token for {0:?} is stale: the lock has another holder, or is free")]
-    Stale(Name),
-    /// The lock is not held.
-    #[error("lock {0:?} is not held")]
-    Free(Name),
-    /// This member is leaving.
-    #[error("this member is leaving")]
-    Stopped,
-    /// This member has too many lock requests.
-    #[error("this member already has {max} open lock requests: close some first", max = limits::LOCKS_WANTED)]
-    Busy,
-}
+pub use types::{
+    LockAnswer, LockChange, LockError, LockHolder, LockId, LockInfo, LockSuccession, LockTicket,
+    LockUpdate, LockWaiter, LostCause, NewLock, PastHolder,
+};
 
 /// The purpose of an outgoing call, which determines how its outcome is handled.
 #[derive(Clone, Debug)]
@@ -325,6 +82,14 @@ enum Purpose {
     /// The notice of a move to the holder.
     Notice(Name, Token),
     RepeatedMove(Token, Epoch),
+    /// A version of a lock's pause, for the member of the holder with this token.
+    PauseNotice {
+        name: Name,
+        token: Token,
+        version: Token,
+    },
+    /// This member's pauses, for the coordinator of this epoch.
+    Pauses(Epoch),
     /// A notification whose outcome is ignored.
     Notification,
     Watch(Epoch),
@@ -365,7 +130,8 @@ pub(crate) struct Locks {
     /// The locks that the previous coordinator handed over.
     inherited: Option<Inherited>,
     watching: Watching,
-
+    pauses: Pauses,
+    failures: Failures,
     endings: Endings,
     planned: BTreeMap<Token, PlannedMove>,
     operations: BTreeMap<LockTicket, Operation>,
@@ -375,7 +141,9 @@ pub(crate) struct Locks {
     last: u64,
     news: VecDeque<LockUpdate>,
     answers: VecDeque<(LockTicket, Result<LockAnswer, LockError>)>,
-    waiters: VecDeque<(LockTicket, Result<Vec<LockWaiter>, LockError>)>,
+    successions: VecDeque<(LockTicket, Result<LockSuccession, LockError>)>,
+    /// The answers to proposed failovers.
+    deferrals: VecDeque<(LockTicket, Result<Option<Deferral>, LockError>)>,
 }
 
 /// The first protocol version that has locks.
@@ -421,7 +189,16 @@ impl Feature for Locks {
             Purpose::RepeatedMove(token, epoch) if response == Ok(Response::Done) => {
                 self.on_move_repeated(token, epoch)
             }
-            Purpose::Notification | Purpose::Notice(..) | Purpose::RepeatedMove(..) => {}
+            Purpose::PauseNotice {
+                name,
+                token,
+                version,
+            } if response.is_ok() => self.on_pause_delivered(&name, token, version),
+            Purpose::Notification
+            | Purpose::PauseNotice { .. }
+            | Purpose::Notice(..)
+            | Purpose::RepeatedMove(..) => {}
+            Purpose::Pauses(epoch) => self.on_pauses_sent(epoch, response, cx),
             Purpose::Watch(of) => self.on_watched(of, response, cx),
         }
     }
@@ -431,6 +208,7 @@ impl Feature for Locks {
         if self.local.is_idle()
             && self.table.is_none()
             && self.planned.is_empty()
+            && self.pauses.is_empty()
             && !self.watching.is_wanted
         {
             return;
@@ -498,10 +276,16 @@ impl Locks {
         self.answers.pop_front()
     }
 
-    pub(crate) fn poll_waiters(
+    pub(crate) fn poll_succession(
         &mut self,
-    ) -> Option<(LockTicket, Result<Vec<LockWaiter>, LockError>)> {
-        self.waiters.pop_front()
+    ) -> Option<(LockTicket, Result<LockSuccession, LockError>)> {
+        self.successions.pop_front()
+    }
+
+    pub(crate) fn poll_deferral(
+        &mut self,
+    ) -> Option<(LockTicket, Result<Option<Deferral>, LockError>)> {
+        self.deferrals.pop_front()
     }
 
     pub(crate) fn ending(&self, token: Token) -> Option<&LockEnding> {
@@ -564,10 +348,13 @@ impl Locks {
                 self.plan_move((name, token), to, left_ms, cx);
                 Response::Done
             }
-            Some(Request::Confirm { name, request }) => match self.local.waits(&name, request) {
-                true => Response::Done,
-                false => Response::Refused(message::Refusal::Gone),
-            },
+            Some(Request::Confirm {
+                name,
+                request,
+                token,
+                timeout_ms,
+            }) => self.on_confirm((&name, request), (token, timeout_ms), cx),
+            Some(Request::Pauses(all)) => self.on_pauses(all, cx.now),
             Some(Request::Move {
                 name,
                 token,

@@ -9,7 +9,7 @@ use crate::features::calls::{CallOutcome, OfferId};
 use crate::features::leases::{LeaseContext, millis};
 use crate::members::{Name, Profile};
 
-/// How long a holder on a drained member may take to stop, unless the termination grace is longer.
+/// How long a holder on a drained member may take to stop, unless it or the grace needs longer.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A move that has not begun yet.
@@ -37,7 +37,8 @@ impl Locks {
         let holder = self.table.as_mut().and_then(|table| table.holder(name));
         if let Some(holder) = holder.filter(|of| of.by.is_drained && of.release_by.is_none()) {
             let (name, token) = (name.clone(), holder.token);
-            let timeout = DRAIN_TIMEOUT.max(cx.config.termination_grace);
+            let own = Duration::from_millis(holder.by.terms.stop_ms.unwrap_or(0).into());
+            let timeout = DRAIN_TIMEOUT.max(cx.config.termination_grace).max(own);
             self.find_successor(
                 Order {
                     name,
@@ -61,17 +62,14 @@ impl Locks {
             return order.answer(&Response::Refused(Refusal::Stale), cx);
         };
         let waiter = &table.locks[&order.name].waiting[&place];
-        let (to, name, request) = (
-            waiter.requester.name.clone(),
-            order.name.clone(),
-            waiter.request,
-        );
-        self.call_by_any_path(
-            Purpose::Confirm(order, place),
-            &to,
-            &Request::Confirm { name, request },
-            cx,
-        );
+        let to = waiter.requester.name.clone();
+        let confirm = Request::Confirm {
+            name: order.name.clone(),
+            request: waiter.request,
+            token: order.token,
+            timeout_ms: millis(order.timeout),
+        };
+        self.call_by_any_path(Purpose::Confirm(order, place), &to, &confirm, cx);
     }
 
     /// A member of an earlier release does not know the question, but its answer shows that it is

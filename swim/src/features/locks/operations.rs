@@ -1,12 +1,12 @@
 //! Lock operations other than acquiring: listing locks, publishing a holder's value or failure, and
-//! revoking or moving a lock.
+//! revoking, moving or pausing a lock.
 
 use std::time::Duration;
 
 use super::message::{Listed, Refusal, Request, Response, Value};
 use super::{
-    LockAnswer, LockError, LockInfo, LockTicket, Locks, Purpose, RESPONSE_TIMEOUT, RETRY, SINCE,
-    Timer, Token,
+    LockAnswer, LockError, LockInfo, LockSuccession, LockTicket, Locks, Purpose, RESPONSE_TIMEOUT,
+    RETRY, SINCE, Timer, Token,
 };
 use crate::base::{Time, limits};
 use crate::features::calls::{CallOutcome, NotDone};
@@ -71,6 +71,39 @@ impl Locks {
         )
     }
 
+    pub(crate) fn propose_failover(
+        &mut self,
+        (name, token): (Name, Token),
+        (failure, lasted): (Failure, Duration),
+        cx: &mut LeaseContext<'_>,
+    ) -> LockTicket {
+        let (for_ms, pause) = (millis(lasted), self.pauses.get(&name, cx.now));
+        self.ask(
+            Request::Failing {
+                name,
+                token,
+                failure,
+                for_ms,
+                pause,
+            },
+            cx,
+        )
+    }
+
+    pub(crate) fn pause(
+        &mut self,
+        name: Name,
+        time: Duration,
+        cx: &mut LeaseContext<'_>,
+    ) -> LockTicket {
+        let for_ms = millis(time.min(limits::LOCK_PAUSE));
+        self.ask(Request::Pause { name, for_ms }, cx)
+    }
+
+    pub(crate) fn fetch_pauses(&mut self, cx: &mut LeaseContext<'_>) -> LockTicket {
+        self.ask(Request::Pauses(Vec::new()), cx)
+    }
+
     pub(crate) fn move_lock(
         &mut self,
         (name, token): (Name, Token),
@@ -108,7 +141,36 @@ impl Locks {
         if let Some(me) = cx.too_old_for(SINCE) {
             return self.answer(ticket, Err(LockError::TooOld(me)));
         }
-        let request = match (operation.request.clone(), cx.member_before_failures()) {
+        let request = match (operation.request.clone(), self.understands_terms(cx)) {
+            (Request::Waiters { .. } | Request::Failing { .. } | Request::Pause { .. }, None) => {
+                self.send_pauses(true, cx);
+                return self.retry_operation(ticket, cx);
+            }
+            (Request::Waiters { name }, Some(true)) => Request::Succession { name },
+            (
+                Request::Failing {
+                    name,
+                    token,
+                    failure,
+                    ..
+                },
+                Some(false),
+            ) => Request::Fail {
+                name,
+                token,
+                failure,
+            },
+            (Request::Pauses(_), Some(false)) => return self.answer(ticket, Ok(LockAnswer::Done)),
+            (request @ Request::Pause { for_ms, .. }, Some(understands)) => {
+                let coordinator = cx.leader.clone().filter(|_| !understands).map(|of| of.0);
+                match coordinator.or(cx.member_before_lock_options().filter(|_| for_ms > 0)) {
+                    Some(old) => return self.answer(ticket, Err(LockError::TooOld(old))),
+                    None => request,
+                }
+            }
+            (request, _) => request,
+        };
+        let request = match (request, cx.member_before_failures()) {
             (Request::Fail { .. } | Request::Move { .. }, Some(old)) => {
                 return self.answer(ticket, Err(LockError::TooOld(old)));
             }
@@ -121,7 +183,7 @@ impl Locks {
             (request, _) => request,
         };
         match &cx.leader.clone() {
-            Some((to, ..)) if matches!(request, Request::Move { .. }) => {
+            Some((to, ..)) if matches!(request, Request::Move { .. } | Request::Failing { .. }) => {
                 self.call_by_any_path(Purpose::Operation(ticket), to, &request, cx)
             }
             Some((to, ..)) => self.call(
@@ -147,7 +209,11 @@ impl Locks {
         let request = self.operations.remove(&ticket).map(|of| of.request);
         match (request, result) {
             (Some(Request::Waiters { .. }), result) => {
-                self.waiters.push_back((ticket, result.map(|_| Vec::new())));
+                let result = result.map(|_| LockSuccession::default());
+                self.successions.push_back((ticket, result));
+            }
+            (Some(Request::Failing { .. }), result) => {
+                self.deferrals.push_back((ticket, result.map(|_| None)));
             }
             (_, result) => self.answers.push_back((ticket, result)),
         }
@@ -166,10 +232,15 @@ impl Locks {
             Request::Publish { name, .. }
             | Request::Take { name, .. }
             | Request::Fail { name, .. }
+            | Request::Failing { name, .. }
+            | Request::Pause { name, .. }
             | Request::Move { name, .. } => Some(name.clone()),
             Request::List { name, .. } => name.clone(),
             Request::Want { .. }
             | Request::WantDrained { .. }
+            | Request::WantOnTerms { .. }
+            | Request::Pauses(_)
+            | Request::Succession { .. }
             | Request::Moving { .. }
             | Request::MovingTo { .. }
             | Request::Confirm { .. }
@@ -199,13 +270,43 @@ impl Locks {
                 } = operation.request.clone()
                 {
                     self.plan_move((name, token), to, timeout_ms, cx);
+                } else if let Request::Fail { name, token, .. }
+                | Request::Failing { name, token, .. } = &operation.request
+                    && self.local.holds(name, *token, cx.now)
+                {
+                    self.failures.add(name, *token, cx.now);
                 }
                 Ok(LockAnswer::Done)
             }
             Ok(Response::Waiters { waiters }) => {
                 self.operations.remove(&ticket);
-                return self.waiters.push_back((ticket, Ok(waiters)));
+                let succession = LockSuccession {
+                    waiters,
+                    stop_timeout: None,
+                };
+                return self.successions.push_back((ticket, Ok(succession)));
             }
+            Ok(Response::Succession { waiters, stop_ms }) => {
+                self.operations.remove(&ticket);
+                let succession = LockSuccession {
+                    waiters: waiters.into_iter().map(Into::into).collect(),
+                    stop_timeout: stop_ms.map(|ms| Duration::from_millis(ms.into())),
+                };
+                return self.successions.push_back((ticket, Ok(succession)));
+            }
+            Ok(Response::Deferred(why)) => {
+                self.operations.remove(&ticket);
+                return self.deferrals.push_back((ticket, Ok(Some(why))));
+            }
+            Ok(Response::Pauses(all)) => {
+                self.merge_pauses(all, cx.now);
+                Ok(LockAnswer::Done)
+            }
+            // An earlier release has no pauses, and cannot decode the question.
+            Ok(Response::Refused(_)) if matches!(operation.request, Request::Pauses(_)) => {
+                Ok(LockAnswer::Done)
+            }
+            Ok(Response::Refused(Refusal::Full)) => Err(LockError::TooManyLocks),
             Ok(Response::Listed { locks, more }) => {
                 operation.found.extend(locks.into_iter().map(info));
                 let last = operation.found.last().map(|lock| lock.name.clone());

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{LockId, NewLock, Token};
+use super::{LockId, LockOptions, NewLock, Token};
 use crate::base::Time;
 use crate::members::Name;
 
@@ -17,6 +17,9 @@ pub(super) struct LocalRequest {
     pub(super) is_resumable: bool,
     pub(super) app: Option<Name>,
     pub(super) value: String,
+    pub(super) options: LockOptions,
+    /// The holder from which the lock is being moved to it, and until when that may last.
+    pub(super) successor_of: Option<(Token, Time)>,
     pub(super) place: Option<u64>,
     pub(super) stage: Stage,
     /// Whether it has been sent to any coordinator.
@@ -71,13 +74,19 @@ pub(super) struct Hold {
 }
 
 impl LocalRequest {
-    pub(super) fn new(new: NewLock, request: u64, is_resumable: bool) -> LocalRequest {
+    pub(super) fn new(
+        (new, options): (NewLock, LockOptions),
+        request: u64,
+        is_resumable: bool,
+    ) -> LocalRequest {
         LocalRequest {
             name: new.name,
             request,
             is_resumable,
             app: new.app,
             value: new.value,
+            options,
+            successor_of: None,
             place: None,
             stage: WAITS,
             is_sent: false,
@@ -132,10 +141,16 @@ pub(super) struct Freed {
 /// A request in flight to the coordinator, with the time when it was sent.
 #[derive(Clone, Debug)]
 pub(super) enum Sent {
-    /// And whether it said that this member's locks are drained.
-    Wants(Vec<LockId>, Time, bool),
+    Wants(Vec<LockId>, Time, Form),
     Renewal(BTreeSet<Token>, Time),
     Free(LockId),
+}
+
+/// What a request for locks has told the coordinator.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Form {
+    pub(super) is_drained: bool,
+    pub(super) has_terms: bool,
 }
 
 /// Waiting, with no information from the coordinator.

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::message::Value;
+use super::message::{Pause, Value};
 use super::request::{Hold, LocalRequest, Stage};
-use super::{LockError, LockId, Locks, LostCause, NewLock, Timer, Token};
+use super::{LockError, LockId, LockOptions, Locks, LostCause, NewLock, Timer, Token};
 use crate::base::Time;
 use crate::features::leases::{LeaseContext, format_secret, parse_secret};
 use crate::members::Name;
@@ -37,6 +37,10 @@ pub struct LockSecret {
     lock: Name,
     /// The published value may have changed, and the coordinator may be the one that restarts.
     value: Value,
+    /// The same goes for a pause. Its times count from the end of the lease, and its text follows a
+    /// dot, so that the secret of a lock without one stays valid for earlier releases.
+    #[serde(skip)]
+    pause: Option<Pause>,
 }
 
 /// The error for a string that is not a valid [`LockSecret`]; see its example.
@@ -46,7 +50,8 @@ pub struct InvalidLockSecret;
 
 impl fmt::Display for LockSecret {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&format_secret(self))
+        formatter.write_str(&format_secret(self))?;
+        (self.pause.iter()).try_for_each(|pause| write!(formatter, ".{}", format_secret(pause)))
     }
 }
 
@@ -60,7 +65,14 @@ impl FromStr for LockSecret {
     type Err = InvalidLockSecret;
 
     fn from_str(text: &str) -> Result<LockSecret, InvalidLockSecret> {
-        parse_secret(text).ok_or(InvalidLockSecret)
+        let Some((secret, pause)) = text.split_once('.') else {
+            return parse_secret(text).ok_or(InvalidLockSecret);
+        };
+        let both = parse_secret::<LockSecret>(secret).zip(parse_secret::<Pause>(pause));
+        let both = both.filter(|(secret, pause)| secret.lock == pause.name);
+        let (secret, pause) = both.ok_or(InvalidLockSecret)?;
+        let pause = Some(pause);
+        Ok(LockSecret { pause, ..secret })
     }
 }
 
@@ -72,20 +84,24 @@ impl Locks {
             .wanted
             .get(&id)
             .filter(|wanted| wanted.is_kept())?;
+        let Stage::Held(hold) = &wanted.stage else {
+            return None;
+        };
         Some(LockSecret {
             request: wanted.request,
-            token: wanted.token()?,
+            token: hold.token,
             family: self.local.family?,
             member: member.clone(),
             lock: wanted.name.clone(),
             value: Value(wanted.value.clone()),
+            pause: (self.pauses.get(&wanted.name, hold.until)).filter(|of| of.left_ms > 0),
         })
     }
 
     /// A program that held a lock through an earlier process of this member wants to keep it.
     pub(crate) fn resume(
         &mut self,
-        new: NewLock,
+        (new, options): (NewLock, LockOptions),
         secret: LockSecret,
         until: Time,
         cx: &mut LeaseContext<'_>,
@@ -101,6 +117,9 @@ impl Locks {
             return Err(LockError::Stale(new.name));
         }
         let until = cx.resumed_until(until);
+        if let Some(pause) = secret.pause {
+            self.pauses.restore(pause, until);
+        }
         let hold = Hold {
             token: secret.token,
             since: cx.now,
@@ -112,7 +131,7 @@ impl Locks {
         let wanted = LocalRequest {
             value: secret.value.0,
             stage: Stage::Held(hold),
-            ..LocalRequest::new(new, secret.request, true)
+            ..LocalRequest::new((new, options), secret.request, true)
         };
         let id = LockId(self.next());
         self.local.wanted.insert(id, wanted);

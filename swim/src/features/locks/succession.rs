@@ -1,56 +1,107 @@
-//! The coordinator's choice of a lock's next holder. It has no part in safety: a lock passes on
-//! only after its release, or when its lease has expired.
+//! The coordinator's choice of a lock's next holder, by the rules of [`order`]. It has no part in
+//! safety: a lock passes on only after its release, or when its lease has expired.
 
 use std::time::Duration;
 
-use super::message::{Refusal, Response};
+use super::message::{Queued, Refusal, Response};
 use super::moves::Order;
-use super::table::{Holder, Table, Waiter};
-use super::{LockEnding, Token};
+use super::order::{self, Candidate, FAILURE_REMEMBERED};
+use super::table::{Holder, Lock, Past, Table, Waiter};
+use super::{LockEnding, LockWaiter, Token};
+use crate::base::{Time, limits};
 use crate::features::leases::{Failure, LeaseContext};
 use crate::members::Name;
 
-/// For this long after a holder has failed, the waiters on its member yield to all others.
-const FAILURE_REMEMBERED: Duration = Duration::from_secs(600);
-
-impl Waiter {
-    fn can_take_over(&self, cx: &LeaseContext<'_>) -> bool {
-        !self.is_drained && cx.can_serve(&self.requester.name)
+impl Past {
+    fn failed_ago(&self, now: Time) -> Option<Duration> {
+        matches!(self.ending, Some(LockEnding::Failed(_))).then(|| now.since(self.until))
     }
 }
 
 impl Table {
-    /// The queue position of the waiter that gets the lock next.
-    pub(super) fn next_waiter(&self, name: &Name, cx: &LeaseContext<'_>) -> Option<u64> {
-        let lock = self.locks.get(name)?;
-        let is_ready = |place: &u64| {
-            lock.waiting
-                .get(place)
-                .is_some_and(|of| of.can_take_over(cx))
+    /// The waiters of a lock. Where this coordinator has no record of a failure or a move, it uses
+    /// what they remember from an earlier one.
+    fn candidates<'a>(
+        &'a self,
+        name: &Name,
+        cx: &'a LeaseContext<'_>,
+    ) -> impl Iterator<Item = (&'a Waiter, Candidate<'a>)> {
+        let (lock, past) = (self.locks.get(name), self.past.get(name));
+        let holder = lock.and_then(|lock| lock.holder.as_ref());
+        let latest = holder.map(|of| of.token);
+        let latest = latest.or(past.and_then(|past| Some(past.front()?.token)));
+        let is_open = move |moved: Token| {
+            self.tenure.is_earlier(moved) && latest.is_none_or(|latest| latest == moved)
         };
-        let chosen = lock.successor.filter(is_ready);
-        chosen.or_else(|| self.best_waiter(name, cx, |_| true))
+        let successor = lock.and_then(|lock| lock.successor);
+        let waiting = lock.into_iter().flat_map(|lock| &lock.waiting);
+        waiting.map(move |(place, waiter)| {
+            let (member, terms) = (&waiter.requester.name, &waiter.terms);
+            let last = past.into_iter().flatten().find(|of| of.member == *member);
+            let reported = |ms: u32| Duration::from_millis(ms.into()) + cx.now.since(waiter.heard);
+            let candidate = Candidate {
+                place: *place,
+                priority: terms.priority,
+                ineligible: terms.ineligible.as_ref().map(|why| why.0.as_str()),
+                is_drained: waiter.is_drained,
+                is_unavailable: !cx.can_serve(member),
+                is_chosen: match successor {
+                    Some(chosen) => chosen == *place,
+                    None => terms.successor_of.is_some_and(is_open),
+                },
+                failed_ago: match last {
+                    Some(last) => last.failed_ago(cx.now),
+                    None => terms.failed_ms.map(reported),
+                },
+            };
+            (waiter, candidate)
+        })
     }
 
-    /// The first waiter whose member has not failed lately, or else the one whose member failed
-    /// longest ago.
+    /// The queue position of the waiter that gets the lock next.
+    pub(super) fn next_waiter(&self, name: &Name, cx: &LeaseContext<'_>) -> Option<u64> {
+        self.best_waiter(name, cx, |_| true)
+    }
+
     fn best_waiter(
         &self,
         name: &Name,
         cx: &LeaseContext<'_>,
         may: impl Fn(&Name) -> bool,
     ) -> Option<u64> {
-        let failed_at = |waiter: &Waiter| {
-            let mut past = self.past.get(name)?.iter();
-            let last = past.find(|past| past.member == waiter.requester.name)?;
-            let is_recent = cx.now.since(last.until) < FAILURE_REMEMBERED;
-            (is_recent && matches!(last.ending, Some(LockEnding::Failed(_)))).then_some(last.until)
+        let all = self.candidates(name, cx);
+        order::next_holder(all.filter_map(|(of, it)| may(&of.requester.name).then_some(it)))
+    }
+
+    /// The first waiters of a lock, in the order in which they would get it. One that has been
+    /// offered the lock waits until it accepts.
+    pub(super) fn queue(&mut self, name: &Name, cx: &LeaseContext<'_>) -> Vec<Queued> {
+        if let Some(lock) = self.locks.get_mut(name) {
+            lock.forget_silent(cx.now);
+        }
+        let mut all: Vec<_> = self.candidates(name, cx).collect();
+        all.sort_by_key(|(_, candidate)| candidate.rank());
+        let all = all.into_iter().map(|(waiter, it)| (waiter, it.standing()));
+        let offered = self.locks.get(name).and_then(Lock::offered);
+        let offered = offered.map(|waiter| (waiter, order::WaiterStanding::Chosen));
+        let first = offered.into_iter().chain(all).take(limits::LISTED_WAITERS);
+        let queued = |(waiter, standing): (&Waiter, _)| Queued {
+            member: waiter.requester.name.clone(),
+            app: waiter.app.clone(),
+            priority: waiter.terms.priority,
+            standing,
         };
-        let waiters = self.locks.get(name)?.waiting.iter();
-        let waiters = waiters.filter(|(_, of)| of.can_take_over(cx) && may(&of.requester.name));
-        let healthy = waiters.clone().find(|(_, of)| failed_at(of).is_none());
-        let best = healthy.or_else(|| waiters.min_by_key(|(_, of)| failed_at(of)));
-        best.map(|(place, _)| *place)
+        first.map(queued).collect()
+    }
+
+    /// How long a failure of the lock's holder must last; see [`order::backoff`].
+    pub(super) fn backoff(&self, name: &Name, cx: &LeaseContext<'_>) -> Duration {
+        let is_recent =
+            |past: &&Past| (past.failed_ago(cx.now)).is_some_and(|ago| ago < FAILURE_REMEMBERED);
+        let past = self.past.get(name).into_iter().flatten();
+        let live = self.candidates(name, cx);
+        let live = live.filter_map(|(of, it)| (!of.is_silent(cx.now)).then_some(it));
+        order::backoff(live, past.take_while(is_recent).count())
     }
 
     /// Records why the holder is about to give up its lock.
@@ -87,5 +138,16 @@ impl Table {
     pub(super) fn holder(&mut self, name: &Name) -> Option<&mut Holder> {
         let holder = self.locks.get_mut(name)?.holder.as_mut();
         holder.filter(|holder| !holder.is_offered)
+    }
+}
+
+impl From<Queued> for LockWaiter {
+    fn from(queued: Queued) -> LockWaiter {
+        LockWaiter {
+            member: queued.member,
+            app: queued.app,
+            priority: queued.priority,
+            standing: queued.standing,
+        }
     }
 }

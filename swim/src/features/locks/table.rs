@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::change_log::ChangeLog;
 use super::local::REMIND;
-use super::message::{Change, Held, PAST, Request, Value, Want};
+use super::message::{Change, Held, PAST, Request, Terms, Value, Want};
 use super::{LockEnding, LostCause, Token};
 use crate::base::Time;
 use crate::features::leases::PendingPolls;
@@ -20,6 +20,9 @@ use crate::members::Name;
 
 /// A new coordinator gives the waiters this long to report, so that none loses its turn.
 const SETTLE_TIME: Duration = Duration::from_millis(500);
+
+/// When the first waiter of an earlier coordinator has reported, the others get this long.
+pub(super) const REPORT_TIME: Duration = Duration::from_millis(250);
 
 /// Maximum number of locks whose earlier holders are remembered.
 const PAST_LOCKS: usize = 1024;
@@ -49,9 +52,17 @@ pub(super) struct Lock {
     pub(super) is_known: bool,
     /// The queue position of the waiter to which it is being moved.
     pub(super) successor: Option<u64>,
+    /// Until when its waiters are still reporting to this coordinator.
+    pub(super) gathers_until: Time,
 }
 
 impl Lock {
+    /// The waiter that has been offered the lock.
+    pub(super) fn offered(&self) -> Option<&Waiter> {
+        let offered = self.holder.as_ref().filter(|holder| holder.is_offered);
+        offered.map(|holder| &holder.by)
+    }
+
     /// Drops the waiters that have stopped repeating their requests.
     pub(super) fn forget_silent(&mut self, now: Time) {
         self.waiting.retain(|_, waits| !waits.is_silent(now));
@@ -75,6 +86,8 @@ pub(super) struct Holder {
     /// The timeout of that move, until its member has acknowledged the notice.
     pub(super) undelivered: Option<Duration>,
     pub(super) ending: Option<LockEnding>,
+    /// The last version of the lock's pause that its member has acknowledged.
+    pub(super) known_pause: Option<Token>,
 }
 
 impl Holder {
@@ -90,6 +103,7 @@ impl Holder {
             release_by: None,
             undelivered: None,
             ending: None,
+            known_pause: None,
         }
     }
 
@@ -108,6 +122,7 @@ pub(super) struct Waiter {
     pub(super) heard: Time,
     /// Whether its member's locks are drained.
     pub(super) is_drained: bool,
+    pub(super) terms: Terms,
 }
 
 #[derive(Debug)]
@@ -134,7 +149,11 @@ pub(super) struct Inherited {
 pub(super) type Sender<'a> = (&'a Requester, bool);
 
 impl Waiter {
-    pub(super) fn new((requester, is_drained): Sender<'_>, want: Want, now: Time) -> Waiter {
+    pub(super) fn new(
+        (requester, is_drained): Sender<'_>,
+        (want, terms): (Want, Terms),
+        now: Time,
+    ) -> Waiter {
         Waiter {
             requester: requester.clone(),
             request: want.request,
@@ -142,6 +161,7 @@ impl Waiter {
             value: want.value,
             heard: now,
             is_drained,
+            terms,
         }
     }
 
@@ -178,6 +198,11 @@ impl Table {
     pub(super) fn next_place(&mut self) -> u64 {
         self.places += 1;
         (self.tenure.epoch.0 << 24).saturating_add(self.places)
+    }
+
+    /// Whether an earlier coordinator has assigned this place.
+    pub(super) fn is_earlier_place(&self, place: u64) -> bool {
+        place >> 24 < self.tenure.first_epoch.0
     }
 
     pub(super) fn note(&mut self, name: &Name, token: Token, member: &Name, is_held: bool) {
@@ -261,6 +286,7 @@ impl Table {
                 value: Value::default(),
                 heard: now,
                 is_drained: false,
+                terms: Terms::default(),
             };
             let holder = Holder::new(by, held.token, self.tenure.known_from, now);
             lock.holder.get_or_insert(holder);
@@ -310,9 +336,9 @@ impl Table {
 
     /// The earliest time at which a free lock may be granted.
     pub(super) fn free_from(&self, lock: &Lock) -> Time {
-        match lock.is_known {
+        lock.gathers_until.max(match lock.is_known {
             true => self.settled_from,
             false => self.tenure.known_from,
-        }
+        })
     }
 }

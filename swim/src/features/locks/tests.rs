@@ -1,16 +1,19 @@
 //! The encoding of lock messages, and the rejection of invalid ones.
 
 use super::message::{
-    Change, Held, Listed, Refusal, Request, Requester, Response, Stand, Value, WANTS, Want, decode,
-    encode,
+    Change, Held, Listed, Pause, Queued, Reason, Refusal, Request, Requester, Response, Stand,
+    Terms, Value, WANTS, WANTS_ON_TERMS, Want, decode, encode,
 };
-use super::{LockEnding, LockHolder, LockWaiter, LostCause, PastHolder, Token};
+use super::{
+    Deferral, LockEnding, LockHolder, LockWaiter, LostCause, PastHolder, Token, WaiterStanding,
+};
 use crate::base::limits;
 use crate::features::leases::{Failure, FailureKind};
 use crate::history::Epoch;
 use crate::members::{Instance, Name};
 
 mod coordinator;
+mod order;
 
 fn name(text: &str) -> Name {
     Name::new(text).expect("a name")
@@ -41,6 +44,25 @@ fn wants(count: usize) -> Request {
     Request::Want {
         from: requester(),
         wants: vec![want; count],
+    }
+}
+
+fn terms(why: &str) -> Terms {
+    Terms {
+        priority: -1000,
+        ineligible: Some(Reason(why.to_owned())),
+        stop_ms: Some(3_600_000),
+        failed_ms: Some(599_000),
+        successor_of: Some(TOKEN),
+    }
+}
+
+fn pause() -> Pause {
+    Pause {
+        name: name("broker"),
+        version: TOKEN,
+        left_ms: 60_000,
+        kept_ms: 3_600_000,
     }
 }
 
@@ -130,6 +152,8 @@ fn request_after(request: &Request) -> Option<Request> {
         Request::WatchExplained { .. } => Request::Confirm {
             name: lock,
             request: 7,
+            token: TOKEN,
+            timeout_ms: 30_000,
         },
         Request::Confirm { .. } => Request::MovingTo {
             to: Some(lock.clone()),
@@ -143,7 +167,31 @@ fn request_after(request: &Request) -> Option<Request> {
             free: vec![lock],
             wait_ms: 2_500,
         },
-        Request::HandOverEarly { .. } => return None,
+        Request::HandOverEarly { .. } => {
+            let Request::Want { from, mut wants } = wants(1) else {
+                unreachable!("that is what it returns");
+            };
+            let wants = vec![(wants.remove(0), terms("behind"))];
+            Request::WantOnTerms {
+                from,
+                is_drained: true,
+                wants,
+            }
+        }
+        Request::WantOnTerms { .. } => Request::Failing {
+            name: lock,
+            token: TOKEN,
+            failure: Failure::new(FailureKind::CheckFailed, "HTTP 500"),
+            for_ms: 4_000,
+            pause: Some(pause()),
+        },
+        Request::Failing { .. } => Request::Pause {
+            name: lock,
+            for_ms: 3_600_000,
+        },
+        Request::Pause { .. } => Request::Pauses(vec![pause()]),
+        Request::Pauses(_) => Request::Succession { name: lock },
+        Request::Succession { .. } => return None,
     })
 }
 
@@ -205,6 +253,8 @@ fn response_after(response: &Response) -> Option<Response> {
             waiters: vec![LockWaiter {
                 member: name("m3"),
                 app: Some(name("rabbit")),
+                priority: 0,
+                standing: WaiterStanding::Ready,
             }],
         },
         Response::Waiters { .. } => Response::Explained {
@@ -217,7 +267,30 @@ fn response_after(response: &Response) -> Option<Response> {
             ],
             response: encode(&Response::Done),
         },
-        Response::Explained { .. } => return None,
+        Response::Explained { .. } => Response::Deferred(Deferral::BackingOff { left_ms: 6_000 }),
+        Response::Deferred(_) => Response::Pauses(vec![pause()]),
+        Response::Pauses(_) => {
+            use WaiterStanding::{Chosen, Drained, Failed, Ineligible, Ready, Unavailable};
+            let all = [
+                Chosen,
+                Ready,
+                Failed(9),
+                Ineligible("behind".into()),
+                Drained,
+                Unavailable,
+            ];
+            let queued = |standing| Queued {
+                member: name("m3"),
+                app: None,
+                priority: -5,
+                standing,
+            };
+            Response::Succession {
+                waiters: all.map(queued).into(),
+                stop_ms: Some(60_000),
+            }
+        }
+        Response::Succession { .. } => return None,
     })
 }
 
@@ -269,4 +342,35 @@ fn truncated_and_oversized_messages_are_rejected() {
     let most = limits::LOCK_VALUE_BYTES;
     assert!(decode::<Request>(&encode(&publish(most))).is_some());
     assert_eq!(decode::<Request>(&encode(&publish(most + 1))), None);
+}
+
+#[test]
+fn the_longest_requests_on_terms_and_all_pauses_fit_into_a_call() {
+    let long = name(&"n".repeat(limits::NAME_BYTES));
+    let want = Want {
+        name: long.clone(),
+        request: u64::MAX,
+        place: Some(u64::MAX),
+        token: Some(TOKEN),
+        app: Some(long.clone()),
+        value: Value("v".repeat(limits::LOCK_VALUE_BYTES)),
+        held_ms: u64::MAX,
+        left_ms: u32::MAX,
+    };
+    let wants = vec![(want, terms(&"w".repeat(limits::FAILURE_BYTES))); WANTS_ON_TERMS];
+    let on_terms = Request::WantOnTerms {
+        from: requester(),
+        is_drained: false,
+        wants,
+    };
+    let pauses = Request::Pauses(vec![
+        Pause {
+            name: long,
+            ..pause()
+        };
+        limits::PAUSED_LOCKS
+    ]);
+    for request in [on_terms, pauses] {
+        assert!(encode(&request).len() <= limits::CALL_BYTES);
+    }
 }

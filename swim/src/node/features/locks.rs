@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::base::{Time, Token};
 use crate::features::leases::{Failure, LeaseContext};
 use crate::features::locks::{
-    LockAnswer, LockEnding, LockError, LockId, LockSecret, LockTicket, LockUpdate, LockWaiter,
-    Locks, NewLock,
+    Deferral, LockAnswer, LockEnding, LockError, LockId, LockOptions, LockSecret, LockSuccession,
+    LockTicket, LockUpdate, LockWaiter, Locks, NewLock,
 };
 use crate::members::Name;
 use crate::node::Node;
@@ -34,7 +34,7 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn lock(&mut self, lock: NewLock, now: Time) -> Result<LockId, LockError> {
-        self.on_leases(now, |locks: &mut Locks, cx| locks.want(lock, None, cx))
+        self.lock_with(lock, LockOptions::default(), None, now)
     }
 
     /// Like [`Node::lock`], for a program that will [resume](Node::resume_lock) the lock if this
@@ -45,13 +45,25 @@ impl Node {
         nonce: u64,
         now: Time,
     ) -> Result<LockId, LockError> {
+        self.lock_with(lock, LockOptions::default(), Some(nonce), now)
+    }
+
+    /// Like [`Node::lock`], or with a `nonce` like [`Node::lock_resumably`], with options. A
+    /// priority is refused with [`LockError::TooOld`] while a voter's release is before 0.5.
+    pub fn lock_with(
+        &mut self,
+        lock: NewLock,
+        options: LockOptions,
+        nonce: Option<u64>,
+        now: Time,
+    ) -> Result<LockId, LockError> {
         self.on_leases(now, |locks: &mut Locks, cx| {
-            locks.want(lock, Some(nonce), cx)
+            locks.want((lock, options), nonce, cx)
         })
     }
 
     /// The secret of a [resumable](Node::lock_resumably) lock while it is held. It changes when the
-    /// published value does.
+    /// published value does, and with each renewal while the lock is [paused](Node::pause_lock).
     pub fn lock_secret(&self, lock: LockId) -> Option<LockSecret> {
         self.features
             .get::<Locks>()
@@ -70,8 +82,19 @@ impl Node {
         until: Time,
         now: Time,
     ) -> Result<LockId, LockError> {
+        self.resume_lock_with(lock, LockOptions::default(), (secret, until), now)
+    }
+
+    /// Like [`Node::resume_lock`], with the options of the first request.
+    pub fn resume_lock_with(
+        &mut self,
+        lock: NewLock,
+        options: LockOptions,
+        (secret, until): (LockSecret, Time),
+        now: Time,
+    ) -> Result<LockId, LockError> {
         self.on_leases(now, |locks: &mut Locks, cx| {
-            locks.resume(lock, secret, until, cx)
+            locks.resume((lock, options), secret, until, cx)
         })
     }
 
@@ -133,7 +156,8 @@ impl Node {
         self.on_leases(now, |locks: &mut Locks, cx| locks.list(name, cx))
     }
 
-    /// Lists the first waiters of a lock, in order. Answered by [`Node::poll_waiters`].
+    /// Lists the first waiters of a lock, in order. Answered by [`Node::poll_waiters`], or by
+    /// [`Node::poll_succession`].
     ///
     /// ```
     /// # use muster_swim::doctest::*;
@@ -150,7 +174,14 @@ impl Node {
     /// The next list of waiters. See the example of [`Node::list_waiters`].
     #[must_use]
     pub fn poll_waiters(&mut self) -> Option<(LockTicket, Result<Vec<LockWaiter>, LockError>)> {
-        self.features.get_mut::<Locks>().poll_waiters()
+        let (ticket, result) = self.poll_succession()?;
+        Some((ticket, result.map(|of| of.waiters)))
+    }
+
+    /// Like [`Node::poll_waiters`], with the time that the holder needs to stop.
+    #[must_use]
+    pub fn poll_succession(&mut self) -> Option<(LockTicket, Result<LockSuccession, LockError>)> {
+        self.features.get_mut::<Locks>().poll_succession()
     }
 
     /// Sets the value that the holder of a lock publishes. See the example of [`Node::list_locks`].
@@ -184,6 +215,66 @@ impl Node {
         self.on_leases(now, |locks: &mut Locks, cx| {
             locks.fail((name, token), failure, cx)
         })
+    }
+
+    /// Like [`Node::fail_lock`], for a failure that has `lasted` this long and may still pass. If
+    /// [`Node::poll_deferral`] answers with a reason, nothing is recorded, and the holder should
+    /// keep its lock and ask again.
+    pub fn propose_failover(
+        &mut self,
+        held: (Name, Token),
+        failure: Failure,
+        lasted: Duration,
+        now: Time,
+    ) -> LockTicket {
+        self.on_leases(now, |locks: &mut Locks, cx| {
+            locks.propose_failover(held, (failure, lasted), cx)
+        })
+    }
+
+    /// The next answer to [`Node::propose_failover`].
+    #[must_use]
+    pub fn poll_deferral(&mut self) -> Option<(LockTicket, Result<Option<Deferral>, LockError>)> {
+        self.features.get_mut::<Locks>().poll_deferral()
+    }
+
+    /// Defers every [proposed failover](Node::propose_failover) of a lock for this time, whoever
+    /// holds it. Zero ends the pause. It fails with [`LockError::Free`] if the lock is neither held
+    /// nor awaited, and requires voters of release 0.5.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
+    /// let (name, hour) = (Name::new("db")?, std::time::Duration::from_secs(3600));
+    /// let value = String::new();
+    /// node.lock(muster_swim::NewLock { name: name.clone(), app: None, value, timeout: None },
+    /// now)?; drain(&mut node); node.pause_lock(name.clone(), hour, now); drain(&mut node);
+    /// assert_eq!(node.paused_locks(now), [(name, hour)]);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn pause_lock(&mut self, name: Name, time: Duration, now: Time) -> LockTicket {
+        self.on_leases(now, |locks: &mut Locks, cx| locks.pause(name, time, cx))
+    }
+
+    /// The [paused](Node::pause_lock) locks that this member knows of, each with the time that is
+    /// left. A voter is notified of all, and any member can [fetch](Node::fetch_pauses) them.
+    pub fn paused_locks(&self, now: Time) -> Vec<(Name, Duration)> {
+        self.features.get::<Locks>().paused(now)
+    }
+
+    /// Updates [`Node::paused_locks`] from the coordinator. Answered by [`Node::poll_lock_answer`].
+    pub fn fetch_pauses(&mut self, now: Time) -> LockTicket {
+        self.on_leases(now, |locks: &mut Locks, cx| locks.fetch_pauses(cx))
+    }
+
+    /// Whether the lock of this request is among the [paused](Node::paused_locks) ones.
+    pub fn is_lock_paused(&self, lock: LockId, now: Time) -> bool {
+        self.features.get::<Locks>().is_paused(lock, now)
+    }
+
+    /// Whether this request is [ineligible](LockOptions::ineligible).
+    pub fn is_lock_ineligible(&self, lock: LockId) -> bool {
+        self.features.get::<Locks>().is_ineligible(lock)
     }
 
     /// Asks the holder with this token to release its lock, and revokes it after `timeout`. The

@@ -6,7 +6,8 @@ use super::Cluster;
 use crate::base::Time;
 use crate::features::leases::Failure;
 use crate::features::locks::{
-    LockAnswer, LockError, LockId, LockSecret, LockTicket, LockUpdate, NewLock, Token,
+    Deferral, LockAnswer, LockError, LockId, LockOptions, LockSecret, LockSuccession, LockTicket,
+    LockUpdate, NewLock, Token,
 };
 use crate::history::Lineage;
 use crate::members::Name;
@@ -26,6 +27,19 @@ impl Cluster {
         nonce: u64,
     ) -> Result<LockId, LockError> {
         self.command(pid, |node, now| node.lock_resumably(lock, nonce, now))
+    }
+
+    /// Requests a resumable lock with options.
+    pub fn lock_with(
+        &mut self,
+        pid: Pid,
+        lock: NewLock,
+        options: &LockOptions,
+        nonce: u64,
+    ) -> Result<LockId, LockError> {
+        self.command(pid, |node, now| {
+            node.lock_with(lock, options.clone(), Some(nonce), now)
+        })
     }
 
     /// Resumes a lock whose lease expires at `until`, in simulation time.
@@ -98,6 +112,47 @@ impl Cluster {
         timeout: Duration,
     ) -> LockTicket {
         self.command(pid, |node, now| node.move_lock(held, to, timeout, now))
+    }
+
+    /// Asks whether a holder whose work is failing should give up its lock.
+    pub fn propose_failover(
+        &mut self,
+        pid: Pid,
+        held: (Name, Token),
+        failure: Failure,
+        lasted: Duration,
+    ) -> LockTicket {
+        self.command(pid, |node, now| {
+            node.propose_failover(held, failure, lasted, now)
+        })
+    }
+
+    /// Takes the answer to a proposed failover, if it has arrived.
+    pub fn take_deferral(
+        &mut self,
+        pid: Pid,
+        ticket: LockTicket,
+    ) -> Option<Result<Option<Deferral>, LockError>> {
+        self.process_mut(pid).deferrals.remove(&ticket)
+    }
+
+    /// Pauses a lock's failover, or with zero resumes it.
+    pub fn pause_lock(&mut self, pid: Pid, name: Name, time: Duration) -> LockTicket {
+        self.command(pid, |node, now| node.pause_lock(name, time, now))
+    }
+
+    /// Queries the waiters of a lock.
+    pub fn list_waiters(&mut self, pid: Pid, name: Name) -> LockTicket {
+        self.command(pid, |node, now| node.list_waiters(name, now))
+    }
+
+    /// Takes the list of waiters, if it has arrived.
+    pub fn take_succession(
+        &mut self,
+        pid: Pid,
+        ticket: LockTicket,
+    ) -> Option<Result<LockSuccession, LockError>> {
+        self.process_mut(pid).successions.remove(&ticket)
     }
 
     /// Drains a member with its locks.

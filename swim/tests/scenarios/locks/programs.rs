@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 
 use muster_swim::sim::{Cluster, Condition, Dice, Pid};
-use muster_swim::{LockId, LockSecret, LockUpdate, Name, NewLock, Time};
+use muster_swim::{
+    Failure, FailureKind, LockId, LockOptions, LockSecret, LockUpdate, Name, NewLock, Time,
+};
 
 use super::checker::{Histories, Note};
 use crate::support::ms;
@@ -16,9 +18,10 @@ pub(crate) struct Programs {
     /// A separate generator, so that drawing nonces does not change the other draws.
     nonces: Dice,
     moves: Dice,
+    controls: Dice,
     resumed: usize,
     most: usize,
-    /// Whether programs are occasionally suspended, and their locks moved.
+    /// Whether programs are occasionally suspended, and their locks moved or steered.
     may_pause: bool,
     running: BTreeMap<(Pid, LockId), Program>,
     last: u64,
@@ -50,6 +53,7 @@ impl Programs {
             dice: Dice::of_topic(seed, "locks"),
             nonces: Dice::of_topic(seed, "resume"),
             moves: Dice::of_topic(seed, "lock moves"),
+            controls: Dice::of_topic(seed, "lock controls"),
             resumed: 0,
             most,
             may_pause,
@@ -120,8 +124,13 @@ impl Programs {
             timeout,
         };
         let nonce = self.nonces.number(1 << 32..1 << 62) as u64;
+        let mut options = LockOptions::default();
+        if self.may_pause && self.controls.chance(0.3) {
+            options.priority = *self.controls.pick(&[-1, 1, 2]);
+            options.ineligible = self.controls.chance(0.3).then(|| "behind".to_owned());
+        }
         let requested = match self.nonces.chance(0.75) {
-            true => cluster.lock_resumably(pid, new, nonce),
+            true => cluster.lock_with(pid, new, &options, nonce),
             false => cluster.lock(pid, new),
         };
         let Ok(id) = requested else {
@@ -166,6 +175,19 @@ impl Programs {
                         if up && self.may_pause && self.moves.chance(0.02) {
                             let timeout = ms(self.moves.number(0..1_000) as u64);
                             cluster.move_lock(pid, (program.lock.clone(), token), None, timeout);
+                        }
+                        if up && self.may_pause && self.controls.chance(0.04) {
+                            let (lock, time) = (
+                                program.lock.clone(),
+                                ms(*self.controls.pick(&[0, 5_000, 60_000])),
+                            );
+                            let failure = Failure::new(FailureKind::Stalled, "it hangs");
+                            match self.controls.chance(0.3) {
+                                true => cluster.pause_lock(pid, lock, time),
+                                false => {
+                                    cluster.propose_failover(pid, (lock, token), failure, time)
+                                }
+                            };
                         }
                         let until = cluster.world_time(pid, until);
                         let known = program.resumes.take().map(|(secret, _)| secret);

@@ -272,7 +272,9 @@ func takeover(ctx context.Context) error {
 }
 
 func lock(ctx context.Context) error {
-	lock, err := client.Lock(ctx, os.Args[2], &muster.LockOptions{ProgressTimeout: milliseconds(3)})
+	priority, _ := strconv.Atoi(os.Getenv("PRIORITY"))
+	options := muster.LockOptions{ProgressTimeout: milliseconds(3), Priority: priority}
+	lock, err := client.Lock(ctx, os.Args[2], &options)
 	if err != nil {
 		return err
 	}

@@ -67,7 +67,11 @@ fn milliseconds(text: &str) -> Duration {
 
 pub(crate) fn wanted_lock<'a>(name: &'a str, progress: &[&str]) -> WantedLock<'a> {
     let limits = progress.iter().copied().map(milliseconds);
-    limits.fold(WantedLock::new(name), WantedLock::with_progress_timeout)
+    let priority = std::env::var("PRIORITY").map_or(0, |it| it.parse().expect("a priority"));
+    limits.fold(
+        WantedLock::new(name).with_priority(priority),
+        WantedLock::with_progress_timeout,
+    )
 }
 
 pub(crate) fn wanted_shards<'a>(

@@ -45,7 +45,7 @@ def main() -> int:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     folder.mkdir(parents=True)
     Network(folder)
-    fleet = Fleet(random.Random(f"cluster {options.seed}"))
+    fleet = Fleet(options.seed)
     fleet.size = options.members or fleet.size
     binaries = os.environ["MUSTER_BIN"], os.environ.get("MUSTER_EARLIER")
     scene = Scene(Cluster(fleet, Deployment(folder / "history", *binaries, options.agent_flag)))

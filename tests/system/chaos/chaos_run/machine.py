@@ -120,7 +120,14 @@ class Machine:
         if self.settings.is_candidate:
             check = f"--check=exec:test ! -e {shlex.quote(str(self.sabotage.hangs))}"
             options = [f"--port={port}", check, "--check-failures=2", "--start-timeout=3s"]
-            commands["leader"] = [*forever, "lock", "leader", *options, "--", *daemon, port, "leader"]
+            options += [f"--eligible=exec:test ! -e {shlex.quote(str(self.sabotage.lags))}"]
+            options += [f"--stop-signal={self.settings.stop_signal}"]
+            options += [f"--stop-timeout={self.settings.stop_timeout}s"] if self.settings.stop_timeout else []
+            lock, lead = [*muster, "lock", "leader", *options], ["--", *daemon, port, "leader"]
+            lead += [self.settings.stop_signal]
+            steered, plain = shlex.join([*lock, f"--priority={self.settings.priority}", *lead]), shlex.join(lock + lead)
+            script = f"while :; do {steered}; [ $? != 125 ] || {plain}; sleep 0.2; done"
+            commands["leader"] = ["sh", "-c", script]
             commands["go"] = [os.environ["MUSTER_GO_WORKLOAD"], *arguments]
             commands["node"] = ["node", f"{PROGRAMS.parents[1]}/workloads/lock.mjs", *arguments]
         return commands

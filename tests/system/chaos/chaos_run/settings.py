@@ -28,6 +28,10 @@ class Settings:
     has_services: bool
     # Whether it competes for the leader's lock, and runs the Go and TypeScript programs.
     is_candidate: bool
+    # The flags that steer its leader. Only a cluster without the previous release accepts the priority.
+    priority: int
+    stop_signal: str
+    stop_timeout: int | None
 
     def toml(self) -> str:
         lines = [f'preset = "{self.preset}"', f"non_voting = {json.dumps(self.non_voting)}"]
@@ -39,7 +43,7 @@ class Settings:
         traits = {
             f"zone {self.tags.get('zone')}": "zone" in self.tags,
             "non-voting": self.non_voting,
-            "candidate": self.is_candidate,
+            f"candidate with priority {self.priority}": self.is_candidate,
             "longest name": len(self.name.encode()) == NAME_BYTES,
             f"{size_of(self.tags)} bytes of tags": len(self.tags) > 1,
         }
@@ -49,8 +53,9 @@ class Settings:
 class Fleet:
     """What the members have in common, and how likely each of them is to differ."""
 
-    def __init__(self, dice: random.Random) -> None:
-        self.dice = dice
+    def __init__(self, seed: int) -> None:
+        self.dice = dice = random.Random(f"cluster {seed}")
+        self.controls = random.Random(f"controls {seed}")
         self.size = dice.choice([*range(1, MOST_MEMBERS + 1), 3, 3, 4, 5])
         self.preset = dice.choice(["lan", "lan", "lan", "lan", "local", "fast", "wan"])
         self.timing = vary(PRESETS[self.preset], dice) if dice.random() < 0.5 else PRESETS[self.preset]
@@ -75,6 +80,9 @@ class Fleet:
             non_voting=not is_essential and dice.random() < self.non_voting,
             has_services=has_services,
             is_candidate=is_essential or (has_services and (number == 2 or dice.random() < 0.4)),
+            priority=self.controls.choice([0, 0, -1, 5, 10]),
+            stop_signal=self.controls.choice(["TERM", "TERM", "INT", "QUIT"]),
+            stop_timeout=self.controls.choice([None, 2, 20]),
         )
 
 

@@ -29,6 +29,7 @@ use crate::cli::output::messages;
 use crate::cli::output::notice;
 use crate::cli::support::retry::wait_for_agent;
 use crate::cli::support::unit::{self, Enforcer, NotifySocket};
+use crate::cli::wrapper::stop::StopSignalArg;
 use crate::cli::wrapper::supervisor::{End, Program, Role, Signals, Supervised};
 use crate::service::dns_warning;
 use crate::shapes;
@@ -79,6 +80,9 @@ pub(crate) struct AttachArgs {
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
     wait: Duration,
 
+    #[command(flatten)]
+    stop: StopSignalArg,
+
     /// The command and its arguments
     #[arg(last = true, required = true, value_name = "CMD")]
     command: Vec<OsString>,
@@ -113,7 +117,7 @@ async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure>
             "{app:?} is not a valid app name ({error}); choose one with --name"
         ))
     })?;
-    let signals = Signals::install_with_abort();
+    let signals = Signals::install_with_abort(args.stop.stop_signal);
     let mut signals =
         signals.map_err(|error| Failure::Message(format!("cannot handle signals: {error}")))?;
     if args.leave_on_exit {
@@ -123,6 +127,7 @@ async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure>
     }
     let (client, status) = match Program::find(&args.command) {
         Ok(program) => {
+            let program = program.stopped_by(args.stop.stop_signal, None);
             let link = signals.unless_terminated(connect(
                 socket,
                 &app,

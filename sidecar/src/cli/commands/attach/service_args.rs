@@ -32,7 +32,8 @@ pub(crate) struct EndpointArgs {
     #[arg(long, value_name = "KEY=VALUE", requires = "port", value_parser = pair)]
     meta: Vec<(String, String)>,
 
-    /// On TERM, unlist the endpoint and wait this long before forwarding the signal
+    /// On TERM or the stop signal, unlist the endpoint and wait this long before forwarding the
+    /// signal
     #[arg(long, value_name = "DURATION", requires = "port", value_parser = parse_duration)]
     pub(crate) drain: Option<Duration>,
 }
@@ -44,7 +45,7 @@ pub(super) struct ServiceArgs {
     pub(super) endpoint: EndpointArgs,
 
     /// Health check: http:/PATH, https:/PATH, a URL, tcp, tcp:PORT or none [default: tcp]
-    #[arg(long, value_name = "CHECK", requires = "port")]
+    #[arg(long, value_name = "CHECK", requires = "port", group = "checks")]
     check: Option<Check>,
 
     /// Time between checks [default: 1s]

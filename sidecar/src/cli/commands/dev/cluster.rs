@@ -283,7 +283,12 @@ impl Cluster {
             .sidecars
             .iter()
             .position(|sidecar| sidecar.child.name == name)
-            .ok_or_else(|| format!("unknown agent {name}; see the table for the names"))?;
+            .ok_or_else(|| {
+                format!(
+                    "unknown agent {name}; the agents are n1 to n{}",
+                    self.sidecars.len()
+                )
+            })?;
         let now = SystemTime::now();
         let failed = |error: io::Error| format!("{name}: {error}");
         let sidecar = &mut self.sidecars[index];

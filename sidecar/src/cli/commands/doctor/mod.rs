@@ -79,6 +79,7 @@ struct Agent {
     /// The error from `GET /readyz`, if the agent is not ready.
     unready: Option<String>,
     services: Result<muster_client::shapes::Services, Error>,
+    locks: Vec<muster_client::shapes::LockReport>,
 }
 
 pub(crate) fn run(socket: Option<&Path>, args: &DoctorArgs) -> Result<(), Failure> {
@@ -134,7 +135,12 @@ fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
         // The history has the moment at which a link became slow as an outage.
         let mut incidents = outages::recent(&client).await;
         incidents.retain(|of| !latency.explains(of));
+        let locks = match report.status.quorum == "held" {
+            true => client.lock_reports().await.unwrap_or_default().locks,
+            false => Vec::new(),
+        };
         Ok(Agent {
+            locks,
             latency,
             report,
             rings: client.ring().await?,
@@ -187,6 +193,18 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
     findings.extend(buddies);
     findings.extend(agent::drops(status));
     findings.extend(services::check(&agent.report, &agent.services));
+    findings.extend(agent.locks.iter().filter_map(|of| {
+        let (name, until) = (&of.lock.name, of.paused_until.as_ref()?);
+        let advice = format!(
+            "when the maintenance is over, run `muster locks --resume {}`",
+            messages::shell_quote(name)
+        );
+        Some(Finding::warn(
+            "locks",
+            format!("the failover of {name} is paused until {until}"),
+            advice,
+        ))
+    }));
     let seeds = status.seeds.iter().map(|seed| seeds::Seed {
         name: seed.seed.clone(),
         joined: seed.joined,

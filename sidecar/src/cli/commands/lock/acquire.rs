@@ -1,14 +1,16 @@
 //! Waits for a lock, also while the agent restarts.
 
+use std::ffi::OsStr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use muster_client::{AsyncClient, AsyncLockLines, Error, WantedLock};
+use muster_swim::limits::FAILURE_BYTES;
 use smol::Timer;
 use smol::future::{or, pending};
 
-use super::LockArgs;
 use super::cron::Delayed;
+use super::{Job, LockArgs};
 use crate::cli::output::messages;
 use crate::cli::output::notice;
 use crate::cli::output::table::printable;
@@ -55,20 +57,27 @@ enum Failed {
     Restarting(String),
     /// The timeout passed, and no coordinator could say whether the lock is free.
     Undecided(String),
-    /// This member is drained.
-    Drained(String),
+    /// This member is drained, or the candidate is not eligible.
+    PassedOver(String),
+    /// The candidate's eligibility has changed, which takes a new request.
+    Changed(Result<(), String>),
     Final(NotAcquired),
 }
 
 impl From<Error> for Failed {
     fn from(error: Error) -> Failed {
         let text = messages::describe(&error);
-        if error.is_problem("no-coordinator") {
+        let is_unknown_option = matches!(&error, Error::Refused(problem)
+            if problem.detail.contains("timeout, value, app, resume, until"));
+        if is_unknown_option {
+            let text = "--priority, --eligible and a --stop-timeout near or above 30s need an agent of release 0.5: upgrade the agent, or restart it after its upgrade";
+            Failed::Final(NotAcquired::Refused(text.to_owned()))
+        } else if error.is_problem("no-coordinator") {
             Failed::Undecided(text)
         } else if error.is_transient() {
             Failed::Restarting(text)
         } else if matches!(&error, Error::Refused(problem) if problem.detail == DRAINED) {
-            Failed::Drained(text)
+            Failed::PassedOver(text)
         } else if error.is_problem("lock-held") {
             Failed::Final(NotAcquired::TimedOut(text))
         } else {
@@ -80,7 +89,7 @@ impl From<Error> for Failed {
 /// Waits for the lock; the timeout counts from `since`.
 pub(super) async fn wait_for(
     socket: Option<&Path>,
-    args: &LockArgs,
+    job: &Job<'_>,
     since: Instant,
 ) -> Result<Acquired, NotAcquired> {
     // Without a quorum, the wait may be long. It must not hold up the host's boot.
@@ -89,14 +98,15 @@ pub(super) async fn wait_for(
         unit::ready();
         pending().await
     };
-    or(request(socket, args, since), stand_by).await
+    or(request(socket, job, since), stand_by).await
 }
 
 async fn request(
     socket: Option<&Path>,
-    args: &LockArgs,
+    job: &Job<'_>,
     since: Instant,
 ) -> Result<Acquired, NotAcquired> {
+    let args = job.args;
     let timeout = args.timeout.or(args.min_hold.map(|_| Duration::ZERO));
     let left = || timeout.map(|all| all.saturating_sub(since.elapsed()));
     let (mut waiting, mut delayed) = (Waiting::default(), None::<Delayed>);
@@ -106,7 +116,7 @@ async fn request(
         None => NotAcquired::TimedOut,
     };
     loop {
-        let outcome = waiting.attempt_unless_drained(socket, args, left()).await;
+        let outcome = waiting.attempt_while_unchanged(socket, job, left()).await;
         if let (Some(_), Err(Failed::Undecided(_))) = (args.min_hold, &outcome)
             && let Ok(client) = AsyncClient::find(socket)
         {
@@ -139,13 +149,17 @@ async fn request(
                 }
             }
             Err(Failed::Expired) => {}
+            Err(Failed::Changed(eligibility)) => {
+                waiting.eligibility = Some(eligibility);
+                continue;
+            }
             Err(Failed::Undecided(_)) if needs_answer() => {}
-            Err(Failed::Drained(why)) if left() != Some(Duration::ZERO) => {
+            Err(Failed::PassedOver(why)) if left() != Some(Duration::ZERO) => {
                 waiting.report(format!("waiting for {}: {why}", printable(&args.name)));
                 unit::ready();
                 Timer::after(DRAIN_CHECK).await;
             }
-            Err(Failed::Undecided(why) | Failed::Drained(why)) => return Err(not_started(why)),
+            Err(Failed::Undecided(why) | Failed::PassedOver(why)) => return Err(not_started(why)),
             Err(Failed::Final(NotAcquired::TimedOut(_)))
                 if delayed.is_some()
                     && args.timeout.is_none()
@@ -175,6 +189,10 @@ async fn request(
 struct Waiting {
     has_seen_agent: bool,
     last_report: String,
+    /// The result of `--eligible`, if that has just run.
+    eligibility: Option<Result<(), String>>,
+    /// Why the present request is ineligible.
+    ineligible: Option<String>,
 }
 
 impl Waiting {
@@ -186,6 +204,42 @@ impl Waiting {
                 unit::delay_start(UNDECIDED);
             }
             self.last_report = what;
+        }
+    }
+
+    async fn attempt_while_unchanged(
+        &mut self,
+        socket: Option<&Path>,
+        job: &Job<'_>,
+        left: Option<Duration>,
+    ) -> Result<Acquired, Failed> {
+        let Some(check) = &job.eligibility else {
+            return self.attempt_unless_drained(socket, job.args, left).await;
+        };
+        let (began, client) = (Instant::now(), AsyncClient::find(socket)?);
+        let variables = [
+            ("MUSTER_SOCKET", client.socket().as_os_str()),
+            ("MUSTER_LOCK", OsStr::new(&job.args.name)),
+        ];
+        let before = match self.eligibility.take() {
+            Some(result) => result,
+            None => check.check(&variables).await,
+        };
+        self.ineligible = before.clone().err();
+        let left = left.map(|left| left.saturating_sub(began.elapsed()));
+        let changed = async {
+            Err(Failed::Changed(
+                check.next_change(&before, &variables).await,
+            ))
+        };
+        match (
+            or(self.attempt_unless_drained(socket, job.args, left), changed).await,
+            &before,
+        ) {
+            (Err(Failed::Undecided(_) | Failed::Final(NotAcquired::TimedOut(_))), Err(why)) => {
+                Err(Failed::PassedOver(not_eligible(why)))
+            }
+            (outcome, _) => outcome,
         }
     }
 
@@ -203,7 +257,7 @@ impl Waiting {
         // With `--locks`, the coordinator passes the request over.
         let check = async || match client.status_report().await {
             Ok(report) if report.draining && !report.draining_locks => {
-                Err(Failed::Drained(DRAINED.to_owned()))
+                Err(Failed::PassedOver(DRAINED.to_owned()))
             }
             Ok(_) | Err(_) => Ok(()),
         };
@@ -224,6 +278,13 @@ impl Waiting {
         left: Option<Duration>,
     ) -> Result<Acquired, Failed> {
         let wanted = WantedLock::new(&args.name).with_value(&args.value);
+        let mut wanted = wanted.with_priority(args.priority.into());
+        if let Some(why) = &self.ineligible {
+            wanted = wanted.ineligible(why.chars().take(FAILURE_BYTES).collect::<String>());
+        }
+        if let Some(time) = args.time_to_stop() {
+            wanted = wanted.with_stop_timeout(time);
+        }
         let wanted = match left {
             Some(left) => wanted.within(left),
             None => wanted,
@@ -247,9 +308,16 @@ impl Waiting {
                     });
                 }
                 "waiting" => {
-                    self.report(describe_wait(&args.name, &line));
+                    self.report(match &self.ineligible {
+                        Some(why) => format!(
+                            "waiting for {}: {}",
+                            printable(&args.name),
+                            not_eligible(why)
+                        ),
+                        None => describe_wait(&args.name, &line),
+                    });
                     // A standby has started, although its command may never be needed.
-                    if line.holder.is_some() || line.reason.as_deref() == Some("drained") {
+                    if line.holder.is_some() || line.reason.is_some() {
                         unit::ready();
                     }
                 }
@@ -257,7 +325,7 @@ impl Waiting {
                     let why = line.detail.unwrap_or_default();
                     return Err(match line.reason.as_deref() {
                         Some("leaving") => Failed::Restarting(why),
-                        Some("drained") => Failed::Drained(why),
+                        Some("drained") => Failed::PassedOver(why),
                         Some("unsure" | "no-coordinator") => Failed::Undecided(why),
                         Some(_) | None => Failed::Final(NotAcquired::TimedOut(why)),
                     });
@@ -265,6 +333,10 @@ impl Waiting {
             }
         }
     }
+}
+
+fn not_eligible(why: &str) -> String {
+    format!("this candidate is not eligible, because {}", printable(why))
 }
 
 fn describe_wait(name: &str, line: &LockLine) -> String {

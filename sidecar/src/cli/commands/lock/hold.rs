@@ -12,6 +12,7 @@ use smol::future::{or, pending};
 
 use super::Job;
 use super::acquire::Acquired;
+use super::failover::Failover;
 use crate::cli::Failure;
 use crate::cli::commands::attach::{LOCK_TOKEN, Link, drain, report_end};
 use crate::cli::output::messages;
@@ -39,7 +40,8 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 struct Causes {
     is_lost: Cell<bool>,
     is_moving: Cell<bool>,
-    failure: Cell<Option<shapes::Failure>>,
+    /// And whether the coordinator has recorded it.
+    failure: Cell<Option<(shapes::Failure, bool)>>,
 }
 
 /// How the command under a lock has ended.
@@ -93,10 +95,10 @@ pub(super) async fn hold(
             last_notice = is_moving.then(Instant::now).or(last_notice);
             // All agents that knew of the move have restarted, so nobody would revoke the lock.
             if last_notice
-                .take_if(|at| at.elapsed() >= STOP_TIMEOUT)
+                .take_if(|at| at.elapsed() >= args.time_to_stop().unwrap_or(STOP_TIMEOUT))
                 .is_some()
             {
-                command.terminate_as_failed();
+                command.terminate();
             }
             if is_moving && !causes.is_moving.replace(true) {
                 let _ = moves.try_send(());
@@ -106,7 +108,7 @@ pub(super) async fn hold(
         causes.is_lost.set(true);
         command.abort();
         if causes.is_moving.get() {
-            command.terminate_as_failed();
+            command.terminate();
         }
         notice!("the lock {name} is lost: {why}; stopping the command");
         pending().await
@@ -132,14 +134,28 @@ pub(super) async fn hold(
             on_passing: &|| _ = passes.try_send(()),
             speaks_for_unit: true,
         };
-        let failure = monitor.until_failed(&subject).await;
-        command.terminate_as_failed();
-        notice!(
-            "giving up the lock {name}: {}; stopping the command",
-            printable(&failure.detail)
-        );
-        causes.failure.set(Some(failure));
-        pending().await
+        let app = job.endpoint.as_ref().map(|endpoint| &*endpoint.app);
+        let failover = Failover {
+            client: &client,
+            lock: &args.name,
+            token,
+            app,
+        };
+        let give_up = async {
+            let (failure, is_recorded) = failover.until_due(&monitor).await;
+            if !is_stopping() {
+                command.stop_as_failed();
+                notice!(
+                    "giving up the lock {name}: {}; stopping the command",
+                    printable(&failure.detail)
+                );
+                causes.failure.set(Some((failure.clone(), is_recorded)));
+                // It may take long to stop.
+                failover.set_health("failing", &failure.detail).await;
+            }
+            pending().await
+        };
+        or(monitor.run(&subject), give_up).await
     };
     let mut link = job
         .endpoint
@@ -157,8 +173,8 @@ pub(super) async fn hold(
     if let Some(link) = link.filter(|link| link.attachment().is_some()) {
         report_end(&link, outcome.end).await;
     }
-    let failure = causes.failure.take().filter(|_| outcome.was_aborted);
-    if let Some(failure) = &failure {
+    let failure = causes.failure.take();
+    if let Some((failure, false)) = &failure {
         let client = client.clone().with_timeout(REPORT_TIMEOUT);
         if let Err(error) = client.fail_lock(&args.name, token, failure).await {
             notice!(
@@ -171,7 +187,7 @@ pub(super) async fn hold(
     if outcome.was_interrupted {
         return Err(Failure::Signalled(Signal::INT));
     }
-    let is_cut_short = outcome.was_aborted || causes.is_moving.get();
+    let is_cut_short = outcome.was_aborted || failure.is_some() || causes.is_moving.get();
     if !(is_cut_short || causes.is_lost.get() || outcome.was_asked_to_stop)
         && let Some(min_hold) = args.min_hold
     {
@@ -190,7 +206,7 @@ pub(super) async fn hold(
         _ => outcome.exit(),
     };
     let has_stalled =
-        failure.is_some_and(|failure| failure.reason == FailureKind::Stalled.as_str());
+        failure.is_some_and(|(failure, _)| failure.reason == FailureKind::Stalled.as_str());
     Ok(Some(Held { exit, has_stalled }))
 }
 

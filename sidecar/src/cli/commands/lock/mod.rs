@@ -3,6 +3,7 @@
 mod acquire;
 mod cron;
 mod endpoint;
+mod failover;
 mod hold;
 
 use std::ffi::OsString;
@@ -14,6 +15,7 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use humantime::parse_duration;
 use muster_client::AsyncClient;
+use muster_swim::limits::LOCK_PRIORITY;
 use smol::Timer;
 use smol::future::or;
 
@@ -25,8 +27,10 @@ use crate::agent::local_or_loopback;
 use crate::cli::Failure;
 use crate::cli::output::notice;
 use crate::cli::support::retry::RETRY_INTERVAL;
+use crate::cli::support::switchover::STOP_TIMEOUT;
 use crate::cli::support::unit;
-use crate::cli::wrapper::health::{Health, HealthArgs};
+use crate::cli::wrapper::health::{Eligibility, Health, HealthArgs, check_fields};
+use crate::cli::wrapper::stop::{LONGEST_STOP, StopArgs};
 use crate::cli::wrapper::supervisor::{Program, Signals};
 
 /// The exit status when the lock was not acquired in time.
@@ -34,6 +38,8 @@ const TIMED_OUT: u8 = 124;
 
 /// The exit status when the command was not started for another reason.
 const NOT_STARTED: u8 = 125;
+
+const HIGHEST: i64 = LOCK_PRIORITY as i64;
 
 const EXAMPLES: &str = "\
 Waits for the lock, runs the command while holding it, and stops the command if the lock is lost.
@@ -47,10 +53,12 @@ is killed or suspended. Processes that the command leaves running are terminated
 released.
 
 With --check or --watchdog, a command that fails or hangs is stopped in the same way, and the lock
-goes to a healthy waiter. With --port, the holder is the only endpoint of a service.
+goes to a healthy waiter, unless `muster locks --pause` is in effect or all candidates have just
+failed. With --port, the holder is the only endpoint of a service.
 
 Examples:
   muster lock db --port 5432 --check 'exec:pg_isready -q' -- ./db
+  muster lock db --priority 10 --eligible exec:./caught-up --stop-signal INT -- ./lead
   muster lock scheduler --watchdog 10s -- ./scheduler
   muster lock broker -- ./broker --port 5672
   muster lock migration --timeout 0s -- ./migrate     fail if the lock is held
@@ -91,6 +99,22 @@ pub(crate) struct LockArgs {
     #[arg(long, value_name = "TEXT", default_value = "")]
     value: String,
 
+    /// The waiter with the highest priority is next, from -1000 to 1000. It never displaces a
+    /// holder
+    #[arg(
+        long,
+        value_name = "N",
+        default_value_t = 0,
+        allow_negative_numbers = true
+    )]
+    #[arg(value_parser = clap::value_parser!(i16).range(-HIGHEST..=HIGHEST))]
+    priority: i16,
+
+    /// A check that runs while waiting, written as for --check. While it fails, this waiter is
+    /// passed over
+    #[arg(long, value_name = "CHECK", value_parser = check_fields, group = "checks")]
+    eligible: Option<serde_json::Value>,
+
     /// The command and its arguments
     #[arg(last = true, required = true, value_name = "CMD")]
     command: Vec<OsString>,
@@ -99,7 +123,20 @@ pub(crate) struct LockArgs {
     health: HealthArgs,
 
     #[command(flatten)]
+    stop: StopArgs,
+
+    #[command(flatten)]
     endpoint: EndpointArgs,
+}
+
+impl LockArgs {
+    /// The time from the notice of a move to the release, if the default may be too short.
+    fn time_to_stop(&self) -> Option<Duration> {
+        let margin =
+            self.endpoint.drain.unwrap_or_default().min(LONGEST_STOP) + Duration::from_secs(2);
+        let time = (self.stop.stop_timeout? + margin).min(LONGEST_STOP);
+        (time > STOP_TIMEOUT).then_some(time)
+    }
 }
 
 /// What runs under the lock.
@@ -107,6 +144,7 @@ struct Job<'a> {
     args: &'a LockArgs,
     program: Program,
     health: Health,
+    eligibility: Option<Eligibility>,
     endpoint: Option<Endpoint>,
 }
 
@@ -129,17 +167,22 @@ impl Job<'_> {
 }
 
 pub(crate) fn run(socket: Option<&Path>, args: &LockArgs) -> Result<(), Failure> {
+    let eligibility = args.eligible.as_ref();
+    let eligibility = eligibility.map(|fields| args.health.eligibility(fields, args.endpoint.port));
     let job = Job {
+        eligibility: eligibility.transpose()?.flatten(),
         args,
         health: args.health.parse(args.endpoint.port)?,
         endpoint: Endpoint::of(args).map_err(|why| not_started(NotAcquired::Refused(why)))?,
-        program: Program::find(&args.command)?,
+        program: Program::find(&args.command)?
+            .stopped_by(args.stop.signal(), args.stop.stop_timeout),
     };
-    let mut signals = Signals::install().map_err(|error| job.program.unsupervised(&error))?;
+    let mut signals =
+        Signals::install(args.stop.signal()).map_err(|error| job.program.unsupervised(&error))?;
     let work = async {
         let since = Instant::now();
         loop {
-            let acquired = acquire::wait_for(socket, args, since);
+            let acquired = acquire::wait_for(socket, &job, since);
             let acquired = signals.unless_terminated(acquired).await;
             let mut lock = acquired.map_err(Failure::Signalled)?.map_err(not_started)?;
             let status = hold::hold(&mut lock, &job, &mut signals).await;

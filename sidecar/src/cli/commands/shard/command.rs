@@ -194,16 +194,19 @@ async fn supervise(
             on_passing: &|| (),
             speaks_for_unit: false,
         };
-        failure = Some(monitor.until_failed(&subject).await);
-        command.terminate_as_failed();
-        pending().await
+        let stop = async {
+            failure = Some(monitor.next_failure().await);
+            command.stop_as_failed();
+            pending().await
+        };
+        or(monitor.run(&subject), stop).await
     };
     let outcome = or(or(obey, command.wait(None)), health).await;
     let was_killed = outcome.end == End::KILLED || !outcome.terminated.is_empty();
     if was_killed && since_boot() >= deadline {
         notice!("shard {name}: the command did not stop in time after TERM, and was killed");
     }
-    match failure.filter(|_| outcome.was_aborted) {
+    match failure {
         Some(failure) => Run::Failed(failure),
         None if is_stopping => Run::Stopped,
         // It restarts only if a late renewal saves the lease.

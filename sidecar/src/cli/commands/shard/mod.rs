@@ -29,6 +29,7 @@ use crate::cli::support::retry::{AGENT_START, RETRY_INTERVAL};
 use crate::cli::support::unit;
 use crate::cli::support::values::duration_within;
 use crate::cli::wrapper::health::{Health, HealthArgs};
+use crate::cli::wrapper::stop::StopArgs;
 use crate::cli::wrapper::supervisor::{Program, Signals, raise_file_limit};
 
 /// The exit status when the worker cannot join its group.
@@ -86,10 +87,11 @@ pub(crate) struct ShardArgs {
     #[arg(value_parser = |text: &str| duration_within(text, (Duration::ZERO, SHARD_GRACE)))]
     grace: Option<Duration>,
 
-    /// How long it may take to stop a command whose shard is revoked
-    #[arg(long, value_name = "DURATION", default_value = "30s")]
+    /// How long it may take to stop a command whose shard is revoked [default: 30s, or a little
+    /// more than a longer --stop-timeout]
+    #[arg(long, value_name = "DURATION")]
     #[arg(value_parser = |text: &str| duration_within(text, RELEASE_TIMEOUT))]
-    release_timeout: Duration,
+    release_timeout: Option<Duration>,
 
     /// The command and its arguments
     #[arg(last = true, required = true, value_name = "CMD")]
@@ -97,6 +99,17 @@ pub(crate) struct ShardArgs {
 
     #[command(flatten)]
     health: HealthArgs,
+
+    #[command(flatten)]
+    stop: StopArgs,
+}
+
+impl ShardArgs {
+    fn release_timeout(&self) -> Duration {
+        let needed = self.stop.stop_timeout.unwrap_or_default() + Duration::from_secs(2);
+        let default = needed.clamp(Duration::from_secs(30), RELEASE_TIMEOUT.1);
+        self.release_timeout.unwrap_or(default)
+    }
 }
 
 /// What a signal asks of the worker.
@@ -123,8 +136,10 @@ struct Worker<'a> {
 
 pub(crate) fn run(socket: Option<&Path>, args: &ShardArgs) -> Result<(), Failure> {
     let health = args.health.parse(None)?;
-    let program = Program::find(&args.command)?;
-    let signals = Signals::install().map_err(|error| program.unsupervised(&error))?;
+    let program =
+        Program::find(&args.command)?.stopped_by(args.stop.signal(), args.stop.stop_timeout);
+    let signals =
+        Signals::install(args.stop.signal()).map_err(|error| program.unsupervised(&error))?;
     raise_file_limit();
     let (sender, requests) = unbounded();
     let worker = Worker {
@@ -145,7 +160,7 @@ async fn handle_signals(mut signals: Signals, requests: Sender<Request>) -> Resu
     let mut next_stop = Request::Leave;
     loop {
         let signal = signals.terminating().await;
-        if [Signal::TERM, Signal::INT].contains(&signal) {
+        if signals.asks_to_stop(signal) {
             let _ = requests.try_send(std::mem::replace(&mut next_stop, Request::Kill));
             signals.merge_repeats(signal).await;
         } else if [Signal::HUP, Signal::USR1, Signal::USR2].contains(&signal) {
@@ -187,7 +202,7 @@ impl Worker<'_> {
     async fn join(&self, timeout: Duration) -> Result<(AsyncClient, AsyncShardLines), Error> {
         let args = self.args;
         let mut wanted = WantedShards::new(&args.group, args.count);
-        wanted = wanted.with_release_timeout(args.release_timeout);
+        wanted = wanted.with_release_timeout(args.release_timeout());
         if let Some(name) = &args.worker {
             wanted = wanted.as_worker(name);
         }

@@ -201,7 +201,7 @@ impl Session<'_, '_> {
                 self.is_leaving = true;
                 self.lines.handle().leave();
                 // The agent may be away, so this does not wait for the `revoke` line.
-                let deadline = since_boot() + self.worker.args.release_timeout;
+                let deadline = since_boot() + self.worker.args.release_timeout();
                 self.instruct_all(self.stop_before(deadline));
             }
             Request::Kill => self.instruct_all(Instruction::StopBy(since_boot())),
@@ -223,7 +223,7 @@ impl Session<'_, '_> {
 
     /// An instruction to stop that leaves time to release the shard before `deadline`.
     fn stop_before(&self, deadline: Duration) -> Instruction {
-        let margin = MAX_RELEASE_MARGIN.min(self.worker.args.release_timeout / 3);
+        let margin = MAX_RELEASE_MARGIN.min(self.worker.args.release_timeout() / 3);
         Instruction::StopBy(deadline.saturating_sub(margin))
     }
 

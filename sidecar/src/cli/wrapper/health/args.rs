@@ -6,7 +6,7 @@ use clap::Args;
 use muster_client::shapes;
 use serde_json::{Value, json};
 
-use super::Health;
+use super::{Eligibility, Health};
 use crate::cli::Failure;
 use crate::cli::output::notice;
 use crate::cli::support::unit;
@@ -28,20 +28,21 @@ const SYNTAX: &str =
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Health")]
+#[command(group = clap::ArgGroup::new("checks").arg("check").multiple(true))]
 #[command(group = clap::ArgGroup::new("monitored").args(["check", "watchdog"]).multiple(true))]
 pub(crate) struct HealthArgs {
     /// Stop the command if this keeps failing: http:/PATH, https:/PATH, a URL, tcp, tcp:PORT,
     /// exec:COMMAND or none. A TCP check does not detect a hang
-    #[arg(long, value_name = "CHECK", value_parser = fields_of)]
+    #[arg(long, value_name = "CHECK", value_parser = check_fields)]
     check: Option<Value>,
 
     /// Time between checks [default: 1s]
-    #[arg(long, value_name = "DURATION", requires = "check")]
+    #[arg(long, value_name = "DURATION", requires = "checks")]
     #[arg(value_parser = |text: &str| duration_within(text, (millis(100), secs(3600))))]
     check_interval: Option<Duration>,
 
     /// How long one check may take [default: 2s]
-    #[arg(long, value_name = "DURATION", requires = "check")]
+    #[arg(long, value_name = "DURATION", requires = "checks")]
     #[arg(value_parser = |text: &str| duration_within(text, (millis(10), secs(300))))]
     check_timeout: Option<Duration>,
 
@@ -79,11 +80,11 @@ impl HealthArgs {
 
     /// `port` is the one to check unless the check names another.
     pub(crate) fn parse(&self, port: Option<u16>) -> Result<Health, Failure> {
-        let check = self.check.as_ref().map(|fields| self.check(fields, port));
-        let check = check.transpose().map_err(|why| {
-            notice!("invalid --check: {why}");
-            Failure::Ended(USAGE)
-        })?;
+        let check = self
+            .check
+            .as_ref()
+            .map(|fields| self.check(fields, port, true));
+        let check = check.transpose().map_err(|why| invalid("--check", &why))?;
         Ok(Health {
             check: check.filter(|check| check.probe.is_some()),
             watchdog: self.watchdog.or_else(unit::watchdog),
@@ -92,9 +93,22 @@ impl HealthArgs {
         })
     }
 
-    fn check(&self, fields: &Value, port: Option<u16>) -> Result<Check, String> {
+    /// The check of `--eligible`, which shares the interval, the timeout and the HTTP options.
+    pub(crate) fn eligibility(
+        &self,
+        fields: &Value,
+        port: Option<u16>,
+    ) -> Result<Option<Eligibility>, Failure> {
+        let check = self.check(fields, port, fields.get("http").is_some());
+        let check = check.map_err(|why| invalid("--eligible", &why))?;
+        Ok(check.probe.is_some().then_some(Eligibility(check)))
+    }
+
+    fn check(&self, fields: &Value, port: Option<u16>, has_options: bool) -> Result<Check, String> {
         let mut http = shapes::Check::default();
-        self.http.apply(&mut http);
+        if has_options {
+            self.http.apply(&mut http);
+        }
         let all = [fields.clone(), json!(http)].into_iter();
         let fields = all
             .filter_map(|part| part.as_object().cloned())
@@ -113,8 +127,13 @@ impl HealthArgs {
     }
 }
 
+fn invalid(flag: &str, why: &str) -> Failure {
+    notice!("invalid {flag}: {why}");
+    Failure::Ended(USAGE)
+}
+
 /// The fields that a configuration file would have for this check.
-fn fields_of(text: &str) -> Result<Value, &'static str> {
+pub(crate) fn check_fields(text: &str) -> Result<Value, &'static str> {
     match text.strip_prefix("exec:") {
         Some(command) => Ok(json!({ "exec": command })),
         None => Ok(json!(text.parse::<shapes::Check>().or(Err(SYNTAX))?)),

@@ -1,20 +1,24 @@
 //! Decides when the command under a lock or on a shard has failed: its `check` keeps failing, or
-//! it stops feeding its `watchdog`.
+//! it stops feeding its `watchdog`. Also decides whether a waiter is `eligible`.
 
 mod args;
 mod check;
 mod countdown;
+mod eligibility;
 mod watchdog;
 
+use std::cell::RefCell;
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use muster_client::shapes::Failure;
+use smol::channel::{Receiver, Sender, bounded};
 use smol::future::{or, pending};
 
-pub(crate) use self::args::HealthArgs;
+pub(crate) use self::args::{HealthArgs, check_fields};
+pub(crate) use self::eligibility::Eligibility;
 use crate::cli::support::unit::{self, Enforcer, NotifySocket};
 use crate::service::Check;
 
@@ -32,6 +36,9 @@ pub(crate) struct Health {
 pub(crate) struct Monitor<'a> {
     health: &'a Health,
     socket: Option<NotifySocket>,
+    /// The present failures of the check and of the watchdog.
+    failures: [RefCell<Option<Failure>>; 2],
+    changes: (Sender<()>, Receiver<()>),
 }
 
 /// The running command, as its monitor needs it.
@@ -53,7 +60,12 @@ impl Health {
         let is_needed = self.watchdog.is_some() || unit::is_notifying();
         let socket = is_needed.then(NotifySocket::bind).transpose()?;
         let health = self;
-        Ok(Monitor { health, socket })
+        Ok(Monitor {
+            health,
+            socket,
+            failures: Default::default(),
+            changes: bounded(1),
+        })
     }
 }
 
@@ -76,11 +88,20 @@ impl Monitor<'_> {
         }
     }
 
-    pub(crate) async fn until_failed(&self, subject: &Subject<'_>) -> Failure {
-        let start_timeout = self.health.start_timeout;
+    /// Runs the check and the watchdog, and relays the command's notifications.
+    pub(crate) async fn run<T>(&self, subject: &Subject<'_>) -> T {
+        let set = |source: usize, failure: Option<Failure>| {
+            // A command that has been asked to stop need not be healthy.
+            if !(subject.is_stopping)() && self.failures[source].replace(failure.clone()) != failure
+            {
+                let _ = self.changes.0.try_send(());
+            }
+        };
         let checks = async {
             match &self.health.check {
-                Some(check) => check::until_failed(check, start_timeout, subject).await,
+                Some(check) => {
+                    check::run(check, self.health.start_timeout, subject, &|of| set(0, of)).await
+                }
                 None => {
                     (subject.on_passing)();
                     pending().await
@@ -89,10 +110,35 @@ impl Monitor<'_> {
         };
         let watchdog = async {
             match &self.socket {
-                Some(socket) => watchdog::until_failed(socket, self.health, subject).await,
+                Some(socket) => watchdog::run(socket, self.health, subject, &|of| set(1, of)).await,
                 None => pending().await,
             }
         };
         or(checks, watchdog).await
     }
+
+    /// Why the command counts as failed now, if it does.
+    pub(crate) fn failure(&self) -> Option<Failure> {
+        self.failures.iter().find_map(|of| of.borrow().clone())
+    }
+
+    /// Waits until there is a [failure](Monitor::failure), while [`Monitor::run`] is polled.
+    pub(crate) async fn next_failure(&self) -> Failure {
+        loop {
+            if let Some(failure) = self.failure() {
+                return failure;
+            }
+            let _ = self.changes.1.recv().await;
+        }
+    }
+
+    /// Waits until there is none.
+    pub(crate) async fn recovery(&self) {
+        while self.failure().is_some() {
+            let _ = self.changes.1.recv().await;
+        }
+    }
 }
+
+/// Sets or clears the failure of a check or a watchdog.
+type Report<'a> = &'a dyn Fn(Option<Failure>);

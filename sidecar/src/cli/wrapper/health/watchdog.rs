@@ -7,14 +7,15 @@ use muster_client::shapes::Failure;
 use smol::future::{or, pending};
 
 use super::countdown::Countdown;
-use super::{Health, Subject};
+use super::{Health, Report, Subject};
 use crate::cli::support::unit::{self, Enforcer, Message, NotifySocket};
 
-pub(super) async fn until_failed(
+pub(super) async fn run<T>(
     socket: &NotifySocket,
     health: &Health,
     subject: &Subject<'_>,
-) -> Failure {
+    report: Report<'_>,
+) -> T {
     let relay = |message: &Message| {
         if subject.speaks_for_unit {
             unit::relay(message, Enforcer::Wrapper);
@@ -37,28 +38,24 @@ pub(super) async fn until_failed(
         };
         let Some(message) = or(async { Some(socket.receive().await) }, expiry).await else {
             countdown = None;
-            match has_started {
-                _ if (subject.is_stopping)() => continue,
-                true => {
-                    break Failure::stalled(format!(
-                        "no WATCHDOG=1 for {}",
-                        format_duration(period)
-                    ));
-                }
-                false => {
-                    break Failure::stalled(format!(
-                        "no READY=1 or WATCHDOG=1 within {} of the start",
-                        format_duration(start_timeout)
-                    ));
-                }
-            }
+            report(Some(Failure::stalled(match has_started {
+                true => format!("no WATCHDOG=1 for {}", format_duration(period)),
+                false => format!(
+                    "no READY=1 or WATCHDOG=1 within {} of the start",
+                    format_duration(start_timeout)
+                ),
+            })));
+            continue;
         };
         relay(&message);
         for (key, value) in message.text.lines().filter_map(|line| line.split_once('=')) {
             let time = value.parse().ok().map(Duration::from_micros);
             match (key, value, time) {
-                ("WATCHDOG", "trigger", _) if !(subject.is_stopping)() => {
-                    return Failure::stalled("the command sent WATCHDOG=trigger");
+                ("WATCHDOG", "trigger", _) => {
+                    report(Some(Failure::stalled("the command sent WATCHDOG=trigger")));
+                    loop {
+                        relay(&socket.receive().await);
+                    }
                 }
                 ("WATCHDOG" | "READY", "1", _) => {
                     let is_first_sign = key == "WATCHDOG" && !has_started;
@@ -66,6 +63,7 @@ pub(super) async fn until_failed(
                         unit::ready();
                     }
                     (countdown, has_started) = (Some(Countdown::new(period)), true);
+                    report(None);
                 }
                 ("WATCHDOG_USEC", _, Some(time)) if !time.is_zero() => {
                     period = time;

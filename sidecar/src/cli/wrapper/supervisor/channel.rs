@@ -39,6 +39,7 @@ pub(super) struct Start {
     /// The soft limit on open files, if the wrapper has raised its own.
     pub(super) file_limit: Option<u64>,
     pub(super) policy: Policy,
+    pub(super) stop_signal: i32,
     pub(super) lease: Option<Lease>,
 }
 
@@ -59,6 +60,8 @@ pub(super) enum Order {
     Reconnected,
     /// Stop the command gracefully, and kill what is left at this time.
     StopBy(Duration),
+    /// Kill what is left at this time.
+    KillAt(Duration),
     Abort,
     /// Like `Abort`, and kill what is left at this time.
     AbortBy(Duration),

@@ -80,6 +80,7 @@ pub(super) fn run() -> io::Result<()> {
         command,
         group: unistd::getpgrp(),
         policy: start.policy,
+        stop_signal: forwarded(start.stop_signal).unwrap_or(Signal::TERM),
         lease: start.lease,
         orders: Some(orders),
         resource,
@@ -160,6 +161,8 @@ struct Guard {
     /// only `nix` can represent.
     group: unistd::Pid,
     policy: Policy,
+    /// What the command gets in place of TERM. The comments below call both TERM.
+    stop_signal: Signal,
     lease: Option<Lease>,
     /// `None` once the wrapper is gone.
     orders: Option<Receiver>,
@@ -271,8 +274,8 @@ impl Guard {
                 }
                 continue;
             }
-            if signal == Signal::TERM {
-                self.note_stop(|_| true);
+            if self.is_stop(signal) {
+                self.note_stop(signal, |_| true);
             }
             from_outside.push(signal);
         }
@@ -288,6 +291,7 @@ impl Guard {
                 }
                 Received::Message(Order::Reconnected) => self.abort(),
                 Received::Message(Order::StopBy(kill_at)) => self.stop_by(kill_at),
+                Received::Message(Order::KillAt(kill_at)) => self.stop_by = Some(kill_at),
                 Received::Message(Order::Abort) => self.abort(),
                 Received::Message(Order::AbortBy(kill_at)) => {
                     self.abort();
@@ -312,37 +316,49 @@ impl Guard {
     fn on_signal(&mut self, number: i32, sent_to_group: bool) {
         self.take_signals();
         let sent_to_all = self.signals.take(number);
-        let Some(signal) = forwarded(number).filter(|_| !sent_to_all) else {
+        let Some(signal) = forwarded(number) else {
             return;
         };
+        let replacement =
+            Some(self.stop_signal).filter(|own| signal == Signal::TERM && *own != signal);
+        if sent_to_all {
+            return replacement
+                .into_iter()
+                .for_each(|own| self.send_to_command(own));
+        }
         let group = self.group;
         let is_in_group =
             |pid: Pid| unistd::getpgid(Some(unistd::Pid::from_raw(pid.as_raw_pid()))) == Ok(group);
         if self.end.is_some() && !self.stopping.is_empty() {
             // A further request to stop ends the wait for their clean-up.
-            if [Signal::TERM, Signal::INT].contains(&signal) {
+            if self.is_stop(signal) || signal == Signal::INT {
                 self.stop_deadline = Duration::ZERO;
             }
-        } else if sent_to_group && signal == Signal::TERM {
-            self.note_stop(is_in_group);
+        } else if sent_to_group && self.is_stop(signal) {
+            self.note_stop(signal, is_in_group);
         }
-        if !(sent_to_group && is_in_group(self.command)) {
+        let has_it = sent_to_group && is_in_group(self.command);
+        if let Some(signal) = replacement.or((!has_it).then_some(signal)) {
             self.send_to_command(signal);
         }
+    }
+
+    fn is_stop(&self, signal: Signal) -> bool {
+        [Signal::TERM, self.stop_signal].contains(&signal)
     }
 
     fn send_to_command(&mut self, signal: Signal) {
         // Once it is reaped, its id may be another process's.
         if self.end.is_none() && kill_process(self.command, signal).is_ok() {
             self.got_term
-                .extend((signal == Signal::TERM).then_some(self.command));
+                .extend((signal == self.stop_signal).then_some(self.command));
         }
     }
 
     /// Somebody else has sent TERM to these descendants.
-    fn note_stop(&mut self, is_among: impl Fn(Pid) -> bool) {
+    fn note_stop(&mut self, signal: Signal, is_among: impl Fn(Pid) -> bool) {
         let receivers = descendants::list(&[]).into_iter();
-        let receivers = receivers.filter(|process| !process.ignores_term());
+        let receivers = receivers.filter(|process| !process.ignores(signal));
         let receivers = receivers.map(|process| process.pid());
         self.stopping = receivers.filter(|pid| is_among(*pid)).collect();
         self.stop_deadline = since_boot() + STOP_TIMEOUT;
@@ -357,7 +373,7 @@ impl Guard {
     fn stop_by(&mut self, kill_at: Duration) {
         self.stop_by = Some(kill_at);
         if !self.got_term.contains(&self.command) {
-            self.send_to_command(Signal::TERM);
+            self.send_to_command(self.stop_signal);
         }
         self.send_to_command(Signal::CONT);
     }
@@ -419,7 +435,16 @@ impl Guard {
     fn send_term(&mut self, process: &Process) {
         if !self.got_term.contains(&process.pid()) {
             self.got_term.push(process.pid());
-            self.send(process, Signal::TERM);
+            // A shell starts its background jobs with INT and QUIT ignored.
+            let is_deaf = process.ignores(self.stop_signal) && process.pid() != self.command;
+            self.send(
+                process,
+                if is_deaf {
+                    Signal::TERM
+                } else {
+                    self.stop_signal
+                },
+            );
         }
         // A stopped process cannot handle TERM.
         process.signal(Signal::CONT);

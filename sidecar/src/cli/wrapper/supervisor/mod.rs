@@ -111,6 +111,7 @@ pub(crate) struct Outcome {
     pub(crate) was_asked_to_stop: bool,
     /// The whole process group received INT, as from Ctrl-C, and the command ended because of it.
     pub(crate) was_interrupted: bool,
+    stop_signal: Signal,
 }
 
 /// A running command.
@@ -123,6 +124,8 @@ pub(crate) struct Supervised {
     stop_by: Cell<Option<Duration>>,
     is_stopping: Cell<bool>,
     is_job: bool,
+    stop_signal: Signal,
+    stop_timeout: Option<Duration>,
 }
 
 impl Supervised {
@@ -180,7 +183,14 @@ impl Supervised {
         let (mut guard, stream) = Helper::spawn(guard::NAME)?;
         let shares_group = matches!(policy, Policy::Locked { .. } | Policy::Attached);
         let witness = shares_group.then(Witness::start).transpose()?;
-        let inherited = SignalState::at_start();
+        let mut inherited = SignalState::at_start();
+        if program.stop_signal != Signal::TERM {
+            // A shell ignores INT and QUIT for a wrapper in the background, which could then never
+            // stop its command.
+            let others = !(1 << (program.stop_signal.as_raw() - 1));
+            (inherited.ignored, inherited.blocked) =
+                (inherited.ignored & others, inherited.blocked & others);
+        }
         let variable = |(name, value): &(&str, &OsStr)| (OsString::from(name), value.into());
         let start = Start {
             file: program.file.clone(),
@@ -196,6 +206,7 @@ impl Supervised {
             blocked_signals: inherited.blocked,
             file_limit: open_files::original_limit(),
             policy,
+            stop_signal: program.stop_signal.as_raw(),
             lease: lease.map(SharedLease::get),
         };
         channel::send(&stream, &start, &descriptors)?;
@@ -224,16 +235,28 @@ impl Supervised {
             stop_by: Cell::new(None),
             is_stopping: Cell::new(false),
             is_job: policy == Policy::Job,
+            stop_signal: program.stop_signal,
+            stop_timeout: program.stop_timeout,
         })))
     }
 
-    /// Sends TERM to the command, and to its descendants once it has exited. All of them get KILL
-    /// at `kill_at`, a reading of `CLOCK_BOOTTIME`, or sooner if the lease ends.
+    /// Sends its stop signal to the command, and to its descendants once it has exited. All of them
+    /// get KILL at `kill_at`, a reading of `CLOCK_BOOTTIME`, or sooner if the stop timeout or the
+    /// lease ends.
     pub(crate) fn stop_by(&self, kill_at: Duration) {
-        let kill_at = self.stop_by.get().map_or(kill_at, |at| at.min(kill_at));
-        self.stop_by.set(Some(kill_at));
         self.is_stopping.set(true);
-        self.channel.send(&Order::StopBy(kill_at));
+        self.channel.send(&Order::StopBy(self.limit_stop(kill_at)));
+    }
+
+    /// Advances the deadline of the stop to this time or to the stop timeout, and returns it.
+    fn limit_stop(&self, kill_at: Duration) -> Duration {
+        let timeout = self.stop_timeout.map(|time| since_boot() + time);
+        let kill_at = [self.stop_by.get(), timeout]
+            .into_iter()
+            .flatten()
+            .fold(kill_at, Duration::min);
+        self.stop_by.set(Some(kill_at));
+        kill_at
     }
 
     /// Forwards a signal to a command that is not in the wrapper's process group.
@@ -251,9 +274,17 @@ impl Supervised {
         self.channel.send(&Order::Abort);
     }
 
-    /// Terminates the command and its descendants while the lease is still renewed: TERM now, and
-    /// KILL after the termination grace.
-    pub(crate) fn terminate_as_failed(&self) {
+    /// Stops a command that has failed, while the lease is still renewed. It gets its stop timeout,
+    /// or else is [terminated](Supervised::terminate).
+    pub(crate) fn stop_as_failed(&self) {
+        match self.stop_timeout {
+            Some(_) => self.stop_by(Duration::MAX),
+            None => self.terminate(),
+        }
+    }
+
+    /// Terminates the command and its descendants: TERM now, and KILL after the termination grace.
+    pub(crate) fn terminate(&self) {
         let grace = self.lease.as_ref().map(|lease| lease.get().grace());
         self.is_stopping.set(true);
         self.channel
@@ -271,8 +302,8 @@ impl Supervised {
         self.wait_with(signals, async {}).await
     }
 
-    /// Like [`Supervised::wait`], but the first TERM is forwarded only after `before_term`, or when
-    /// another signal asks to stop.
+    /// Like [`Supervised::wait`], but the first TERM or stop signal is forwarded only after
+    /// `before_term`, or when another signal asks to stop.
     pub(crate) async fn wait_with(
         &self,
         signals: Option<&mut Signals>,
@@ -287,7 +318,7 @@ impl Supervised {
             };
             loop {
                 let signal = signals.next().await;
-                was_asked_to_stop |= [Signal::TERM, Signal::INT].contains(&signal);
+                was_asked_to_stop |= signals.asks_to_stop(signal);
                 self.is_stopping
                     .set(self.is_stopping() || was_asked_to_stop);
                 let sent_to_group = witness.received(signal).await;
@@ -296,8 +327,13 @@ impl Supervised {
                 // The sender may signal this process first and its group next, as `timeout` does.
                 let sent_to_group = witness.received(signal).await || sent_to_group;
                 signals.discard(signal);
-                if let Some(first) = before_term.take_if(|_| signal == Signal::TERM) {
+                let is_stop = [Signal::TERM, self.stop_signal].contains(&signal);
+                if let Some(first) = before_term.take_if(|_| is_stop) {
                     or(first, signals.until_asked_to_stop()).await;
+                }
+                if signals.asks_to_stop(signal) && self.stop_timeout.is_some() {
+                    self.channel
+                        .send(&Order::KillAt(self.limit_stop(Duration::MAX)));
                 }
                 let signal = signal.as_raw();
                 self.channel.send(&Order::Signal {
@@ -316,9 +352,11 @@ impl Supervised {
             outcome.was_interrupted = outcome.end.code() == End::INTERRUPTED
                 && (got_group_interrupt || witness.received(Signal::INT).await);
             was_asked_to_stop |= witness.received(Signal::TERM).await;
+            was_asked_to_stop |=
+                self.stop_signal != Signal::TERM && witness.received(self.stop_signal).await;
             witness.stop().await;
         }
-        outcome.was_asked_to_stop = was_asked_to_stop;
+        (outcome.was_asked_to_stop, outcome.stop_signal) = (was_asked_to_stop, self.stop_signal);
         if !self.is_job {
             guard.reap().await;
         }
@@ -386,6 +424,7 @@ impl Outcome {
             terminated,
             was_asked_to_stop: false,
             was_interrupted: false,
+            stop_signal: Signal::TERM,
         }
     }
 
@@ -396,6 +435,11 @@ impl Outcome {
     pub(crate) fn exit(&self) -> Result<(), Failure> {
         let signal = match self.end {
             _ if self.was_interrupted => Some(Signal::INT),
+            End::Signalled(number)
+                if self.was_asked_to_stop && i32::from(number) == self.stop_signal.as_raw() =>
+            {
+                Some(Signal::TERM)
+            }
             End::Signalled(number) => Signal::from_named_raw(number.into()).filter(|signal| {
                 unit::is_main_process() || *signal == Signal::TERM && self.was_asked_to_stop
             }),

@@ -7,6 +7,7 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rustix::fs::{Access, FileType, access, stat};
 use rustix::io::Errno;
@@ -68,6 +69,8 @@ pub(crate) struct Program {
     typed: String,
     pub(super) file: OsString,
     pub(super) arguments: Vec<OsString>,
+    pub(super) stop_signal: Signal,
+    pub(super) stop_timeout: Option<Duration>,
 }
 
 /// Why a command did not start.
@@ -102,6 +105,17 @@ impl Program {
             typed: typed.to_string_lossy().into_owned(),
             file: typed.to_owned(),
             arguments: arguments.to_vec(),
+            stop_signal: Signal::TERM,
+            stop_timeout: None,
+        }
+    }
+
+    /// Sets the signal of an orderly stop, and the time after which KILL follows.
+    pub(crate) fn stopped_by(self, stop_signal: Signal, stop_timeout: Option<Duration>) -> Program {
+        Program {
+            stop_signal,
+            stop_timeout,
+            ..self
         }
     }
 

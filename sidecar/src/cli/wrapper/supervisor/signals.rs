@@ -37,31 +37,44 @@ const SAME_SIGNAL: Duration = Duration::from_secs(2);
 pub(crate) struct Signals {
     handlers: async_signal::Signals,
     queued: VecDeque<Signal>,
+    stop_signal: Signal,
 }
 
 impl Signals {
     /// Handles them from now on, except for ABRT. If a wrapper feeds the unit's watchdog itself,
     /// that signal means that the wrapper hangs.
-    pub(crate) fn install() -> io::Result<Signals> {
+    pub(crate) fn install(stop_signal: Signal) -> io::Result<Signals> {
         let all = FORWARDED.into_iter().map(|(handled, _)| handled);
         Ok(Signals {
             handlers: async_signal::Signals::new(all.filter(|one| *one != Handled::Abort))?,
             queued: VecDeque::new(),
+            stop_signal,
         })
     }
 
     /// Also handles ABRT, with which systemd asks a command that hangs for a core dump.
-    pub(crate) fn install_with_abort() -> io::Result<Signals> {
-        let mut signals = Signals::install()?;
+    pub(crate) fn install_with_abort(stop_signal: Signal) -> io::Result<Signals> {
+        let mut signals = Signals::install(stop_signal)?;
         signals.handlers.add_signals([Handled::Abort])?;
         Ok(signals)
+    }
+
+    pub(crate) fn asks_to_stop(&self, signal: Signal) -> bool {
+        [Signal::TERM, Signal::INT, self.stop_signal].contains(&signal)
+    }
+
+    /// Whether the user has chosen this signal in place of TERM.
+    fn is_chosen(&self, signal: Signal) -> bool {
+        signal == self.stop_signal && signal != Signal::TERM
     }
 
     /// The next signal that would have terminated a process without handlers.
     pub(crate) async fn terminating(&mut self) -> Signal {
         loop {
             let signal = self.next().await;
-            if signal != Signal::WINCH && !SignalState::at_start().ignores(signal.as_raw()) {
+            let is_ignored =
+                signal == Signal::WINCH || SignalState::at_start().ignores(signal.as_raw());
+            if !is_ignored || self.is_chosen(signal) {
                 return signal;
             }
         }
@@ -76,6 +89,10 @@ impl Signals {
         let terminated = async {
             loop {
                 let signal = self.terminating().await;
+                if self.is_chosen(signal) && signal != Signal::INT {
+                    // Death by QUIT, for example, would fail a unit that was merely stopped.
+                    return Err(Signal::TERM);
+                }
                 if signal != Signal::HUP || !unit::is_main_process() {
                     return Err(signal);
                 }
@@ -98,13 +115,9 @@ impl Signals {
         }
     }
 
-    /// Returns at the next TERM or INT. All signals stay queued.
+    /// Returns at the next signal that asks to stop. All signals stay queued.
     pub(super) async fn until_asked_to_stop(&mut self) {
-        while !self
-            .queued
-            .iter()
-            .any(|queued| [Signal::TERM, Signal::INT].contains(queued))
-        {
+        while !self.queued.iter().any(|queued| self.asks_to_stop(*queued)) {
             let signal = self.receive().await;
             self.queued.push_back(signal);
         }

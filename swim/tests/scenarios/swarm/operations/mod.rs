@@ -6,6 +6,7 @@ mod harms;
 mod hosts;
 mod programs;
 mod second_cluster;
+mod steering;
 mod steps;
 
 use std::time::Duration;
@@ -33,6 +34,15 @@ struct Run {
 }
 
 pub(super) fn run(seed: u64) {
+    run_with(seed, Some(Dice::of_topic(seed, "steering")));
+}
+
+/// The seeds of earlier faults reproduce them only without the draws that steer the lock.
+fn run_unsteered(seed: u64) {
+    run_with(seed, None);
+}
+
+fn run_with(seed: u64, mut steering: Option<Dice>) {
     let mut dice = Dice::of_topic(seed, "operations");
     let mut run = Run {
         cluster: Cluster::new(seed, options()),
@@ -48,9 +58,16 @@ pub(super) fn run(seed: u64) {
     let meets_in = second.number(0..2 * ROUNDS);
     for round in 0..ROUNDS {
         let fault = run.begin_lasting_fault();
+        let is_paused = steering.as_mut().is_some_and(|dice| run.begin_pause(dice));
         for _ in 0..run.dice.number(1..3) {
             run.operate();
             run.settle();
+        }
+        if is_paused {
+            run.end_pause();
+        }
+        if let Some(dice) = &mut steering {
+            run.steer(dice);
         }
         if round == meets_in {
             run.meet_second_cluster(&mut second);
@@ -109,40 +126,40 @@ fn operations_do_no_harm() {
 
 #[test]
 fn a_renewal_that_reaches_a_restarted_coordinator_before_the_claim_loses_no_lock() {
-    run(303);
+    run_unsteered(303);
 }
 
 #[test]
 fn a_dead_voter_does_not_keep_a_new_coordinator_from_accepting_waiters() {
-    run(1271);
+    run_unsteered(1271);
 }
 
 #[test]
 fn a_record_that_is_announced_just_after_a_pull_is_fetched() {
-    run(304);
+    run_unsteered(304);
 }
 
 #[test]
 fn a_handover_soon_after_a_failover_passes_on_the_free_locks() {
-    run(694);
+    run_unsteered(694);
 }
 
 #[test]
 fn a_refused_waiter_does_not_hold_up_the_claims_of_its_member() {
-    run(810);
+    run_unsteered(810);
 }
 
 #[test]
 fn a_voter_that_was_replaced_with_all_others_reports_no_lost_quorum() {
-    run(915);
+    run_unsteered(915);
 }
 
 #[test]
 fn a_failover_after_restarts_that_lower_the_lease_keeps_the_quorum() {
-    run(1017);
+    run_unsteered(1017);
 }
 
 #[test]
 fn a_coordinator_that_has_lost_its_lease_does_not_block_the_election() {
-    run(1533);
+    run_unsteered(1533);
 }

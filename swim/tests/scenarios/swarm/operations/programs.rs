@@ -4,7 +4,9 @@
 use std::time::Duration;
 
 use muster_swim::sim::{Cluster, Pid};
-use muster_swim::{LockError, LockId, LockSecret, LockUpdate, Name, NewLock, Time, Token};
+use muster_swim::{
+    LockError, LockId, LockOptions, LockSecret, LockUpdate, Name, NewLock, Time, Token,
+};
 
 use super::harms::Harm;
 use super::{Run, TICK};
@@ -29,6 +31,7 @@ pub(super) struct Leadership {
 
 pub(super) struct Program {
     lock: NewLock,
+    options: LockOptions,
     request: Option<(Pid, LockId)>,
     hold: Option<Hold>,
     /// A cron job has found that another host runs it.
@@ -56,6 +59,7 @@ impl Program {
                 value: String::new(),
                 timeout,
             },
+            options: LockOptions::default(),
             request: None,
             hold: None,
             is_skipped: false,
@@ -90,7 +94,7 @@ impl Program {
                 ..
             }) => cluster.resume_lock(pid, lock, secret, *until),
             Some(_) => return,
-            None => cluster.lock_resumably(pid, lock, nonce),
+            None => cluster.lock_with(pid, lock, &self.options, nonce),
         };
         self.request = id.ok().map(|id| (pid, id));
         self.next_request = cluster.now() + ms(100);
@@ -207,6 +211,18 @@ impl Run {
         }
     }
 
+    /// Restarts the candidate of a host with these options.
+    pub(super) fn restart_candidate(&mut self, at: usize, options: LockOptions) {
+        for program in self.hosts[at]
+            .programs
+            .iter_mut()
+            .filter(|of| of.is_candidate())
+        {
+            program.release(&mut self.cluster);
+            program.options = options.clone();
+        }
+    }
+
     pub(super) fn kill_programs(&mut self, at: usize) {
         for program in &mut self.hosts[at].programs {
             program.release(&mut self.cluster);
@@ -230,7 +246,7 @@ impl Run {
     pub(super) fn candidates(&self) -> Vec<usize> {
         let all = self
             .programs()
-            .filter(|(_, of)| of.is_candidate())
+            .filter(|(_, of)| of.is_candidate() && of.options.ineligible.is_none())
             .map(|(at, _)| at);
         all.filter(|at| self.is_running(*at) && self.leadership.drained != Some(*at))
             .collect()

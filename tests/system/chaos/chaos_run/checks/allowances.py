@@ -127,7 +127,8 @@ def lost_quorums(one: Disturbance) -> Iterator[Allowance]:
 
 def planned_stops(one: Disturbance) -> Iterator[Allowance]:
     """docs/locks.md, "Replace a leader that hangs" and "Planned moves"."""
-    if one.kind == "hang" or (one.kind == "drain" and one.facts["has_standby"]):
+    hangs = one.kind == "hang" and not one.facts.get("is_paused")
+    if hangs or (one.kind == "drain" and one.facts["has_standby"]):
         yield Allowance({Effect.LEADER_JOB}, one.hosts, one.first, one.back)
     if one.kind == "drain":
         yield Allowance({Effect.SHARD_JOB}, one.hosts, one.first, one.back)

@@ -1,6 +1,6 @@
 """A command that runs until its wrapper terminates it.
 
-Usage: daemon.py HISTORY HOST PORT leader|lock|shard
+Usage: daemon.py HISTORY HOST PORT leader|lock|shard [STOP_SIGNAL]
 
 Several hosts compete to run the `leader`. Nothing competes for the `lock` and the `shard` of a host.
 """
@@ -13,7 +13,8 @@ from pathlib import Path
 from chaos_run.history import Recorder, Sabotage
 from testbed.schedule import pause
 
-history, host, port, job = sys.argv[1:]
+history, host, port, job, *named = sys.argv[1:]
+stop = signal.Signals[f"SIG{named[0]}"] if named else signal.SIGTERM
 record, sabotage = Recorder(Path(history), host), Sabotage(Path(history), host)
 identity = {"job": job, "port": int(port), "pid": os.getpid()}
 
@@ -23,12 +24,13 @@ def write() -> None:
         record("write", resource="leader lock", token=int(os.environ["MUSTER_TOKEN"]), holder=os.getpid())
 
 
-signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM, stop])
 record("started", **identity)
-while job == "leader" and signal.SIGTERM not in signal.sigpending():
+while job == "leader" and not signal.sigpending():
     write()
     pause(0.1)
-signal.sigwait([signal.SIGTERM])
+if (received := signal.sigwait([signal.SIGTERM, stop])) != stop:
+    record("crash", trace=f"the {job} got the signal {received} in place of {stop}")
 record("terminated", **identity)
 while job == "leader" and sabotage.lingers.exists():
     write()

@@ -1,9 +1,9 @@
 """The faults and the operations. Each begins in a whole cluster or during a fault, and ends what it has begun."""
 
-from . import disks, moves, network, other_clusters, processes, rollouts, scaling, slow_links
+from . import disks, moves, network, other_clusters, processes, rollouts, scaling, slow_links, steering
 
 FAULTS = processes.STEPS | network.STEPS | slow_links.STEPS | disks.STEPS | other_clusters.STEPS
-OPERATIONS = rollouts.STEPS | scaling.STEPS | moves.STEPS
+OPERATIONS = rollouts.STEPS | scaling.STEPS | moves.STEPS | steering.STEPS
 STEPS = FAULTS | OPERATIONS
 
 # The steps that can happen during a fault.

@@ -13,6 +13,9 @@ from ..scene import RECOVERY, Scene, Victims
 from ..settings import MOST_MEMBERS
 from .step import Action, Step, minority, up_to
 
+# The longest delay of a failover when every candidate has failed recently.
+BACKOFF = 120
+
 
 def restart_agents(number: int) -> Action:
     def run(scene: Scene, victims: Victims) -> None:
@@ -72,7 +75,7 @@ def sabotage(hangs: bool) -> Action:
                 file = victim.sabotage.hangs if hangs else victim.sabotage.fails
                 file.touch()
                 stack.callback(file.unlink)
-            eventually(is_taken_over, lambda: f"other hosts to take over {waiting}", RECOVERY, 0.2)
+            eventually(is_taken_over, lambda: f"other hosts to take over {waiting}", RECOVERY + BACKOFF, 0.2)
 
     return run
 

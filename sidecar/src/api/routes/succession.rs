@@ -1,0 +1,220 @@
+//! Routes that decide who holds a lock next: failures, moves and pauses, and the list of waiters.
+
+use std::time::Duration;
+
+use hyper::{HeaderMap, Response, StatusCode};
+use muster_client::shapes::Failover;
+use muster_swim::{Deferral, LockError, LockInfo, Node, Token, limits};
+
+use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter};
+use super::leases::failure;
+use super::locks::required_token;
+use crate::agent::{CommandError, LockCommand};
+use crate::api::body::ResponseBody;
+use crate::api::problem::{Kind, Problem};
+use crate::api::request::query::name;
+use crate::shapes;
+
+/// The time that a holder gets to release a lock that is moved, unless it needs longer.
+const MOVE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The longest such time.
+pub(super) const LONGEST_STOP: Duration = Duration::from_secs(3600);
+
+/// The default length of a pause.
+const PAUSE: Duration = Duration::from_secs(3600);
+
+/// The size limit of a failure. Its detail can be a whole stack trace, which is then shortened.
+const FAILURE_BYTES: usize = 256 * 1024;
+
+const FAILURE_EXAMPLE: &str = r#"{"reason":"error","detail":"no database"}"#;
+
+impl Handler {
+    /// Records why the holder is about to release its lock.
+    pub(super) async fn fail_lock<B: RequestBody>(
+        &self,
+        of: &str,
+        query: &[(String, String)],
+        headers: &HeaderMap,
+        body: B,
+    ) -> Result<Response<ResponseBody>> {
+        let (name, token) = (name("lock name", of)?, required_token(query)?);
+        let failure = failure(
+            &self
+                .document(headers, body, FAILURE_BYTES, FAILURE_EXAMPLE)
+                .await?,
+        )?;
+        self.require_moves().await?;
+        let fail = move |node: &mut Node, now| node.fail_lock(name, token, failure, now);
+        self.handle.operate_on_lock(fail).await?;
+        Ok(empty(StatusCode::NO_CONTENT))
+    }
+
+    /// Begins to move a lock to one of its waiters.
+    pub(super) async fn move_lock(
+        &self,
+        of: &str,
+        query: &[(String, String)],
+    ) -> Result<Response<ResponseBody>> {
+        let (of, mut to, mut timeout) = (name("lock name", of)?, None, None);
+        for (key, value) in query {
+            match key.as_str() {
+                "to" => to = Some(name("member name", value)?),
+                "timeout" => timeout = Some(duration(key, value, (Duration::ZERO, LONGEST_STOP))?),
+                _ => return Err(unknown_parameter(key, "to, timeout")),
+            }
+        }
+        self.require_moves().await?;
+        let list = async || self.list_locks(LockCommand::List(Some(of.clone()))).await;
+        let token_of = |locks: &[LockInfo]| Some(locks.first()?.holder.as_ref()?.token);
+        let before = list().await?;
+        let token =
+            token_of(&before).ok_or_else(|| CommandError::Lock(LockError::Free(of.clone())))?;
+        let timeout = match timeout {
+            Some(timeout) => timeout,
+            None => {
+                let own = self.handle.lock_succession(of.clone()).await?.stop_timeout;
+                MOVE_TIMEOUT.max(own.unwrap_or_default())
+            }
+        };
+        let (held, target) = ((of.clone(), token), to.clone());
+        let start = move |node: &mut Node, now| node.move_lock(held, target, timeout, now);
+        match self.handle.operate_on_lock(start).await {
+            Ok(()) => json(
+                StatusCode::ACCEPTED,
+                &shapes::lock(&before[0], self.handle.clock()),
+            ),
+            Err(CommandError::Lock(LockError::Stale(_)))
+                if token_of(&list().await?) == Some(token) =>
+            {
+                let place = to.map_or(String::new(), |to| format!(" on {to}"));
+                let detail = format!(
+                    "lock {of:?} has no waiter{place} that could take it, so it was not moved; \
+                     start a standby, or see `muster explain --lock` for why one is passed over"
+                );
+                Err(Problem::new(Kind::NoWaiter, detail))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Refuses a request that this member or the coordinator is too old for.
+    pub(super) async fn require_moves(&self) -> Result<()> {
+        let Some(old) = self.handle.member_without_moves().await? else {
+            return Ok(());
+        };
+        let detail = format!(
+            "{old} runs an earlier release that can neither move locks nor record failures: \
+             upgrade all voters to release 0.4 first"
+        );
+        Err(Problem::new(Kind::EarlierRelease, detail))
+    }
+
+    /// Records the failure, unless the holder should keep its lock.
+    pub(super) async fn propose_failover<B: RequestBody>(
+        &self,
+        of: &str,
+        query: &[(String, String)],
+        headers: &HeaderMap,
+        body: B,
+    ) -> Result<Response<ResponseBody>> {
+        let (name, (token, lasted)) = (name("lock name", of)?, failover_parameters(query)?);
+        let failure = failure(
+            &self
+                .document(headers, body, FAILURE_BYTES, FAILURE_EXAMPLE)
+                .await?,
+        )?;
+        let propose =
+            move |node: &mut Node, now| node.propose_failover((name, token), failure, lasted, now);
+        let mut failover = Failover::default();
+        if let Some(deferral) = self.handle.lock_deferral(propose).await? {
+            let (why, left_ms) = match deferral {
+                Deferral::Paused { left_ms } => ("paused", left_ms),
+                Deferral::BackingOff { left_ms } => ("backing-off", left_ms),
+            };
+            (failover.deferred, failover.left_ms) = (Some(why.into()), Some(left_ms.into()));
+        }
+        json(StatusCode::OK, &failover)
+    }
+
+    /// Pauses a lock's failover, or `resumes` it.
+    pub(super) async fn pause_lock(
+        &self,
+        of: &str,
+        query: &[(String, String)],
+        resumes: bool,
+    ) -> Result<Response<ResponseBody>> {
+        let (lock, mut time) = (
+            name("lock name", of)?,
+            if resumes { Duration::ZERO } else { PAUSE },
+        );
+        for (key, value) in query {
+            match key.as_str() {
+                "for" => time = duration(key, value, (Duration::from_secs(1), limits::LOCK_PAUSE))?,
+                _ => return Err(unknown_parameter(key, "for")),
+            }
+        }
+        let pause = move |node: &mut Node, now| node.pause_lock(lock, time, now);
+        match self.handle.operate_on_lock(pause).await {
+            Ok(()) => self.show_lock(of).await,
+            Err(CommandError::Lock(LockError::Free(lock))) => Err(Problem::new(
+                Kind::LockFree,
+                format!(
+                    "lock {lock:?} is neither held, awaited nor paused; `muster locks` lists the names"
+                ),
+            )),
+            Err(CommandError::Lock(LockError::TooManyLocks)) => Err(Problem::new(
+                Kind::LocksFull,
+                format!(
+                    "{} locks are already paused: resume some first",
+                    limits::PAUSED_LOCKS
+                ),
+            )),
+            Err(CommandError::Lock(LockError::TooOld(old))) => {
+                Err(too_old(&old, "pause a failover"))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    pub(super) async fn lock_waiters(&self, of: &str) -> Result<Response<ResponseBody>> {
+        let succession = self.handle.lock_succession(name("lock name", of)?).await?;
+        json(StatusCode::OK, &shapes::lock_waiters(&succession))
+    }
+}
+
+pub(super) fn too_old(member: &muster_swim::Name, what: &str) -> Problem {
+    let detail = format!(
+        "{member} runs an earlier release that cannot {what}: upgrade all voters to release 0.5 first"
+    );
+    Problem::new(Kind::EarlierRelease, detail)
+}
+
+/// The token, and how long the failure has lasted.
+pub(super) fn failover_parameters(query: &[(String, String)]) -> Result<(Token, Duration)> {
+    let (mut others, mut lasted) = (Vec::new(), Duration::ZERO);
+    for (key, value) in query {
+        match key.as_str() {
+            "lasted" => lasted = duration(key, value, (Duration::ZERO, limits::LOCK_PAUSE))?,
+            "token" => others.push((key.clone(), value.clone())),
+            _ => return Err(unknown_parameter(key, "token, lasted")),
+        }
+    }
+    Ok((required_token(&others)?, lasted))
+}
+
+pub(super) fn duration(
+    key: &str,
+    text: &str,
+    (least, most): (Duration, Duration),
+) -> Result<Duration> {
+    let given = humantime::parse_duration(text).ok();
+    given
+        .filter(|given| (least..=most).contains(given))
+        .ok_or_else(|| {
+            let [least, most] = [least, most].map(humantime::format_duration);
+            Problem::invalid(format!(
+                "`{key}` must be a duration from {least} to {most}, such as 30s, not {text:?}"
+            ))
+        })
+}

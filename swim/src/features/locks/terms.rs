@@ -1,0 +1,107 @@
+//! What a request tells the coordinator about its turn: the program's options, and the failures and
+//! moves that its member remembers. A new coordinator learns the order of the waiters from these.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::message::{Reason, Refusal, Response, Terms};
+use super::order::FAILURE_REMEMBERED;
+use super::request::LocalRequest;
+use super::{Locks, Token};
+use crate::base::{Time, limits};
+use crate::features::leases::{LeaseContext, millis, one_line};
+use crate::members::Name;
+
+/// How a program wants its lock to pass on; see [`Node::lock_with`](crate::Node::lock_with).
+///
+/// ```
+/// let mut options = muster_swim::LockOptions::default();
+/// options.priority = 10;
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LockOptions {
+    /// Of the waiters that can take over, the one with the highest priority is next.
+    pub priority: i16,
+    /// Why it must not hold the lock. Such a request is listed among the waiters, and never
+    /// granted.
+    pub ineligible: Option<String>,
+    /// How long it may need to stop as the holder. A drain gives it at least this time.
+    pub stop_timeout: Option<Duration>,
+}
+
+/// For each lock, the last holder on this member if that has failed, and when.
+#[derive(Debug, Default)]
+pub(super) struct Failures(BTreeMap<Name, (Token, Time)>);
+
+impl Failures {
+    pub(super) fn add(&mut self, name: &Name, token: Token, now: Time) {
+        self.0
+            .retain(|_, (_, at)| now.since(*at) < FAILURE_REMEMBERED);
+        if self.0.len() < limits::LOCKS_WANTED {
+            self.0.insert(name.clone(), (token, now));
+        }
+    }
+
+    /// A failure counts from its release. Any other release supersedes it.
+    pub(super) fn note_release(&mut self, name: &Name, token: Token, now: Time) {
+        if self
+            .0
+            .remove(name)
+            .is_some_and(|(failed, _)| failed == token)
+        {
+            self.0.insert(name.clone(), (token, now));
+        }
+    }
+
+    fn ago(&self, name: &Name, now: Time) -> Option<Duration> {
+        let ago = now.since(self.0.get(name)?.1);
+        (ago < FAILURE_REMEMBERED).then_some(ago)
+    }
+}
+
+impl Locks {
+    pub(super) fn terms_of(&self, wanted: &LocalRequest, now: Time) -> Terms {
+        let options = &wanted.options;
+        let chosen = wanted.successor_of.filter(|(_, until)| now < *until);
+        Terms {
+            priority: options.priority,
+            ineligible: options.ineligible.as_ref().map(|why| Reason(one_line(why))),
+            stop_ms: options.stop_timeout.map(millis),
+            failed_ms: self.failures.ago(&wanted.name, now).map(millis),
+            successor_of: chosen.map(|(token, _)| token),
+        }
+    }
+
+    pub(super) fn has_terms(&self, wanted: &LocalRequest, now: Time) -> bool {
+        self.terms_of(wanted, now) != Terms::default()
+    }
+
+    /// The coordinator is about to move the lock from the holder with `token` to this waiter.
+    pub(super) fn on_confirm(
+        &mut self,
+        (name, request): (&Name, u64),
+        (token, timeout_ms): (Token, u32),
+        cx: &LeaseContext<'_>,
+    ) -> Response {
+        let Some(wanted) = self.local.successor(name, request) else {
+            return Response::Refused(Refusal::Gone);
+        };
+        // The holder and the coordinator may both fail at the end of the move.
+        let time = Duration::from_millis(timeout_ms.into()) + cx.timing().longest() * 2;
+        wanted.successor_of = Some((token, cx.now + time));
+        Response::Done
+    }
+}
+
+impl LocalRequest {
+    /// Whether it must not be sent, given whether the coordinator is known to understand terms.
+    pub(super) fn is_withheld(&self, understands: Option<bool>) -> bool {
+        let needs_terms = match understands {
+            Some(true) => false,
+            Some(false) => self.options.ineligible.is_some(),
+            None => self.options.ineligible.is_some() || self.options.priority != 0,
+        };
+        needs_terms && self.token().is_none()
+    }
+}
