@@ -198,12 +198,15 @@ type check struct {
 	// What to request: `/PATH`, `https:/PATH`, or a URL with an IP address or `localhost`. Status
 	// 2xx passes, 429 warns, and any other fails.
 	HTTP string `json:"http,omitempty"`
-	// True to accept any certificate.
+	// True to not verify the server's certificate.
 	Insecure bool `json:"insecure,omitempty"`
 	// The time between checks, from `100ms` to `1h`. The default is `1s`.
 	Interval string `json:"interval,omitempty"`
 	// The port to check, if it is not the service's.
 	Port int `json:"port,omitempty"`
+	// True if the client runs the check, and sends each result to `PUT /v1/apps/{app}/check`. No
+	// result for twice the sum of the interval, the timeout and 1 s counts as a failure.
+	Reported bool `json:"reported,omitempty"`
 	// How many successes in a row make it pass. The default is 1.
 	Successes int `json:"successes,omitempty"`
 	// True to check that the port answers a TCP connection attempt. False, without `http`, for no

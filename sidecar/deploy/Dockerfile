@@ -1,4 +1,4 @@
-# The agent's image: one static binary, no base system, and an unprivileged user. From the root of the repository:
+# The agent's image: one static binary, root certificates, and an unprivileged user. From the root of the repository:
 #
 #   docker build -f sidecar/deploy/Dockerfile -t muster .
 #
@@ -16,6 +16,8 @@ RUN RUSTFLAGS="-C target-feature=+crt-static" \
 
 FROM scratch
 COPY --from=build /image/muster /usr/bin/muster
+# The authorities that an HTTPS check trusts by default.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build --chown=65532:65532 /image/empty/ /
 ENV MUSTER_SOCKET=/run/muster/muster.sock
 USER 65532:65532

@@ -206,12 +206,17 @@ export interface Check {
    * passes, 429 warns, and any other fails.
    */
   http?: string;
-  /** True to accept any certificate. */
+  /** True to not verify the server's certificate. */
   insecure?: boolean;
   /** The time between checks, from `100ms` to `1h`. The default is `1s`. */
   interval?: string;
   /** The port to check, if it is not the service's. */
   port?: number;
+  /**
+   * True if the client runs the check, and sends each result to `PUT /v1/apps/{app}/check`. No
+   * result for twice the sum of the interval, the timeout and 1 s counts as a failure.
+   */
+  reported?: boolean;
   /** How many successes in a row make it pass. The default is 1. */
   successes?: number;
   /**

@@ -169,6 +169,13 @@ methods! {
         operations::report_app(app, health, note)
     }
 
+    /// Reports one result of a check that this client runs, for an app with
+    /// [`Check::reported`](crate::shapes::Check::reported).
+    [r#"client.report_check("web", "failing", "HTTP 500")"#]
+    fn report_check(app: &str, health: &str, note: &str) -> () {
+        operations::report_check(app, health, note)
+    }
+
     /// Lists all services with their endpoints. `parameters` are those of `service`.
     [r#"let all = client.services(&[])"#, r#"println!("{} services", all.services.len());"#]
     fn services(parameters: &[(&str, &str)]) -> Services { operations::services(parameters) }

@@ -42,7 +42,8 @@ x-app: &app
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   healthcheck: { disable: true }
-  restart: on-failure
+  # Unlike `on-failure`, this also starts it after a restart of the Docker daemon.
+  restart: unless-stopped
 
 services:
   muster1:

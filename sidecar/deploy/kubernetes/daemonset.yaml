@@ -52,6 +52,9 @@ spec:
       # The variables of a Service named muster-… would look like settings to the agent.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 15
+      nodeSelector:
+        kubernetes.io/os: linux
+      priorityClassName: "system-node-critical"
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
       tolerations:
@@ -59,7 +62,7 @@ spec:
         - { operator: Exists }
       securityContext:
         # hostPath directories belong to root, and fsGroup does not apply to them. The agent therefore runs as root, with
-        # all capabilities dropped. The socket belongs to group 65532, so pods that use it must be in that group.
+        # all capabilities dropped. The socket belongs to this group, so pods that use it must be in it.
         runAsUser: 0
         runAsGroup: 0
         supplementalGroups: [65532]

@@ -64,6 +64,8 @@ spec:
       # The variables of a Service named muster-… would look like settings to the agent.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
+      nodeSelector:
+        kubernetes.io/os: linux
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:

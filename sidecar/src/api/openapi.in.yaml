@@ -440,6 +440,20 @@ paths:
           description: The health was recorded, and published to the cluster if it changed.
       errors: [NoSuchApp, AppsFull, UnsupportedMediaType]
 
+  /v1/apps/{app}/check:
+    path: { app: *app_name }
+    put:
+      operationId: report_check
+      summary: Report one result of a check that the client runs, for an app with `check.reported`.
+      requestBody:
+        description: *form_is_json
+        required: true
+        json: Health
+      responses:
+        204:
+          description: The result counts as one of the agent's own checks would.
+      errors: [NotAService, UnsupportedMediaType]
+
   /v1/apps/{app}/drain:
     path: { app: *app_name }
     put:

@@ -454,7 +454,8 @@ impl From<ServiceFailure> for Problem {
             ServiceFailure::Service(ServiceError::App(error)) => return from_app_error(&error),
             ServiceFailure::Service(ServiceError::MemberTooLarge(_)) => Kind::AppsFull,
             ServiceFailure::Service(ServiceError::NoRoom) => Kind::TagsFull,
-            ServiceFailure::Service(ServiceError::NotAService(_)) => Kind::NotAService,
+            ServiceFailure::Service(ServiceError::NotAService(_))
+            | ServiceFailure::NotReported(_) => Kind::NotAService,
             ServiceFailure::Service(_) | ServiceFailure::ForeignAddress(_) => Kind::InvalidRequest,
             ServiceFailure::Storage(..) => Kind::DrainNotStored,
         };

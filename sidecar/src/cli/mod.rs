@@ -15,7 +15,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, CommandFactory, Parser, Subcommand, ValueHint};
 use clap_complete::Shell;
 use muster_client::AsyncClient;
@@ -267,8 +267,25 @@ pub fn main() -> ExitCode {
         let failed = |error| Failure::Message(format!("cannot supervise the command: {error}"));
         return exit_code(result.map_err(failed));
     }
-    let cli = Cli::parse();
+    let cli = Cli::try_parse().unwrap_or_else(|error| without_hidden_suggestions(error).exit());
     supervisor::run_as_init(cli.command.termination(), || exit_code(run(cli)))
+}
+
+/// clap also suggests the commands that it hides.
+fn without_hidden_suggestions(mut error: clap::Error) -> clap::Error {
+    let key = ContextKind::SuggestedSubcommand;
+    if let Some(ContextValue::Strings(mut names)) = error.get(key).cloned() {
+        let all = Cli::command();
+        names.retain(|name| {
+            !all.find_subcommand(name)
+                .is_some_and(clap::Command::is_hide_set)
+        });
+        match names.is_empty() {
+            true => error.remove(key),
+            false => error.insert(key, ContextValue::Strings(names)),
+        };
+    }
+    error
 }
 
 fn exit_code(result: Result<(), Failure>) -> ExitCode {

@@ -112,3 +112,10 @@ fn the_help_names_every_exit_status() {
         }
     }
 }
+
+#[test]
+fn no_hidden_command_is_suggested() {
+    let said = |line| super::without_hidden_suggestions(parse(line).unwrap_err()).to_string();
+    assert!(!said("muster monitor").contains("janitor"));
+    assert!(said("muster member").contains("'members'"));
+}

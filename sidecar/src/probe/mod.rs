@@ -4,6 +4,7 @@ mod exec;
 mod http;
 mod tcp;
 mod tls;
+mod trust;
 
 use std::ffi::OsStr;
 use std::io;
@@ -15,10 +16,14 @@ use smol::Timer;
 use smol::future::or;
 
 use self::tcp::Handshake;
+pub(crate) use self::trust::CA_BYTES;
 use crate::service::{Check, Host, Probe};
 
 /// Until an endpoint first passes, the pause between checks is a tenth of its age, at least this.
 pub(crate) const FIRST_PAUSE: Duration = Duration::from_millis(25);
+
+/// The note of a check that its client runs, without a result from that.
+const NOT_REPORTED: &str = "no result: the client that runs the check does not report";
 
 /// What a check found, and its note.
 pub(crate) type Finding = (AppHealth, String);
@@ -27,6 +32,7 @@ pub(crate) type Finding = (AppHealth, String);
 pub(crate) async fn run(check: &Check, host: &Host, variables: &[(&str, &OsStr)]) -> Finding {
     let request = match &check.probe {
         None => return (AppHealth::Passing, String::new()),
+        Some(Probe::Reported) => return (AppHealth::Failing, NOT_REPORTED.to_owned()),
         Some(Probe::Exec(command)) => return exec::run(command, variables, check.timeout).await,
         Some(Probe::Http(request)) => Some(request),
         Some(Probe::Tcp) => None,

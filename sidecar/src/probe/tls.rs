@@ -1,39 +1,52 @@
 //! The TLS handshake of an HTTPS check.
 
-use std::fs::File;
-use std::io::Read;
 use std::net::TcpStream;
-use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use futures_rustls::TlsConnector;
 use futures_rustls::client::TlsStream;
-use futures_rustls::pki_types::pem::PemObject;
 use futures_rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use futures_rustls::rustls::client::Resumption;
 use futures_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
-use futures_rustls::rustls::client::{Resumption, WebPkiServerVerifier};
-use futures_rustls::rustls::crypto::{CryptoProvider, ring};
+use futures_rustls::rustls::crypto::{
+    CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
+};
 use futures_rustls::rustls::{
-    ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+    AlertDescription, ClientConfig, DigitallySignedStruct, Error, SignatureScheme,
 };
 use smol::Async;
 
+use super::trust;
 use crate::service::Trust;
 
-/// The most that is read of a file of certificates.
-const FILE_BYTES: u64 = 1024 * 1024;
+/// The library's name of each fault, and its explanation.
+#[rustfmt::skip]
+const CERTIFICATE_FAULTS: [(&str, &str); 9] = [
+    ("UnknownIssuer", "its issuer is unknown; set the check's CA"),
+    ("CaUsedAsEndEntity", "it is self-signed; make it the check's CA"),
+    ("UnsupportedCertVersion",
+        "it has X.509 version 1; issue it with a subjectAltName, or make the check `insecure`"),
+    ("NotValidForName", "it is for another name; set the check's Host header to that"),
+    ("Expired", "it has expired; renew it"),
+    ("NotValidYet", "it is not valid yet; check the clocks"),
+    ("UnsupportedSignatureAlgorithm",
+        "its signature uses SHA-1, P-521 or the like; reissue it, or make the check `insecure`"),
+    ("BadSignature",
+        "its signature is wrong, or its RSA key is under 2048 bits; renew it or the check's CA"),
+    ("InvalidPurpose", "it is not meant for servers; issue it with the usage serverAuth"),
+];
 
-type Certificate = CertificateDer<'static>;
+const OTHER_FAULT: &str =
+    "it breaks the rules for server certificates; reissue it, or make the check `insecure`";
 
+/// Verifies that the server has the key of its certificate. Whether that certificate is trusted is
+/// decided after the handshake, because it takes reading files.
 #[derive(Debug)]
-struct Verifier {
-    /// `None` accepts everything.
-    authorities: Option<Arc<WebPkiServerVerifier>>,
-    /// These are accepted as they are. A self-signed certificate usually claims to be an authority,
-    /// which no chain may end in.
-    pinned: Vec<Certificate>,
+struct KeyVerifier {
+    /// `None` verifies nothing.
+    algorithms: Option<WebPkiSupportedAlgorithms>,
 }
 
 /// `name` is a host name or an IP address. An error is the check's note.
@@ -44,76 +57,66 @@ pub(super) async fn connect(
 ) -> Result<TlsStream<Async<TcpStream>>, String> {
     let failed = |error: &dyn std::error::Error| format!("TLS failed: {error}");
     let name = ServerName::try_from(name.to_owned()).map_err(|error| failed(&error))?;
-    let trust = trust.clone();
-    let verifier = smol::unblock(move || Verifier::load(&trust)).await?;
+    let algorithms = (*trust != Trust::Any).then(|| provider().signature_verification_algorithms);
     let mut config = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .map_err(|error| failed(&error))?
         .dangerous()
-        .with_custom_certificate_verifier(verifier)
+        .with_custom_certificate_verifier(Arc::new(KeyVerifier { algorithms }))
         .with_no_client_auth();
     config.resumption = Resumption::disabled();
-    let connected = TlsConnector::from(Arc::new(config)).connect(name, stream);
-    connected.await.map_err(
-        |error| match error.get_ref().and_then(|cause| cause.downcast_ref()) {
-            Some(Error::InvalidCertificate(why)) => {
-                format!("the certificate is not trusted: {why}; set the check's CA or Host header")
-            }
-            Some(_) | None => failed(&error),
-        },
-    )
+    let connected = TlsConnector::from(Arc::new(config)).connect(name.clone(), stream);
+    let stream = connected.await.map_err(|error| {
+        let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+        cause.map_or_else(|| failed(&error), explain)
+    })?;
+    let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+    let (chain, trust) = (chain.to_vec(), trust.clone());
+    smol::unblock(move || trust::verify(&trust, &chain, &name)).await?;
+    Ok(stream)
 }
 
-impl Verifier {
-    fn load(trust: &Trust) -> Result<Arc<Verifier>, String> {
-        static SYSTEM: OnceLock<Arc<Verifier>> = OnceLock::new();
-        match (trust, SYSTEM.get()) {
-            (Trust::Any, _) => Ok(Arc::new(Verifier {
-                authorities: None,
-                pinned: Vec::new(),
-            })),
-            (Trust::System, Some(known)) => Ok(Arc::clone(known)),
-            (Trust::System, None) => {
-                let found = rustls_native_certs::load_native_certs().certs;
-                let verifier = Verifier::trusting(found, "the system's store")?;
-                Ok(Arc::clone(SYSTEM.get_or_init(|| verifier)))
-            }
-            (Trust::Pem(text), _) => Verifier::trusting(certificates(text.as_bytes()), "ca"),
-            (Trust::File(path), _) => {
-                Verifier::trusting(certificates(&read(path)?), &path.to_string_lossy())
-            }
-        }
-    }
-
-    fn trusting(pinned: Vec<Certificate>, source: &str) -> Result<Arc<Verifier>, String> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(pinned.iter().cloned());
-        let built = WebPkiServerVerifier::builder_with_provider(roots.into(), provider()).build();
-        let authorities = built.map_err(|_| format!("no certificate to trust: in {source}"))?;
-        Ok(Arc::new(Verifier {
-            authorities: Some(authorities),
-            pinned,
-        }))
-    }
+/// The cause and the way out, within the 128 bytes of a note.
+pub(super) fn explain(error: &Error) -> String {
+    use AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
+    let Error::InvalidCertificate(why) = error else {
+        let text = if matches!(
+            error,
+            Error::AlertReceived(HandshakeFailure | InsufficientSecurity)
+        ) {
+            "no common cipher or key type; use an RSA, P-256, P-384 or Ed25519 key, or `insecure` \
+             and TLS 1.3 for P-521"
+        } else if matches!(
+            error,
+            Error::AlertReceived(ProtocolVersion) | Error::PeerIncompatible(_)
+        ) {
+            "no common version; enable TLS 1.2 or 1.3 in the server"
+        } else if matches!(error, Error::InvalidMessage(_)) {
+            "the answer is not TLS; use an http: check"
+        } else {
+            &error.to_string()
+        };
+        return format!("TLS failed: {text}");
+    };
+    // The library has no public type for most causes.
+    let cause = format!("{why:?}");
+    let known = CERTIFICATE_FAULTS
+        .iter()
+        .find(|(name, _)| cause.contains(name));
+    let text = known.map_or(OTHER_FAULT, |(_, text)| text);
+    format!("the certificate is not trusted: {text}")
 }
 
-impl ServerCertVerifier for Verifier {
+impl ServerCertVerifier for KeyVerifier {
     fn verify_server_cert(
         &self,
-        own: &CertificateDer<'_>,
-        chain: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        ocsp: &[u8],
-        now: UnixTime,
+        _own: &CertificateDer<'_>,
+        _chain: &[CertificateDer<'_>],
+        _name: &ServerName<'_>,
+        _ocsp: &[u8],
+        _now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        match self
-            .authorities
-            .as_ref()
-            .filter(|_| !self.pinned.contains(own))
-        {
-            Some(authorities) => authorities.verify_server_cert(own, chain, name, ocsp, now),
-            None => Ok(ServerCertVerified::assertion()),
-        }
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -122,8 +125,8 @@ impl ServerCertVerifier for Verifier {
         own: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match &self.authorities {
-            Some(authorities) => authorities.verify_tls12_signature(message, own, signature),
+        match &self.algorithms {
+            Some(algorithms) => verify_tls12_signature(message, own, signature, algorithms),
             None => Ok(HandshakeSignatureValid::assertion()),
         }
     }
@@ -134,36 +137,30 @@ impl ServerCertVerifier for Verifier {
         own: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match &self.authorities {
-            Some(authorities) => authorities.verify_tls13_signature(message, own, signature),
+        match &self.algorithms {
+            Some(algorithms) => verify_tls13_signature(message, own, signature, algorithms),
             None => Ok(HandshakeSignatureValid::assertion()),
         }
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        provider()
+        let mut schemes = provider()
             .signature_verification_algorithms
-            .supported_schemes()
+            .supported_schemes();
+        if self.algorithms.is_none() {
+            schemes.extend([
+                SignatureScheme::ECDSA_NISTP521_SHA512,
+                SignatureScheme::ED448,
+            ]);
+        }
+        schemes
     }
-}
-
-fn certificates(pem: &[u8]) -> Vec<Certificate> {
-    Certificate::pem_slice_iter(pem)
-        .map_while(Result::ok)
-        .collect()
-}
-
-fn read(path: &Path) -> Result<Vec<u8>, String> {
-    let mut pem = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(FILE_BYTES).read_to_end(&mut pem));
-    read.map_err(|error| format!("cannot read the CA file: {}: {error}", path.display()))?;
-    Ok(pem)
 }
 
 #[allow(
     deprecated,
     reason = "a check needs no post-quantum algorithms, whose provider builds slowly"
 )]
-fn provider() -> Arc<CryptoProvider> {
+pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

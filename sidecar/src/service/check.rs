@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures_rustls::pki_types::CertificateDer;
@@ -15,10 +15,11 @@ use serde_json::{Map, Value};
 
 use super::{FieldError, Fields, Origin, ip, scalar};
 
-const FIELDS: [&str; 12] = [
+const FIELDS: [&str; 13] = [
     "http",
     "tcp",
     "exec",
+    "reported",
     "port",
     "interval",
     "timeout",
@@ -54,6 +55,8 @@ pub(crate) enum Probe {
     Http(HttpProbe),
     /// A program and its arguments.
     Exec(Vec<String>),
+    /// The app's client runs the check, and sends each result.
+    Reported,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,7 +74,7 @@ pub(crate) struct HttpProbe {
 pub(crate) enum Trust {
     System,
     Pem(String),
-    /// It is read for every check, so that it can be replaced.
+    /// It can be replaced at any time.
     File(PathBuf),
     Any,
 }
@@ -123,6 +126,16 @@ impl fmt::Display for Host {
 }
 
 impl Check {
+    /// Makes an HTTPS check trust what this file has at the time.
+    pub(crate) fn follow_ca_file(&mut self, path: &Path) {
+        if let Some(Probe::Http(HttpProbe {
+            tls: Some(trust), ..
+        })) = &mut self.probe
+        {
+            *trust = Trust::File(path.to_owned());
+        }
+    }
+
     pub(crate) fn parse(
         map: &Map<String, Value>,
         port: u16,
@@ -157,7 +170,13 @@ impl Check {
             "a shell command, or a list of a program and its arguments",
             command,
         )?;
+        let is_reported = fields.read("reported", "true or false", Value::as_bool)? == Some(true);
+        if is_reported && origin == Origin::File {
+            return Err(fields.error("reported", "is allowed only in the API; use exec"));
+        }
         let (probe, target) = match (http(&fields)?, tcp, exec) {
+            (None, None | Some((false, _)), None) if is_reported => (Some(Probe::Reported), None),
+            _ if is_reported => return Err(fields.error("reported", "excludes http and tcp")),
             (Some((probe, target)), None | Some((false, _)), None) => {
                 (Some(Probe::Http(probe)), target)
             }

@@ -149,6 +149,7 @@ fn service_table(spec: &ServiceSpec) -> toml::Table {
         (None, _) => vec![("tcp", false.into())],
         (Some(Probe::Tcp), target) => vec![("tcp", target.map_or(true.into(), Value::from))],
         (Some(Probe::Http(probe)), target) => http_fields(probe, target),
+        (Some(Probe::Reported), _) => vec![("reported", true.into())],
         (Some(Probe::Exec(command)), _) => vec![("exec", command.clone().into())],
     };
     let duration = |time| humantime::format_duration(time).to_string().into();

@@ -529,6 +529,11 @@ const KEY_VARIABLES: [&str; 4] = [
 pub(crate) const ZONED: &str = "addresses with a zone (%) are not supported; use an address that \
     is not link-local, such as 10.0.0.5 or [fd00::5]";
 
+/// The error for a seed in the form of Consul's cloud auto-join, `provider=aws tag_key=…`.
+pub(crate) const CLOUD_DISCOVERY: &str = "a seed is a host, and no cloud provider can be asked for \
+    hosts; use a DNS name with an address record for each of a few members, such as \
+    muster.example.internal";
+
 /// A specific error for values that need more explanation than the list of valid values.
 fn refusal(setting: &Setting, text: &str) -> Option<&'static str> {
     // A key with quotes or spaces around it is still a secret.
@@ -536,6 +541,7 @@ fn refusal(setting: &Setting, text: &str) -> Option<&'static str> {
     match setting.name {
         "key_file" if values::is_secret(bare) => Some(KEY_INSTEAD_OF_PATH),
         "bind" | "advertise" | "http" | "dns" | "consul_http" if text.contains('%') => Some(ZONED),
+        "join" if text.contains('=') => Some(CLOUD_DISCOVERY),
         _ => None,
     }
 }
@@ -558,6 +564,7 @@ fn apply<'a>(
                     place: given.place.clone(),
                     text: text.to_owned(),
                 });
+                problems.dedup();
             } else if !setting.take(settings, &given.text) {
                 problems.push(Problem::value(given, setting));
             }

@@ -262,8 +262,8 @@ fn bad_files_are_refused_with_line_column_field_and_range() {
         (
             "preset = \"moon\"",
             "1:10: preset is \"moon\", but must be lan, wan, local or fast; `muster simulate` \
-             also accepts the protocols of the papers: swim, lha-probe, lha-suspicion, buddy-system, \
-             lifeguard or lifeguard-tuned",
+             also accepts the protocols of the papers: swim, lha-probe, lha-suspicion, \
+             buddy-system, lifeguard or lifeguard-tuned",
         ),
         (
             "voters = 2",
@@ -589,4 +589,15 @@ fn socket_candidates_end_with_the_users_private_directory() {
         candidates.contains(&default_socket()),
         "clients look where the agent listens"
     );
+}
+
+#[test]
+fn cloud_discovery_is_refused_without_repeating_its_secret() {
+    let error = load(&["--join", "provider=aws secret_access_key=hush"], &[]).unwrap_err();
+    let text = error.to_string();
+    assert!(
+        text.contains("use a DNS name") && !text.contains("hush"),
+        "{text}"
+    );
+    assert_eq!(text.matches("use a DNS name").count(), 1, "{text}");
 }

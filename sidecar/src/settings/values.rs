@@ -92,7 +92,9 @@ pub(crate) fn seed(text: &str) -> Option<String> {
     let is_bracketed = host.starts_with('[') && host.ends_with(']');
     let is_host = !host.is_empty()
         && (is_bracketed || !host.contains(':'))
-        && !host.chars().any(|c| c.is_whitespace() || c.is_control());
+        && !host
+            .chars()
+            .any(|c| c.is_whitespace() || c.is_control() || c == '=');
     (is_host && seed.len() <= limits::SEED_BYTES).then_some(seed)
 }
 

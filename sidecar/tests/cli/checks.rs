@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
-use muster_tests::{Agent, TestDir, signal, stdout, wait_for};
+use muster_tests::{Agent, Running, TestDir, signal, stdout, wait_for};
 use rustix::process::Signal;
 
 use crate::check_cases::{assert_judged, services};
@@ -169,4 +169,34 @@ fn a_reload_does_not_run_a_check_ahead_of_its_interval() {
         fs::read_to_string(dir.join("runs")).expect("it has run"),
         "\n"
     );
+}
+
+/// The agent does not count 0.0.0.0 among its addresses, as it would not a pod's.
+#[test]
+fn a_wrapper_runs_the_check_of_an_address_that_the_agent_refuses() {
+    let dir = TestDir::new();
+    let mut agent = Agent::start(&dir, "n1");
+    let (port, status) = backend();
+    let line = format!(
+        "attach --name web --port 80 --check http://0.0.0.0:{port}/ --check-interval 100ms \
+         --check-timeout 1s"
+    );
+    let wrapper = Running::start(
+        agent
+            .ask(&line.split(' ').collect::<Vec<_>>())
+            .args(["--", "cat"]),
+    );
+    let failed = agent.wait_for_endpoints("web check-failed");
+    assert_eq!(failed[0].note, "HTTP 503: GET /");
+    status.store(200, Ordering::SeqCst);
+    agent.wait_for_endpoints("web passing");
+    agent.restart();
+    agent.wait_for_endpoints("web passing");
+    signal(wrapper.pid(), Signal::STOP);
+    let silent = agent.wait_for_endpoints("web check-failed");
+    assert!(silent[0].note.starts_with("no result"), "{silent:?}");
+    signal(wrapper.pid(), Signal::CONT);
+    agent.wait_for_endpoints("web passing");
+    let refusal = agent.client().report_check("other", "passing", "");
+    assert!(refusal.is_err_and(|error| error.to_string().contains("check.reported")));
 }

@@ -207,3 +207,29 @@ fn failing_endpoints_are_an_answer_just_after_the_cluster_has_formed() {
     let statuses = routes.map(|route| consul(&addr, &format!("GET /v1/{route}")).0);
     assert_eq!(statuses, [200, 200, 503]);
 }
+
+#[test]
+fn a_query_by_hash_waits_until_the_service_changes() {
+    let dir = TestDir::new();
+    let agent = Agent::start_with(
+        &dir,
+        "n1",
+        &[&LISTEN[..], &["--restart-grace", "0s"]].concat(),
+    );
+    let (addr, web) = (
+        agent.status_field("consul_http"),
+        agent.register("a", "web", &[]),
+    );
+    agent.wait_for_endpoints("a passing");
+    let get = |query: &str| consul(&addr, &format!("GET /v1/agent/service/a?{query}"));
+    let first: Value = serde_json::from_str(&get("hash=other&wait=10m").2).unwrap();
+    let hash = first["ContentHash"].as_str().unwrap();
+    let began = std::time::Instant::now();
+    assert_eq!(get(&format!("hash={hash}&wait=200ms")).0, 200);
+    assert!(began.elapsed().as_millis() >= 200);
+    thread::scope(|scope| {
+        let changed = scope.spawn(|| get(&format!("hash={hash}&wait=10m")));
+        drop(web);
+        assert_eq!(changed.join().unwrap().0, 404);
+    });
+}

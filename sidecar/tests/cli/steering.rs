@@ -166,6 +166,8 @@ fn a_failed_leader_has_its_stop_timeout_and_is_killed_after_it() {
     let mut hung = start("200ms");
     signal(hung.pid(), Signal::TERM);
     assert_eq!(hung.wait().code(), Some(137));
+    logs(&hung, "did not stop within --stop-timeout");
+    assert!(!hung.stderr.complete().contains("left running"));
 }
 
 #[test]
@@ -257,4 +259,33 @@ fn a_leader_keeps_its_lock_over_a_hiccup_once_all_candidates_have_failed() {
     logs(&second, "every candidate has failed recently");
     remove(&pair, "broken");
     logs(&second, "healthy again");
+}
+
+#[test]
+fn a_server_under_a_shell_script_gets_the_stop_signal() {
+    let pair = Pair::new();
+    let server = "trap 'echo stops; exit' INT QUIT WINCH; echo runs; while :; do sleep 0.05; done";
+    std::fs::write(pair.dir.join("server"), server).unwrap();
+    for name in ["INT", "QUIT", "WINCH"] {
+        let line = format!("lock db --stop-signal {name}");
+        let mut leader = pair.wrap(0, &line, "ulimit -c 0; trap exit INT; sh server; :");
+        prints(&leader, "runs");
+        signal(leader.pid(), Signal::TERM);
+        leader.wait();
+        assert_eq!(leader.stdout.complete(), "runs\nstops\n", "{name}");
+    }
+}
+
+#[test]
+fn a_stop_timeout_lets_no_process_of_a_failed_leader_keep_running() {
+    let pair = Pair::new();
+    let line = format!("lock db{CHECK} --port 1 --keep-daemons --stop-timeout 10m");
+    let script =
+        "sh -c \"trap 'echo stops; exit' TERM; echo runs; while :; do sleep 0.05; done\"; :";
+    let mut leader = pair.wrap(0, &line, script);
+    prints(&leader, "runs");
+    pair.lists(&["n1"]);
+    pair.touch("broken");
+    prints(&leader, "stops");
+    assert_eq!(leader.wait().code(), Some(143));
 }

@@ -219,9 +219,77 @@ fn only_a_standby_that_is_the_main_process_of_a_unit_ignores_a_reload() {
         standby
             .stderr
             .line("the wait", |line| line.contains("waiting for app"));
-        signal(standby.pid(), Signal::HUP);
     }
+    host.notifications_until("READY=1");
+    signal(plain.pid(), Signal::HUP);
     assert_eq!(plain.wait().signal(), Some(1));
+    for reload in [Signal::HUP, Signal::USR2] {
+        signal(unit.pid(), reload);
+        host.notifications_until("RELOADING=1\nMONOTONIC_USEC=");
+        host.notifications_until("READY=1");
+    }
     leader.type_line("");
     assert_eq!(unit.wait().code(), Some(0));
+}
+
+#[test]
+fn the_watchdog_is_addressed_to_the_command() {
+    let host = Host::new();
+    let of_unit = "WATCHDOG_PID=$$ WATCHDOG_USEC=60000000";
+    for (assignments, wrapper) in [
+        (of_unit, ATTACH),
+        (of_unit, NESTED),
+        (of_unit, "lock app --start-timeout 30m"),
+        ("", "lock app --watchdog 1m"),
+    ] {
+        let script = "echo $((WATCHDOG_PID == $$)) $WATCHDOG_USEC";
+        let printed = stdout(&mut host.unit(assignments, wrapper, script));
+        assert_eq!(printed, "1 60000000\n", "{wrapper}");
+    }
+}
+
+#[test]
+fn a_reload_waits_until_the_command_of_a_former_standby_is_ready() {
+    let host = Host::new();
+    let mut leader = Running::start(&mut host.wrap("", LOCK, "echo runs; read line"));
+    leader.stdout.line("the start", |line| line == "runs");
+    let script = "echo starts; read line; trap 'exit 7' HUP; systemd-notify --ready; \
+        while :; do sleep 0.05; done";
+    let mut unit = Running::start(&mut host.unit("", LOCK, script));
+    host.notifications_until("READY=1");
+    leader.type_line("");
+    unit.stdout.line("the start", |line| line == "starts");
+    signal(unit.pid(), Signal::HUP);
+    // This takes longer than forwarding a signal.
+    stdout(&mut host.wrap("", "lock other --min-hold 500ms", "true"));
+    unit.type_line("");
+    assert_eq!(unit.wait().code(), Some(7));
+}
+
+#[test]
+fn the_cleaning_of_temporary_files_spares_the_socket() {
+    let (host, temporary) = (Host::new(), TestDir::new());
+    let mut unit = host.unit("", LOCK, "echo $NOTIFY_SOCKET; read line");
+    let unit = Running::start(unit.env("TMPDIR", temporary.path()));
+    let socket = PathBuf::from(unit.stdout.line("the socket", |_| true));
+    std::fs::write(temporary.join("old"), "").unwrap();
+    let rules = host.dir.join("rules.conf");
+    std::fs::write(
+        &rules,
+        format!("e {} - - - 0\n", temporary.path().display()),
+    )
+    .unwrap();
+    // In another network namespace, systemd-tmpfiles would not see that the socket is in use.
+    let locking = [
+        "--nonblock",
+        &socket.parent().unwrap().to_string_lossy(),
+        "true",
+    ]
+    .map(str::to_owned);
+    assert_eq!(
+        output(Command::new("flock").args(locking)).status.code(),
+        Some(1)
+    );
+    stdout(Command::new("systemd-tmpfiles").arg("--clean").arg(rules));
+    assert!(socket.exists() && temporary.files().len() == 1);
 }

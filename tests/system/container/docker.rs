@@ -102,6 +102,9 @@ impl Docker {
         fs::create_dir_all(&bin).expect("the folder can be written");
         fs::copy(&binary, root.join("muster")).expect("MUSTER_STATIC names a binary");
         fs::copy("/bin/busybox", bin.join("busybox")).expect("busybox-static is installed");
+        let certificates = root.join("etc/ssl/certs");
+        fs::create_dir_all(&certificates).expect("the folder can be written");
+        fs::write(certificates.join("ca-certificates.crt"), "").expect("it is written");
         for tool in ["sh", "sed", "mkdir", "cp"] {
             symlink("busybox", bin.join(tool)).expect("the folder can be written");
         }

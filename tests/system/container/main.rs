@@ -67,7 +67,7 @@ fn wait_event(docker: &Docker, app: usize, event: &str, member: &str, times: usi
 }
 
 #[test]
-fn the_image_is_small_and_holds_nothing_but_the_program() {
+fn the_image_is_small_and_holds_no_other_program() {
     let docker = Docker::start();
     let image = docker.inspect("image", docker::IMAGE);
     let bytes = image["Size"].as_u64().expect("an image has a size");
@@ -81,6 +81,7 @@ fn the_image_is_small_and_holds_nothing_but_the_program() {
         .filter(|path| path.contains("bin/") && !path.ends_with('/'))
         .collect();
     assert_eq!(programs, ["usr/bin/muster"]);
+    assert!(files.contains(&"etc/ssl/certs/ca-certificates.crt".to_owned()));
     assert!(
         !files
             .iter()

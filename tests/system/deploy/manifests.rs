@@ -406,3 +406,62 @@ fn the_budget_the_spread_and_the_monitor_select_the_pods() {
     assert_eq!(port.expect("the port exists")["containerPort"], 7980);
     assert_eq!(*spec("PrometheusRule"), load(&root().join(rules))[0]);
 }
+
+#[test]
+fn the_ids_can_be_removed_or_replaced() {
+    let ids = |values: &str| -> BTreeSet<String> {
+        let text = render(&["--set=kind=StatefulSet", &format!("--set={values}")]);
+        let is_id = |line: &&str| {
+            ["runAsUser:", "runAsGroup:", "fsGroup:", "_GROUP"]
+                .iter()
+                .any(|key| line.contains(key))
+        };
+        let digits = |line: &str| line.chars().filter(char::is_ascii_digit).collect();
+        text.lines().filter(is_id).map(digits).collect()
+    };
+    assert_eq!(ids("app.runAsUser=null"), BTreeSet::new());
+    let all = [
+        "app.runAsUser",
+        "app.runAsGroup",
+        "agent.runAsUser",
+        "agent.runAsGroup",
+        "fsGroup",
+    ];
+    let chosen = all.map(|name| format!("{name}=1000680000")).join(",");
+    assert_eq!(ids(&chosen), BTreeSet::from(["1000680000".to_owned()]));
+}
+
+#[test]
+fn a_daemon_set_is_critical_and_keeps_its_voters_on_the_chosen_linux_nodes() {
+    let own = json!({ "key": "arch", "operator": "Exists" });
+    let required = "requiredDuringSchedulingIgnoredDuringExecution";
+    let terms = json!([{ "matchExpressions": [own] }]);
+    let resources = parse(&render(&[
+        "--set=voters.nodeSelector.pool=system,voters.nodeSelector.size=big",
+        &format!("--set-json=affinity.nodeAffinity.{required}.nodeSelectorTerms={terms}"),
+    ]));
+    let [(voters, voter), (others, other)] = containers(&resources).collect::<Vec<_>>()[..] else {
+        panic!("{resources:?}")
+    };
+    let chosen = json!({ "kubernetes.io/os": "linux", "pool": "system", "size": "big" });
+    assert_eq!(voters["nodeSelector"], chosen);
+    assert_eq!(
+        others["nodeSelector"],
+        json!({ "kubernetes.io/os": "linux" })
+    );
+    let lacks = |key, value| json!({ "matchExpressions": [own, { "key": key, "operator": "NotIn", "values": [value] }] });
+    let terms_of =
+        |pod: &Value| pod["affinity"]["nodeAffinity"][required]["nodeSelectorTerms"].clone();
+    assert_eq!(terms_of(voters), terms);
+    assert_eq!(
+        terms_of(others),
+        json!([lacks("pool", "system"), lacks("size", "big")])
+    );
+    let votes = |agent: &Value| !items(&agent["env"]).any(|it| it["name"] == "MUSTER_NON_VOTING");
+    assert_eq!((votes(voter), votes(other)), (true, false));
+    assert_eq!(others["priorityClassName"], "system-node-critical");
+    assert!(!render(&["--set=priorityClassName="]).contains("priorityClassName"));
+    assert!(
+        refusal(&["--set=kind=Deployment,voters.nodeSelector.a=b"]).contains("needs a DaemonSet")
+    );
+}

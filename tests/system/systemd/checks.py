@@ -181,6 +181,55 @@ def wrappers(site: Site) -> None:
     machine.until("systemctl is-active early")
 
 
+WATCHDOG = "WatchdogSec=4s"
+
+# The steps of actor.py, the settings of its unit, and the result that systemd gives it without a wrapper.
+FATES = {
+    "feeds": ("READY=1,MAINPID=SELF feed:6", WATCHDOG, "success"),
+    "hangs": ("READY=1 feed:1 sleep:99", WATCHDOG, "watchdog"),
+    "starts-slowly": ("sleep:6 READY=1 feed:1", WATCHDOG, "success"),
+    "extends-start": ("EXTEND_TIMEOUT_USEC=60000000 sleep:9 READY=1", "TimeoutStartSec=8s", "success"),
+    "arms-early": ("WATCHDOG=1 sleep:99", WATCHDOG, "watchdog"),
+    "stops-slowly": ("READY=1 STOPPING=1 sleep:6", WATCHDOG, "success"),
+    "never-stops": ("READY=1 STOPPING=1 sleep:99", "TimeoutStopSec=2s", "timeout"),
+    "extends": ("READY=1 EXTEND_TIMEOUT_USEC=60000000 sleep:6", WATCHDOG, "success"),
+    "lengthens": ("READY=1 WATCHDOG_USEC=60000000 sleep:6", WATCHDOG, "success"),
+    "disables": ("READY=1 WATCHDOG_USEC=0 sleep:6", WATCHDOG, "success"),
+    "enables": ("READY=1 WATCHDOG_USEC=1000000 sleep:99", "", "watchdog"),
+    "triggers": ("READY=1 WATCHDOG=trigger sleep:99", "", "watchdog"),
+    "only-reloads": ("READY=1" + " sleep:1 RELOADING=1 READY=1" * 20, WATCHDOG, "watchdog"),
+    "chatters": ("READY=1 STATUS=x,ERRNO=2,BUSERROR=a.b,X_OWN=1 NOTIFYACCESS=main BARRIER=1 feed:6", WATCHDOG, "success"),
+}
+
+
+def fates(site: Site) -> None:
+    """A program ends in the same way with and without a wrapper, also if that was a standby or waited for its agent."""
+    machine = site.machine
+    machine.write("/usr/local/bin/actor", (HERE / "actor.py").read_text(), 0o755)
+    prefixes = {
+        "bare": "env",
+        "attach": "muster attach --name %N --",
+        "lock": "muster lock %N --",
+        "standby": "muster lock %N --eligible 'exec:test -e /run/go' --",
+        "waiting": "muster attach --name %N --wait 1m --",
+    }
+    for wrapper, prefix in prefixes.items():
+        names = {f"{wrapper}-{name}": fate for name, fate in FATES.items()}
+        common = f"[Service]\nType=notify\nLimitCORE=0\nExecStopPost=/bin/touch /run/%N.ended\nExecStart=/usr/bin/{prefix} actor"
+        site.install({f"{unit}.service": f"{common} {steps}\n{more}\n" for unit, (steps, more, _) in names.items()})
+        if wrapper == "waiting":
+            machine.run("systemctl stop muster")
+        machine.run(f"systemctl start {'' if wrapper == 'standby' else '--no-block'} {' '.join(names)}")
+        if wrapper == "standby":
+            machine.run("touch /run/go")
+        if wrapper == "waiting":
+            machine.until("test $(systemctl show --value --property=WatchdogTimestampMonotonic waiting-starts-slowly) -gt 0")
+            machine.run("systemctl start muster")
+        for unit, (_, _, result) in names.items():
+            machine.until(f"test -e /run/{unit}.ended")
+            expect(machine.show(unit, "Result"), result, f"the result of {unit}")
+
+
 def reboot(site: Site) -> None:
     """The second reboot has units that do not name the agent's."""
     machine = site.machine
@@ -226,7 +275,8 @@ def package(site: Site) -> None:
 
 
 def main() -> int:
-    parts: dict[str, Callable[[Site], None]] = {part.__name__: part for part in [units, ledgers, wrappers, reboot, package]}
+    every: list[Callable[[Site], None]] = [units, ledgers, wrappers, fates, reboot, package]
+    parts = {part.__name__: part for part in every}
     if not set(sys.argv[1:]) <= set(parts):
         log(f"the parts are {', '.join(parts)}")
         return 2

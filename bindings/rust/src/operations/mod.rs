@@ -422,6 +422,15 @@ pub fn report_app(app: &str, health: &str, note: &str) -> Operation<'static, ()>
     })
 }
 
+/// `PUT /v1/apps/{app}/check`.
+pub fn report_check(app: &str, health: &str, note: &str) -> Operation<'static, ()> {
+    let path = path("/v1/apps/", app) + "/check";
+    Operation::new("PUT", path, ignore_body).with(&Health {
+        health: health.to_owned().into(),
+        note: note.to_owned(),
+    })
+}
+
 /// `POST /v1/inbox/{topic}`. The response stays open, and has one line for each call.
 pub fn inbox(topic: &str) -> Operation<'static, ()> {
     Operation::new("POST", path("/v1/inbox/", topic), ignore_body)

@@ -72,13 +72,17 @@ pub struct Check {
     /// server's own.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
-    /// True to accept any certificate.
+    /// True to not verify the server's certificate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub insecure: Option<bool>,
     /// True to check that the port answers a TCP connection attempt. False, without `http`, for no
     /// check.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tcp: Option<bool>,
+    /// True if the client runs the check, and sends each result to `PUT /v1/apps/{app}/check`. No
+    /// result for twice the sum of the interval, the timeout and 1 s counts as a failure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reported: Option<bool>,
     /// The port to check, if it is not the service's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,

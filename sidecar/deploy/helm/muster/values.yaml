@@ -15,6 +15,11 @@ cluster: ""
 # 0 derives it from `replicas`. For a DaemonSet, 0 means 3, which is right for three to five nodes.
 expect: 0
 
+# Keeps the voters of a DaemonSet on the nodes with these labels, such as three to five that no autoscaler removes.
+# A second DaemonSet runs non-voting agents on all other nodes. `expect` then counts only the chosen nodes.
+voters:
+  nodeSelector: {}
+
 # With `settings.non_voting`: the Service of the release that has the voters, such as muster.infra:7946. Use its `cluster` and key.
 join: []
 
@@ -64,9 +69,17 @@ app:
   volumeClaimTemplates: []
   # The agent needs no service account. Without one, no token is mounted.
   serviceAccountName: ""
-  # The containers' default user and group. The users 0 and 65532 may also administer the cluster.
+  # The containers' default user and group. Root and the agent's user may also administer the cluster.
+  # With null, the pod names none of the IDs below either, so that OpenShift can assign them.
   runAsUser: 1000
   runAsGroup: 1000
+
+# The agent's user and group. Default: 65532, or 0 for a DaemonSet, whose directories belong to root.
+agent:
+  runAsUser: null
+  runAsGroup: null
+# The group that owns the socket and has app access. Every container next to a sidecar is in it. Default: 65532.
+fsGroup: null
 
 # The volume of each pod of a StatefulSet.
 persistence:
@@ -117,10 +130,12 @@ zoneSpread:
 
 # Default: a StatefulSet or a Deployment prefers a separate node for each pod.
 affinity: {}
-nodeSelector: {}
+nodeSelector:
+  kubernetes.io/os: linux
 # Default: a DaemonSet tolerates all taints.
 tolerations: []
-priorityClassName: ""
+# Default: system-node-critical for a DaemonSet, so that a full node evicts other pods first. "" sets none.
+priorityClassName: null
 podAnnotations: {}
 podLabels: {}
 

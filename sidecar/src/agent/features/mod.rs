@@ -22,7 +22,7 @@ use super::handle::Handle;
 pub(crate) use apps::AppSnapshot;
 pub(crate) use calls::Delivery;
 pub(crate) use latency::Selection;
-pub(crate) use services::{Drain, ServiceFailure, Serving, local_or_loopback};
+pub(crate) use services::{Drain, FOREIGN_ADDRESS, ServiceFailure, Serving, local_or_loopback};
 pub(crate) use shards::{ShardFailure, Worker};
 
 /// How a request for a lock or for shards relates to a restart of the agent.

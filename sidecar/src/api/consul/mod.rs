@@ -26,13 +26,13 @@ use smol::channel::{Sender, bounded};
 use smol::future::or;
 use smol_hyper::rt::FuturesIo;
 
-use self::answers::Answers;
+use self::answers::{Answer, Answers};
 use self::query::{Query, Refusal};
-use self::routes::Route;
+use self::routes::{AgentRoute, Route};
 use super::listener::tcp::{self, HttpListener};
 use super::listener::timer::HeadTimer;
 use super::routes::add_browser_protections;
-use crate::catalog::SharedCatalog;
+use crate::catalog::{SharedCatalog, Snapshot};
 use crate::connection::Connection;
 use crate::listener_thread::{ListenerThread, serve_connections};
 
@@ -118,18 +118,18 @@ impl Consul {
                 .until(|snapshot| route.index(snapshot) != Some(known));
             or(changed, async { _ = Timer::after(query.wait).await }).await;
         }
+        if let (Some(known), Route::Agent(AgentRoute::Service(_))) = (&query.hash, &route) {
+            let changed = self.catalog.until(|snapshot| {
+                let answer = self.answer_from(snapshot, &route, &query);
+                !answer.is_ok_and(|answer| answer.header.is_some_and(|(_, hash)| hash == *known))
+            });
+            or(changed, async { _ = Timer::after(query.wait).await }).await;
+        }
         if query.is_consistent && route.index(&self.catalog.snapshot()).is_some() {
             self.confirm_view().await?;
         }
         let snapshot = self.catalog.snapshot();
-        let round_trips = Arc::clone(&self.catalog.round_trips());
-        let answers = Answers {
-            query: &query,
-            snapshot: &snapshot,
-            me: &self.identity,
-            round_trips: &round_trips,
-        };
-        let answer = answers.to(&route)?;
+        let answer = self.answer_from(&snapshot, &route, &query)?;
         let mut response = with_body(answer.status, answer.media_type, answer.body);
         if let Some((name, Ok(value))) = answer.header.map(|(name, value)| (name, value.try_into()))
         {
@@ -162,6 +162,22 @@ impl Consul {
             }
         }
         Ok(response)
+    }
+
+    fn answer_from(
+        &self,
+        snapshot: &Snapshot,
+        route: &Route,
+        query: &Query,
+    ) -> Result<Answer, Refusal> {
+        let round_trips = Arc::clone(&self.catalog.round_trips());
+        let answers = Answers {
+            query,
+            snapshot,
+            me: &self.identity,
+            round_trips: &round_trips,
+        };
+        answers.to(route)
     }
 
     async fn confirm_view(&self) -> Result<(), Refusal> {

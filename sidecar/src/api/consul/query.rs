@@ -20,6 +20,8 @@ pub(super) struct Refusal(pub(super) StatusCode, pub(super) String);
 pub(super) struct Query {
     /// The index that the client has. The request waits until it changes.
     pub(super) index: Option<u64>,
+    /// The same for `agent/service/ID`, which has a hash of its content instead.
+    pub(super) hash: Option<String>,
     pub(super) wait: Duration,
     pub(super) is_passing: bool,
     pub(super) is_consistent: bool,
@@ -66,6 +68,7 @@ impl Query {
                     };
                 }
                 ("format", "text") => query.is_text = true,
+                ("hash", _) => query.hash = Some(value),
                 ("near", _) => query.near = Some(value),
                 ("tag", _) => query.tags.push(value),
                 ("node-meta", pair) => {

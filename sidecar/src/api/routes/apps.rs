@@ -11,6 +11,7 @@ use crate::api::body::ResponseBody;
 use crate::api::body::app::AttachedBody;
 use crate::api::problem::Problem;
 use crate::api::request::app_resume;
+use crate::probe::Finding;
 use crate::service::{Origin, ServiceSpec};
 use crate::shapes::{self, HEALTHS};
 
@@ -143,6 +144,25 @@ impl Handler {
         headers: &HeaderMap,
         body: B,
     ) -> Result<Response<ResponseBody>> {
+        let (health, note) = self.health_in(headers, body).await?;
+        self.command(Command::App(AppCommand::Report { app, health, note }))
+            .await?;
+        Ok(empty(StatusCode::NO_CONTENT))
+    }
+
+    /// Takes one result of a check that the app's client runs.
+    pub(super) async fn report_check<B: RequestBody>(
+        &self,
+        app: &str,
+        headers: &HeaderMap,
+        body: B,
+    ) -> Result<Response<ResponseBody>> {
+        let finding = self.health_in(headers, body).await?;
+        self.handle.report_check(app, finding)?;
+        Ok(empty(StatusCode::NO_CONTENT))
+    }
+
+    async fn health_in<B: RequestBody>(&self, headers: &HeaderMap, body: B) -> Result<Finding> {
         let example = r#"{"health":"warning","note":"queue long"}"#;
         let report: shapes::Health = self.document(headers, body, REPORT_BYTES, example).await?;
         let Some(health) = shapes::health(&report) else {
@@ -150,10 +170,7 @@ impl Handler {
             let detail = format!("invalid health {given:?}; use one of {known}");
             return Err(Problem::invalid(detail));
         };
-        let note = report.note;
-        self.command(Command::App(AppCommand::Report { app, health, note }))
-            .await?;
-        Ok(empty(StatusCode::NO_CONTENT))
+        Ok((health, report.note))
     }
 }
 

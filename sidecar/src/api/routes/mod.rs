@@ -85,9 +85,9 @@ impl Handler {
         let path = request.uri().path().to_owned();
         let method = request.method().clone();
         let path = keys::printable_path(&path);
-        // The call itself is logged on the caller's member.
-        let serves_call = path.is_some_and(is_begin_or_answer);
-        let changes = is_change(&method) && !serves_call;
+        // A call is logged on the caller's member, and a check's result when it changes.
+        let is_routine = path.is_some_and(|path| is_begin_or_answer(path) || is_check_result(path));
+        let changes = is_change(&method) && !is_routine;
         let mut response = match self.dispatch(caller, request).await {
             Ok(mut response) => {
                 if let Some(peer) = caller.peer() {
@@ -108,7 +108,7 @@ impl Handler {
         let from = caller.from().map(tracing::field::display);
         if changes {
             tracing::info!(%method, path, status, uid, pid, from, "api-change");
-        } else if serves_call {
+        } else if is_routine {
             tracing::debug!(%method, path, status, uid, pid, from, "api-change");
         } else {
             tracing::debug!(%method, path, status, uid, pid, from, "api-read");
@@ -191,6 +191,7 @@ impl Handler {
             | Endpoint::Tag
             | Endpoint::App
             | Endpoint::AppHealth
+            | Endpoint::AppCheck
             | Endpoint::DrainApp
             | Endpoint::Begin
             | Endpoint::Join
@@ -233,6 +234,7 @@ impl Handler {
             Endpoint::Apps => self.apps(&query),
             Endpoint::App if deletes => self.end_app(argument, &head.headers, body).await,
             Endpoint::App => self.attach(argument, &head.headers, body).await,
+            Endpoint::AppCheck => self.report_check(&argument, &head.headers, body).await,
             Endpoint::AppHealth => self.report_app(argument, &head.headers, body).await,
             Endpoint::DrainApp => self.drain_app(argument, !deletes).await,
             Endpoint::Drain => self.drain_member(!deletes, &query).await,
@@ -353,4 +355,11 @@ fn no_parameters(query: &[(String, String)]) -> Result<()> {
             Err(Problem::invalid(detail))
         }
     }
+}
+
+fn is_check_result(path: &str) -> bool {
+    let rest = path
+        .strip_prefix("/v1/apps/")
+        .and_then(|rest| rest.split_once('/'));
+    rest.is_some_and(|(_, route)| route == "check")
 }

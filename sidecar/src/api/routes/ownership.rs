@@ -33,9 +33,13 @@ impl Handler {
         };
         match (endpoint, method) {
             (Endpoint::App, &Method::DELETE)
-            | (Endpoint::AppHealth | Endpoint::DrainApp | Endpoint::WriteLedger, _) => {
-                self.require_own_app(peer, first)
-            }
+            | (
+                Endpoint::AppHealth
+                | Endpoint::AppCheck
+                | Endpoint::DrainApp
+                | Endpoint::WriteLedger,
+                _,
+            ) => self.require_own_app(peer, first),
             (Endpoint::Failover, _) => {
                 self.require_own_lock(peer, first, failover_parameters(query)?.0)
                     .await

@@ -110,7 +110,12 @@ pub(crate) fn run(socket: Option<&Path>, args: &AnswerArgs) -> Result<(), Failur
         };
         let signalled = async {
             for channel in [stop, abort] {
-                let signal = signals.terminating().await;
+                let mut signal = signals.terminating().await;
+                // Each call starts the command anew, so there is nothing to reload.
+                while signals.asks_to_reload(signal) {
+                    unit::reloaded();
+                    signal = signals.terminating().await;
+                }
                 if !signals.asks_to_stop(signal) {
                     return Err(Failure::Signalled(signal));
                 }

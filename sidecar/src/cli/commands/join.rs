@@ -55,6 +55,9 @@ pub(crate) async fn run(client: &AsyncClient, args: &JoinArgs) -> Result<(), Fai
     if let Some(zoned) = args.seeds.iter().find(|seed| seed.contains('%')) {
         return Err(Failure::Message(format!("{zoned}: {}", settings::ZONED)));
     }
+    if args.seeds.iter().any(|seed| seed.contains('=')) {
+        return Err(Failure::Message(settings::CLOUD_DISCOVERY.to_owned()));
+    }
     // The agent rejects malformed seeds.
     let with_port = |seed: &String| settings::seed(seed).unwrap_or_else(|| seed.clone());
     let seeds: Vec<String> = args.seeds.iter().map(with_port).collect();

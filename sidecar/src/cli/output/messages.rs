@@ -110,6 +110,9 @@ fn attempt_error(attempt: &Attempt) -> String {
 
 fn refusal(problem: &Problem) -> String {
     match problem.detail.as_str() {
+        _ if problem.word() == "no-such-route" => "the agent runs an earlier release that lacks \
+            this feature: upgrade the agent, or restart it after its upgrade"
+            .to_owned(),
         "" => format!(
             "the agent rejected the request: {} (HTTP status {})",
             problem.title, problem.status

@@ -24,6 +24,9 @@ const NAMED: usize = 5;
 /// Limits the work of one listing while descendants keep forking.
 const MAX_SCANS: usize = 8;
 
+/// The executables of common shells.
+const SHELLS: [&str; 7] = ["sh", "dash", "bash", "ash", "ksh", "zsh", "busybox"];
+
 /// A process that was alive when `/proc` was read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Process {
@@ -66,6 +69,31 @@ impl Process {
 /// All live descendants, parents before their children, without the subtrees of `except`.
 pub(crate) fn list(except: &[Pid]) -> Vec<Process> {
     merge_scans(|seen| scan(except, seen))
+}
+
+/// If `command` is a shell, the programs that it runs, also through further shells.
+pub(crate) fn run_by_shell(command: Pid) -> Vec<Pid> {
+    let Some(own) = fs::read_link("/proc/self").ok().and_then(|id| number(&id)) else {
+        return Vec::new();
+    };
+    let (children, namespace) = (Children::open(own), Namespace::of(own));
+    let is_shell = |id: &i32| {
+        let file = fs::read_link(format!("/proc/{id}/exe")).unwrap_or_default();
+        let name = file.file_name().unwrap_or_default();
+        SHELLS.iter().any(|shell| name == *shell)
+    };
+    let (mut queue, mut found) = (children.of(own), Vec::new());
+    queue.retain(|id| namespace.translate(*id) == Some(command));
+    while let Some(id) = queue.pop() {
+        for child in Some(id)
+            .filter(is_shell)
+            .map_or_else(Vec::new, |id| children.of(id))
+        {
+            found.extend(namespace.translate(child));
+            queue.push(child);
+        }
+    }
+    found
 }
 
 /// Collects the children that have exited, other than `except`.
@@ -235,7 +263,10 @@ impl Stat {
         let field = |number: usize| fields.get(number - 3).copied().unwrap_or_default();
         // The main thread of a process shows as a zombie while other threads still run.
         let has_threads = field(20).parse().is_ok_and(|threads: u64| threads > 1);
-        let ignored: u64 = field(33).parse().unwrap_or_default();
+        let mask = |number| field(number).parse::<u64>().unwrap_or_default();
+        // WINCH is ignored by default: unless it is blocked for `sigwait`, or caught.
+        let unhandled = !(mask(32) | mask(34)) & 1 << (Signal::WINCH.as_raw() - 1);
+        let ignored = mask(33) | unhandled;
         Some(Stat {
             name: String::from_utf8_lossy(bytes.get(open + 1..close)?).into_owned(),
             parent: field(4).parse().ok()?,
@@ -277,7 +308,7 @@ mod tests {
             name: "a) Z 1 (\u{fffd}\n".to_owned(),
             parent: 41,
             is_alive: true,
-            ignored: 16384,
+            ignored: 1 << 14 | 1 << 27,
         };
         assert_eq!(stat(b"a) Z 1 (\xff\n", "S", 1, 1 << 14), Some(expected));
     }

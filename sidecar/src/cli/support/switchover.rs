@@ -38,8 +38,9 @@ pub(crate) async fn move_lock(
             Ok(lock) if lock.token > before.token => {
                 return match to.filter(|to| Some(*to) != holder(&lock)) {
                     Some(to) => Err(Failure::Message(format!(
-                        "{shown} has moved to {} instead of {}, whose waiter has gone or was not \
-                         known to a new coordinator; move it again",
+                        "{shown} has moved to {} instead of {}, whose waiter has gone, is no longer \
+                         eligible, or was not known to a new coordinator; see `muster explain \
+                         --lock`, and move it again",
                         printable(holder(&lock).unwrap_or_default()),
                         printable(to)
                     ))),

@@ -2,12 +2,20 @@
 
 use std::fs::File;
 use std::io::Read;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use muster_client::shapes::Check;
 
-/// The size limit of a file of certificates, which becomes part of a request to the agent.
-const CA_BYTES: u64 = 16 * 1024;
+use crate::probe::CA_BYTES;
+use crate::service;
+
+#[derive(Clone, Debug)]
+struct Certificates {
+    pem: String,
+    /// `None` for a pipe, which can be read only once.
+    file: Option<PathBuf>,
+}
 
 #[derive(Debug, Args)]
 pub(crate) struct HttpCheckArgs {
@@ -15,11 +23,12 @@ pub(crate) struct HttpCheckArgs {
     #[arg(long, value_name = "HEADER", requires = "checks", value_parser = header)]
     check_header: Vec<(String, String)>,
 
-    /// PEM file with the authority of the server's certificate, or with that certificate
+    /// PEM file with the authority of the server's certificate, or with that certificate. It may
+    /// be replaced at any time
     #[arg(long, value_name = "FILE", requires = "checks", value_parser = certificates)]
-    check_ca: Option<String>,
+    check_ca: Option<Certificates>,
 
-    /// Accept any certificate
+    /// Do not verify the server's certificate
     #[arg(long, requires = "checks", conflicts_with = "check_ca")]
     check_insecure: bool,
 }
@@ -27,8 +36,18 @@ pub(crate) struct HttpCheckArgs {
 impl HttpCheckArgs {
     pub(crate) fn apply(&self, check: &mut Check) {
         check.headers.extend(self.check_header.iter().cloned());
-        check.ca.clone_from(&self.check_ca);
+        check.ca = self.check_ca.as_ref().map(|ca| ca.pem.clone());
         check.insecure = self.check_insecure.then_some(true);
+    }
+
+    pub(crate) fn ca_file(&self) -> Option<&Path> {
+        self.check_ca.as_ref()?.file.as_deref()
+    }
+
+    pub(crate) fn follow_ca_file(&self, check: &mut service::Check) {
+        if let Some(path) = self.ca_file() {
+            check.follow_ca_file(path);
+        }
     }
 }
 
@@ -37,11 +56,14 @@ fn header(text: &str) -> Result<(String, String), &'static str> {
     Ok((name.trim().to_owned(), value.trim().to_owned()))
 }
 
-fn certificates(path: &str) -> Result<String, String> {
+fn certificates(path: &str) -> Result<Certificates, String> {
     let mut pem = Vec::new();
     let read = File::open(path).and_then(|file| file.take(CA_BYTES + 1).read_to_end(&mut pem));
     match read.map_err(|error| error.to_string())? as u64 {
-        ..=CA_BYTES => Ok(String::from_utf8_lossy(&pem).into_owned()),
-        _ => Err("it is larger than 16 KiB; keep only the certificates of this server".to_owned()),
+        ..=CA_BYTES => Ok(Certificates {
+            pem: String::from_utf8_lossy(&pem).into_owned(),
+            file: Some(PathBuf::from(path)).filter(|path| path.is_file()),
+        }),
+        _ => Err("it is larger than 1 MiB; keep only the certificates of this server".to_owned()),
     }
 }

@@ -27,7 +27,7 @@ pub(crate) const LONGEST_STOP: Duration = Duration::from_secs(3600);
 #[derive(Debug, Args)]
 pub(crate) struct StopSignalArg {
     /// The signal that stops the command gracefully: TERM, INT, QUIT, HUP, USR1, USR2 or WINCH. It
-    /// is sent in place of TERM, and asks this process to stop as TERM does
+    /// replaces TERM for the command, and asks this process to stop as TERM does
     #[arg(long, value_name = "SIGNAL", default_value = "TERM", value_parser = stop_signal)]
     pub(crate) stop_signal: Signal,
 }

@@ -1,6 +1,7 @@
 """Registers the same services in Muster and in Consul, and compares every route of Consul's API that Muster serves."""
 
 import json
+import time
 from typing import Any
 
 from testbed.http import Server
@@ -148,6 +149,10 @@ def collect(cluster: Cluster) -> dict[str, Any]:
     # A new Muster cluster refuses to return an empty list until `restart_grace` has passed.
     eventually(lambda: cluster.get(second, "health/service/unknown") == [], "an empty list")
     documents = {route: fetch(cluster, route) for route in ROUTES}
+    for name, value in [("current", documents["agent/service/web"]["body"]["ContentHash"]), ("other", "1")]:
+        began = time.monotonic()
+        answer = fetch(cluster, f"agent/service/web?hash={value}&wait=2s")
+        documents[f"agent/service/web?hash={name}"] = answer | {"blocks": time.monotonic() - began >= 2}
     leader, peers = documents["status/leader"]["body"], documents["status/peers"]["body"]
     check(leader in peers, f"fields: {cluster.title}'s leader {leader} is not among its peers {peers}")
 

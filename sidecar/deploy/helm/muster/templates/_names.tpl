@@ -67,3 +67,13 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
   {{- fail "join needs settings.non_voting=true: voters would form a second cluster if they start while the first is unreachable" -}}
 {{- end -}}
 {{- end -}}
+
+{{/* A user or group ID: the given one, or else the default, unless the platform assigns the IDs. Takes ROOT and the value. */}}
+{{- define "muster.id" -}}
+{{- $values := (first .).Values -}}
+{{- if not (kindIs "invalid" (last .)) -}}
+  {{- int64 (last .) -}}
+{{- else if or (eq $values.kind "DaemonSet") $values.app.runAsUser -}}
+  65532
+{{- end -}}
+{{- end -}}

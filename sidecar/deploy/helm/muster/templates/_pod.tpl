@@ -41,7 +41,9 @@
 - { name: MUSTER_HTTP, value: "$({{ $ip }})" }
 - { name: MUSTER_JOIN, value: {{ printf "%s:7946" (include "muster.serviceName" .) | prepend .Values.join | join "," | quote }} }
 - { name: MUSTER_KEY_FILE, value: /etc/muster/keys }
-{{- if not (include "muster.nonVoting" .) }}
+{{- if .isOthers }}
+- { name: MUSTER_NON_VOTING, value: "true" }
+{{- else if not (include "muster.nonVoting" .) }}
 # The number of agents needed to form a cluster: more than half of them, and no more than their total.
 - { name: MUSTER_EXPECT, value: "{{ include "muster.expect" . }}" }
 {{- end }}
@@ -50,11 +52,13 @@
 - { name: MUSTER_LEAVE_ON_TERMINATE, value: "true" }
 {{- end }}
 - { name: MUSTER_DATA_DIR, value: /var/lib/muster/data }
+{{- with include "muster.id" (list . .Values.fsGroup) }}
 {{- if $perNode }}
-- { name: MUSTER_SOCKET_GROUP, value: "65532" }
+- { name: MUSTER_SOCKET_GROUP, value: "{{ . }}" }
 {{- end }}
 # This group may use locks, shards, apps, services, calls and ledgers, but not administer the agent or the cluster.
-- { name: MUSTER_APP_GROUPS, value: "65532" }
+- { name: MUSTER_APP_GROUPS, value: "{{ . }}" }
+{{- end }}
 {{- with .Values.outageTolerance }}
 {{- include "muster.checkTolerance" . }}
 - { name: MUSTER_OUTAGE_TOLERANCE, value: {{ quote . }} }
@@ -139,9 +143,13 @@
     {{- toYaml .Values.resources | nindent 4 }}
   securityContext:
     {{- if not $perNode }}
+    {{- with include "muster.id" (list . (.Values.agent).runAsUser) }}
     # This user may administer the cluster, so no app should run as it.
-    runAsUser: 65532
-    runAsGroup: 65532
+    runAsUser: {{ . }}
+    {{- end }}
+    {{- with include "muster.id" (list . (.Values.agent).runAsGroup) }}
+    runAsGroup: {{ . }}
+    {{- end }}
     {{- end }}
     allowPrivilegeEscalation: false
     readOnlyRootFilesystem: true
@@ -191,7 +199,8 @@ spec:
     {{- toYaml . | nindent 4 }}
   {{- end }}
   {{- end }}
-  {{- with .Values.priorityClassName }}
+  {{- $priority := .Values.priorityClassName }}
+  {{- with ternary (ternary "system-node-critical" "" $perNode) $priority (kindIs "invalid" $priority) }}
   priorityClassName: {{ quote . }}
   {{- end }}
   {{- if $perNode }}
@@ -204,10 +213,14 @@ spec:
   {{- end }}
   securityContext:
     # hostPath directories belong to root, and fsGroup does not apply to them. The agent therefore runs as root, with
-    # all capabilities dropped. The socket belongs to group 65532, so pods that use it must be in that group.
-    runAsUser: 0
-    runAsGroup: 0
-    supplementalGroups: [65532]
+    # all capabilities dropped. The socket belongs to this group, so pods that use it must be in it.
+    runAsUser: {{ int64 (.Values.agent).runAsUser }}
+    runAsGroup: {{ int64 (.Values.agent).runAsGroup }}
+    supplementalGroups: [{{ include "muster.id" (list . .Values.fsGroup) }}]
+    {{- if (.Values.agent).runAsUser }}
+    # Another user than root reads the key through this group.
+    fsGroup: {{ include "muster.id" (list . .Values.fsGroup) }}
+    {{- end }}
     seccompProfile: { type: RuntimeDefault }
   {{- else }}
   {{- if not .Values.affinity }}
@@ -232,10 +245,16 @@ spec:
   {{- end }}
   securityContext:
     runAsNonRoot: true
-    runAsUser: {{ int .Values.app.runAsUser }}
-    runAsGroup: {{ int .Values.app.runAsGroup }}
+    {{- with .Values.app.runAsUser }}
+    runAsUser: {{ int64 . }}
+    {{- if not (kindIs "invalid" $.Values.app.runAsGroup) }}
+    runAsGroup: {{ int64 $.Values.app.runAsGroup }}
+    {{- end }}
+    {{- end }}
+    {{- with include "muster.id" (list . .Values.fsGroup) }}
     # The volumes belong to this group, and every container is in it. So the app can open the socket (mode 0660).
-    fsGroup: 65532
+    fsGroup: {{ . }}
+    {{- end }}
     seccompProfile: { type: RuntimeDefault }
   {{- end }}
   {{- if .Values.app.containers }}
@@ -266,7 +285,7 @@ spec:
       secret:
         secretName: {{ include "muster.secretName" . | quote }}
         items: [{ key: {{ include "muster.secretKey" . | quote }}, path: keys }]
-        defaultMode: {{ ternary "0400" "0440" $perNode }}
+        defaultMode: {{ ternary "0400" "0440" (and $perNode (not (.Values.agent).runAsUser)) }}
     {{- with concat .Values.extraVolumes .Values.app.volumes }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

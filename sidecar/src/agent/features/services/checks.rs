@@ -16,7 +16,10 @@ use crate::agent::blocking;
 use crate::agent::handle::Handle;
 use crate::agent::process_watch::ProcessWatch;
 use crate::probe::{self, FIRST_PAUSE, Finding};
-use crate::service::{Check, Host};
+use crate::service::{Check, Host, Probe};
+
+/// The time for a client to deliver the result of a check.
+const REPORT_MARGIN: Duration = Duration::from_secs(1);
 
 /// What is checked, and how.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +43,8 @@ struct Checker {
     app: String,
     attachment: Attachment,
     plan: Plan,
+    /// The results of a check that the app's client runs.
+    reports: Option<Receiver<Finding>>,
     process: Option<ProcessWatch>,
     /// When the last check began and ended. `None` if the next is due immediately.
     last: Option<(Instant, Instant)>,
@@ -70,6 +75,8 @@ impl Checks {
             app: app.to_owned(),
             attachment,
             plan: plan.clone(),
+            reports: (plan.check.probe == Some(Probe::Reported))
+                .then(|| handle.expect_reports(app)),
             process: None,
             last: None,
             starting_since: Some(Instant::now()),
@@ -132,7 +139,16 @@ impl Checker {
         let (due, plan) = (Timer::at(self.due()), &self.plan);
         let unwatched = plan.pid_file.as_ref().filter(|_| self.process.is_none());
         let check = async {
-            let began = due.await;
+            let began = match &self.reports {
+                None => due.await,
+                Some(reports) => match next_report(reports, &plan.check).await {
+                    Some(finding) => {
+                        let (health, result) = result_of(finding);
+                        return Step::Checked(Instant::now(), health, result);
+                    }
+                    None => Instant::now(),
+                },
+            };
             let (health, result) = match unwatched {
                 None => result_of(probe::run(&plan.check, &plan.host, &[]).await),
                 Some(path) => match watch_process(path).await {
@@ -211,6 +227,18 @@ impl Checker {
             Some(own.any(|one| one.is_retained && one.state.is_ready()))
         })
     }
+}
+
+/// `None` if the client has not reported for twice the time that a check may take, and a margin.
+async fn next_report(reports: &Receiver<Finding>, check: &Check) -> Option<Finding> {
+    let silence = async {
+        // A pause of the agent uses up only one of these.
+        for _ in 0..2 {
+            Timer::after(check.interval + check.timeout + REPORT_MARGIN).await;
+        }
+        None
+    };
+    or(async { reports.recv().await.ok() }, silence).await
 }
 
 fn result_of((health, note): Finding) -> (AppHealth, CheckResult) {

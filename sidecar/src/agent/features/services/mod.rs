@@ -8,6 +8,7 @@ mod configured;
 mod drain;
 mod members;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
@@ -16,6 +17,7 @@ use std::time::Duration;
 
 use muster_swim::{AppError, CatalogState, Node, ServiceError, Time};
 use smol::Task;
+use smol::channel::{Receiver, Sender, bounded};
 
 use self::checks::{Checks, Plan};
 use self::configured::Configured;
@@ -25,8 +27,15 @@ use super::apps::{AppSnapshot, attached, fit_note};
 use crate::agent::command::{Attached, CommandError};
 use crate::agent::handle::{Feature, Handle};
 use crate::agent::sockets::own_addresses;
+use crate::probe::Finding;
 use crate::service::{Host, Origin, Probe, ServiceSpec};
 use crate::settings::Settings;
+
+/// The phrase by which a wrapper recognizes the refusal of a check.
+pub(crate) const FOREIGN_ADDRESS: &str = "which is not an address of this host";
+
+/// How many reported results may wait for their checker.
+const QUEUED_REPORTS: usize = 16;
 
 /// Why a request about a service failed.
 #[derive(Debug, thiserror::Error)]
@@ -36,10 +45,12 @@ pub(crate) enum ServiceFailure {
     #[error(transparent)]
     Service(#[from] ServiceError),
     #[error(
-        "the check would connect to {0}, which is not an address of this host; turn it off with \
-         `--check none`, or define the service in the agent's configuration"
+        "the check would connect to {0}, {FOREIGN_ADDRESS}; let `muster attach` run it, report its \
+         results with `check.reported`, or define the service in the agent's configuration"
     )]
     ForeignAddress(IpAddr),
+    #[error("{0:?} has no check that its client runs; attach it with `check.reported`")]
+    NotReported(String),
     #[error("cannot store the drain state in {}: {}; nothing was changed", .0.display(), .1)]
     Storage(PathBuf, io::Error),
 }
@@ -61,6 +72,8 @@ struct Services {
     is_embedded: bool,
     drain_file: Option<Arc<drain::File>>,
     configured: Option<Configured>,
+    /// Where the results of the checks that clients run go, by app.
+    reports: BTreeMap<String, Sender<Finding>>,
 }
 
 impl Feature for Services {
@@ -194,6 +207,23 @@ impl Handle {
             .await?;
         self.apply_checks(spec, serving);
         Ok(())
+    }
+
+    /// Passes the result of a check that a client has run to the app's checker.
+    pub(crate) fn report_check(&self, app: &str, finding: Finding) -> Result<(), ServiceFailure> {
+        let services = self.feature::<Services>();
+        match services.reports.get(app).map(|to| to.force_send(finding)) {
+            Some(Ok(_)) => Ok(()),
+            Some(Err(_)) | None => Err(ServiceFailure::NotReported(app.to_owned())),
+        }
+    }
+
+    fn expect_reports(&self, app: &str) -> Receiver<Finding> {
+        let (sender, receiver) = bounded(QUEUED_REPORTS);
+        let reports = &mut self.feature::<Services>().reports;
+        reports.retain(|_, to| !to.is_closed());
+        reports.insert(app.to_owned(), sender);
+        receiver
     }
 
     pub(crate) async fn drain_app(

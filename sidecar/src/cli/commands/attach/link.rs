@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use muster_client::shapes::Registration;
-use muster_client::{AsyncAttached, AsyncClient, AttachmentState, Error};
+use muster_client::{AsyncClient, AttachmentState, Error};
 use smol::Timer;
-use smol::future::{BoxedLocal, or};
+use smol::future::{BoxedLocal, or, pending};
 
 use super::REPORT_TIMEOUT;
+use super::own_check::{Held, Wanted};
 use crate::cli::output::messages;
 use crate::cli::output::notice;
 
@@ -20,10 +20,10 @@ const RETRY_LAST: Duration = Duration::from_secs(1);
 pub(crate) struct Link {
     client: AsyncClient,
     app: String,
-    registration: Registration,
-    held: Option<AsyncAttached>,
+    wanted: Wanted,
+    held: Option<Held>,
     /// The request that is under way. The agent would count the app as lost if it were dropped.
-    attempt: Option<BoxedLocal<Result<AsyncAttached, Error>>>,
+    attempt: Option<BoxedLocal<Result<Held, Error>>>,
     /// The last state of `held` that was reported.
     state: AttachmentState,
     /// The delay before the next attempt. It doubles after each failure.
@@ -37,13 +37,13 @@ impl Link {
     pub(crate) fn new(
         client: AsyncClient,
         app: String,
-        registration: Registration,
-        held: Option<AsyncAttached>,
+        wanted: Wanted,
+        held: Option<Held>,
     ) -> Link {
         Link {
             client,
             app,
-            registration,
+            wanted,
             held,
             attempt: None,
             state: AttachmentState::Attached,
@@ -62,16 +62,22 @@ impl Link {
 
     /// The number of the current attachment, if there is one.
     pub(crate) fn attachment(&self) -> Option<u64> {
-        let held = self.held.as_ref().filter(|held| is_attached(held.state()));
-        held.map(AsyncAttached::attachment)
+        let (held, _) = self.held.as_ref()?;
+        is_attached(held.state()).then(|| held.attachment())
     }
 
     /// Waits until the attachment changes, or makes one attempt to reattach. Call it in a loop. The
     /// future is cancel-safe.
     pub(crate) async fn keep(&mut self) {
         match &mut self.held {
-            Some(held) => {
-                let state = held.changed(self.state).await;
+            Some((held, check)) => {
+                let checks = async {
+                    match check.as_ref().filter(|_| is_attached(self.state)) {
+                        Some(check) => check.run(&self.client, &self.app).await,
+                        None => pending().await,
+                    }
+                };
+                let state = or(held.changed(self.state), checks).await;
                 self.enter(state.unwrap_or(AttachmentState::Detached));
             }
             None => {
@@ -115,8 +121,8 @@ impl Link {
 
     fn start_attempt(&mut self) {
         let (client, app) = (self.client.clone(), self.app.clone());
-        let registration = self.registration.clone();
-        let attempt = async move { client.attach_service(&app, &registration).await };
+        let wanted = self.wanted.clone();
+        let attempt = async move { wanted.attach(&client, &app).await };
         self.attempt = Some(Box::pin(attempt));
     }
 

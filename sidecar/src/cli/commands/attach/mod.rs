@@ -5,8 +5,10 @@
 //! agent, and is attached again when the agent is back.
 
 mod link;
+mod own_check;
 mod service_args;
 
+use std::cell::Cell;
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -21,6 +23,7 @@ use smol::Timer;
 use smol::future::{or, pending};
 
 pub(crate) use self::link::Link;
+pub(crate) use self::own_check::Wanted;
 pub(crate) use self::service_args::EndpointArgs;
 use self::service_args::ServiceArgs;
 use crate::access::Class;
@@ -29,6 +32,7 @@ use crate::cli::output::messages;
 use crate::cli::output::notice;
 use crate::cli::support::retry::wait_for_agent;
 use crate::cli::support::unit::{self, Enforcer, NotifySocket};
+use crate::cli::wrapper::health::START_TIMEOUT;
 use crate::cli::wrapper::stop::StopSignalArg;
 use crate::cli::wrapper::supervisor::{End, Program, Role, Signals, Supervised};
 use crate::service::dns_warning;
@@ -120,27 +124,25 @@ async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure>
     let signals = Signals::install_with_abort(args.stop.stop_signal);
     let mut signals =
         signals.map_err(|error| Failure::Message(format!("cannot handle signals: {error}")))?;
+    let has_fed = Cell::new(false);
     if args.leave_on_exit {
         let checked = signals.unless_terminated(require_admin(socket, args.wait));
-        let checked = or(checked, unit::feed_watchdog()).await;
+        let checked = or(checked, unit::feed_watchdog_if_late(&has_fed)).await;
         checked.map_err(Failure::Signalled)??;
     }
     let (client, status) = match Program::find(&args.command) {
         Ok(program) => {
             let program = program.stopped_by(args.stop.stop_signal, None);
-            let link = signals.unless_terminated(connect(
-                socket,
-                &app,
-                args.service.registration(),
-                args.wait,
-            ));
-            let link = or(link, unit::feed_watchdog()).await;
+            let link =
+                signals.unless_terminated(connect(socket, &app, args.service.wanted(), args.wait));
+            let link = or(link, unit::feed_watchdog_if_late(&has_fed)).await;
             let mut link = link.map_err(Failure::Signalled)??;
             let status = supervise(
                 &program,
                 &mut link,
                 &mut signals,
                 args.service.endpoint.drain,
+                has_fed.get(),
             )
             .await;
             (link.client().clone(), status)
@@ -181,22 +183,23 @@ async fn require_admin(socket: Option<&Path>, wait: Duration) -> Result<(), Fail
 async fn connect(
     socket: Option<&Path>,
     app: &str,
-    registration: Registration,
+    wanted: Wanted,
     wait: Duration,
 ) -> Result<Link, Error> {
+    let registration = &wanted.registration;
     let service = registration.service.as_deref().unwrap_or(app);
     if let Some(warning) = registration.port.and_then(|_| dns_warning(service)) {
         notice!("{warning}; choose another with --service");
     }
     let attach = async || {
         let client = AsyncClient::find(socket)?;
-        let mut registration = registration.clone();
+        let mut wanted = wanted.clone();
         if let Some((name, token)) = enclosing_lock(&client).filter(|_| registration.port.is_some())
         {
-            bind_to_lock(&mut registration, (&name, token));
+            bind_to_lock(&mut wanted.registration, (&name, token));
         }
-        let held = client.attach_service(app, &registration).await?;
-        Ok(Link::new(client, app.to_owned(), registration, Some(held)))
+        let held = wanted.attach(&client, app).await?;
+        Ok(Link::new(client, app.to_owned(), wanted, Some(held)))
     };
     wait_for_agent(wait, attach).await
 }
@@ -215,12 +218,14 @@ pub(crate) fn bind_to_lock(registration: &mut Registration, (name, token): (&str
     meta.insert(Service::TOKEN_KEY.to_owned(), token.to_string());
 }
 
-/// Runs the command to its end and keeps it attached meanwhile.
+/// Runs the command to its end and keeps it attached meanwhile. If the wrapper `has_fed` the unit's
+/// watchdog, that is armed, and the wrapper continues until the command has started.
 async fn supervise(
     program: &Program,
     link: &mut Link,
     signals: &mut Signals,
     drain_time: Option<Duration>,
+    has_fed: bool,
 ) -> Result<(), Failure> {
     let (client, app) = (link.client().clone(), link.app().to_owned());
     let before_term = async {
@@ -234,7 +239,7 @@ async fn supervise(
         ("MUSTER_SOCKET", client.socket().as_os_str()),
         ("MUSTER_APP", OsStr::new(&app)),
     ];
-    variables.extend(notifications.iter().flat_map(NotifySocket::variables));
+    variables.extend(notifications.iter().map(NotifySocket::variable));
     let command = match Supervised::start(program, &variables, Role::Attached).await {
         Ok(command) => command.expect("only a lease can expire"),
         Err(problem) => {
@@ -249,12 +254,24 @@ async fn supervise(
         }
     };
     let relay = async {
-        while let Some(socket) = &notifications {
-            unit::relay(&socket.receive().await, Enforcer::ServiceManager);
+        let Some(socket) = &notifications else {
+            return pending().await;
+        };
+        let next = async || {
+            let message = socket.receive().await;
+            unit::relay(&message, Enforcer::ServiceManager);
+            message.says("READY=1") || message.says("WATCHDOG=1")
+        };
+        if has_fed {
+            let late = async { _ = Timer::after(START_TIMEOUT).await };
+            let started = async { while !next().await {} };
+            or(or(started, late), unit::feed_watchdog()).await;
         }
-        pending().await
+        loop {
+            next().await;
+        }
     };
-    let ended = command.wait_with(Some(signals), before_term);
+    let ended = command.wait_with(Some(signals), before_term, async {});
     let outcome = or(ended, or(keep_attached, relay)).await;
     for message in notifications.iter().flat_map(NotifySocket::remaining) {
         unit::relay(&message, Enforcer::ServiceManager);

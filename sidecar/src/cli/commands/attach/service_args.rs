@@ -1,12 +1,14 @@
 //! The flags that make an attached app a service.
 
 use std::net::IpAddr;
+use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
 use humantime::{format_duration, parse_duration};
 use muster_client::shapes::{Check, Registration};
 
+use super::Wanted;
 use crate::cli::wrapper::http_check::HttpCheckArgs;
 
 #[derive(Debug, Args)]
@@ -79,7 +81,7 @@ impl EndpointArgs {
 }
 
 impl ServiceArgs {
-    pub(super) fn registration(&self) -> Registration {
+    pub(super) fn wanted(&self) -> Wanted {
         let mut registration = self.endpoint.registration();
         let written = |duration: Option<Duration>| {
             duration.map(|duration| format_duration(duration).to_string())
@@ -90,7 +92,11 @@ impl ServiceArgs {
         (check.failures, check.successes) = (self.check_failures, self.check_successes);
         self.http.apply(&mut check);
         registration.check = registration.port.map(|_| check);
-        registration
+        let ca_file = self.http.ca_file().map(Path::to_owned);
+        Wanted {
+            registration,
+            ca_file,
+        }
     }
 }
 

@@ -26,6 +26,9 @@ const UNDECIDED: Duration = Duration::from_secs(15);
 /// How often a waiter with `--port` checks whether its member is drained.
 const DRAIN_CHECK: Duration = Duration::from_millis(500);
 
+const EARLIER_AGENT: &str = "--priority and a --stop-timeout near or above 30s need an agent of \
+    release 0.5: upgrade the agent, or restart it after its upgrade";
+
 /// A lock that is held.
 pub(super) struct Acquired {
     pub(super) client: AsyncClient,
@@ -70,8 +73,7 @@ impl From<Error> for Failed {
         let is_unknown_option = matches!(&error, Error::Refused(problem)
             if problem.detail.contains("timeout, value, app, resume, until"));
         if is_unknown_option {
-            let text = "--priority, --eligible and a --stop-timeout near or above 30s need an agent of release 0.5: upgrade the agent, or restart it after its upgrade";
-            Failed::Final(NotAcquired::Refused(text.to_owned()))
+            Failed::Final(NotAcquired::Refused(EARLIER_AGENT.to_owned()))
         } else if error.is_problem("no-coordinator") {
             Failed::Undecided(text)
         } else if error.is_transient() {
@@ -237,6 +239,10 @@ impl Waiting {
             &before,
         ) {
             (Err(Failed::Undecided(_) | Failed::Final(NotAcquired::TimedOut(_))), Err(why)) => {
+                Err(Failed::PassedOver(not_eligible(why)))
+            }
+            // Such an agent cannot list an ineligible waiter, so this one waits without a request.
+            (Err(Failed::Final(NotAcquired::Refused(text))), Err(why)) if text == EARLIER_AGENT => {
                 Err(Failed::PassedOver(not_eligible(why)))
             }
             (outcome, _) => outcome,

@@ -5,7 +5,7 @@ use muster_client::shapes::Registration;
 use muster_swim::App;
 
 use super::LockArgs;
-use crate::cli::commands::attach::{Link, bind_to_lock};
+use crate::cli::commands::attach::{Link, Wanted, bind_to_lock};
 use crate::cli::output::notice;
 use crate::service::{Origin, ServiceSpec, dns_warning};
 
@@ -44,6 +44,10 @@ impl Endpoint {
     pub(super) fn link(&self, client: &AsyncClient, lock: (&str, u64)) -> Link {
         let mut registration = self.registration.clone();
         bind_to_lock(&mut registration, lock);
-        Link::new(client.clone(), self.app.clone(), registration, None)
+        let wanted = Wanted {
+            registration,
+            ca_file: None,
+        };
+        Link::new(client.clone(), self.app.clone(), wanted, None)
     }
 }

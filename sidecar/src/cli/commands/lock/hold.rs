@@ -22,7 +22,7 @@ use crate::cli::support::switchover::STOP_TIMEOUT;
 use crate::cli::support::unit;
 use crate::cli::wrapper::health::Subject;
 use crate::cli::wrapper::supervisor::{
-    Lease, Outcome, Process, Role, SharedLease, Signals, Supervised,
+    End, Lease, Outcome, Process, Role, SharedLease, Signals, Supervised,
 };
 use crate::clock::since_boot;
 
@@ -165,8 +165,12 @@ pub(super) async fn hold(
         or(renewals, moved),
         or(health, publish(link.as_mut(), &passed)),
     );
-    let outcome = or(command.wait_with(Some(signals), unlist()), others).await;
+    let ended = command.wait_with(Some(signals), unlist(), monitor.until_reloadable());
+    let outcome = or(ended, others).await;
     monitor.relay_remaining();
+    if outcome.end == End::KILLED && command.is_overdue() {
+        notice!("the command did not stop within --stop-timeout, and was killed");
+    }
     if let Some(link) = &mut link {
         link.finish_attempt().await;
     }

@@ -189,7 +189,7 @@ pub(crate) fn run(socket: Option<&Path>, args: &LockArgs) -> Result<(), Failure>
             // Closing would not do: a daemon may have inherited the descriptor.
             lock.lines.get_mut().release();
             if let Some(Held { exit, has_stalled }) = status? {
-                if has_stalled {
+                if has_stalled && job.health.is_watchdog_of_unit() {
                     unit::trigger_watchdog();
                 }
                 return exit;

@@ -163,9 +163,10 @@ async fn handle_signals(mut signals: Signals, requests: Sender<Request>) -> Resu
         if signals.asks_to_stop(signal) {
             let _ = requests.try_send(std::mem::replace(&mut next_stop, Request::Kill));
             signals.merge_repeats(signal).await;
-        } else if [Signal::HUP, Signal::USR1, Signal::USR2].contains(&signal) {
+        } else if unit::RELOAD_SIGNALS.contains(&signal) {
             signals.merge_repeats(signal).await;
             let _ = requests.try_send(Request::Forward(signal));
+            unit::reloaded();
         } else {
             return Err(Failure::Signalled(signal));
         }

@@ -6,10 +6,14 @@
 
 pub(crate) mod socket;
 
+use std::cell::Cell;
 use std::env;
 use std::os::fd::AsFd;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use rustix::process::Signal;
+use rustix::time::{ClockId, clock_gettime};
 use smol::Timer;
 use smol::future::pending;
 
@@ -22,9 +26,18 @@ pub(crate) const EXEC_PID: &str = "SYSTEMD_EXEC_PID";
 /// What is left for a start after the wrapper has waited. It is systemd's default limit.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 
+/// A wait that takes little of the time until the first `WATCHDOG=1`.
+const SHORT_WAIT: Duration = Duration::from_secs(1);
+
 /// Notifications that concern the sender itself. With another main process, for example, systemd
 /// would no longer signal the wrapper or wait for it.
 const NOT_RELAYED: [&str; 3] = ["MAINPID", "BARRIER", "NOTIFYACCESS"];
+
+/// The signals with which units ask their programs to reload.
+pub(crate) const RELOAD_SIGNALS: [Signal; 3] = [Signal::HUP, Signal::USR1, Signal::USR2];
+
+/// Whether the wrapper has completed the unit's start itself.
+static IS_READY: AtomicBool = AtomicBool::new(false);
 
 /// Who acts when the command stops feeding the watchdog.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -63,7 +76,25 @@ pub(crate) fn set_status(status: &str) {
 
 /// Completes the unit's start.
 pub(crate) fn ready() {
+    IS_READY.store(true, Ordering::Relaxed);
     notify("READY=1\n");
+}
+
+/// Whether systemd may ask for a reload although the command has not said that it is ready.
+pub(crate) fn is_ready_without_command() -> bool {
+    IS_READY.load(Ordering::Relaxed) && is_notifying() && is_main_process()
+}
+
+/// Completes a reload that no command answers, which `Type=notify-reload` would wait for.
+pub(crate) fn reloaded() {
+    if is_ready_without_command() {
+        let now = Duration::try_from(clock_gettime(ClockId::Monotonic)).unwrap_or_default();
+        notify(&format!(
+            "RELOADING=1\nMONOTONIC_USEC={}\n",
+            now.as_micros()
+        ));
+        ready();
+    }
 }
 
 /// Keeps a wait of up to `time` from using up the unit's start timeout.
@@ -75,11 +106,9 @@ pub(crate) fn delay_start(time: Duration) {
     notify(&format!("EXTEND_TIMEOUT_USEC={micros}\n"));
 }
 
-/// Makes the unit end with the result `watchdog`, if it has a watchdog.
+/// Makes the unit end with the result `watchdog`.
 pub(crate) fn trigger_watchdog() {
-    if watchdog().is_some() {
-        notify("WATCHDOG=trigger\n");
-    }
+    notify("WATCHDOG=trigger\n");
 }
 
 /// Feeds the unit's watchdog until the future is dropped.
@@ -91,6 +120,14 @@ pub(crate) async fn feed_watchdog<T>() -> T {
         notify("WATCHDOG=1\n");
         Timer::after(period / 2).await;
     }
+}
+
+/// Feeds the unit's watchdog during a wait before the command starts, unless the wait is short. The
+/// first `WATCHDOG=1` arms the watchdog, which `Type=notify` otherwise does only after the start.
+pub(crate) async fn feed_watchdog_if_late<T>(has_fed: &Cell<bool>) -> T {
+    Timer::after(watchdog().map_or(SHORT_WAIT, |period| SHORT_WAIT.min(period / 4))).await;
+    has_fed.set(true);
+    feed_watchdog().await
 }
 
 /// Repeats a message of the command as one of this process.

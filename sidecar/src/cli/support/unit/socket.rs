@@ -2,7 +2,7 @@
 
 use std::env;
 use std::ffi::{OsStr, OsString};
-use std::fs::{self, Permissions};
+use std::fs::{self, File, Permissions};
 use std::io::{self, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
@@ -10,7 +10,9 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::Path;
+use std::time::Duration;
 
+use rustix::fs::{FlockOperation, flock};
 use rustix::net::sockopt::set_socket_passcred;
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, UCred, recvmsg};
 use rustix::process::geteuid;
@@ -36,13 +38,28 @@ const QUEUED: usize = 512;
 pub(crate) struct NotifySocket {
     socket: Async<UnixDatagram>,
     address: OsString,
-    _directory: Option<TempDir>,
+    /// With the descriptor that locks it.
+    _directory: Option<(TempDir, File)>,
 }
 
 /// Dropping it closes its descriptors, which is what `sd_notify_barrier` waits for.
 pub(crate) struct Message {
     pub(crate) text: String,
     pub(super) descriptors: Vec<OwnedFd>,
+}
+
+impl Message {
+    /// Whether it has this line, such as `READY=1`.
+    pub(crate) fn says(&self, assignment: &str) -> bool {
+        self.text.lines().any(|line| line == assignment)
+    }
+
+    /// The time in a field such as `WATCHDOG_USEC`.
+    pub(crate) fn time(&self, field: &str) -> Option<Duration> {
+        let mut lines = self.text.lines();
+        let value = lines.find_map(|line| line.strip_prefix(field)?.strip_prefix('='))?;
+        value.parse().ok().map(Duration::from_micros)
+    }
 }
 
 impl NotifySocket {
@@ -64,15 +81,18 @@ impl NotifySocket {
         let directory = TempDir::with_prefix_in(PREFIX, parent)?;
         let path = std::path::absolute(directory.path().join(FILE))?;
         let socket = UnixDatagram::bind(&path)?;
-        fs::set_permissions(&path, Permissions::from_mode(0o777))?;
+        // systemd-tmpfiles spares a directory that is locked, and a file with the sticky bit.
+        let lock = File::open(&directory)?;
+        let _ = flock(&lock, FlockOperation::NonBlockingLockExclusive);
+        fs::set_permissions(&path, Permissions::from_mode(0o1777))?;
         fs::set_permissions(&directory, Permissions::from_mode(0o711))?;
-        NotifySocket::new(socket, path.into(), Some(directory))
+        NotifySocket::new(socket, path.into(), Some((directory, lock)))
     }
 
     fn new(
         socket: UnixDatagram,
         address: OsString,
-        directory: Option<TempDir>,
+        directory: Option<(TempDir, File)>,
     ) -> io::Result<NotifySocket> {
         set_socket_passcred(&socket, true)?;
         Ok(NotifySocket {
@@ -82,13 +102,9 @@ impl NotifySocket {
         })
     }
 
-    /// What the command needs in its environment. An empty value removes the variable.
-    pub(crate) fn variables(&self) -> [(&'static str, &OsStr); 2] {
-        // The wrapper's id would disable the watchdog in the command.
-        [
-            (NOTIFY_SOCKET, &self.address),
-            ("WATCHDOG_PID", OsStr::new("")),
-        ]
+    /// What the command needs in its environment.
+    pub(crate) fn variable(&self) -> (&'static str, &OsStr) {
+        (NOTIFY_SOCKET, &self.address)
     }
 
     /// The next message from the command. The future is cancel-safe.

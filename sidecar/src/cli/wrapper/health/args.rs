@@ -21,7 +21,7 @@ const USAGE: u8 = 2;
 const FAILURES: u32 = 5;
 
 /// Enough for a database to replay its log.
-const START_TIMEOUT: Duration = Duration::from_secs(300);
+pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(300);
 
 const SYNTAX: &str =
     "a check must be http:/PATH, https:/PATH, a URL, tcp, tcp:PORT, exec:COMMAND or none";
@@ -29,7 +29,6 @@ const SYNTAX: &str =
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Health")]
 #[command(group = clap::ArgGroup::new("checks").arg("check").multiple(true))]
-#[command(group = clap::ArgGroup::new("monitored").args(["check", "watchdog"]).multiple(true))]
 pub(crate) struct HealthArgs {
     /// Stop the command if this keeps failing: http:/PATH, https:/PATH, a URL, tcp, tcp:PORT,
     /// exec:COMMAND or none. A TCP check does not detect a hang
@@ -67,7 +66,7 @@ pub(crate) struct HealthArgs {
 
     /// How long the command may take to pass its first check, or to send READY=1 or WATCHDOG=1
     /// [default: 5m]
-    #[arg(long, value_name = "DURATION", requires = "monitored")]
+    #[arg(long, value_name = "DURATION")]
     #[arg(value_parser = |text: &str| duration_within(text, (millis(100), secs(86_400))))]
     start_timeout: Option<Duration>,
 }
@@ -85,6 +84,14 @@ impl HealthArgs {
             .as_ref()
             .map(|fields| self.check(fields, port, true));
         let check = check.transpose().map_err(|why| invalid("--check", &why))?;
+        if self.start_timeout.is_some()
+            && check.is_none()
+            && self.watchdog.is_none()
+            && !unit::is_notifying()
+        {
+            let why = "it needs --check, --watchdog, or a unit with WatchdogSec=";
+            return Err(invalid("--start-timeout", why));
+        }
         Ok(Health {
             check: check.filter(|check| check.probe.is_some()),
             watchdog: self.watchdog.or_else(unit::watchdog),
@@ -118,6 +125,9 @@ impl HealthArgs {
         let mut check = check.map_err(|error| error.text)?;
         if check.port == 0 && matches!(check.probe, Some(Probe::Tcp | Probe::Http(_))) {
             return Err("it names no port; write tcp:PORT or http://127.0.0.1:PORT/PATH, or add --port to `muster lock`".into());
+        }
+        if has_options {
+            self.http.follow_ca_file(&mut check);
         }
         check.interval = self.check_interval.unwrap_or(check.interval);
         check.timeout = self.check_timeout.unwrap_or(check.timeout);

@@ -14,10 +14,11 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use muster_client::shapes::Failure;
+use smol::Timer;
 use smol::channel::{Receiver, Sender, bounded};
 use smol::future::{or, pending};
 
-pub(crate) use self::args::{HealthArgs, check_fields};
+pub(crate) use self::args::{HealthArgs, START_TIMEOUT, check_fields};
 pub(crate) use self::eligibility::Eligibility;
 use crate::cli::support::unit::{self, Enforcer, NotifySocket};
 use crate::service::Check;
@@ -39,6 +40,8 @@ pub(crate) struct Monitor<'a> {
     /// The present failures of the check and of the watchdog.
     failures: [RefCell<Option<Failure>>; 2],
     changes: (Sender<()>, Receiver<()>),
+    /// Closed when the command has shown that it has started.
+    start: (Sender<()>, Receiver<()>),
 }
 
 /// The running command, as its monitor needs it.
@@ -56,6 +59,11 @@ pub(crate) struct Subject<'a> {
 }
 
 impl Health {
+    /// Whether the unit or the command has asked for the watchdog, and not only `--watchdog`.
+    pub(crate) fn is_watchdog_of_unit(&self) -> bool {
+        !self.is_ready_when_alive || unit::watchdog().is_some()
+    }
+
     pub(crate) fn monitor(&self) -> io::Result<Monitor<'_>> {
         let is_needed = self.watchdog.is_some() || unit::is_notifying();
         let socket = is_needed.then(NotifySocket::bind).transpose()?;
@@ -65,14 +73,15 @@ impl Health {
             socket,
             failures: Default::default(),
             changes: bounded(1),
+            start: bounded(1),
         })
     }
 }
 
 impl Monitor<'_> {
-    /// What the command needs in its environment. An empty value removes the variable.
+    /// What the command needs in its environment.
     pub(crate) fn variables(&self) -> Vec<(&'static str, OsString)> {
-        let socket = self.socket.iter().flat_map(NotifySocket::variables);
+        let socket = self.socket.iter().map(NotifySocket::variable);
         let socket = socket.map(|(name, value)| (name, value.to_owned()));
         let micros = |period: Duration| period.as_micros().to_string().into();
         let period = self.health.watchdog.map(micros);
@@ -110,11 +119,23 @@ impl Monitor<'_> {
         };
         let watchdog = async {
             match &self.socket {
-                Some(socket) => watchdog::run(socket, self.health, subject, &|of| set(1, of)).await,
+                Some(socket) => {
+                    let on_start = || _ = self.start.0.close();
+                    watchdog::run(socket, self.health, subject, &|of| set(1, of), &on_start).await
+                }
                 None => pending().await,
             }
         };
         or(checks, watchdog).await
+    }
+
+    /// systemd delays a reload until a program has started, and so has its signal handler. The unit
+    /// of a former standby has started long ago, so the wrapper does that.
+    pub(crate) async fn until_reloadable(&self) {
+        if unit::is_ready_without_command() {
+            let late = async { _ = Timer::after(self.health.start_timeout).await };
+            or(async { _ = self.start.1.recv().await }, late).await;
+        }
     }
 
     /// Why the command counts as failed now, if it does.

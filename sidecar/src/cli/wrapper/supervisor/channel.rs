@@ -63,8 +63,8 @@ pub(super) enum Order {
     /// Kill what is left at this time.
     KillAt(Duration),
     Abort,
-    /// Like `Abort`, and kill what is left at this time.
-    AbortBy(Duration),
+    /// Send TERM to all processes, and kill what is left at this time or when the lease ends.
+    TerminateBy(Duration),
     /// The wrapper received this signal.
     Signal {
         signal: i32,

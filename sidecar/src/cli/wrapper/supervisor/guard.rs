@@ -34,7 +34,10 @@ pub(super) const NAME: &str = "command-guard";
 /// process substitution does.
 const SETTLE: Duration = Duration::from_millis(100);
 
-/// How long they have between TERM and KILL.
+/// How long a shell script has to act on its stop signal alone.
+const SHELL_DELAY: Duration = Duration::from_secs(1);
+
+/// How long leftover processes have between TERM and KILL.
 const LEFTOVER_GRACE: Duration = Duration::from_secs(2);
 
 /// How long they may clean up after a TERM that somebody sent to all of them, as when a service
@@ -89,12 +92,14 @@ pub(super) fn run() -> io::Result<()> {
         end: None,
         is_aborted: false,
         was_running_at_abort: false,
+        was_killed: false,
         term_at: None,
         kill_at: None,
         stop_by: None,
         stopping: Vec::new(),
         stop_deadline: Duration::ZERO,
         got_term: Vec::new(),
+        run_by_shell: None,
         terminated: BTreeMap::new(),
         has_signalled_hidden: false,
         has_reported_unkillable: false,
@@ -172,9 +177,12 @@ struct Guard {
     timer: OwnedFd,
     /// How the command ended, once it has.
     end: Option<End>,
-    /// The lease is lost, or the wrapper gave up on the command.
+    /// The lease is lost.
     is_aborted: bool,
+    /// The command was running then, or when the wrapper gave up on it.
     was_running_at_abort: bool,
+    /// It got KILL together with its descendants, so it has not left them running.
+    was_killed: bool,
     /// When all descendants get TERM, until that is done.
     term_at: Option<Duration>,
     /// From when on they get KILL.
@@ -186,6 +194,8 @@ struct Guard {
     stop_deadline: Duration,
     /// Descendants that received TERM from anybody. None gets it twice.
     got_term: Vec<Pid>,
+    /// What a shell was running when it got its stop signal, and when those get it too.
+    run_by_shell: Option<(Duration, Vec<Pid>)>,
     /// The processes that the guard signalled after the command exited.
     terminated: BTreeMap<i32, Process>,
     has_signalled_hidden: bool,
@@ -216,7 +226,11 @@ impl Guard {
             if !has_children || self.may_leave_processes() {
                 return;
             }
-            let deadline = self.terminate();
+            let deadline = self
+                .terminate()
+                .into_iter()
+                .chain(self.stop_for_shell())
+                .min();
             self.sleep_until(deadline);
         }
     }
@@ -291,11 +305,11 @@ impl Guard {
                 }
                 Received::Message(Order::Reconnected) => self.abort(),
                 Received::Message(Order::StopBy(kill_at)) => self.stop_by(kill_at),
-                Received::Message(Order::KillAt(kill_at)) => self.stop_by = Some(kill_at),
+                Received::Message(Order::KillAt(kill_at)) => self.limit_stop(kill_at),
                 Received::Message(Order::Abort) => self.abort(),
-                Received::Message(Order::AbortBy(kill_at)) => {
-                    self.abort();
-                    self.kill_at = self.kill_at.map(|at| at.min(kill_at));
+                Received::Message(Order::TerminateBy(kill_at)) => {
+                    self.term_all();
+                    self.limit_stop(kill_at);
                 }
                 Received::Message(Order::Signal {
                     signal,
@@ -349,10 +363,37 @@ impl Guard {
 
     fn send_to_command(&mut self, signal: Signal) {
         // Once it is reaped, its id may be another process's.
-        if self.end.is_none() && kill_process(self.command, signal).is_ok() {
+        if self.end.is_some() {
+            return;
+        }
+        if signal == self.stop_signal
+            && [Signal::INT, Signal::QUIT, Signal::WINCH].contains(&signal)
+        {
+            let children = descendants::run_by_shell(self.command);
+            self.run_by_shell
+                .get_or_insert((since_boot() + SHELL_DELAY, children));
+        }
+        if kill_process(self.command, signal).is_ok() {
             self.got_term
                 .extend((signal == self.stop_signal).then_some(self.command));
         }
+    }
+
+    /// A shell defers or ignores the signals of a terminal while it waits for a program, because a
+    /// terminal signals both. Returns when to look again.
+    fn stop_for_shell(&mut self) -> Option<Duration> {
+        if let Some((_, children)) = self.run_by_shell.take_if(|(at, _)| since_boot() >= *at) {
+            for child in descendants::list(&[]) {
+                if children.contains(&child.pid())
+                    && !child.ignores(self.stop_signal)
+                    && !self.got_term.contains(&child.pid())
+                {
+                    child.signal(self.stop_signal);
+                    self.got_term.push(child.pid());
+                }
+            }
+        }
+        self.run_by_shell.as_ref().map(|(at, _)| *at)
     }
 
     /// Somebody else has sent TERM to these descendants.
@@ -371,22 +412,29 @@ impl Guard {
 
     /// The command decides how to stop its own children, so only it gets TERM now.
     fn stop_by(&mut self, kill_at: Duration) {
-        self.stop_by = Some(kill_at);
+        self.limit_stop(kill_at);
         if !self.got_term.contains(&self.command) {
             self.send_to_command(self.stop_signal);
         }
         self.send_to_command(Signal::CONT);
     }
 
+    fn limit_stop(&mut self, kill_at: Duration) {
+        self.stop_by = Some(self.stop_by.map_or(kill_at, |at| at.min(kill_at)));
+    }
+
+    fn term_all(&mut self) {
+        self.was_running_at_abort |= self.end.is_none();
+        self.term_at = Some(since_boot());
+    }
+
     fn abort(&mut self) {
         if std::mem::replace(&mut self.is_aborted, true) {
             return;
         }
-        self.was_running_at_abort = self.end.is_none();
-        let now = since_boot();
-        let kill_at = self.lease.map_or(now, |lease| lease.kill_at());
+        self.term_all();
+        let kill_at = self.lease.map_or_else(since_boot, |lease| lease.kill_at());
         self.kill_at = Some(self.kill_at.map_or(kill_at, |at| at.min(kill_at)));
-        self.term_at = Some(now);
     }
 
     /// Sends the signals that are due, and returns when to look again.
@@ -407,6 +455,7 @@ impl Guard {
         let is_cleaning_up = now < self.stop_deadline && alive.iter().any(is_stopping);
         match kill_at.filter(|at| now >= *at) {
             Some(kill_at) => {
+                self.was_killed |= self.end.is_none();
                 alive.iter().for_each(|one| self.send(one, Signal::KILL));
                 if now >= kill_at + UNKILLABLE && !alive.is_empty() {
                     if !std::mem::replace(&mut self.has_reported_unkillable, true) {
@@ -453,7 +502,7 @@ impl Guard {
     fn send(&mut self, process: &Process, signal: Signal) {
         process.signal(signal);
         self.has_signalled_hidden |= process.is_hidden();
-        if !self.was_running_at_abort {
+        if !self.was_running_at_abort && !self.was_killed {
             let pid = process.pid().as_raw_pid();
             self.terminated.insert(pid, process.clone());
         }

@@ -1,8 +1,9 @@
 //! Gives a command the variables that must have its own process id.
 //!
-//! A program uses the sockets of its unit only if `LISTEN_PID` is its id. That id is unknown before
-//! the fork, and the environment is fixed by then. So the guard starts this helper, which sets the
-//! variables and replaces itself with the command.
+//! A program uses the sockets of its unit only if `LISTEN_PID` is its id, and feeds the watchdog
+//! only if `WATCHDOG_PID` is. That id is unknown before the fork, and the environment is fixed by
+//! then. So the guard starts this helper, which sets the variables and replaces itself with the
+//! command.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::process::CommandExt;
@@ -14,15 +15,21 @@ use super::Program;
 use crate::cli::support::unit::EXEC_PID;
 use crate::service_manager::{NOTIFY_SOCKET, names_this_process};
 
+const WATCHDOG_PID: &str = "WATCHDOG_PID";
+
 pub(super) const NAME: &str = "command-launcher";
 
 /// The variables that must name a command which also gets these `variables`.
 pub(super) fn pid_variables(variables: &[(&str, &OsStr)]) -> Vec<String> {
-    let notifies_wrapper = variables.iter().any(|(name, _)| *name == NOTIFY_SOCKET);
+    let gets = |variable: &str| variables.iter().any(|(name, _)| *name == variable);
     let is_needed = |name: &&str| {
-        names_this_process(name) == Some(true) || *name == EXEC_PID && notifies_wrapper
+        names_this_process(name) == Some(true)
+            || *name == EXEC_PID && gets(NOTIFY_SOCKET)
+            || *name == WATCHDOG_PID && gets("WATCHDOG_USEC")
     };
-    let needed = ["LISTEN_PID", EXEC_PID].into_iter().filter(is_needed);
+    let needed = ["LISTEN_PID", EXEC_PID, WATCHDOG_PID]
+        .into_iter()
+        .filter(is_needed);
     needed.map(str::to_owned).collect()
 }
 

@@ -274,11 +274,11 @@ impl Supervised {
         self.channel.send(&Order::Abort);
     }
 
-    /// Stops a command that has failed, while the lease is still renewed. It gets its stop timeout,
-    /// or else is [terminated](Supervised::terminate).
+    /// [Terminates](Supervised::terminate) a command that has failed, while the lease is still
+    /// renewed. A stop timeout replaces the termination grace.
     pub(crate) fn stop_as_failed(&self) {
         match self.stop_timeout {
-            Some(_) => self.stop_by(Duration::MAX),
+            Some(_) => self.terminate_by(self.limit_stop(Duration::MAX)),
             None => self.terminate(),
         }
     }
@@ -286,9 +286,17 @@ impl Supervised {
     /// Terminates the command and its descendants: TERM now, and KILL after the termination grace.
     pub(crate) fn terminate(&self) {
         let grace = self.lease.as_ref().map(|lease| lease.get().grace());
+        self.terminate_by(since_boot() + grace.unwrap_or_default());
+    }
+
+    fn terminate_by(&self, kill_at: Duration) {
         self.is_stopping.set(true);
-        self.channel
-            .send(&Order::AbortBy(since_boot() + grace.unwrap_or_default()));
+        self.channel.send(&Order::TerminateBy(kill_at));
+    }
+
+    /// Whether the stop timeout, or another deadline of a graceful stop, has passed.
+    pub(crate) fn is_overdue(&self) -> bool {
+        self.stop_by.get().is_some_and(|at| since_boot() >= at)
     }
 
     /// Whether the command has been asked to stop, by a signal or by the wrapper.
@@ -299,17 +307,19 @@ impl Supervised {
     /// Waits until the command has exited, and under a lease its descendants too. Forwards
     /// `signals` meanwhile. Call it once.
     pub(crate) async fn wait(&self, signals: Option<&mut Signals>) -> Outcome {
-        self.wait_with(signals, async {}).await
+        self.wait_with(signals, async {}, async {}).await
     }
 
     /// Like [`Supervised::wait`], but the first TERM or stop signal is forwarded only after
-    /// `before_term`, or when another signal asks to stop.
+    /// `before_term`, or when another signal asks to stop. A reload likewise waits for
+    /// `before_reload`.
     pub(crate) async fn wait_with(
         &self,
         signals: Option<&mut Signals>,
         before_term: impl Future<Output = ()>,
+        before_reload: impl Future<Output = ()>,
     ) -> Outcome {
-        let mut before_term = Some(before_term);
+        let (mut before_term, mut before_reload) = (Some(before_term), Some(before_reload));
         let (mut guard, mut witness) = self.helpers.take().expect("it is called once");
         let (mut was_asked_to_stop, mut got_group_interrupt) = (false, false);
         let forward = async {
@@ -329,6 +339,9 @@ impl Supervised {
                 signals.discard(signal);
                 let is_stop = [Signal::TERM, self.stop_signal].contains(&signal);
                 if let Some(first) = before_term.take_if(|_| is_stop) {
+                    or(first, signals.until_asked_to_stop()).await;
+                }
+                if let Some(first) = before_reload.take_if(|_| signals.asks_to_reload(signal)) {
                     or(first, signals.until_asked_to_stop()).await;
                 }
                 if signals.asks_to_stop(signal) && self.stop_timeout.is_some() {

@@ -63,6 +63,10 @@ impl Signals {
         [Signal::TERM, Signal::INT, self.stop_signal].contains(&signal)
     }
 
+    pub(crate) fn asks_to_reload(&self, signal: Signal) -> bool {
+        unit::RELOAD_SIGNALS.contains(&signal) && !self.is_chosen(signal) && unit::is_main_process()
+    }
+
     /// Whether the user has chosen this signal in place of TERM.
     fn is_chosen(&self, signal: Signal) -> bool {
         signal == self.stop_signal && signal != Signal::TERM
@@ -81,7 +85,7 @@ impl Signals {
     }
 
     /// Runs `work` while no command runs, unless such a signal arrives first. For the main process
-    /// of a unit, HUP is a request to reload, and there is nothing to reload yet.
+    /// of a unit, some signals ask for a reload, and there is nothing to reload yet.
     pub(crate) async fn unless_terminated<T>(
         &mut self,
         work: impl Future<Output = T>,
@@ -93,9 +97,10 @@ impl Signals {
                     // Death by QUIT, for example, would fail a unit that was merely stopped.
                     return Err(Signal::TERM);
                 }
-                if signal != Signal::HUP || !unit::is_main_process() {
+                if !self.asks_to_reload(signal) {
                     return Err(signal);
                 }
+                unit::reloaded();
             }
         };
         or(terminated, async { Ok(work.await) }).await

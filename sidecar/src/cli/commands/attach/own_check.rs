@@ -1,0 +1,132 @@
+//! Runs an endpoint's check in the wrapper where the agent cannot: the agent connects only to its
+//! own host, and reads no file of a client. It still judges the results.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use muster_client::shapes::{self, HEALTHS, Registration};
+use muster_client::{AsyncAttached, AsyncClient, Error};
+use muster_swim::AppHealth;
+use smol::Timer;
+
+use crate::agent::{FOREIGN_ADDRESS, local_or_loopback};
+use crate::probe::{self, FIRST_PAUSE, Finding};
+use crate::service::{Check, Host, Origin, ServiceSpec};
+
+/// An app as the flags describe it.
+#[derive(Clone)]
+pub(crate) struct Wanted {
+    pub(crate) registration: Registration,
+    /// The file of the certificates in the check's `ca`.
+    pub(crate) ca_file: Option<PathBuf>,
+}
+
+/// An attachment, and its check if this process runs that.
+pub(crate) type Held = (AsyncAttached, Option<OwnCheck>);
+
+pub(crate) struct OwnCheck {
+    check: Check,
+    /// Where the server may be, in the order of the attempts.
+    hosts: Vec<Host>,
+}
+
+impl Wanted {
+    pub(crate) async fn attach(&self, client: &AsyncClient, app: &str) -> Result<Held, Error> {
+        let by_agent = async || Ok((client.attach_service(app, &self.registration).await?, None));
+        if self.ca_file.is_none() {
+            match by_agent().await {
+                Err(error) if mentions(&error, FOREIGN_ADDRESS) => {}
+                other => return other,
+            }
+        }
+        // The agent names what is wrong with a definition.
+        let Some(mut spec) = self.spec(app) else {
+            return by_agent().await;
+        };
+        if let Some(path) = &self.ca_file {
+            spec.check.follow_ca_file(path);
+        }
+        let hosts = match spec
+            .check
+            .host
+            .clone()
+            .or(spec.service.address.map(Host::Ip))
+        {
+            Some(host) => vec![host],
+            None => hosts_of_member(client.status().await?.addr.ip()),
+        };
+        let (check, mut registration) = (spec.check, self.registration.clone());
+        let (given, mut reported) = (
+            registration.check.unwrap_or_default(),
+            shapes::Check::default(),
+        );
+        (reported.interval, reported.timeout) = (given.interval, given.timeout);
+        (reported.failures, reported.successes) = (given.failures, given.successes);
+        reported.reported = Some(true);
+        registration.check = Some(reported);
+        match client.attach_service(app, &registration).await {
+            // An agent of release 0.4.
+            Err(error) if mentions(&error, "check.reported is unknown") => by_agent().await,
+            result => Ok((result?, Some(OwnCheck { check, hosts }))),
+        }
+    }
+
+    fn spec(&self, app: &str) -> Option<ServiceSpec> {
+        let fields = serde_json::json!(self.registration);
+        ServiceSpec::parse(app, fields.as_object()?, Origin::Api).ok()?
+    }
+}
+
+impl OwnCheck {
+    /// Reports results until the future is dropped. The first comes immediately.
+    pub(crate) async fn run<T>(&self, client: &AsyncClient, app: &str) -> T {
+        let (since, mut passes) = (Instant::now(), 0);
+        loop {
+            let began = Instant::now();
+            let (health, note) = self.run_once().await;
+            // The agent notices if the results stay away.
+            let _ = client
+                .report_check(app, HEALTHS[health as usize], &note)
+                .await;
+            let is_starting = passes < self.check.thresholds.successes;
+            if is_starting {
+                passes = if health == AppHealth::Passing {
+                    passes + 1
+                } else {
+                    0
+                };
+            }
+            let hurried: Duration = (since.elapsed() / 10).clamp(FIRST_PAUSE, self.check.interval);
+            let pause = if is_starting {
+                hurried
+            } else {
+                self.check.interval
+            };
+            Timer::at((began + pause).max(Instant::now() + FIRST_PAUSE)).await;
+        }
+    }
+
+    async fn run_once(&self) -> Finding {
+        let mut first = None;
+        for host in &self.hosts {
+            match probe::run(&self.check, host, &[]).await {
+                finding @ (AppHealth::Failing, _) => _ = first.get_or_insert(finding),
+                finding => return finding,
+            }
+        }
+        first.unwrap_or((AppHealth::Failing, String::new()))
+    }
+}
+
+/// A member's address that this process does not have is that of a NAT gateway, or of the host
+/// that publishes the port of this container.
+fn hosts_of_member(member: IpAddr) -> Vec<Host> {
+    let mut addresses = vec![local_or_loopback(member), member];
+    addresses.dedup();
+    addresses.into_iter().map(Host::Ip).collect()
+}
+
+fn mentions(error: &Error, text: &str) -> bool {
+    matches!(error, Error::Refused(problem) if problem.detail.contains(text))
+}
