@@ -39,6 +39,7 @@ mod history;
 mod listener_thread;
 pub mod log;
 mod probe;
+mod problems;
 mod proc_status;
 mod service;
 mod service_manager;

@@ -18,6 +18,7 @@ use muster_swim::{ContactInfo, LinkInfo, LinkState, MemberInfo, Node, RingPlace,
 
 pub(crate) use agreed::case;
 pub use agreed::{coordinator, evidence, lineage_word};
+pub(crate) use apps::status_and_signal;
 pub use apps::{app, apps_of, ending, health, signal_name};
 pub(crate) use conflict::{CONFLICT_ADVICE, describe_conflict};
 pub use events::event;

@@ -8,7 +8,6 @@ import { cluster, countStates, replaceMembers, updateMember } from "./cluster.js
 import { redraw } from "./redraw.js";
 import { refresh } from "./resources.js";
 import { recordRelease } from "./shard-owners.js";
-import { recordStart } from "./starts.js";
 import { readEvents } from "./stream.js";
 
 const POLL_MS = 1000;
@@ -79,7 +78,7 @@ async function follow(signal) {
 function applyEvent(event) {
   lastEventAt = performance.now();
   refresh("history");
-  if (event.type === "app-up") recordStart(event);
+  refresh("problems");
   if (event.type === "shard-free") recordRelease(event);
   if (event.lock !== undefined) refresh("locks");
   else if (event.group !== undefined) refresh("shards");

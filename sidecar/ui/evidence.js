@@ -133,7 +133,7 @@ function decidedCase({ removed, view, at, reason, asked_at, took_ms, instance, t
   const last = [timeOfDay(at, "milliseconds"), `${took_ms} ms`, "coordinator", verdict, ""];
   const took = [
     `The coordinator decided ${took_ms} ms after the first report. `,
-    "The timeline counts from the first suspicion, so its time can be longer.",
+    "The timeline counts from the start of the silence, so its time is longer.",
   ];
   return h(
     "div",

@@ -2,13 +2,9 @@
 
 /** @import { Status } from "./types.js" */
 
-import { cluster, countStates, isExcluded, STATES } from "./cluster.js";
-import { groupBy } from "./collections.js";
+import { cluster, countStates, isExcluded } from "./cluster.js";
 import { number, plural } from "./format.js";
-import { findProblems } from "./problems.js";
-
-/** The most conditions in the headline. */
-const MAX_PARTS = 4;
+import { openProblems } from "./problems.js";
 
 /**
  * `state` selects the icon and the colour.
@@ -18,9 +14,8 @@ const MAX_PARTS = 4;
 export function health(status) {
   const counts = countStates(cluster.members.values());
   const count = (/** @type {string} */ state) => counts.get(state) ?? 0;
-  const { problems, failing, isLoading, error } = findProblems();
+  const { data, isStale, error } = openProblems();
   const total = cluster.members.size - count("left") - count("removed");
-  const states = STATES.slice(0, STATES.indexOf("alive")).filter(count);
   const alive = `${number(count("alive"))} of ${plural(total, "member")} alive`;
   /** @type {(state: string, title: string, detail: string) => ReturnType<typeof health>} */
   const answer = (state, title, detail) => ({ state, title, detail });
@@ -31,39 +26,24 @@ export function health(status) {
   if (isExcluded()) {
     return answer("unknown", "Cluster state unknown", "This agent is not a member at the moment.");
   }
-  if (status.quorum === "lost") {
-    return answer("dead", "Quorum lost", `${alive}, as far as this agent can see.`);
-  }
-  if (status.quorum !== "held") {
-    return answer("unknown", "Cluster is forming", `${alive}. There is no coordinator yet.`);
-  }
-  if (states.length > 0 || problems.length > 0) {
-    const parts = states.map((state, index) => {
-      return `${index === 0 ? plural(count(state), "member") : number(count(state))} ${state}`;
-    });
-    for (const group of groupBy(problems, ({ noun, condition }) => noun + condition).values()) {
-      const sum = group.reduce((sum, problem) => sum + problem.count, 0);
-      parts.push(`${plural(sum, group[0].noun)} ${group[0].condition}`);
+  if (!data && !error) return answer("loading", "Checking the cluster…", `${alive}.`);
+  if (data?.headline && !isStale) {
+    const [{ type }] = data.problems;
+    if (type === "forming") {
+      return answer("unknown", data.headline, `${alive}. There is no coordinator yet.`);
     }
-    const title = parts.slice(0, MAX_PARTS).join(", ") + (parts.length > MAX_PARTS ? ", …" : "");
-    const detail = `The cluster has a quorum and keeps making decisions. ${alive}.`;
-    return answer(problems.length > 0 ? "dead" : "suspect", title, detail);
+    const isCritical = data.problems.some(({ severity }) => severity === "critical");
+    const detail =
+      status.quorum === "held"
+        ? `The cluster has a quorum and keeps making decisions. ${alive}.`
+        : `${alive}, as far as this agent can see.`;
+    return answer(isCritical ? "dead" : "suspect", data.headline, detail);
   }
-  if (status.conflict || status.memory_failed) {
-    return answer("suspect", "Cluster needs attention", `${alive}.`);
-  }
-  if ((status.fault_tolerance ?? Infinity) < fullTolerance(status)) {
-    return answer("suspect", "Fault tolerance is reduced", `A voter is not working. ${alive}.`);
-  }
-  if (failing.length > 0) {
-    const title = `An app is failing on ${plural(failing.length, "member")}`;
-    return answer("suspect", title, `${alive}.`);
-  }
-  if (isLoading) return answer("loading", "Checking services, locks and shards…", `${alive}.`);
-  if (error) {
+  if (!data?.complete || isStale) {
     const detail = `${alive}, but services, locks or shards could not be checked.`;
     return answer("unknown", "Cluster state partly unknown", detail);
   }
+  if (count("alive") < total) return answer("alive", "Cluster is healthy", `${alive}.`);
   const all = total === 1 ? "Its only member is" : `All ${number(total)} members are`;
   return answer("alive", "Cluster is healthy", `${all} alive.`);
 }

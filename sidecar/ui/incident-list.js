@@ -24,6 +24,8 @@ const FAILURE_ICONS = new Map([
   ["crash-loop", "dead"],
   ["app-down", "dead"],
   ["lock-failed", "dead"],
+  ["lock-lost", "dead"],
+  ["service-down", "dead"],
   ["removed", "left"],
   ["restarted", "back"],
   ["degraded", "degraded"],
@@ -115,7 +117,7 @@ export function incidentList(lines) {
 
 /**
  * The agent's summary, with links.
- * @param {Incident} incident
+ * @param {Pick<Incident, "parts">} incident
  */
 export function sentence({ parts }) {
   return parts.map(({ text: value, link = "" }) => {

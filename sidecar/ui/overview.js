@@ -12,7 +12,7 @@ import { fullTolerance, health } from "./health.js";
 import { failures } from "./history.js";
 import { icon, toneOf } from "./icons.js";
 import { incidentList, toLines } from "./incident-list.js";
-import { findProblems } from "./problems.js";
+import { currentProblems, describe, openProblems } from "./problems.js";
 import { href } from "./route.js";
 import { memberTiles } from "./tiles.js";
 import { card, code, memberLink, nameList, notice, text } from "./widgets.js";
@@ -25,19 +25,20 @@ const INITIAL_PROBLEMS = 6;
  * @param {Status} status
  */
 export function overviewView(route, status) {
-  // A suspicion that was refuted is left to the timeline.
   const recent = toLines(failures().data?.incidents ?? []).filter(({ incident }) => {
-    return incident.failure && incident.type !== "recovered";
+    return incident.failure;
   });
-  const { problems, failing, error } = findProblems();
+  // The summary, the warnings and the members show the others.
+  const problems = currentProblems().filter(({ name, type }) => name || type === "cannot-join");
+  const { error } = openProblems();
   const { shown, more } = limited("problems", problems, INITIAL_PROBLEMS);
   const aside = h("a", { href: href("timeline") }, "Open the timeline");
   return [
     summary(status),
-    shown.map(({ content }) => notice("dead", content)),
+    shown.map((one) => notice(one.severity === "critical" ? "dead" : "warning", describe(one))),
     more,
     error && cluster.connection === "live" && notice("unknown", text(error.message)),
-    warnings(status, failing),
+    warnings(status),
     recent.length > 0 &&
       card("Recent incidents", { aside }, incidentList(recent.slice(0, RECENT_INCIDENTS))),
     memberTiles(route.params, status),
@@ -116,11 +117,8 @@ function figure(name, value, detail) {
   return h("div", {}, h("dt", {}, name), values);
 }
 
-/**
- * @param {Status} status
- * @param {string[]} failing The members with a failing app.
- */
-function warnings(status, failing) {
+/** @param {Status} status */
+function warnings(status) {
   const { conflict, memory_failed, awaits, waits_for, name, held_back_by = [] } = status;
   const disk = "A write to the data directory failed. This member does not vote until that works.";
   const twin = `${conflict} at ${status.conflict_addr ?? "an unknown address"}`;
@@ -133,7 +131,6 @@ function warnings(status, failing) {
     conflict && notice("dead", "A separate cluster has the same name: ", text(twin), ...remedy),
     waits_for && notice("warning", "This agent joins once the app ", text(waits_for), " attaches."),
     awaits && notice("warning", "This agent is waiting ", text(awaits)),
-    failing.length > 0 && notice("warning", "An app is failing on ", nameList(failing), "."),
     status.tolerance_warnings?.map((warning) => notice("warning", text(warning))),
     held_back_by.length > 0 && notice("unknown", older, nameList(held_back_by), "."),
     (status.draining || status.draining_locks) &&

@@ -10,11 +10,10 @@ import { groupBy, matcher, unique } from "./collections.js";
 import { limited, searchField } from "./controls.js";
 import { h } from "./dom.js";
 import { age, appEnding, number, plural } from "./format.js";
-import { endpointRecords, failures } from "./history.js";
+import { endpointRecords, failures, history } from "./history.js";
 import { incidentList, toLines } from "./incident-list.js";
-import { findProblems, isPlanned, REASONS } from "./problems.js";
+import { currentProblems, describe, isPlanned, REASONS } from "./problems.js";
 import { resource } from "./resources.js";
-import { latestChanges } from "./starts.js";
 import { table } from "./table.js";
 import {
   badge,
@@ -43,10 +42,12 @@ export function servicesView({ params }) {
   const list = resource("services?all=true");
   const matches = matcher(params.get("q") ?? "");
   const failed = failures().data?.incidents ?? [];
-  const latest = latestChanges().data?.incidents ?? [];
-  const problems = findProblems().problems.filter(({ noun }) => noun === "service");
+  const latest = history({ routine: "true", limit: "200" }).data?.incidents ?? [];
+  const problems = currentProblems().filter(({ parts }) => {
+    return parts.some(({ link }) => link === "service");
+  });
   const content = loaded(list, ({ services: current }) => {
-    const troubled = new Set(problems.map(({ name }) => name));
+    const troubled = new Set(problems.map(({ name = "" }) => name));
     const ended = recentlyEnded([...failed, ...latest], troubled);
     const incidents = incidentsByService(failed);
     const listed = new Set(current.map(({ name }) => name));
@@ -76,14 +77,15 @@ export function servicesView({ params }) {
         const { name } = service;
         const lines = toLines(incidents.get(name) ?? []).slice(0, 3);
         return serviceCard(service, endpoints, ended.get(name) ?? [], [
-          problems.map((problem) => problem.name === name && notice("dead", problem.content)),
+          problems.map((problem) => problem.name === name && notice("dead", describe(problem))),
           lines.length > 0 && incidentList(lines),
         ]);
       }),
       more,
     ];
   });
-  const down = problems.length > 0 && ` ${plural(problems.length, "service")} down or crashing.`;
+  const count = unique(problems.map(({ name }) => name)).length;
+  const down = count > 0 && ` ${plural(count, "service")} down or crashing.`;
   return [pageHeading("Services", list.data && summary(list.data.services), down), content];
 }
 

@@ -72,6 +72,20 @@
  * @property {Incident[]} incidents
  */
 
+/** @typedef {{ headline: string, complete: boolean, problems: OpenProblem[] }} OpenProblems */
+
+/**
+ * @typedef {object} OpenProblem
+ * @property {string} type
+ * @property {string} [name]
+ * @property {string} severity
+ * @property {number} count
+ * @property {string[]} members
+ * @property {string} [ended]
+ * @property {string} summary
+ * @property {{ text: string, link?: string }[]} parts
+ */
+
 /**
  * @typedef {object} Incident
  * @property {string} id

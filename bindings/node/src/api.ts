@@ -606,7 +606,10 @@ export interface HistoryGap {
 export interface HistoryRecord {
   /** When it happened, by the clock of the agent that recorded it. */
   time: string;
-  /** The type of an event, or `shard-failed`, `agent-started` or `agent-stopped`. */
+  /**
+   * The type of an event or of a condition, or `lock-failed`, `lock-lost`, `shard-failed`,
+   * `shard-lost`, `resolved`, `agent-started`, `agent-stopped`, `agent-crashed` or `clock-set`.
+   */
   type: string;
   /** The member's name. */
   member: string;
@@ -614,8 +617,12 @@ export interface HistoryRecord {
   app?: string;
   /** The app's attachment. */
   attachment?: bigint;
+  /** For a suspicion: the agent that has recorded it. */
+  by?: string;
   /** Why it happened. */
   cause?: string;
+  /** For a condition: the number of waiters or shards. */
+  count?: number;
   /** The epoch of a new coordinator. */
   epoch?: bigint;
   /** The evidence for a verdict. */
@@ -624,6 +631,10 @@ export interface HistoryRecord {
   group?: string;
   /** The app's health. */
   health?: string;
+  /** Identifies a record that only one agent makes. `resolved` has that of its condition. */
+  id?: bigint;
+  /** The member's incarnation. */
+  incarnation?: number;
   /** The member's instance. */
   instance?: bigint;
   /** The lock's name. */
@@ -649,9 +660,15 @@ export interface HistoryRecord {
   status?: number;
   /** The fencing token. */
   token?: bigint;
-  /** For `member-unreachable`: the `outage_tolerance` at that time. */
+  /** For `shard-failed`: the fencing token of each of the shards. */
+  tokens?: Array<number>;
+  /** For `member-unreachable` and `member-dead`: the `outage_tolerance` at that time. */
   tolerance_ms?: number;
-  /** For `member-unreachable`: how long a silence usually lasts before the first suspicion. */
+  /** For a condition of shards: the number of all shards in the group. */
+  total?: number;
+  /** The lock to whose holder the endpoint belongs. */
+  under_lock?: string;
+  /** For the same types: how long a silence usually lasts before the first suspicion. */
   unnoticed_ms?: number;
   /** The member's zone. */
   zone?: string;
@@ -1035,6 +1052,45 @@ export interface Offered {
   body_base64?: string;
   /** The shard to which the call is addressed. Only in an inbox with a `session`. */
   shard?: number;
+}
+
+/** One thing that is wrong. */
+export interface OpenProblem {
+  /** What is wrong, such as `quorum-lost`, `members-dead`, `service-down` or `crash-loop`. */
+  type: string;
+  /** The type, and the name after a slash. */
+  id: string;
+  /** `critical` or `warning`. */
+  severity: string;
+  /** The number of members, waiters or shards that it is about, or else 1. */
+  count: number;
+  /** The members that it is about, at most 64. */
+  members: Array<string>;
+  /** A description in one line. */
+  summary: string;
+  /** The summary, split at the names in it. */
+  parts: Array<SummaryPart>;
+  /** What to do. */
+  advice: string;
+  /** When the process that the summary names has ended, if it has. */
+  ended?: string;
+  /** The service, app, lock or shard group, if it is about one. */
+  name?: string;
+  /** When it began, if that is known. */
+  since?: string;
+}
+
+/**
+ * The open problems of the cluster and of this agent. The web page, `muster doctor` and the metrics
+ * all show this list.
+ */
+export interface OpenProblems {
+  /** All problems in a few words, such as `1 member dead, 2 services down`. Empty without any. */
+  headline: string;
+  /** False if no coordinator has answered, so that services, locks and shards are not covered. */
+  complete: boolean;
+  /** The problems, sorted by type. */
+  problems: Array<OpenProblem>;
 }
 
 /** An earlier holder of a lock. */

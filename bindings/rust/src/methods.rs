@@ -11,8 +11,9 @@ use crate::operations;
 use crate::operations::ledgers::LedgerOf;
 use crate::shapes::{
     Apps, Coordinator, Ended, Evidence, Failover, Failure, History, Keys, Ledger, LeftLedgers,
-    Lock, LockReport, LockReports, LockWaiters, Locks, Member, Members, Reloaded, Removed, Rings,
-    Rtt, Service, Services, ShardGroups, ShardTable, Status, StatusReport, WrittenLedger,
+    Lock, LockReport, LockReports, LockWaiters, Locks, Member, Members, OpenProblems, Reloaded,
+    Removed, Rings, Rtt, Service, Services, ShardGroups, ShardTable, Status, StatusReport,
+    WrittenLedger,
 };
 
 /// Each row defines a method of [`Client`] and one of [`AsyncClient`]. It has the documentation, an
@@ -322,6 +323,14 @@ methods! {
     /// An alias of `revoke_lock`. It does not acquire the lock: `acquire` does that.
     [r#"client.take_lock("broker", None)"#]
     fn take_lock(name: &str, token: Option<u64>) -> () { operations::revoke_lock(name, token) }
+
+    /// Lists what is wrong now.
+    [r#"let open = client.problems()"#, r#"println!("{}", open.headline);"#]
+    fn problems() -> OpenProblems { operations::problems() }
+
+    /// Ends a problem that nobody will repair, such as that of a retired service.
+    [r#"client.dismiss("service-down/billing")"#]
+    fn dismiss(id: &str) -> () { operations::dismiss(id) }
 
     /// Lists the incidents in the stored history. The parameters are those of `GET /v1/history`.
     [r#"let all = client.history(&[("member", "db1")])"#, r#"println!("{:?}", all.incidents);"#]

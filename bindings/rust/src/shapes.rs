@@ -30,6 +30,7 @@ mod history;
 mod keys;
 mod ledgers;
 mod locks;
+mod problems;
 mod rtt;
 #[cfg(feature = "schema")]
 mod schema;
@@ -60,6 +61,7 @@ pub use ledgers::{Ledger, LeftLedger, LeftLedgers, WrittenLedger};
 #[doc(hidden)]
 pub use locks::ResumableLockLine;
 pub use locks::{Failover, Lock, LockHolder, LockLine, LockWaiter, LockWaiters, Locks, PastLock};
+pub use problems::{OpenProblem, OpenProblems};
 pub use rtt::{MemberRtt, Rtt, ZoneRtt};
 pub use services::{Check, Endpoint, InvalidCheck, Registration, Service, Services};
 pub use shards::{

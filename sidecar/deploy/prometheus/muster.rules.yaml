@@ -116,15 +116,24 @@ groups:
           description: "Find the sender in the agent's `stranger-refused` log line. If that host is yours, copy the key file to it."
           manual: docs/cluster.md#the-key
 
-      # The range bridges the moments in which a service in a crash loop is up.
+      # The range bridges the moments in which a service in a crash loop is up. It can be empty between two scrapes.
       - alert: MusterServiceDown
-        expr: max by (job, service) (max_over_time(muster_service_down[30s])) > 0
+        expr: max by (job, service) (muster_service_down or max_over_time(muster_service_down[30s])) > 0
         for: 90s
         labels: { severity: critical }
         annotations:
           summary: "The service {{ $labels.service }} in {{ $labels.job }} has no healthy endpoint"
-          description: "Run `muster services NAME` to see why its endpoints fail. If it has none, its app has crashed or its host is dead."
-          manual: docs/operating.md#alerts
+          description: "`muster problems` says why. If the service is retired, dismiss its problem there."
+          manual: docs/history.md#open-problems
+
+      - alert: MusterCrashLoop
+        expr: max by (job, program) (muster_crash_loop) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.program }} in {{ $labels.job }} keeps crashing"
+          description: "`muster problems` shows where, and how it has ended."
+          manual: docs/history.md#open-problems
 
       - alert: MusterLockVacant
         expr: max by (job, lock) (muster_lock_vacant_waiters) > 0
@@ -135,10 +144,11 @@ groups:
           description: "Find its waiters on the web page, and run `muster doctor` on their hosts."
           manual: docs/operating.md#alerts
 
-      # Only the coordinator reports groups. It forgets a group an hour after its last worker has stopped.
+      # In this rule and the next, the part after `or` is for a coordinator before release 0.5, which has no muster_problems.
       - alert: MusterShardsUnowned
         expr: >-
-          max by (job, group) (muster_shard_group_shards{state="unowned"}) > 0
+          max by (job, group) (muster_shards_unowned) > 0
+          or max by (job, group) (muster_shard_group_shards{state="unowned"} unless on (job, instance) muster_problems) > 0
           unless on (job, group) muster_shard_group_stopped == 1
         for: 1m
         labels: { severity: warning }
@@ -147,10 +157,10 @@ groups:
           description: "Run `muster shards GROUP` to see its workers and why they get no shards. If it has none, start one."
           manual: docs/operating.md#alerts
 
-      # A shard counts as failing for up to ten minutes after a single failure, so the failures must also repeat.
       - alert: MusterShardsFailing
         expr: >-
-          max by (job, group) (muster_shard_group_failing_shards) > 0
+          max by (job, group) (muster_shards_failing) > 0
+          or max by (job, group) (muster_shard_group_failing_shards unless on (job, instance) muster_problems) > 0
           and sum by (job, group) (increase(muster_shard_failures_total[2m])) > 0
           unless on (job, group) muster_shard_group_stopped == 1
         for: 3m

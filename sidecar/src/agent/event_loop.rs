@@ -503,6 +503,7 @@ impl EventLoop {
         while let Some(action) = self.handle.change(|node| node.poll_action()) {
             self.execute(action);
         }
+        self.handle.note_turn();
         self.handle.deliver();
         self.publisher.publish(&self.handle);
     }

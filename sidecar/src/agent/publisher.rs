@@ -32,13 +32,11 @@ impl Publisher {
         while let Some(event) = handle.change(|node| node.poll_event()) {
             handle.note_member(&event.member.name);
             if !self.is_new(&event.member) {
-                handle.look_up_death(&event.member);
                 continue;
             }
             handle.read(|node| self.prune(node));
             let shown = shapes::event(&event, handle.clock());
             handle.read(|node| (handle.recorder()).observe((&event, &shown), node, handle.clock()));
-            handle.look_up_death(&event.member);
             let mut log = handle.log().borrow_mut();
             let event = log.publish(shown);
             if self.log_limit.allow(event, now) {
@@ -46,6 +44,7 @@ impl Publisher {
             }
         }
         handle.publish_members();
+        handle.review_conditions();
     }
 
     /// Whether an event about this member is new: the member is live, or this agent has seen this

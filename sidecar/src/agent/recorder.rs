@@ -1,20 +1,32 @@
 //! Decides which events enter the history, and keeps the history's file current.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use muster_swim::{EventKind, Instance, Listing, Name, Node, Time};
+use muster_swim::{AppHealth, AppState, EventKind, Instance, Listing, Name, Node, Time};
 
-use crate::clock::Clock;
-use crate::history::{self, HistoryFile, Limits, Line, Record, Store};
+use crate::clock::{Clock, since_boot};
+use crate::history::{self, Coverage, HistoryFile, Limits, Line, Millis, Page, Record, Store};
 use crate::shapes::{self, Event};
 
 /// For this long after it has found a member, an agent learns of things that happened earlier.
 const CATCH_UP: Duration = Duration::from_secs(1);
 
 /// The most apps whose services are remembered.
-const APPS: usize = 4096;
+const APPS: usize = 65_536;
+
+/// A smaller change of the clock moves no record.
+const STEP: u64 = 1000;
+
+/// A clock that is set again within this time was wrong meanwhile.
+const CORRECTION: Millis = 3_600_000;
+
+/// If the loop has not run for this long, the agent has missed events.
+const PAUSE: Millis = 2000;
+
+/// The most periods of missed events that are remembered.
+const BLIND: usize = 32;
 
 #[derive(Debug)]
 pub(crate) struct Recorder {
@@ -27,8 +39,21 @@ pub(crate) struct Recorder {
     admitted: Option<Time>,
     /// The members whose last record is a hint of trouble.
     troubled: BTreeSet<Name>,
-    /// The service of each app name. Events do not have it.
-    services: BTreeMap<String, String>,
+    /// The service and the lock of each app name. Events do not have them.
+    services: BTreeMap<String, (String, Option<String>)>,
+    /// The apps that have not passed their first check, with the time of their start.
+    starting: BTreeMap<(Name, String), Time>,
+    me: String,
+    /// The wall-clock time of the boot. It changes when the clock is set.
+    boot: i64,
+    /// How often the clock has been set.
+    pub(super) clock_changes: u64,
+    /// These times count from the boot. They are those of the last change of the clock or the
+    /// start, and of the last turn of the loop.
+    clock_set: Millis,
+    last_turn: Millis,
+    /// The periods without a quorum, or in which the agent was paused.
+    blind: VecDeque<(Millis, Millis)>,
 }
 
 impl Recorder {
@@ -40,12 +65,19 @@ impl Recorder {
             admitted: None,
             troubled: BTreeSet::new(),
             services: BTreeMap::new(),
+            starting: BTreeMap::new(),
+            me: String::new(),
+            boot: time_of_boot(),
+            clock_changes: 0,
+            clock_set: uptime(),
+            last_turn: uptime(),
+            blind: VecDeque::new(),
         }
     }
 
     /// Loads the history of earlier runs, and records this start.
     pub(super) fn start(&mut self, limits: Limits, dir: Option<&Path>, me: &Name) {
-        self.store = Store::new(limits);
+        (self.store, self.me) = (Store::new(limits), me.to_string());
         self.file = dir.and_then(|dir| {
             let consequence = "the history is kept only in memory";
             let dir_name = dir.display();
@@ -54,8 +86,13 @@ impl Recorder {
         });
         let mut record = own_record("agent-started", me);
         record.since = self.store.last_time().map(history::format_time);
-        self.store.expire(history::millis_of(SystemTime::now()));
+        if self.store.has_crashed() {
+            let mut crash = own_report("agent-crashed", me);
+            (crash.since, crash.instance) = (record.since.clone(), Some(self.origin.0));
+            self.store.add(&crash);
+        }
         self.store.add(&record);
+        self.store.expire(history::millis_of(SystemTime::now()));
         if let Some(file) = &mut self.file {
             file.rewrite(&self.store);
         }
@@ -78,14 +115,53 @@ impl Recorder {
 
     pub(super) fn note_service(&mut self, listing: &Listing) {
         for endpoint in &listing.endpoints {
-            if self.services.get(&*endpoint.app) != Some(&endpoint.service.name) {
+            let (name, lock) = (
+                &endpoint.service.name,
+                endpoint.service.lock().map(|(lock, _)| lock),
+            );
+            let known = self.services.get(&*endpoint.app);
+            if known.is_none_or(|known| (&known.0, known.1.as_deref()) != (name, lock)) {
                 if self.services.len() >= APPS {
                     self.services.pop_first();
                 }
-                let service = endpoint.service.name.clone();
-                self.services.insert(endpoint.app.to_string(), service);
+                self.services.insert(
+                    endpoint.app.to_string(),
+                    (name.clone(), lock.map(str::to_owned)),
+                );
             }
         }
+    }
+
+    /// Whether an app is within the time that it may take to pass its first check.
+    pub(super) fn is_starting(&self, member: &Name, app: &str, now: Time) -> bool {
+        let since = self.starting.get(&(member.clone(), app.to_owned()));
+        since.is_some_and(|since| now.since(*since) < Duration::from_millis(history::START))
+    }
+
+    /// Returns whether the event is about an app that has not passed its first check.
+    fn follow_start(&mut self, event: &muster_swim::Event) -> bool {
+        let (app, state, is_new) = if let EventKind::AppUp { app, as_was } = &event.kind {
+            (app, Some(&as_was.state), true)
+        } else if let EventKind::AppHealth { app, is_now } = &event.kind {
+            (app, Some(&is_now.state), false)
+        } else if let EventKind::AppDown { app, .. } = &event.kind {
+            (app, None, false)
+        } else {
+            return false;
+        };
+        let key = (event.member.name.clone(), app.to_string());
+        if !matches!(
+            state,
+            Some(AppState::Up {
+                health: AppHealth::Failing,
+                ..
+            })
+        ) {
+            self.starting.remove(&key);
+        } else if is_new && self.starting.len() < APPS {
+            self.starting.insert(key.clone(), event.time);
+        }
+        self.starting.contains_key(&key)
     }
 
     /// Records an event of the node. `shown` is its published form.
@@ -95,15 +171,29 @@ impl Recorder {
         node: &Node,
         clock: &Clock,
     ) {
+        let is_starting = self.follow_start(event);
         if !self.is_worth_keeping(event) {
             return;
         }
         let mut record = history::from_event(shown);
-        record.service = record
-            .app
-            .as_ref()
-            .and_then(|app| self.services.get(app).cloned());
-        if matches!(event.kind, EventKind::Unreachable { .. }) {
+        if let Some((service, lock)) = record.app.as_ref().and_then(|app| self.services.get(app)) {
+            (record.service, record.under_lock) = (Some(service.clone()), lock.clone());
+        }
+        if is_starting && record.kind == "app-health" {
+            record.cause = Some("starting".into());
+        }
+        if matches!(event.kind, EventKind::Suspect { .. } | EventKind::Reachable)
+            || record.kind == "member-unreachable" && record.cause.as_deref() != Some("verdict")
+        {
+            record.by = Some(self.me.clone());
+        }
+        if record.kind.starts_with("quorum-") {
+            record.id = Some(new_id());
+        }
+        if matches!(
+            event.kind,
+            EventKind::Unreachable { .. } | EventKind::Dead { .. }
+        ) {
             let settings = node.effective_settings();
             record.tolerance_ms = settings.outage_tolerance.as_millis().try_into().ok();
             // Half the gap between two exchanges, and a failed probe that takes about as long.
@@ -167,13 +257,71 @@ impl Recorder {
         self.write(line);
     }
 
-    pub(super) fn import(&mut self, lines: &[&str]) {
-        let new = self.store.import(lines);
+    /// `their_time` is what the sender's clock has shown.
+    pub(super) fn import(&mut self, page: &Page<'_>, their_time: Option<Millis>) {
+        self.follow_clock();
+        let now = history::millis_of(SystemTime::now());
+        let behind = their_time.map_or(0, |theirs| now.wrapping_sub(theirs).cast_signed());
+        let (new, has_replaced) = self.store.import(page, behind);
         self.write(new);
+        if let Some(file) = self.file.as_mut().filter(|_| has_replaced) {
+            file.rewrite(&self.store);
+        }
+    }
+
+    /// Call this in each turn of the loop.
+    pub(super) fn note_turn(&mut self, has_quorum: bool) {
+        self.follow_clock();
+        let now = uptime();
+        let last = std::mem::replace(&mut self.last_turn, now);
+        if self.admitted.is_none() || has_quorum && now - last < PAUSE {
+            return;
+        }
+        match self.blind.back_mut().filter(|(_, to)| *to >= last) {
+            Some((_, to)) => *to = now,
+            None => self.blind.push_back((last, now)),
+        }
+        if self.blind.len() > BLIND {
+            self.blind.pop_front();
+        }
+    }
+
+    /// When this agent has seen the events as they happened.
+    pub(super) fn witnessed(&self) -> Coverage {
+        let wall = |time: Millis| time.saturating_add_signed(self.boot);
+        self.store
+            .coverage()
+            .without(self.blind.iter().map(|(from, to)| (wall(*from), wall(*to))))
+    }
+
+    /// If the clock is set soon after the start, or after it was last set, it was wrong meanwhile,
+    /// and the records of that time move with it. Older ones keep their times.
+    fn follow_clock(&mut self) {
+        let boot = time_of_boot();
+        let step = boot - self.boot;
+        // Reading two clocks is not atomic.
+        if step.unsigned_abs() < STEP || (time_of_boot() - boot).unsigned_abs() > 1 {
+            return;
+        }
+        let now = uptime();
+        let before = now.saturating_add_signed(std::mem::replace(&mut self.boot, boot));
+        self.clock_changes += 1;
+        if now - std::mem::replace(&mut self.clock_set, now) < CORRECTION {
+            self.store.shift(step);
+        } else {
+            self.store.settle();
+            let mut record = own_record("clock-set", &self.me);
+            record.since = Some(history::format_time(before));
+            self.store.add(&record);
+        }
+        if let Some(file) = &mut self.file {
+            file.rewrite(&self.store);
+        }
     }
 
     /// Applies the limit of age, and repairs the file if that is due.
     pub(super) fn maintain(&mut self) {
+        self.follow_clock();
         self.write(None);
     }
 
@@ -194,9 +342,31 @@ impl Recorder {
 }
 
 /// A record of the present time about this member.
-pub(super) fn own_record(kind: &'static str, me: &Name) -> Record {
+pub(super) fn own_record(kind: &'static str, me: &(impl ToString + ?Sized)) -> Record {
     let mut record = Record::default();
     (record.time, record.kind) = (shapes::rfc3339(SystemTime::now()), kind.into());
     record.member = me.to_string();
     record
+}
+
+/// The same for a fact that only this agent knows.
+pub(super) fn own_report(kind: &'static str, me: &Name) -> Record {
+    let mut record = own_record(kind, me);
+    record.id = Some(new_id());
+    record
+}
+
+/// It fits a number in JavaScript.
+fn new_id() -> u64 {
+    fastrand::u64(1..1 << 53)
+}
+
+fn uptime() -> Millis {
+    Millis::try_from(since_boot().as_millis()).unwrap_or(Millis::MAX)
+}
+
+fn time_of_boot() -> i64 {
+    history::millis_of(SystemTime::now())
+        .wrapping_sub(uptime())
+        .cast_signed()
 }

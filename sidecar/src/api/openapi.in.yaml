@@ -248,6 +248,29 @@ paths:
           json: History
       errors: [TooManyWaiting]
 
+  /v1/problems:
+    get:
+      operationId: problems
+      summary: List what is wrong now.
+      description: The agent asks the coordinator about services, locks and shards, and waits up to 1 s for it.
+      responses:
+        200:
+          description: The open problems.
+          json: OpenProblems
+
+  /v1/problems/{id}:
+    path:
+      id:
+        description: The problem's `id`, with its slash encoded as `%2F`.
+        schema: { type: string }
+    delete:
+      operationId: dismiss
+      summary: End a problem of a service, a lock or a shard group that nobody will repair.
+      responses:
+        204:
+          description: It stays dismissed until it has ended, and begins again.
+      errors: [NoCoordinator]
+
   /v1/rtt:
     get:
       operationId: rtt

@@ -55,7 +55,6 @@ const ASSETS: &[(&str, &[u8])] = assets![
     "shard-strip.js",
     "shards.css",
     "shards.js",
-    "starts.js",
     "stream.js",
     "table.js",
     "theme.css",

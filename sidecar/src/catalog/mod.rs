@@ -7,16 +7,18 @@ mod outages;
 #[cfg(any(test, feature = "fuzz"))]
 pub(crate) mod sample;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use muster_swim::{CatalogState, Endpoint, Listing, MemberInfo, Name, Node, State, Tags};
+use muster_swim::{CatalogState, Ending, Endpoint, Listing, MemberInfo, Name, Node, State, Tags};
 use smol::channel::{Receiver, Sender, bounded};
 use xxhash_rust::xxh3::Xxh3;
+
+pub(crate) use self::outages::Outage;
 
 /// The latest snapshot, and the counters of the work on services.
 #[derive(Debug)]
@@ -40,8 +42,8 @@ pub(crate) struct Snapshot {
     pub(crate) members: Arc<BTreeMap<Name, MemberEntry>>,
     /// The last endpoints of the members that are missing. Only monitoring shows them.
     lost: Arc<BTreeMap<Name, Vec<Endpoint>>>,
-    /// The services that have had no listed endpoint since one of them crashed.
-    crashed: BTreeSet<String>,
+    /// The endpoint that has vanished last, of each service that has had no listed one since.
+    ended: BTreeMap<String, (Endpoint, Option<Ending>)>,
     pub(crate) coordinator: Option<SocketAddr>,
     /// The index of the last change of any service. Indexes start at the instance number, so they
     /// grow across restarts.
@@ -119,7 +121,7 @@ impl SharedCatalog {
             services: BTreeMap::new(),
             members: Arc::default(),
             lost: Arc::default(),
-            crashed: BTreeSet::new(),
+            ended: BTreeMap::new(),
             coordinator: None,
             index: first_index,
             unknown_index: first_index,
@@ -196,7 +198,7 @@ impl Snapshot {
     }
 
     /// Call this before [`Snapshot::set_service`]. It keeps the endpoints that vanish from the
-    /// service because their member is missing, and notes whether the last one crashed.
+    /// service because their member is missing, and notes how the last one has ended.
     pub(crate) fn keep_lost(&mut self, name: &str, listing: Option<&Listing>, node: &Node) {
         let key = (name.to_ascii_lowercase(), name.to_owned());
         let before = self
@@ -208,11 +210,9 @@ impl Snapshot {
             let order = |new: &Endpoint| (&new.member, &new.app).cmp(&(&old.member, &old.app));
             after.binary_search_by(order).is_ok()
         };
-        let mut has_crashed = None;
+        let mut vanished = Vec::new();
         for old in before.iter().filter(|old| !stays(old)) {
-            if !outages::is_standing_by(old) {
-                *has_crashed.get_or_insert(false) |= outages::has_crashed(old, node);
-            }
+            vanished.push((old, outages::ending(old, node)));
             if node.is_missing(old.member.as_str()) {
                 let mut lost = old.clone();
                 (lost.is_listed, lost.is_unreachable, lost.is_retained) = (false, true, false);
@@ -223,10 +223,16 @@ impl Snapshot {
                 kept.push(lost);
             }
         }
-        if listing.is_none() || has_crashed == Some(false) || after.iter().any(|of| of.is_listed) {
-            self.crashed.remove(name);
-        } else if has_crashed == Some(true) {
-            self.crashed.insert(name.to_owned());
+        let weight = |(old, ending): &(&Endpoint, Option<Ending>)| {
+            (
+                !outages::is_standing_by(old),
+                ending.is_some_and(outages::is_failure),
+            )
+        };
+        if listing.is_none() || after.iter().any(|of| of.is_listed) {
+            self.ended.remove(name);
+        } else if let Some((old, ending)) = vanished.into_iter().max_by_key(weight) {
+            self.ended.insert(name.to_owned(), (old.clone(), ending));
         }
     }
 

@@ -1,28 +1,78 @@
 //! Distinguishes a service that is down from one that is starting, drained or stopped.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use muster_swim::{App, Ending, Endpoint, EndpointState, Node, State};
-use rustix::process::Signal;
 
 use super::Snapshot;
+use crate::history::is_crash;
+use crate::shapes::status_and_signal;
 
-/// A shell exits with this plus the number of the signal that terminated its command.
-const SIGNAL_STATUS: u8 = 128;
+/// A service has no listed endpoint because of what has happened to this one.
+pub(crate) struct Outage<'a> {
+    pub(crate) endpoint: &'a Endpoint,
+    /// The reason of an endpoint, the way in which an app has ended, or `holder-failed`.
+    pub(crate) cause: &'static str,
+    pub(crate) ending: Option<Ending>,
+}
 
 impl Snapshot {
-    /// The services that have no listed endpoint because of a failure: a failing check or report, a
-    /// crash, or a member that is unreachable or dead.
-    pub(crate) fn services_down(&self) -> BTreeSet<&str> {
-        let endpoints = || self.services().flat_map(|entry| &entry.listing.endpoints);
-        let failing = endpoints().filter(|of| !of.is_listed && of.state != EndpointState::Starting);
-        let failed = failing.chain(self.lost()).filter(|of| !is_standing_by(of));
-        let names = failed.map(|endpoint| &endpoint.service.name);
-        let mut down: BTreeSet<&str> = names.chain(&self.crashed).map(String::as_str).collect();
-        for endpoint in endpoints().filter(|endpoint| endpoint.is_listed) {
-            down.remove(endpoint.service.name.as_str());
-        }
-        down
+    pub(crate) fn serves(&self, service: &str) -> bool {
+        let mut endpoints = self
+            .named(service)
+            .filter(|of| of.name == service)
+            .flat_map(|of| &of.listing.endpoints);
+        endpoints.any(|endpoint| endpoint.is_listed)
+    }
+
+    /// One for each service that is down. `has_failed` takes the name and the token of a lock.
+    pub(crate) fn outages(
+        &self,
+        is_starting: &dyn Fn(&Endpoint) -> bool,
+        has_failed: &dyn Fn(&str, u64) -> bool,
+    ) -> Vec<Outage<'_>> {
+        let ended = self.ended.values().filter_map(|(endpoint, ending)| {
+            let is_failed_holder = endpoint
+                .service
+                .lock()
+                .is_some_and(|(lock, token)| has_failed(lock, token.0));
+            let crash = ending.filter(|ending| is_failure(*ending) && !is_standing_by(endpoint));
+            let cause = crash
+                .map(Ending::as_str)
+                .or(is_failed_holder.then_some("holder-failed"))?;
+            Some(Outage {
+                endpoint,
+                cause,
+                ending: crash,
+            })
+        });
+        let empty = self
+            .services()
+            .filter(|entry| !entry.listing.endpoints.iter().any(|of| of.is_listed));
+        let unlisted = empty
+            .flat_map(|entry| &entry.listing.endpoints)
+            .chain(self.lost());
+        let failing = unlisted
+            .filter(|of| !is_standing_by(of))
+            .filter_map(|endpoint| {
+                let cause = match endpoint.state.is_ready() {
+                    true => "member-unreachable",
+                    false if is_starting(endpoint) => return None,
+                    false => endpoint.state.as_str(),
+                };
+                Some(Outage {
+                    endpoint,
+                    cause,
+                    ending: None,
+                })
+            });
+        let all = ended
+            .chain(failing)
+            .filter(|outage| !self.serves(&outage.endpoint.service.name));
+        let by_name: BTreeMap<_, _> = all
+            .map(|outage| (&outage.endpoint.service.name, outage))
+            .collect();
+        by_name.into_values().collect()
     }
 }
 
@@ -34,26 +84,16 @@ pub(super) fn is_standing_by(endpoint: &Endpoint) -> bool {
     )
 }
 
-/// Whether the app of an endpoint that has vanished ended with a failure, on a member that stays.
-pub(super) fn has_crashed(endpoint: &Endpoint, node: &Node) -> bool {
+/// How the app of an endpoint that has vanished has ended, on a member that stays.
+pub(super) fn ending(endpoint: &Endpoint, node: &Node) -> Option<Ending> {
     let member = node.member(endpoint.member.as_str());
-    let member = member.filter(|member| !matches!(member.state, State::Left | State::Dead));
-    let ending = member.and_then(|member| member.apps.get(&endpoint.app).and_then(App::ending));
-    ending.is_some_and(is_failure)
+    let member = member.filter(|member| !matches!(member.state, State::Left | State::Dead))?;
+    member.apps.get(&endpoint.app).and_then(App::ending)
 }
 
-fn is_failure(ending: Ending) -> bool {
-    let is_stop = |signal: u8| {
-        [Signal::TERM, Signal::INT]
-            .map(Signal::as_raw)
-            .contains(&signal.into())
-    };
-    match ending {
-        Ending::Detached | Ending::Exited { status: 0 } => false,
-        Ending::Exited { status } => !status.checked_sub(SIGNAL_STATUS).is_some_and(is_stop),
-        Ending::Signalled { signal } => !is_stop(signal),
-        Ending::Lost => true,
-    }
+pub(super) fn is_failure(ending: Ending) -> bool {
+    let (status, signal) = status_and_signal(ending);
+    ending != Ending::Detached && is_crash(status, signal.as_deref())
 }
 
 #[cfg(test)]

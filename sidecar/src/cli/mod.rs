@@ -88,6 +88,8 @@ enum Command {
     Coordinator(coordinator::CoordinatorArgs),
     /// Show the evidence for why a member was suspected or removed
     Explain(explain::ExplainArgs),
+    /// List what is wrong now
+    Problems(commands::problems::ProblemsArgs),
     /// List past incidents, even from before a restart
     History(history::HistoryArgs),
     /// Show this member's buddies: the neighbours that it monitors and that monitor it
@@ -355,6 +357,9 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Coordinator(args) => {
             with_client(socket, async |client| coordinator::run(client, &args).await)
         }
+        Command::Problems(args) => with_client(socket, async |client| {
+            commands::problems::run(client, &args).await
+        }),
         Command::History(args) => {
             with_client(socket, async |client| history::run(client, &args).await)
         }

@@ -13,7 +13,10 @@ pub(crate) struct Coverage(Vec<(Millis, Millis)>);
 
 impl Coverage {
     pub(super) fn new(since: Millis, gaps: impl Iterator<Item = (Millis, Millis)>) -> Coverage {
-        let mut all: Vec<_> = gaps.chain([(0, since)]).collect();
+        let mut all: Vec<_> = gaps
+            .filter(|(from, to)| from < to)
+            .chain([(0, since)])
+            .collect();
         all.sort_unstable();
         let excess = all.len().saturating_sub(GAPS);
         let mut merged: Vec<(Millis, Millis)> = Vec::new();
@@ -43,6 +46,11 @@ impl Coverage {
             (from.saturating_sub(margin)..=to.saturating_add(margin)).contains(&time)
         };
         self.0.iter().take(GAPS).any(is_near)
+    }
+
+    /// With further periods in which the agent has seen nothing.
+    pub(crate) fn without(&self, periods: impl Iterator<Item = (Millis, Millis)>) -> Coverage {
+        Coverage::new(0, self.0.iter().copied().chain(periods))
     }
 
     /// What two agents know together.

@@ -1,19 +1,27 @@
 //! The history that survives restarts (design: History).
 //!
 //! `record` says what is kept of an event, `store` keeps the records in memory within their limits,
-//! and `file` mirrors them on disk. `incidents` is the only definition of an incident.
+//! and `file` mirrors them on disk. `troubles` follows what has not ended. `incidents` is the only
+//! definition of an incident.
 
 mod coverage;
 mod file;
 mod incidents;
 mod record;
+mod sentence;
 mod store;
+mod troubles;
 
 pub(crate) use coverage::Coverage;
 pub(crate) use file::HistoryFile;
 pub(crate) use incidents::{Query, find_incidents};
-pub(crate) use record::{Millis, Record, format_time, from_event, millis_of, parse_timestamp};
-pub(crate) use store::{Limits, Line, Store};
+pub(crate) use record::{
+    Millis, Record, START, format_time, from_event, is_crash, millis_of, parse_time,
+    parse_timestamp, subject_of_condition,
+};
+pub(crate) use sentence::{Sentence, duration};
+pub(crate) use store::{Limits, Line, Page, Store};
+pub(crate) use troubles::{REPEAT, Streak};
 
 #[cfg(test)]
 mod tests;

@@ -10,6 +10,9 @@ use crate::shapes::{self, Event};
 /// Milliseconds since 1970.
 pub(crate) type Millis = u64;
 
+/// The last time that RFC 3339 can express.
+const LATEST: Millis = 253_402_300_799_999;
+
 pub(crate) fn millis_of(time: SystemTime) -> Millis {
     let since = time.duration_since(SystemTime::UNIX_EPOCH);
     u64::try_from(since.unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
@@ -19,7 +22,7 @@ pub(crate) fn format_time(time: Millis) -> String {
     shapes::rfc3339(SystemTime::UNIX_EPOCH + Duration::from_millis(time))
 }
 
-pub(super) fn parse_time(text: &str) -> Option<Millis> {
+pub(crate) fn parse_time(text: &str) -> Option<Millis> {
     humantime::parse_rfc3339(text).ok().map(millis_of)
 }
 
@@ -38,6 +41,7 @@ pub(crate) fn from_event(event: &Event) -> Record {
     // A lease's event has the member's present instance, which need not be that of the holder.
     record.instance = details.token.is_none().then_some(event.member.instance);
     record.epoch = (event.kind == "coordinator-changed").then_some(event.epoch);
+    record.incarnation = record.instance.and(Some(event.member.incarnation));
     (record.app, record.attachment) = (details.app, details.attachment);
     (record.lock, record.token) = (details.lock, details.token);
     (record.cause, record.silence) = (details.cause, details.silence);
@@ -47,23 +51,76 @@ pub(crate) fn from_event(event: &Event) -> Record {
     record
 }
 
+/// The types of the records with which the coordinator opens a condition.
+pub(crate) const CONDITIONS: [&str; 4] = [
+    "service-down",
+    "lock-vacant",
+    "shards-unowned",
+    "shards-failing",
+];
+
+/// How long an app may take to pass its first check.
+pub(crate) const START: Millis = 120_000;
+
+/// Whether a process that has ended like this was not merely stopped.
+pub(crate) fn is_crash(status: Option<u8>, signal: Option<&str>) -> bool {
+    // A shell and the JVM report those signals as 128 plus their number.
+    !matches!(
+        (status, signal),
+        (Some(0 | 130 | 143), _) | (_, Some("SIGTERM" | "SIGINT"))
+    )
+}
+
 /// Whether an app, a lock's holder or the work on a shard has failed.
 pub(super) fn is_failure_of_work(record: &Record) -> bool {
-    let (cause, note) = (record.cause.as_deref(), record.note.as_deref());
-    match (&*record.kind, cause) {
-        ("app-health", _) => {
-            record.health.as_deref() == Some("failing")
-                && !matches!(note, Some("starting" | "draining"))
+    match (&*record.kind, record.cause.as_deref()) {
+        ("app-health", cause) => is_failing(record) && cause != Some("starting"),
+        ("app-down", Some("signalled" | "exited")) => {
+            is_crash(record.status, record.signal.as_deref())
         }
-        ("app-down", Some("signalled")) => {
-            !matches!(record.signal.as_deref(), Some("SIGTERM" | "SIGINT"))
-        }
-        // A shell and the JVM report those signals as 128 plus their number.
-        ("app-down", Some("exited")) => !matches!(record.status, Some(0 | 130 | 143)),
-        ("app-down", Some("lost")) | ("shard-failed", _) => true,
+        ("app-down", Some("lost"))
+        | ("shard-failed" | "shard-lost" | "lock-failed" | "lock-lost", _) => true,
         ("lock-free", Some(cause)) => cause != "moved",
         _ => false,
     }
+}
+
+/// Whether an app is failing, other than by being drained or without a result yet.
+pub(super) fn is_failing(record: &Record) -> bool {
+    record.health.as_deref() == Some("failing")
+        && !matches!(record.note.as_deref(), Some("starting" | "draining"))
+}
+
+/// Whether an app works.
+pub(super) fn is_serving(record: &Record) -> bool {
+    matches!(record.health.as_deref(), Some("passing" | "warning"))
+}
+
+pub(super) fn is_condition(record: &Record) -> bool {
+    CONDITIONS.contains(&&*record.kind)
+}
+
+/// Whether only its maker knows it, and therefore sends it to the voters.
+pub(super) fn is_reported(record: &Record) -> bool {
+    is_condition(record)
+        || matches!(
+            &*record.kind,
+            "lock-failed"
+                | "lock-lost"
+                | "shard-failed"
+                | "shard-lost"
+                | "agent-crashed"
+                | "resolved"
+        )
+}
+
+/// The service, lock or group that a condition is about.
+pub(crate) fn subject_of_condition(record: &Record) -> &str {
+    let names = [&record.service, &record.lock, &record.group];
+    names
+        .into_iter()
+        .find_map(Option::as_deref)
+        .unwrap_or_default()
 }
 
 /// Records compete for space only until their class is down to its share.
@@ -71,20 +128,24 @@ pub(super) fn is_failure_of_work(record: &Record) -> bool {
 pub(super) enum Class {
     /// Deaths, the coordinator, the quorum, and this agent's own runs.
     Decisions,
-    /// Hints, joins and graceful leaves.
+    /// The other troubles of members, apps and leases, each with the records of its end.
     Members,
     Apps,
     Leases,
+    /// Changes in which nothing went wrong.
+    Routine,
 }
 
-pub(super) const CLASSES: usize = 4;
+pub(super) const CLASSES: usize = 5;
 
+/// The class of a record that is not routine.
 pub(super) fn class(record: &Record) -> Class {
     match record.kind.split('-').next() {
         Some("member") if record.kind == "member-dead" => Class::Decisions,
-        Some("coordinator" | "quorum" | "self" | "agent") => Class::Decisions,
-        Some("app") => Class::Apps,
-        Some("lock" | "shard") => Class::Leases,
+        Some("coordinator" | "quorum" | "self" | "agent" | "clock") => Class::Decisions,
+        Some("app" | "service") => Class::Apps,
+        Some("resolved") if record.service.is_some() => Class::Apps,
+        Some("lock" | "shard" | "shards" | "resolved") => Class::Leases,
         _ => Class::Members,
     }
 }
@@ -102,7 +163,8 @@ pub(super) enum Audience {
 
 pub(super) fn audience(record: &Record) -> Audience {
     match record.kind.split('-').next() {
-        Some("self" | "agent") => Audience::Nobody,
+        _ if is_reported(record) => Audience::All,
+        Some("self" | "agent" | "clock") => Audience::Nobody,
         Some("lock" | "shard" | "coordinator" | "quorum") => Audience::All,
         _ => Audience::Absent,
     }
@@ -112,8 +174,11 @@ pub(super) fn audience(record: &Record) -> Audience {
 /// without its time.
 pub(super) fn identity(record: &Record) -> (u64, bool) {
     let Record { kind, member, .. } = record;
+    if let Some(id) = record.id {
+        return (hash((kind, id)), true);
+    }
     if kind.starts_with("quorum-") {
-        return (hash(kind), false);
+        return (hash((kind, member)), false);
     }
     let of_app = (&record.app, record.attachment, &record.health);
     let of_lease = (&record.lock, &record.group, record.token, &record.shards);
@@ -122,19 +187,76 @@ pub(super) fn identity(record: &Record) -> (u64, bool) {
             &**kind,
             "member-up" | "member-dead" | "member-left" | "coordinator-changed" | "app-down"
         );
-    let who = (kind, member, record.instance, record.epoch);
+    let who = (
+        kind,
+        member,
+        record.instance,
+        record.epoch,
+        is_agreed(record),
+    );
     (hash((who, of_app, of_lease)), is_unique)
+}
+
+/// Equal for two agents' records of the same event, whatever their clocks say.
+pub(super) fn version(record: &Record) -> Option<u64> {
+    let (identity, is_unique) = identity(record);
+    match is_unique {
+        true => Some(identity),
+        false => Some(hash((identity, record.incarnation?))),
+    }
+}
+
+/// Whether the voters have agreed that a member is unreachable.
+pub(super) fn is_agreed(record: &Record) -> bool {
+    record.cause.as_deref() == Some("verdict")
 }
 
 /// Equal for the records of one busy source, such as a lock or an app in a crash loop.
 pub(super) fn source(record: &Record) -> u64 {
-    let member = record.lock.is_none().then_some(&record.member);
-    let what = (&record.lock, &record.group, &record.app);
+    let is_of_cluster = record.lock.is_some() || is_condition(record) || record.kind == "resolved";
+    let member = (!is_of_cluster).then_some(&record.member);
+    let name = if is_of_cluster {
+        &record.service
+    } else {
+        &record.app
+    };
+    let what = (&record.lock, &record.group, name);
     hash((&record.kind, member, what, is_failure_of_work(record)))
 }
 
-fn hash(value: impl Hash) -> u64 {
+pub(super) fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
+}
+
+/// Moves the times in a record's line. In a user's text, the quotes around a key would be escaped.
+pub(super) fn shifted(line: &str, by: i64) -> String {
+    // This one is about the time before the clock was read.
+    let keeps_since = ["agent-started", "agent-crashed", "clock-set"]
+        .iter()
+        .any(|kind| line.contains(&format!("\"type\":\"{kind}\"")));
+    let keys = [
+        "time",
+        "at",
+        "asked_at",
+        if keeps_since { "" } else { "since" },
+    ];
+    let mut parts: Vec<String> = line.split("\":\"").map(str::to_owned).collect();
+    for at in 1..parts.len() {
+        let key = parts[at - 1]
+            .rsplit('"')
+            .next()
+            .filter(|key| !key.is_empty());
+        if key.is_some_and(|key| keys.contains(&key))
+            && let Some((time, rest)) = parts[at].split_once('"')
+            && let Some(time) = parse_time(time)
+        {
+            parts[at] = format!(
+                "{}\"{rest}",
+                format_time(time.saturating_add_signed(by).min(LATEST))
+            );
+        }
+    }
+    parts.join("\":\"")
 }

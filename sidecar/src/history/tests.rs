@@ -49,8 +49,12 @@ fn incidents(store: &Store, query: Query) -> Vec<Incident> {
         limit: 100,
         ..query
     };
-    let (mut incidents, _) =
-        find_incidents(&store.lines(), &BTreeSet::new(), &query, BASE + 1_000_000);
+    let (mut incidents, _) = find_incidents(
+        &store.lines(),
+        (&BTreeSet::new(), true),
+        &query,
+        BASE + 1_000_000,
+    );
     incidents.reverse();
     incidents
 }
@@ -122,7 +126,12 @@ fn a_failed_check_is_routine_only_around_a_start_or_a_graceful_stop() {
     let then = |more: &[(Millis, &str)]| failures(&[&start, more].concat());
     assert_eq!(then(&[]), 0);
     assert_eq!(failures(&[(0, "ready"), (1, "failing"), (2, "passing")]), 1);
-    assert_eq!(then(&[(200, "failing"), (205, "stopped")]), 0);
+    assert_eq!(then(&[(200, "failing"), (201, "stopped")]), 0);
+    assert_eq!(
+        then(&[(200, "failing"), (220, "stopped")]),
+        1,
+        "a stop erases no hang"
+    );
     assert_eq!(then(&[(200, "failing"), (205, "passing")]), 1);
     assert_eq!(then(&[(200, "failing"), (400, "stopped")]), 1);
     assert_eq!(failures(&start[..2]), 1, "it never became ready");
@@ -153,11 +162,11 @@ fn a_lost_quorum_explains_its_suspicions_and_locks_and_ends_with_an_admission() 
         of_member(13_000, "quorum-lost", "n2", 1),
         of_member(18_000, "member-reachable", "n1", 1),
         of_member(19_000, "member-up", "n2", 2),
-        of_lock(20_000, "lock-free", "n7", 1),
+        of_lock(20_000, "lock-lost", "n7", 1),
     ]);
     let found = incidents(&store, Query::default());
     let types: Vec<&str> = found.iter().map(|of| &*of.what).collect();
-    assert_eq!(types, ["recovered", "quorum-lost", "lock-free"]);
+    assert_eq!(types, ["recovered", "quorum-lost", "lock-lost"]);
     assert_eq!(found[1].end, Some(format_time(BASE + 19_000)));
     for effect in [&found[0], &found[2]] {
         assert_eq!(effect.cause.as_ref(), Some(&found[1].id));
@@ -236,9 +245,9 @@ fn an_agent_imports_what_it_missed_once_and_in_pages() {
     for expected in [40, 0] {
         let (mut after, mut has_more, mut new, mut pages) = (0, true, 0, 0);
         while has_more {
-            let lines;
-            (lines, after, has_more) = voter.export(("n9", &late.coverage()), after, 1000);
-            (new, pages) = (new + late.import(&lines).len(), pages + 1);
+            let page = voter.export(("n9", &late.coverage()), after, 1000);
+            (after, has_more) = (page.until, page.has_more);
+            (new, pages) = (new + late.import(&page, 0).0.len(), pages + 1);
         }
         assert_eq!(new, expected);
         assert!(pages > 2);
@@ -252,7 +261,7 @@ fn an_agent_imports_what_it_missed_once_and_in_pages() {
 fn a_member_is_given_the_records_of_its_own_outage() {
     let voter = store_of(["n2", "n3"].map(|name| of_member(50_000, "member-suspect", name, 1)));
     let running = store_of([record(0, "agent-started", "n2", json!({}))]).coverage();
-    let (lines, ..) = voter.export(("n2", &running), 0, 1000);
+    let lines = voter.export(("n2", &running), 0, 1000).lines;
     assert_eq!(lines, [&*voter.lines()[0]]);
 }
 
@@ -347,4 +356,150 @@ fn times_are_read_as_people_write_them() {
         );
     }
     assert_eq!(parse_timestamp("2026-13-02"), None);
+}
+
+fn of_endpoint(seconds: Millis, member: &str, mut more: Value) -> Record {
+    let kind = if more["cause"].is_string() {
+        "app-down"
+    } else {
+        "app-up"
+    };
+    (more["app"], more["service"], more["attachment"]) =
+        ("web".into(), "web".into(), seconds.into());
+    record(seconds * 1000, kind, member, more)
+}
+
+#[test]
+fn each_member_has_its_own_cause_and_its_own_end() {
+    let serving = || json!({"health": "passing"});
+    let store = store_of([
+        of_endpoint(0, "n2", serving()),
+        of_endpoint(1, "n1", json!({"cause": "signalled", "signal": "SIGKILL"})),
+        of_endpoint(2, "n2", json!({"cause": "exited", "status": 3})),
+        of_endpoint(3, "n2", json!({"health": "failing", "note": "starting"})),
+        of_endpoint(9, "n2", serving()),
+    ]);
+    let expected = [
+        "service web was ended by SIGKILL on n1, not recovered",
+        "service web exited with status 3 on n2, back after 7.0 s",
+    ];
+    assert_eq!(summaries(&store, Query::default()), expected);
+    assert_eq!(incidents(&store, Query::default())[0].end, None);
+}
+
+#[test]
+fn what_an_isolated_member_believed_is_part_of_its_own_incident() {
+    let by = |observer: &str| json!({"instance": 1, "by": observer});
+    let store = store_of([
+        record(400, "member-suspect", "n1", by("n3")),
+        record(500, "member-suspect", "n3", by("n1")),
+        death(2500, "n3"),
+        of_member(3000, "quorum-lost", "n3", 1),
+        record(10_000, "member-reachable", "n1", by("n3")),
+        of_member(10_100, "quorum-regained", "n3", 1),
+        of_member(15_000, "member-up", "n3", 2),
+    ]);
+    assert_eq!(
+        summaries(&store, with_routine()),
+        ["n3 declared dead after 2.0 s, back after 14 s"]
+    );
+}
+
+#[test]
+fn an_outage_that_costs_a_lock_was_not_tolerated() {
+    let store = store_of([
+        record(
+            0,
+            "member-unreachable",
+            "n2",
+            json!({"instance": 1, "cause": "verdict"}),
+        ),
+        of_lock(1500, "lock-lost", "n2", 1),
+        of_member(1900, "member-reachable", "n2", 1),
+        of_lock(4500, "lock-held", "n3", 2),
+    ]);
+    let lost = "lock db was lost on n2: the lease was not renewed, held again after 3.0 s";
+    assert_eq!(
+        summaries(&store, Query::default())[..2],
+        ["n2 had an outage of about 1.9 s", lost]
+    );
+}
+
+#[test]
+fn a_rollout_displaces_no_incident_and_nothing_an_open_condition() {
+    let mut store = Store::new(Limits {
+        bytes: 64 << 10,
+        age: Duration::from_secs(60),
+    });
+    store.add(&record(
+        0,
+        "service-down",
+        "n1",
+        json!({"service": "billing", "id": 1}),
+    ));
+    store.add(&of_endpoint(
+        1,
+        "n1",
+        json!({"cause": "exited", "status": 3}),
+    ));
+    store.add(&of_endpoint(2, "n1", json!({"health": "passing"})));
+    let before = summaries(&store, Query::default());
+    for number in 10..5000 {
+        store.add(&of_endpoint(
+            number,
+            &format!("m{number}"),
+            json!({"health": "passing"}),
+        ));
+    }
+    assert_eq!(summaries(&store, Query::default()), before);
+    store.expire(BASE + 10_000_000);
+    assert_eq!(
+        summaries(&store, Query::default()),
+        ["service billing had no healthy endpoint"]
+    );
+}
+
+const YEAR: Millis = 365 * 86_400_000;
+
+#[test]
+fn a_clock_that_is_wrong_at_boot_erases_nothing() {
+    let mut store = store_of([
+        record(0, "agent-started", "n1", json!({})),
+        app_down(1000, 3),
+    ]);
+    store.settle();
+    store.add(&record(
+        YEAR + 5000,
+        "agent-started",
+        "n1",
+        json!({"since": format_time(BASE + 1000)}),
+    ));
+    store.add(&death(YEAR + 6000, "n2"));
+    assert!(!store.expire(BASE + YEAR + 7000));
+    store.shift(-YEAR.cast_signed());
+    let starts: Vec<_> = incidents(&store, Query::default())
+        .into_iter()
+        .map(|of| of.start)
+        .collect();
+    assert_eq!(starts, [1000, 6000].map(|ms| format_time(BASE + ms)));
+    assert_eq!(store.coverage().gaps(), [(BASE + 1000, BASE + 5000)]);
+}
+
+#[test]
+fn a_wrong_clock_on_one_host_duplicates_nothing() {
+    let failing = |ms, incarnation| {
+        let fields =
+            json!({"instance": 1, "incarnation": incarnation, "app": "web", "health": "failing"});
+        record(ms, "app-health", "n2", fields)
+    };
+    let mut own = store_of([failing(0, 1)]);
+    let mut ahead = store_of([failing(YEAR, 1)]);
+    ahead.settle();
+    ahead.add(&failing(YEAR + 60_000, 3));
+    let nothing = store_of([record(2 * YEAR, "agent-started", "n1", json!({}))]).coverage();
+    let (new, _) = own.import(
+        &ahead.export(("n1", &nothing), 0, 10_000),
+        -YEAR.cast_signed(),
+    );
+    assert_eq!(new, store_of([failing(60_000, 3)]).lines());
 }

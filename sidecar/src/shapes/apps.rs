@@ -102,3 +102,11 @@ pub fn health(said: &Health) -> Option<AppHealth> {
     let mut all = AppHealth::ALL.into_iter();
     all.find(|health| health.as_str() == said.health)
 }
+
+pub(crate) fn status_and_signal(ending: Ending) -> (Option<u8>, Option<Word>) {
+    match ending {
+        Ending::Exited { status } => (Some(status), None),
+        Ending::Signalled { signal } => (None, Some(signal_name(signal))),
+        Ending::Detached | Ending::Lost => (None, None),
+    }
+}

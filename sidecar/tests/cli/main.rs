@@ -27,6 +27,7 @@ mod locks;
 mod many_locks;
 mod old_kernel;
 mod pair;
+mod problems;
 mod release_0_1;
 mod reload;
 mod reset;

@@ -4,6 +4,7 @@ use std::process::Command;
 
 use muster_tests::wait;
 use rustix::process::Signal;
+use serde_json::json;
 
 use crate::prometheus::{Prometheus, RULES};
 use crate::{TIMEOUT, agents, root, succeed};
@@ -70,4 +71,59 @@ fn a_crashed_app_starts_the_alert_for_its_service_and_a_finished_one_does_not() 
         }
     });
     started.unwrap_or_else(|why| panic!("{why}\n{}", prometheus.log()));
+}
+
+/// For each alert, the series of a lasting fault: a constant, or a counter if the value is `+`.
+#[rustfmt::skip]
+const FAULTS: [(&str, &[(&str, &str, &str)]); 17] = [
+    ("QuorumLost", &[("quorum", r#"state="lost""#, "1")]),
+    ("FaultToleranceReduced", &[
+        ("fault_tolerance", "", "0"), ("voters", "", "3"), ("quorum", r#"state="held""#, "1"),
+    ]),
+    ("Dead", &[("events_total", r#"type="member-dead""#, "+")]),
+    ("Degraded", &[("members", r#"state="degraded""#, "1")]),
+    ("Down", &[("stuck", "", "1")]),
+    ("NotReady", &[("ready", "", "0")]),
+    ("Coordinator", &[("coordinator", "", "0")]),
+    ("Conflict", &[("conflict", "", "1")]),
+    ("StorageFailed", &[("storage_failed", "", "1")]),
+    ("MemoryFailed", &[("memory_failed", "", "1")]),
+    ("Late", &[("late_total", "", "+")]),
+    ("Stranger", &[("dropped_total", r#"reason="key""#, "+")]),
+    ("ServiceDown", &[("service_down", r#"service="web""#, "1")]),
+    ("CrashLoop", &[("crash_loop", r#"program="web""#, "1")]),
+    ("LockVacant", &[("lock_vacant_waiters", r#"lock="db""#, "1")]),
+    ("ShardsUnowned", &[("shards_unowned", r#"group="g""#, "1")]),
+    ("ShardsFailing", &[("shards_failing", r#"group="g""#, "1")]),
+];
+
+/// The rules are evaluated at other times than the scrapes.
+#[test]
+fn every_alert_fires_with_a_scrape_every_15_or_60_seconds() {
+    let (rules, folder) = (root().join(RULES), tempfile::tempdir().unwrap());
+    let count = std::fs::read_to_string(&rules)
+        .unwrap()
+        .matches("- alert:")
+        .count();
+    assert_eq!(count, FAULTS.len());
+    for (seconds, offset) in [(15, 0), (15, 5), (60, 0), (60, 5), (60, 20), (60, 55)] {
+        let test = |(alert, series): (&str, &[(&str, &str, &str)])| {
+            let input = series.iter().map(|(name, labels, value)| {
+                let sample = |at: u32| match *value {
+                    _ if at % seconds != offset => "_".to_owned(),
+                    "+" => at.to_string(),
+                    constant => constant.to_owned(),
+                };
+                let values: Vec<String> = (0..=600).step_by(5).map(sample).collect();
+                json!({ "series": format!(r#"muster_{name}{{job="muster",instance="a",{labels}}}"#), "values": values.join(" ") })
+            });
+            let expr = format!(r#"count(ALERTS{{alertname="Muster{alert}",alertstate="firing"}})"#);
+            let fires = json!({ "expr": expr, "eval_time": "10m", "exp_samples": [{ "labels": "{}", "value": 1 }] });
+            json!({ "interval": "5s", "input_series": Vec::from_iter(input), "promql_expr_test": [fires] })
+        };
+        let tests = json!({ "rule_files": [rules], "evaluation_interval": format!("{seconds}s"), "tests": FAULTS.map(test) });
+        let path = folder.path().join(format!("{seconds}-{offset}.yaml"));
+        std::fs::write(&path, tests.to_string()).unwrap();
+        succeed(Command::new("promtool").args(["test", "rules"]).arg(path));
+    }
 }

@@ -128,6 +128,7 @@ class Simulation {
     }
     if (route === "members" && member && !detail) return ["Member", member];
     if (route === "history") return ["History", this.#history(url.searchParams)];
+    if (route === "problems") return ["OpenProblems", this.#problems()];
     if (route === "ring") return ["Rings", this.#ring()];
     if (route === "services" && !name) return ["Services", this.#services()];
     if (route === "locks" && !name) return ["Locks", { locks: [] }];
@@ -159,6 +160,17 @@ class Simulation {
       return isSelected && (failure || query.get("routine") === "true");
     });
     return { since: this.started, stored: true, gaps: [], silent: [], truncated: false, incidents };
+  }
+
+  #problems() {
+    const problems = ["dead", "unreachable", "degraded"].flatMap((state) => {
+      const count = this.members.filter((member) => member.state === state).length;
+      const summary = `${count.toLocaleString("en")} member${count === 1 ? "" : "s"} ${state}`;
+      const [type, parts] = [`members-${state}`, [{ text: summary }]];
+      const rest = { severity: "warning", members: [], advice: "" };
+      return count > 0 ? { type, id: type, count, summary, parts, ...rest } : [];
+    });
+    return { headline: problems.map(({ summary }) => summary).join(", "), complete: true, problems };
   }
 
   #ring() {

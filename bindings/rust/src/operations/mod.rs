@@ -33,7 +33,8 @@ use crate::http::Request;
 use crate::http::uri::{percent_encoded, query, target};
 use crate::shapes::{
     Apps, Attach, Coordinator, Ended, Evidence, Health, History, Join, Ledger, LeftLedgers, Member,
-    Members, Recover, Reloaded, Removed, Rings, Rtt, Status, StatusReport, WrittenLedger,
+    Members, OpenProblems, Recover, Reloaded, Removed, Rings, Rtt, Status, StatusReport,
+    WrittenLedger,
 };
 use crate::transport::pending::Response;
 
@@ -269,6 +270,16 @@ pub fn coordinator(wait: Option<Duration>) -> Operation<'static, Coordinator> {
 /// ```
 pub fn ring() -> Operation<'static, Rings> {
     Operation::new("GET", "/v1/ring".to_owned(), document)
+}
+
+/// `GET /v1/problems`.
+pub fn problems() -> Operation<'static, OpenProblems> {
+    Operation::new("GET", "/v1/problems".to_owned(), document).with_agent_wait(CLUSTER_WAIT)
+}
+
+/// `DELETE /v1/problems/{id}`.
+pub fn dismiss(id: &str) -> Operation<'static, ()> {
+    Operation::new("DELETE", path("/v1/problems/", id), ignore_body).with_agent_wait(CLUSTER_WAIT)
 }
 
 /// `GET /v1/history`.

@@ -141,7 +141,8 @@ pub struct HistoryRecord {
     /// When it happened, by the clock of the agent that recorded it.
     #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub time: String,
-    /// The type of an event, or `shard-failed`, `agent-started` or `agent-stopped`.
+    /// The type of an event or of a condition, or `lock-failed`, `lock-lost`, `shard-failed`,
+    /// `shard-lost`, `resolved`, `agent-started`, `agent-stopped`, `agent-crashed` or `clock-set`.
     #[serde(rename = "type")]
     pub kind: Word,
     /// The member's name.
@@ -152,6 +153,24 @@ pub struct HistoryRecord {
     /// The member's instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance: Option<u64>,
+    /// The member's incarnation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incarnation: Option<u32>,
+    /// Identifies a record that only one agent makes. `resolved` has that of its condition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<u64>,
+    /// For a suspicion: the agent that has recorded it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by: Option<String>,
+    /// The lock to whose holder the endpoint belongs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub under_lock: Option<String>,
+    /// For a condition: the number of waiters or shards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub count: Option<u64>,
+    /// For a condition of shards: the number of all shards in the group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total: Option<u64>,
     /// The epoch of a new coordinator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<u64>,
@@ -173,6 +192,9 @@ pub struct HistoryRecord {
     /// The shards.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shards: Vec<u32>,
+    /// For `shard-failed`: the fencing token of each of the shards.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tokens: Vec<u64>,
     /// The fencing token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<u64>,
@@ -194,10 +216,10 @@ pub struct HistoryRecord {
     /// How the probes of the member failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silence: Option<Word>,
-    /// For `member-unreachable`: the `outage_tolerance` at that time.
+    /// For `member-unreachable` and `member-dead`: the `outage_tolerance` at that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerance_ms: Option<u64>,
-    /// For `member-unreachable`: how long a silence usually lasts before the first suspicion.
+    /// For the same types: how long a silence usually lasts before the first suspicion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unnoticed_ms: Option<u64>,
     /// The evidence for a verdict.

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use muster_swim::{
-    Deferral, LockChange, LockError, LockId, LockOptions, LockSecret, LockSuccession, LockTicket,
-    LockUpdate, Name, NewLock, Node, Time,
+    Deferral, Failure, LockChange, LockError, LockId, LockOptions, LockSecret, LockSuccession,
+    LockTicket, LockUpdate, Name, NewLock, Node, Time, Token,
 };
 use smol::channel::{Sender, bounded, unbounded};
 
 use super::Resumption;
+use super::tenures::Tenures;
 use super::watchers::{Watch, Watchers};
 use crate::agent::command::{Answer, CommandError, LockCommand, Locking, Outcome, Watching, reply};
 use crate::agent::handle::{Feature, Handle};
@@ -29,6 +30,7 @@ pub(super) struct Locks {
     successions: Pending<LockSuccession>,
     deferrals: Pending<Option<Deferral>>,
     watchers: Watchers,
+    tenures: Tenures,
 }
 
 /// The clients that wait for one kind of answer.
@@ -45,8 +47,9 @@ impl Locks {
     ) {
         let started = match command {
             LockCommand::Want(lock) => {
+                let name = lock.name.clone();
                 let id = handle.change(|node| node.lock(lock, now));
-                let requested = id.map(|id| Outcome::Locking(self.follow(id, handle)));
+                let requested = id.map(|id| Outcome::Locking(self.follow(id, name, handle)));
                 return reply(&answer, requested.map_err(CommandError::Lock));
             }
             LockCommand::Watch => {
@@ -74,11 +77,13 @@ impl Locks {
         }
     }
 
-    fn follow(&mut self, id: LockId, handle: &Handle) -> Locking {
+    fn follow(&mut self, id: LockId, name: Name, handle: &Handle) -> Locking {
+        self.tenures.open(id, name);
         let (sender, news) = unbounded();
         self.requests.insert(id, sender);
         let trigger = handle.on_drop(move |handle, now| {
             handle.feature::<Locks>().requests.remove(&id);
+            handle.feature::<Locks>().tenures.close(id, handle, now);
             handle.change(|node| node.unlock(id, now));
         });
         Locking { trigger, id, news }
@@ -88,6 +93,7 @@ impl Locks {
 impl Feature for Locks {
     fn deliver(&mut self, handle: &Handle) {
         while let Some(news) = handle.change(Node::poll_lock) {
+            self.tenures.follow(&news, handle);
             match &news {
                 LockUpdate::Waits { lock, .. }
                 | LockUpdate::Held { lock, .. }
@@ -126,6 +132,16 @@ impl Handle {
     pub(super) fn record_locks(&self, is_wanted: bool, now: Time) {
         let watchers = &mut self.feature::<Locks>().watchers;
         watchers.change(|of| of.has_history = is_wanted, &WATCH, (self, now));
+    }
+
+    /// On a voter, whether the lock has a holder.
+    pub(super) fn is_lock_held(&self, name: &str) -> bool {
+        self.feature::<Locks>().tenures.is_held(name)
+    }
+
+    /// Records that a local holder has failed. The coordinator may not be there to learn of it.
+    pub(crate) fn record_failed_holder(&self, token: Token, failure: &Failure) {
+        self.feature::<Locks>().tenures.fail(token, failure, self);
     }
 
     /// The part of a lease in which the holder of a lock or shard stops.
@@ -207,6 +223,7 @@ impl Handle {
         now: Time,
     ) -> Result<Locking, CommandError> {
         self.check_running()?;
+        let name = lock.name.clone();
         let id = self.change(|node| match resumption {
             None => node.lock_with(lock, options, None, now),
             Some(Resumption::Later) => {
@@ -225,7 +242,7 @@ impl Handle {
             }
         });
         let id = id.map_err(CommandError::Lock)?;
-        Ok(self.feature::<Locks>().follow(id, self))
+        Ok(self.feature::<Locks>().follow(id, name, self))
     }
 }
 

@@ -12,6 +12,7 @@ mod ledgers;
 mod locks;
 mod services;
 mod shards;
+mod tenures;
 mod watchers;
 
 use muster_swim::Time;
@@ -21,6 +22,7 @@ use super::handle::Handle;
 
 pub(crate) use apps::AppSnapshot;
 pub(crate) use calls::Delivery;
+pub(crate) use history::DismissError;
 pub(crate) use latency::Selection;
 pub(crate) use services::{Drain, FOREIGN_ADDRESS, ServiceFailure, Serving, local_or_loopback};
 pub(crate) use shards::{ShardFailure, Worker};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_swim::{
-    Failure, Name, NewWorker, Node, ShardAnswer, ShardError, ShardQuery, ShardTicket, Time, Token,
-    WorkerId, WorkerSecret, WorkerUpdate,
+    Failure, Name, NewWorker, Node, ShardAnswer, ShardCause, ShardError, ShardQuery, ShardTicket,
+    Time, Token, WorkerId, WorkerSecret, WorkerUpdate,
 };
 use smol::channel::{Receiver, Sender, bounded, unbounded};
 
@@ -57,6 +57,34 @@ struct Client {
     sent: u64,
     /// The shards that it has not released.
     owned: BTreeMap<u32, Token>,
+    group: String,
+    /// When it must stop its work, unless its lease is renewed. `None` once it has ended.
+    due: Option<Time>,
+}
+
+impl Client {
+    /// Records the loss of its shards, unless they were given up on purpose.
+    fn end(&mut self, cause: ShardCause, handle: &Handle) {
+        let is_fault = !matches!(
+            cause,
+            ShardCause::Left | ShardCause::Leaving | ShardCause::Drained
+        );
+        if let Some(due) = self
+            .due
+            .take()
+            .filter(|_| is_fault && !self.owned.is_empty())
+        {
+            let mut record =
+                recorder::own_report("shard-lost", &handle.read(|node| node.identity().name));
+            record.time = shapes::rfc3339(handle.clock().wall(due.min(handle.clock().now())));
+            (record.group, record.shards) = (
+                Some(self.group.clone()),
+                self.owned.keys().copied().collect(),
+            );
+            record.cause = Some(cause.as_str().into());
+            handle.recorder().add(&record);
+        }
+    }
 }
 
 impl Feature for Shards {
@@ -71,8 +99,20 @@ impl Feature for Shards {
             }
             if let Some(client) = self.clients.get_mut(&id) {
                 client.sent += 1;
-                if let WorkerUpdate::Held { acquired, .. } = &update {
+                if let WorkerUpdate::Held {
+                    acquired,
+                    until,
+                    lease,
+                    ..
+                } = &update
+                {
                     client.owned.extend(acquired.iter().copied());
+                    let grace = handle.read(|node| node.grace_of(*lease));
+                    client.due = Some(Time::ZERO + until.since(Time::ZERO).saturating_sub(grace));
+                } else if let WorkerUpdate::Lost(cause) = update {
+                    client.end(cause, handle);
+                } else if update == WorkerUpdate::Left {
+                    client.end(ShardCause::Left, handle);
                 }
                 let _ = client.updates.try_send(update);
             }
@@ -127,12 +167,28 @@ impl Handle {
             updates: sender,
             sent: 0,
             owned: owned.into_iter().collect(),
+            group: self
+                .read(|node| node.worker_names(id).map(|(group, _)| group.to_string()))
+                .unwrap_or_default(),
+            due: None,
         };
         self.feature::<Shards>().clients.insert(id, client);
         let name = self.read(|node| node.worker_names(id).map(|(_, name)| name.to_string()));
         Worker {
             _trigger: self.on_drop(move |handle, now| {
-                handle.feature::<Shards>().clients.remove(&id);
+                let client = handle.feature::<Shards>().clients.remove(&id);
+                // A worker outlasts the stop of its agent.
+                if let Some(mut client) = client.filter(|_| handle.check_running().is_ok()) {
+                    let has_expired = client.due.is_some_and(|due| now >= due);
+                    client.end(
+                        if has_expired {
+                            ShardCause::NotRenewed
+                        } else {
+                            ShardCause::Closed
+                        },
+                        handle,
+                    );
+                }
                 handle.change(|node| node.close_worker(id, now));
             }),
             id,
@@ -188,8 +244,9 @@ impl Handle {
             handle.note_released(id, &released);
             if let Some((shard, _, failure)) = first {
                 let me = handle.read(|node| node.identity().name);
-                let mut record = recorder::own_record("shard-failed", &me);
+                let mut record = recorder::own_report("shard-failed", &me);
                 (record.group, record.shards) = (Some(group.to_string()), shards);
+                record.tokens = released.iter().map(|(_, token)| token.0).collect();
                 record.cause = Some(failure.kind.as_str().into());
                 record.note = Some(failure.detail.clone()).filter(|note| !note.is_empty());
                 handle.recorder().add(&record);

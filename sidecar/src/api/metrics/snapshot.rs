@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use muster_client::shapes::OpenProblem;
 use muster_client::shapes::SHARD_EVENT_TYPES;
-use muster_swim::{
-    Agreement, App, CatalogState, LinkState, Name, Node, Quorum, ShardStats, Stats, Time,
-};
+use muster_swim::{Agreement, App, LinkState, Node, ShardStats, Stats, Time};
 
 use super::process;
 use crate::agent::StoreMetrics;
 use crate::api::listener::{ListenerName, Traffic};
+use crate::api::routes::problems::open_problems;
 use crate::api::state::Shared;
 use crate::api::state::readiness::why_not_ready;
 use crate::catalog::SharedCatalog;
@@ -41,9 +41,7 @@ pub(super) struct Snapshot {
     pub(super) apps: usize,
     pub(super) is_draining: bool,
     pub(super) shards: ShardStats,
-    /// The locks that have waiters and no holder, with the number of waiters.
-    pub(super) vacant_locks: Vec<(Name, usize)>,
-    pub(super) services_down: Vec<String>,
+    pub(super) problems: Vec<OpenProblem>,
     /// Its counters are not part of the snapshot, because other threads update them.
     pub(super) catalog: Arc<SharedCatalog>,
     pub(super) seeds: usize,
@@ -83,6 +81,7 @@ impl Snapshot {
         let kinds = kinds.chain(SHARD_EVENT_TYPES);
         let events = kinds.map(|kind| (kind, log.published(kind))).collect();
         let listeners = ListenerName::ALL.map(|name| (name, shared.listeners.traffic(name).into()));
+        let problems = open_problems(&shared.handle, Some(shared.handle.known_conditions()));
         let ready = shared.handle.waits_for().is_none();
         shared.handle.read(|node| Snapshot {
             is_ready: ready && why_not_ready(node, now).is_none(),
@@ -93,7 +92,7 @@ impl Snapshot {
             subscribers: log.readers(),
             listeners: listeners.into(),
             store: shared.handle.store().cloned(),
-            services_down: services_down(shared.handle.catalog(), node, now),
+            problems: problems.problems,
             catalog: Arc::clone(shared.handle.catalog()),
             start: start.unwrap_or_default(),
             cpu_seconds: process::cpu_seconds(),
@@ -141,11 +140,7 @@ impl Snapshot {
                 .count(),
             is_draining: node.is_draining(),
             shards: node.shard_stats(),
-            vacant_locks: match is_coordinator {
-                true => node.vacant_locks(now),
-                false => Vec::new(),
-            },
-            services_down: Vec::new(),
+            problems: Vec::new(),
             catalog: Arc::new(SharedCatalog::new(0)),
             seeds: node.seeds().len(),
             failing_seeds: node
@@ -167,6 +162,15 @@ impl Snapshot {
         }
     }
 
+    /// The name and the count of each problem of a type.
+    pub(super) fn problems_of<'a>(&'a self, what: &'a str) -> impl Iterator<Item = (&'a str, u64)> {
+        let own = self
+            .problems
+            .iter()
+            .filter(move |problem| problem.what == what);
+        own.map(|problem| (problem.name.as_deref().unwrap_or_default(), problem.count))
+    }
+
     /// The given quantile, from 0 to 1, of the round-trip times.
     pub(super) fn round_trip(&self, part: f64) -> Option<Duration> {
         let last = self.round_trips.len().checked_sub(1)?;
@@ -179,16 +183,6 @@ impl Snapshot {
         let at = (last as f64 * part).round() as usize;
         self.round_trips.get(at).copied()
     }
-}
-
-/// Empty if this agent cannot tell: it may lack endpoints, or be the one that is cut off.
-fn services_down(catalog: &SharedCatalog, node: &Node, now: Time) -> Vec<String> {
-    let services = catalog.snapshot();
-    if services.state != CatalogState::Complete || node.agreement(now).quorum != Quorum::Held {
-        return Vec::new();
-    }
-    let down = services.services_down();
-    down.into_iter().map(str::to_owned).collect()
 }
 
 fn buddies(node: &Node) -> usize {

@@ -187,14 +187,34 @@ static TABLE: &[Metric] = &[
         |s| whole(flag(s.is_draining))
     ),
     metric!(
+        Gauge "muster_problems"
+        "Open problems by type, as `muster problems` lists them; only the coordinator reports all",
+        |s| each("type", crate::problems::types().map(|what| (what, wide(s.problems_of(what).count()))))
+    ),
+    metric!(
+        Gauge "muster_crash_loop"
+        "1 for each lock, service or app in a crash loop (label `program`), for 32 of them; only the coordinator reports it",
+        |s| each("program", s.problems_of("crash-loop").collect::<std::collections::BTreeMap<_, _>>().into_iter().take(MAX_NAMED))
+    ),
+    metric!(
+        Gauge "muster_shards_unowned"
+        "Shards without an owner of each group that has this problem, for the first 32 by name; only the coordinator reports it",
+        |s| each("group", s.problems_of("shards-unowned").take(MAX_NAMED))
+    ),
+    metric!(
+        Gauge "muster_shards_failing"
+        "Shards whose work keeps failing of each group that has this problem, for the first 32 by name; only the coordinator reports it",
+        |s| each("group", s.problems_of("shards-failing").take(MAX_NAMED))
+    ),
+    metric!(
         Gauge "muster_locks_vacant"
         "Locks that have no holder although a member that is not drained waits for them; 0 except on the coordinator",
-        |s| count(s.vacant_locks.len())
+        |s| count(s.problems_of("lock-vacant").count())
     ),
     metric!(
         Gauge "muster_lock_vacant_waiters"
         "Waiters of each vacant lock (label `lock`), for the first 32 by name; only the coordinator reports it",
-        |s| each("lock", s.vacant_locks.iter().take(MAX_NAMED).map(|(name, waiters)| (name.as_str(), wide(*waiters))))
+        |s| each("lock", s.problems_of("lock-vacant").take(MAX_NAMED))
     ),
     metric!(
         Gauge "muster_shard_workers"
@@ -239,12 +259,12 @@ static TABLE: &[Metric] = &[
     metric!(
         Gauge "muster_services_down"
         "Services that have no healthy endpoint because of a failure; 0 while this agent has no quorum",
-        |s| count(s.services_down.len())
+        |s| count(s.problems_of("service-down").count())
     ),
     metric!(
         Gauge "muster_service_down"
         "1 for each service that is down (label `service`), for the first 32 by name; absent for other services",
-        |s| each("service", s.services_down.iter().take(MAX_NAMED).map(|name| (name.as_str(), 1)))
+        |s| each("service", s.problems_of("service-down").take(MAX_NAMED))
     ),
     metric!(
         Gauge "muster_endpoints"

@@ -214,9 +214,14 @@ fn only_the_first_services_and_locks_are_named_and_all_are_counted() {
     let world = World::new(100);
     let shared = Shared::new(world.handle.clone(), world.access.clone());
     let mut snapshot = Snapshot::take(&shared);
-    snapshot.services_down = (0..100).map(|number| format!("n{number}")).collect();
-    let lock = |name: &String| (muster_swim::Name::new(name).expect("a valid name"), 2);
-    snapshot.vacant_locks = snapshot.services_down.iter().map(lock).collect();
+    for (number, (what, count)) in
+        (0..100).flat_map(|at| [(at, ("service-down", 1)), (at, ("lock-vacant", 2))])
+    {
+        let mut problem = muster_client::shapes::OpenProblem::default();
+        (problem.what, problem.name, problem.count) =
+            (what.into(), Some(format!("n{number}")), count);
+        snapshot.problems.push(problem);
+    }
     let mut registry = Registry::default();
     registry.register_collector(Box::new(snapshot));
     let mut page = String::new();

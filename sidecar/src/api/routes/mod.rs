@@ -12,6 +12,7 @@ mod ledgers;
 mod locks;
 mod monitoring;
 mod ownership;
+pub(super) mod problems;
 mod request_body;
 mod rtt;
 mod services;
@@ -185,6 +186,8 @@ impl Handler {
             Endpoint::Lock => !deletes && !posts,
             Endpoint::Status
             | Endpoint::Evidence
+            | Endpoint::Problems
+            | Endpoint::Dismiss
             | Endpoint::Locks
             | Endpoint::LockWaiters
             | Endpoint::ShardGroups
@@ -215,6 +218,8 @@ impl Handler {
             Endpoint::Evidence => self.evidence(&argument),
             Endpoint::Ring => self.ring(&query),
             Endpoint::History => self.history(&query).await,
+            Endpoint::Problems => self.problems().await,
+            Endpoint::Dismiss => self.dismiss(&argument).await,
             Endpoint::Rtt => self.rtt(&query).await,
             Endpoint::Coordinator => self.coordinator(&query).await,
             Endpoint::Events => self.events(&query, &head.headers).await,

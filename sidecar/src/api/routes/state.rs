@@ -202,7 +202,7 @@ pub(super) fn no_such_member(name: &str) -> Problem {
     Problem::new(Kind::NoSuchMember, detail)
 }
 
-fn status(
+pub(super) fn status(
     node: &Node,
     clock: &Clock,
     started: muster_swim::Time,

@@ -44,6 +44,7 @@ impl Handler {
                 .document(headers, body, FAILURE_BYTES, FAILURE_EXAMPLE)
                 .await?,
         )?;
+        self.handle.record_failed_holder(token, &failure);
         self.require_moves().await?;
         let fail = move |node: &mut Node, now| node.fail_lock(name, token, failure, now);
         self.handle.operate_on_lock(fail).await?;

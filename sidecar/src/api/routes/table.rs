@@ -16,6 +16,8 @@ pub(crate) enum Endpoint {
     Ring,
     Rtt,
     History,
+    Problems,
+    Dismiss,
     Coordinator,
     Events,
     Tag,
@@ -69,7 +71,7 @@ type Methods = &'static [(&'static str, Class)];
 /// A route of the class `App` that names an app, a lock or a ledger also checks who holds it; see
 /// [`super::ownership`].
 #[rustfmt::skip]
-pub(crate) const ROUTES: [(&str, Endpoint, Methods); 50] = [
+pub(crate) const ROUTES: [(&str, Endpoint, Methods); 52] = [
     ("/v1/status", Endpoint::Status, &[("GET", Read)]),
     ("/v1/members", Endpoint::Members, &[("GET", Read)]),
     ("/v1/members/{name}", Endpoint::Member, &[("GET", Read), ("DELETE", Admin)]),
@@ -77,6 +79,8 @@ pub(crate) const ROUTES: [(&str, Endpoint, Methods); 50] = [
     ("/v1/ring", Endpoint::Ring, &[("GET", Read)]),
     ("/v1/rtt", Endpoint::Rtt, &[("GET", Read)]),
     ("/v1/history", Endpoint::History, &[("GET", Read)]),
+    ("/v1/problems", Endpoint::Problems, &[("GET", Read)]),
+    ("/v1/problems/{id}", Endpoint::Dismiss, &[("DELETE", Admin)]),
     ("/v1/coordinator", Endpoint::Coordinator, &[("GET", Read)]),
     ("/v1/events", Endpoint::Events, &[("GET", Read)]),
     ("/v1/tags/{key}", Endpoint::Tag, &[("PUT", Admin), ("DELETE", Admin)]),

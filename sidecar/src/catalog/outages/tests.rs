@@ -9,6 +9,14 @@ struct Host {
     catalog: SharedCatalog,
 }
 
+fn down(snapshot: &Snapshot) -> Vec<String> {
+    let outages = snapshot.outages(&|of| of.state == EndpointState::Starting, &|_, _| false);
+    outages
+        .iter()
+        .map(|of| of.endpoint.service.name.clone())
+        .collect()
+}
+
 impl Host {
     fn new() -> Host {
         let memory = PersistentState::volatile(VoterKey::from_seed(&[1; 32]));
@@ -42,7 +50,7 @@ impl Host {
     }
 
     fn is_down(&self) -> bool {
-        self.catalog.snapshot().services_down().contains("web")
+        down(&self.catalog.snapshot()) == ["web"]
     }
 }
 
@@ -96,7 +104,7 @@ fn an_unlisted_endpoint_counts_only_if_it_has_failed() {
             listing.endpoints[0].state = state;
             snapshot.set_service(entry.name.clone(), Some(listing));
         }
-        let expected = BTreeSet::from_iter(is_down.then_some("alone"));
-        assert_eq!(snapshot.services_down(), expected, "{state:?}");
+        let expected = Vec::from_iter(is_down.then_some("alone"));
+        assert_eq!(down(&snapshot), expected, "{state:?}");
     }
 }

@@ -1,7 +1,5 @@
 //! `muster history`.
 
-use std::time::SystemTime;
-
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use muster_client::AsyncClient;
@@ -9,8 +7,8 @@ use muster_client::shapes::{History, Incident, Member};
 
 use crate::cli::output::table::{Style, Tone, printable};
 use crate::cli::output::{notice, print_json, print_lines};
+use crate::cli::support::moments::time;
 use crate::cli::{Failure, Format, OutputArgs};
-use crate::history::{self, format_time};
 
 /// The most incidents that `muster explain` adds.
 const EXPLAINED: &str = "10";
@@ -27,12 +25,13 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct HistoryArgs {
-    /// Start of the range: a time ago such as 2h, or a date or time, in UTC unless it has an offset
-    #[arg(long, value_name = "TIME", value_parser = time)]
+    /// Start of the range, as for journalctl: 2h, yesterday, 03:00, @1767322800, or a date with an
+    /// optional time and zone. A date without a zone is in UTC, and the other forms are local
+    #[arg(long, value_name = "TIME", value_parser = time, allow_hyphen_values = true)]
     since: Option<String>,
 
     /// End of the range, in the same forms
-    #[arg(long, value_name = "TIME", value_parser = time)]
+    #[arg(long, value_name = "TIME", value_parser = time, allow_hyphen_values = true)]
     until: Option<String>,
 
     /// Only the incidents of this member
@@ -64,21 +63,6 @@ pub(crate) struct HistoryArgs {
     output: OutputArgs,
 }
 
-fn time(text: &str) -> Result<String, &'static str> {
-    let span = text.trim().trim_start_matches('-').trim_end_matches(" ago");
-    let ago = humantime::parse_duration(if span == "now" { "0s" } else { span }).ok();
-    let ago = ago.map(|ago| {
-        SystemTime::now()
-            .checked_sub(ago)
-            .map_or(0, history::millis_of)
-    });
-    let time = ago.or_else(|| history::parse_timestamp(text));
-    time.map(format_time).ok_or(
-        "give a time ago such as 2h or 3d, or a time such as 2026-01-02, \"2026-01-02 03:04\" or \
-         2026-01-02T03:04:05+01:00",
-    )
-}
-
 pub(crate) async fn run(client: &AsyncClient, args: &HistoryArgs) -> Result<(), Failure> {
     if args.until.is_some() && args.since > args.until {
         notice!("--since is later than --until; swap them");
@@ -105,6 +89,14 @@ pub(crate) async fn run(client: &AsyncClient, args: &HistoryArgs) -> Result<(), 
         lines.push("No incidents.".to_owned());
     }
     print_lines(&lines)?;
+    if history.incidents.is_empty() && (args.since.is_some() || args.until.is_some()) {
+        let (from, to) = (args.since.as_deref(), args.until.as_deref());
+        notice!(
+            "searched from {} to {}, in UTC",
+            from.unwrap_or("the beginning"),
+            to.unwrap_or("now")
+        );
+    }
     for limit in limits(&history, args.since.as_deref()) {
         notice!("{limit}");
     }

@@ -17,6 +17,7 @@ pub(super) mod lock;
 pub(super) mod locks;
 pub(super) mod manual;
 pub(super) mod members;
+pub(super) mod problems;
 pub(super) mod recover;
 pub(super) mod reload;
 pub(super) mod remove;

@@ -4,15 +4,13 @@ use std::collections::BTreeMap;
 
 use super::Timed;
 use crate::history::Millis;
-use crate::history::record::is_failure_of_work;
+use crate::history::record::{START, is_failing, is_failure_of_work};
 
-/// How long an app may take to pass its first check.
-const START: Millis = 120_000;
+/// A wrapper drains its app when that is asked to stop. Any other may close its port this long
+/// before it ends.
+const STOP: Millis = 2000;
 
-/// How long before its graceful end an app may stop answering.
-const STOP: Millis = 30_000;
-
-/// Sets `is_failure` of each record.
+/// Sets `is_failure` and `is_excused` of each record.
 pub(super) fn mark_failures(records: &mut [Timed], now: Millis) {
     let mut attachments: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (at, record) in records.iter_mut().enumerate() {
@@ -23,22 +21,27 @@ pub(super) fn mark_failures(records: &mut [Timed], now: Millis) {
         }
     }
     for own in attachments.into_values() {
-        let is_failing = |at: &usize| {
-            records[*at].health.as_deref() == Some("failing") && records[*at].kind == "app-health"
-        };
+        let is_unready = |at: &&usize| records[**at].health.as_deref() == Some("failing");
         let (first, last) = (&records[own[0]], &records[own[own.len() - 1]]);
-        let starting = own[1..].iter().take_while(|at| is_failing(at)).count();
-        let started = own.get(starting + 1).map_or(now, |at| records[*at].at);
-        let is_ordinary_start = first.kind == "app-up"
-            && first.health.as_deref() == Some("failing")
-            && started <= first.at + START;
-        let mut excused = own[1..][..if is_ordinary_start { starting } else { 0 }].to_vec();
-        if last.kind == "app-down" && !last.is_failure {
-            let failing = own.iter().rev().skip(1).take_while(|at| is_failing(at));
-            excused.extend(failing.filter(|at| last.at <= records[**at].at + STOP));
-        }
-        for at in excused {
-            records[at].is_failure = false;
+        let has_start = first.kind == "app-up" || first.cause.as_deref() == Some("starting");
+        let starting: Vec<usize> = own
+            .iter()
+            .take_while(is_unready)
+            .copied()
+            .filter(|_| has_start)
+            .collect();
+        let started = own.get(starting.len()).map_or(now, |at| records[*at].at);
+        let is_late = started > first.at + START;
+        let is_stop = last.kind == "app-down" && !last.is_failure;
+        let stopping = own.iter().rev().skip(1).take_while(is_unready).copied();
+        let stopping: Vec<usize> = stopping
+            .filter(|at| is_stop && last.at <= records[*at].at + STOP)
+            .collect();
+        let verdicts = starting.into_iter().map(|at| (at, is_late));
+        for (at, is_failure) in verdicts.chain(stopping.into_iter().map(|at| (at, false))) {
+            if records[at].kind == "app-health" && is_failing(&records[at]) {
+                (records[at].is_failure, records[at].is_excused) = (is_failure, !is_failure);
+            }
         }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Timed;
 use crate::history::Millis;
+use crate::history::record::is_agreed;
 
 /// A period from the first suspicion of a member, or its departure, until it is back.
 #[derive(Debug)]
@@ -39,10 +40,24 @@ impl<'a> Episode<'a> {
         Some(self.length()?.saturating_add(unnoticed.unwrap_or_default()))
     }
 
+    /// How the probes of its member have failed.
+    pub(super) fn how(&self) -> Option<&'a str> {
+        self.records()
+            .filter_map(|of| of.record.silence.as_deref())
+            .last()
+    }
+
+    /// When the voters first agreed about it. Without that, it is only what one agent believed.
+    pub(super) fn agreed_at(&self) -> Option<Millis> {
+        let is_decision = |of: &&Timed| {
+            is_agreed(of) || matches!(&*of.kind, "member-dead" | "member-left" | "member-degraded")
+        };
+        self.records().find(is_decision).map(|record| record.at)
+    }
+
     /// The type of its incident.
     pub(super) fn outcome(&self) -> &'static str {
         let was = |state: &str| self.phases.iter().any(|(of, _)| *of == state);
-        let is_agreed = |of: &Timed| of.cause.as_deref() == Some("verdict");
         let evidence = self.verdict.and_then(|verdict| verdict.evidence.as_ref());
         match self.verdict.map(|verdict| verdict.cause.as_deref()) {
             _ if was("left") => "left",
@@ -51,7 +66,7 @@ impl<'a> Episode<'a> {
             Some(_) if evidence.is_some_and(|case| case.reason == "operator") => "removed",
             Some(_) => "dead",
             None if was("degraded") => "degraded",
-            None if self.is_back && self.records().any(is_agreed) => "outage",
+            None if self.is_back && self.records().any(|of| is_agreed(of)) => "outage",
             None if self.is_back => "recovered",
             None if was("unreachable") => "unreachable",
             None => "suspect",
@@ -100,12 +115,9 @@ fn ends_with_member(record: &Timed) -> bool {
     record.kind == "app-down" && cause.is_some_and(|cause| cause.starts_with("member-"))
 }
 
-/// Returns the episodes in the order of their start, and the records that belong to none.
-pub(super) fn find<'a>(
-    records: &'a [Timed],
-    down: &BTreeSet<String>,
-) -> (Vec<Episode<'a>>, Vec<&'a Timed>) {
-    let (mut episodes, mut others): (Vec<Episode<'_>>, _) = (Vec::new(), Vec::new());
+/// Returns the episodes in the order of their start, and marks their records as taken.
+pub(super) fn find<'a>(records: &'a [Timed], down: &BTreeSet<String>) -> Vec<Episode<'a>> {
+    let mut episodes: Vec<Episode<'_>> = Vec::new();
     let mut latest: BTreeMap<&str, usize> = BTreeMap::new();
     let mut starts = Vec::new();
     for record in records {
@@ -119,7 +131,9 @@ pub(super) fn find<'a>(
             }
             (None, _) => {
                 starts.extend((record.kind == "agent-started").then_some(record.at));
-                others.extend((!ends_with_member(record)).then_some(record));
+                if ends_with_member(record) {
+                    record.is_taken.set(true);
+                }
             }
             // The verdict on an instance can arrive after its successor has joined.
             (Some(state), Some(episode))
@@ -155,5 +169,8 @@ pub(super) fn find<'a>(
         let restart = starts.iter().copied().find(|at| *at >= last);
         episode.end = restart.or(Some(last));
     }
-    (episodes, others)
+    for record in episodes.iter().flat_map(Episode::records) {
+        record.is_taken.set(true);
+    }
+    episodes
 }

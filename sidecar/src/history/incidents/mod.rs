@@ -1,17 +1,22 @@
-//! Groups records into incidents: things that happened together, for the same reason.
+//! Finds the incidents in the records: conditions with a start, an end and a cause.
 
+mod causes;
 mod deploys;
 mod episodes;
 mod grouping;
+mod isolation;
+mod spells;
 mod summary;
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use muster_client::shapes::{Incident, MemberPeriod};
 
-use super::record::parse_time;
+use super::record::{is_condition, parse_time};
 use super::{Line, Millis, Record, format_time};
 use episodes::Episode;
+use spells::Spell;
 
 /// Selects incidents. All of its conditions must hold.
 #[derive(Clone, Debug, Default)]
@@ -33,6 +38,10 @@ struct Timed {
     at: Millis,
     /// Whether an app, a lock's holder or the work on a shard has failed.
     is_failure: bool,
+    /// Whether it is a failed check of an ordinary start or stop.
+    is_excused: bool,
+    /// Whether it belongs to an episode or a spell.
+    is_taken: Cell<bool>,
     record: Record,
 }
 
@@ -58,7 +67,7 @@ impl Timed {
 }
 
 /// An incident before it is rendered.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Draft<'a> {
     what: &'static str,
     /// The records that it consists of. There is at least one.
@@ -66,12 +75,17 @@ struct Draft<'a> {
     /// Further records that belong to it, such as those of a return.
     related: Vec<&'a Timed>,
     episodes: Vec<Episode<'a>>,
+    spells: Vec<Spell<'a>>,
     /// `None` while it lasts.
     end: Option<Millis>,
     /// The members that had the role, the lock or the shards before.
     from: BTreeSet<&'a str>,
     /// The position of the incident that led to it.
     cause: Option<usize>,
+    /// Whether a lease was lost because of it.
+    has_cost: bool,
+    /// Whether it has become a part of another incident.
+    is_merged: bool,
 }
 
 impl<'a> Draft<'a> {
@@ -92,15 +106,24 @@ impl<'a> Draft<'a> {
         match self.what {
             "left" | "joined" | "agent-started" => "members",
             "coordinator" => "coordinator",
-            "tags" | "app-up" | "app-down" | "app-health" | "crash-loop" => "apps",
+            "crash-loop" if self.first().lock.is_some() => "locks",
+            "tags" | "app-up" | "app-down" | "app-health" | "crash-loop" | "service-down" => "apps",
             what if what.starts_with("lock-") => "locks",
-            what if what.starts_with("shard-") => "shards",
+            what if what.starts_with("shard") => "shards",
             _ => "failures",
         }
     }
 
     fn is_failure(&self) -> bool {
-        self.kind() == "failures" || self.first().is_failure
+        (self.kind() == "failures" && !self.is_belief())
+            || self.first().is_failure
+            || is_condition(self.first())
+    }
+
+    /// Whether it is a suspicion that the voters have not confirmed.
+    fn is_belief(&self) -> bool {
+        matches!(self.what, "suspect" | "unreachable" | "recovered")
+            && self.episodes.iter().all(|of| of.agreed_at().is_none())
     }
 
     fn members(&self) -> BTreeSet<&'a str> {
@@ -109,18 +132,26 @@ impl<'a> Draft<'a> {
 
     fn records(&self) -> impl Iterator<Item = &'a Timed> {
         let of_episodes = self.episodes.iter().flat_map(|of| &of.later);
-        (self.own.iter().chain(&self.related).chain(of_episodes)).copied()
+        let of_spells = self.spells.iter().flat_map(|of| &of.later);
+        (self
+            .own
+            .iter()
+            .chain(&self.related)
+            .chain(of_episodes)
+            .chain(of_spells))
+        .copied()
     }
 
     fn matches(&self, query: &Query) -> bool {
         let has = |wanted: &Option<String>, field: fn(&Record) -> Option<&String>| {
             wanted.is_none() || self.records().any(|of| field(of) == wanted.as_ref())
         };
-        let was_on = |member: &str| self.from.contains(member);
+        let was_on = |member: &str| {
+            self.from.contains(member) || self.own.iter().any(|of| of.member == member)
+        };
         query.to.is_none_or(|to| self.first().began() <= to)
             && (self.end.zip(query.from)).is_none_or(|(end, from)| end >= from)
-            && (has(&query.member, |of| Some(&of.member))
-                || query.member.as_deref().is_some_and(was_on))
+            && query.member.as_deref().is_none_or(was_on)
             && (has(&query.service, |of| of.service.as_ref())
                 || has(&query.service, |of| of.app.as_ref()))
             && has(&query.lock, |of| of.lock.as_ref())
@@ -167,7 +198,7 @@ fn periods(episode: &Episode<'_>) -> Vec<MemberPeriod> {
 /// alive now.
 pub(crate) fn find_incidents(
     lines: &[Line],
-    down: &BTreeSet<String>,
+    (down, has_quorum): (&BTreeSet<String>, bool),
     query: &Query,
     now: Millis,
 ) -> (Vec<Incident>, bool) {
@@ -177,21 +208,27 @@ pub(crate) fn find_incidents(
         Some(Timed {
             at,
             is_failure: false,
+            is_excused: false,
+            is_taken: Cell::new(false),
             record,
         })
     };
     let mut records = Vec::with_capacity(lines.len());
     records.extend(lines.iter().filter_map(parse));
     deploys::mark_failures(&mut records, now);
-    let all = grouping::group(&records, down);
+    let mut all = grouping::group(&records, down);
+    isolation::attribute(&mut all, &records, has_quorum);
+    causes::link(&mut all);
     let is_selected = |draft: &Draft<'_>| {
         let is_effect = draft.cause.is_some_and(|at| all[at].is_failure());
-        (query.has_routine || draft.is_failure() || is_effect) && draft.matches(query)
+        !draft.is_merged
+            && (query.has_routine || draft.is_failure() || is_effect)
+            && draft.matches(query)
     };
     let selected: Vec<bool> = all.iter().map(is_selected).collect();
     let mut shown = BTreeSet::new();
     for (at, draft) in all.iter().enumerate() {
-        if selected[at] || draft.cause.is_some_and(|cause| selected[cause]) {
+        if selected[at] || !draft.is_merged && draft.cause.is_some_and(|cause| selected[cause]) {
             shown.extend([at].into_iter().chain(draft.cause));
         }
     }

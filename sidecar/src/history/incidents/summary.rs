@@ -5,52 +5,13 @@ use std::collections::BTreeSet;
 use muster_client::shapes::SummaryPart;
 
 use super::episodes::Episode;
+use super::spells::{Outcome, Spell};
 use super::{Draft, Timed};
-use crate::history::Millis;
+use crate::history::{Sentence, duration};
 
-/// The most members that are named.
-const NAMES: usize = 4;
-
-#[derive(Default)]
-struct Line(Vec<SummaryPart>);
-
-impl Line {
-    fn text(&mut self, text: impl AsRef<str>) -> &mut Line {
-        match self.0.last_mut() {
-            Some(last) if last.link.is_none() => last.text.push_str(text.as_ref()),
-            _ if text.as_ref().is_empty() => {}
-            _ => self.part(text.as_ref(), None),
-        }
-        self
-    }
-
-    fn name(&mut self, link: &'static str, name: Option<&str>) -> &mut Line {
-        self.part(name.unwrap_or_default(), Some(link));
-        self
-    }
-
-    fn part(&mut self, text: &str, link: Option<&'static str>) {
-        let mut part = SummaryPart::default();
-        (part.text, part.link) = (text.to_owned(), link.map(Into::into));
-        self.0.push(part);
-    }
-
-    /// `a, b, c, d and 7 more`.
-    fn members(&mut self, names: &BTreeSet<&str>) -> &mut Line {
-        for (at, name) in names.iter().take(NAMES).enumerate() {
-            let is_last = at + 1 == names.len();
-            let separator = if is_last { " and " } else { ", " };
-            self.text(if at > 0 { separator } else { "" });
-            self.name("member", Some(name));
-        }
-        match names.len().saturating_sub(NAMES) {
-            0 => self,
-            rest => self.text(format!(" and {rest} more")),
-        }
-    }
-
+impl Sentence {
     /// `a and b in zone z`.
-    fn subject(&mut self, draft: &Draft<'_>) -> &mut Line {
+    fn subject(&mut self, draft: &Draft<'_>) -> &mut Sentence {
         let zones: BTreeSet<_> = draft.own.iter().map(|of| of.zone.as_deref()).collect();
         self.members(&draft.members());
         match (zones.len(), zones.first()) {
@@ -59,20 +20,7 @@ impl Line {
         }
     }
 
-    fn app(&mut self, record: &Timed) -> &mut Line {
-        match record.service.as_deref() {
-            Some(service) => self.text("service ").name("service", Some(service)),
-            None => self
-                .text("app ")
-                .text(record.app.as_deref().unwrap_or_default()),
-        }
-    }
-
-    fn lock(&mut self, record: &Timed) -> &mut Line {
-        self.text("lock ").name("lock", record.lock.as_deref())
-    }
-
-    fn shards(&mut self, draft: &Draft<'_>) -> &mut Line {
+    fn shards(&mut self, draft: &Draft<'_>) -> &mut Sentence {
         let shards: BTreeSet<_> = draft.own.iter().flat_map(|of| &of.shards).collect();
         match (shards.len(), shards.first()) {
             (1, Some(shard)) => self.text(format!("shard {shard} of ")),
@@ -81,16 +29,7 @@ impl Line {
         self.name("group", draft.first().group.as_deref())
     }
 
-    fn note(&mut self, record: &Timed) -> &mut Line {
-        self.text(
-            record
-                .note
-                .as_ref()
-                .map_or(String::new(), |of| format!(": {of}")),
-        )
-    }
-
-    fn takeover(&mut self, draft: &Draft<'_>) -> &mut Line {
+    fn takeover(&mut self, draft: &Draft<'_>) -> &mut Sentence {
         let to = draft.members();
         match (draft.from.is_empty(), draft.from.is_disjoint(&to)) {
             (true, _) => self.text(" acquired by ").members(&to),
@@ -98,37 +37,86 @@ impl Line {
             (_, false) => self.text(" moved between ").members(&(&draft.from | &to)),
         }
     }
-}
 
-fn duration(millis: Millis) -> String {
-    let seconds = millis / 1000;
-    match seconds {
-        0 => format!("{millis} ms"),
-        1..10 => format!("{seconds}.{} s", millis % 1000 / 100),
-        10..120 => format!("{seconds} s"),
-        120..7200 => format!("{} min", seconds / 60),
-        7200..172_800 => format!("{} h", seconds / 3600),
-        _ => format!("{} days", seconds / 86_400),
+    /// Why a lease has ended.
+    fn loss(&mut self, record: &Timed) -> &mut Sentence {
+        self.text(match record.cause.as_deref() {
+            Some("not-read") => ": the program did not read its renewals",
+            Some("closed") => ": the worker ended without leaving",
+            Some("release-timeout") => ": the worker did not release in time",
+            _ => ": the lease was not renewed",
+        })
+    }
+
+    /// How the failures of one or several members have ended. `recovery` is the word for serving.
+    fn outcome(&mut self, spells: &[Spell<'_>], recovery: &str) -> &mut Sentence {
+        let words = |outcome| match outcome {
+            Outcome::Serves => Some(recovery),
+            Outcome::Replaced => Some("replaced"),
+            Outcome::Stopped => Some("stopped"),
+            Outcome::Dismissed => Some("dismissed"),
+            Outcome::Lasts | Outcome::Over => None,
+        };
+        for outcome in [
+            Outcome::Serves,
+            Outcome::Replaced,
+            Outcome::Stopped,
+            Outcome::Dismissed,
+        ] {
+            let own: Vec<_> = spells
+                .iter()
+                .filter(|spell| spell.outcome == outcome)
+                .collect();
+            if let Some((longest, words)) = own
+                .iter()
+                .filter_map(|of| of.length())
+                .max()
+                .zip(words(outcome))
+            {
+                let some = (own.len() < spells.len()).then(|| format!("{} ", own.len()));
+                self.text(format!(
+                    ", {}{words} after {}",
+                    some.unwrap_or_default(),
+                    duration(longest)
+                ));
+            }
+        }
+        let lasting = spells
+            .iter()
+            .filter(|spell| spell.outcome == Outcome::Lasts);
+        let lasting: BTreeSet<&str> = lasting.map(|spell| &*spell.failures[0].member).collect();
+        match lasting.len() {
+            0 => self,
+            count if count == spells.len() => self.text(", not recovered"),
+            _ => self.text(", not recovered on ").members(&lasting),
+        }
     }
 }
 
 pub(super) fn describe(draft: &Draft<'_>) -> Vec<SummaryPart> {
-    let mut line = Line::default();
-    match draft.episodes.is_empty() {
-        true => describe_records(&mut line, draft),
-        false => describe_episodes(&mut line, draft),
+    let mut line = Sentence::default();
+    if !draft.episodes.is_empty() {
+        describe_episodes(&mut line, draft);
+    } else if !draft.spells.is_empty() {
+        describe_spells(&mut line, draft);
+    } else {
+        describe_records(&mut line, draft);
     }
     line.0
 }
 
-fn describe_episodes(line: &mut Line, draft: &Draft<'_>) {
+fn describe_episodes(line: &mut Sentence, draft: &Draft<'_>) {
     let episodes = &draft.episodes;
     if draft.what == "outage" {
         let longest = episodes.iter().filter_map(Episode::silence).max();
         let length = duration(longest.unwrap_or_default());
-        (line.subject(draft)).text(format!(
-            " had an outage that was tolerated, of about {length}"
-        ));
+        let tolerated = if draft.has_cost {
+            ""
+        } else {
+            " that was tolerated,"
+        };
+        line.subject(draft)
+            .text(format!(" had an outage{tolerated} of about {length}"));
         return;
     }
     line.subject(draft).text(match draft.what {
@@ -141,7 +129,7 @@ fn describe_episodes(line: &mut Line, draft: &Draft<'_>) {
         state if draft.end.is_none() => format!(" {state}, no verdict yet"),
         state => format!(" {state}, outcome unknown"),
     });
-    let lengths: Vec<Millis> = episodes.iter().filter_map(Episode::length).collect();
+    let lengths: Vec<_> = episodes.iter().filter_map(Episode::length).collect();
     if let Some(longest) = lengths.iter().max() {
         let some = (lengths.len() < episodes.len()).then(|| format!("{} ", lengths.len()));
         let (some, longest) = (some.unwrap_or_default(), duration(*longest));
@@ -149,24 +137,27 @@ fn describe_episodes(line: &mut Line, draft: &Draft<'_>) {
     }
 }
 
-/// ` declared dead after 1.9 s (host cut off)`.
+/// ` declared dead after 2.4 s (host cut off)`. The time is that of the silence.
 fn death(episodes: &[Episode<'_>]) -> String {
     let time_to_verdict = |episode: &Episode<'_>| {
         let verdict = episode.verdict.unwrap_or(episode.first);
         // The coordinator can receive the first report before this agent suspects anything.
         let decided = verdict.evidence.as_ref().map_or(0, |case| case.took_ms);
-        (verdict.at - episode.first.at).max(decided.into())
+        let noticed = verdict
+            .at
+            .saturating_sub(episode.first.at)
+            .max(decided.into());
+        match episode.how() {
+            Some("cut-off" | "stalled") => (noticed + verdict.unnoticed_ms.unwrap_or_default())
+                .max(verdict.tolerance_ms.unwrap_or_default()),
+            _ => noticed,
+        }
     };
-    let silence = |episode: &Episode<'_>| {
-        let silences = episode.records().filter_map(|of| of.silence.clone());
-        silences.last()
-    };
-    let silences: BTreeSet<_> = episodes.iter().filter_map(silence).collect();
-    let how = match (silences.len(), silences.first().map(|word| &**word)) {
-        (1, Some("cut-off")) => " (host cut off)",
-        (1, Some("refused")) => " (agent crashed)",
-        (1, Some("stalled")) => " (agent stalled)",
-        (1, Some("replaced")) => " (agent replaced)",
+    let how = match episodes[0].how() {
+        Some("cut-off") => " (host cut off)",
+        Some("refused") => " (agent crashed)",
+        Some("stalled") => " (agent stalled)",
+        Some("replaced") => " (agent replaced)",
         _ => "",
     };
     match episodes.iter().map(time_to_verdict).max() {
@@ -175,19 +166,98 @@ fn death(episodes: &[Episode<'_>]) -> String {
     }
 }
 
-fn describe_records(line: &mut Line, draft: &Draft<'_>) {
-    let (first, last, members) = (draft.first(), draft.last(), draft.members());
+/// ` 12 times in 30 s`.
+fn often(draft: &Draft<'_>) -> (u64, String) {
     let count = draft
         .own
         .iter()
         .map(|of| of.count())
         .fold(0, u64::saturating_add);
-    let often = format!(" {count} times in {}", duration(last.at - first.began()));
-    let after = |words: &str, kind: &str| {
-        let mut later = draft.related.iter().filter(|of| of.at >= last.at);
-        let found = later.find(|record| record.kind == kind);
-        let time = found.map(|record| duration(record.at - last.at));
+    let time = draft.last().at.saturating_sub(draft.first().began());
+    (count, format!(" {count} times in {}", duration(time)))
+}
+
+fn describe_spells(line: &mut Sentence, draft: &Draft<'_>) {
+    let (first, last, members, spells) =
+        (draft.first(), draft.last(), draft.members(), &draft.spells);
+    // The first records of an app can precede the definition of its service.
+    let app = draft
+        .records()
+        .find(|of| of.service.is_some())
+        .unwrap_or(first);
+    match draft.what {
+        "crash-loop" if first.lock.is_some() => {
+            (line.text("the holder of ").lock(first).text(" failed"))
+                .text(often(draft).1)
+                .text(" on ")
+                .members(&members)
+                .text("; the last time it")
+                .failure(last)
+                .note(last)
+        }
+        "crash-loop" => (line
+            .app(app)
+            .text(" crashed")
+            .text(often(draft).1)
+            .text(" on "))
+        .members(&members)
+        .text("; the last time it")
+        .ending(last),
+        "lock-failed" => (line
+            .text("the holder of ")
+            .lock(first)
+            .failure(first)
+            .text(" on "))
+        .members(&members)
+        .note(first)
+        .outcome(spells, "held again"),
+        "lock-lost" => (line
+            .lock(first)
+            .text(" was lost on ")
+            .members(&members)
+            .loss(first))
+        .outcome(spells, "held again"),
+        "app-down" => {
+            (line.app(app).ending(first).text(" on ").members(&members)).outcome(spells, "back")
+        }
+        _ => {
+            let is_start = first.cause.as_deref() == Some("starting");
+            let how = if is_start {
+                " did not become ready on "
+            } else {
+                " failed on "
+            };
+            line.app(app).text(how).members(&members).note(first);
+            if let Some(end) = draft
+                .records()
+                .find(|of| of.kind == "app-down")
+                .filter(|_| spells.len() == 1)
+            {
+                line.text("; then it").ending(end);
+            }
+            line.outcome(spells, "recovered")
+        }
+    };
+}
+
+fn describe_records(line: &mut Sentence, draft: &Draft<'_>) {
+    let (first, last, members) = (draft.first(), draft.last(), draft.members());
+    let (count, often) = often(draft);
+    let after = |words: &str| {
+        let time = draft
+            .end
+            .filter(|_| !draft.related.is_empty())
+            .map(|end| duration(end.saturating_sub(first.at)));
         time.map_or(String::new(), |time| format!(", {words} after {time}"))
+    };
+    let resolution = || match draft.related.last().and_then(|end| end.cause.as_deref()) {
+        Some("recovered") => after("recovered"),
+        Some("dismissed") => after("dismissed"),
+        _ => after("no longer in use"),
+    };
+    let shards = match first.count.unwrap_or_default() {
+        1 => "1 shard of ".to_owned(),
+        count => format!("{count} shards of "),
     };
     match draft.what {
         "joined" => line.subject(draft).text(" joined"),
@@ -196,37 +266,46 @@ fn describe_records(line: &mut Line, draft: &Draft<'_>) {
             .text("this agent, ")
             .members(&members)
             .text(", started"),
+        "restarted" => line.subject(draft).text(" restarted without leaving"),
         "coordinator" => line.members(&members).text(" became the coordinator"),
-        "quorum-lost" => (line.text("quorum lost, as seen by ").members(&members))
-            .text(after("regained", "quorum-regained")),
+        "quorum-lost" => {
+            (line.text("quorum lost, as seen by ").members(&members)).text(after("regained"))
+        }
         "self-removed" => (line
             .text("this agent, ")
             .members(&members)
             .text(", was removed"))
-        .text(after("back", "self-readmitted")),
+        .text(after("back")),
         "app-up" => line.app(first).text(" started on ").members(&members),
-        "app-down" => (line
-            .app(first)
-            .text(ending(last))
-            .text(" on ")
-            .members(&members))
-        .text(after("back", "app-up")),
-        "crash-loop" => (line.app(first).text(" crashed").text(often).text(" on "))
-            .members(&members)
-            .text(format!("; the last time it{}", ending(last))),
+        "app-down" => line.app(first).ending(last).text(" on ").members(&members),
         "app-health" => {
-            let health = match first.note.as_deref() {
-                Some(note @ ("starting" | "draining")) => note,
+            let health = match (first.cause.as_deref(), first.note.as_deref()) {
+                (Some(word @ "starting"), _) | (_, Some(word @ ("starting" | "draining"))) => word,
+                _ if first.is_excused => "starting or stopping",
                 _ => first.health.as_deref().unwrap_or_default(),
             };
             line.app(first)
                 .text(format!(" is {health} on "))
-                .members(&members);
-            match draft.is_failure() {
-                true => line.note(first).text(after("recovered", "app-health")),
-                false => line,
-            }
+                .members(&members)
         }
+        "service-down" => line
+            .app(first)
+            .text(" had no healthy endpoint")
+            .text(resolution()),
+        "lock-vacant" => line
+            .lock(first)
+            .text(" had waiters and no holder")
+            .text(resolution()),
+        "shards-unowned" => line
+            .text(shards)
+            .name("group", first.group.as_deref())
+            .text(" had no owner")
+            .text(resolution()),
+        "shards-failing" => line
+            .text(shards)
+            .name("group", first.group.as_deref())
+            .text(" kept failing")
+            .text(resolution()),
         "lock-held" if count > 1 => (line.lock(first).text(" was acquired").text(often))
             .text(", last by ")
             .name("member", Some(&last.member)),
@@ -235,37 +314,20 @@ fn describe_records(line: &mut Line, draft: &Draft<'_>) {
             .lock(first)
             .text(" no longer held by ")
             .members(&members),
-        "lock-failed" => (line.text("the holder of ").lock(first).text(failure(last)))
-            .text(" on ")
-            .members(&members)
-            .note(last),
         "shard-owned" => line.shards(draft).takeover(draft),
         "shard-free" => line
             .shards(draft)
             .text(" no longer owned by ")
             .members(&members),
-        _ => (line.text("the work on ").shards(draft).text(failure(last)))
+        "shard-lost" => line
+            .shards(draft)
+            .text(" lost on ")
+            .members(&members)
+            .loss(last),
+        _ => (line.text("the work on ").shards(draft).failure(last))
             .text(if count > 1 { &often } else { "" })
             .text(" on ")
             .members(&members)
             .note(last),
     };
-}
-
-fn ending(record: &Timed) -> String {
-    match (record.cause.as_deref(), record.status, &record.signal) {
-        (_, Some(status), _) => format!(" exited with status {status}"),
-        (_, _, Some(signal)) => format!(" was ended by {signal}"),
-        (Some("detached"), ..) => " detached".to_owned(),
-        (Some("lost"), ..) => " vanished without an exit status".to_owned(),
-        _ => " ended".to_owned(),
-    }
-}
-
-fn failure(record: &Timed) -> &'static str {
-    match record.cause.as_deref() {
-        Some("stalled") => " stalled",
-        Some("check-failed") => " failed its check",
-        _ => " failed",
-    }
 }

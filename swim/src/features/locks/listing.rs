@@ -18,6 +18,11 @@ const PAGE_SIZE: usize = 64;
 const CHANGING_HANDS: Duration = Duration::from_secs(1);
 
 impl Locks {
+    pub(crate) fn cause(&self, name: &Name, token: super::Token) -> Option<super::LostCause> {
+        let mut past = self.table.as_ref()?.past.get(name)?.iter();
+        past.find(|of| of.token == token).map(|of| of.cause)
+    }
+
     /// The locks that have waiters and no holder, with the number of those waiters.
     pub(crate) fn vacant(&self, now: Time) -> Vec<(Name, usize)> {
         let Some(table) = &self.table else {

@@ -6,7 +6,7 @@ use crate::base::{Time, Token};
 use crate::features::leases::{Failure, LeaseContext};
 use crate::features::locks::{
     Deferral, LockAnswer, LockEnding, LockError, LockId, LockOptions, LockSecret, LockSuccession,
-    LockTicket, LockUpdate, LockWaiter, Locks, NewLock,
+    LockTicket, LockUpdate, LockWaiter, Locks, LostCause, NewLock,
 };
 use crate::members::Name;
 use crate::node::Node;
@@ -317,6 +317,19 @@ impl Node {
     /// a recent [change](LockUpdate::Changed), or the listing of a single lock, has named.
     pub fn lock_ending(&self, token: Token) -> Option<&LockEnding> {
         self.features.get::<Locks>().ending(token)
+    }
+
+    /// On the coordinator, how it has seen the holder with this token end. `None` if that holder
+    /// has not reported to it, or ended long ago.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (node, _) = founder()?;
+    /// assert_eq!(node.lock_cause(&muster_swim::Name::new("db")?, muster_swim::Token(1)), None);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn lock_cause(&self, name: &Name, token: Token) -> Option<LostCause> {
+        self.features.get::<Locks>().cause(name, token)
     }
 
     /// [Drains](Node::set_draining) this member. Until that is undone, its locks also move to the

@@ -30,10 +30,11 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--members", type=int, choices=range(1, MOST_MEMBERS + 1))
     parser.add_argument("--steps", "--faults", nargs="+", choices=STEPS, metavar="STEP")
     parser.add_argument("--agent-flag", action="append", default=[])
+    parser.add_argument("--earlier-agents", action="store_true")
     parser.add_argument("--output", type=Path, required=True)
     options = parser.parse_args()
-    if "downgrade" in (options.steps or []) and not os.environ.get("MUSTER_EARLIER"):
-        parser.error("the step `downgrade` needs the binary of the previous release in MUSTER_EARLIER")
+    if ("downgrade" in (options.steps or []) or options.earlier_agents) and not os.environ.get("MUSTER_EARLIER"):
+        parser.error("`downgrade` and --earlier-agents need the binary of the previous release in MUSTER_EARLIER")
     options.steps = options.steps or [name for name in STEPS if not (options.members and name in RESIZING)]
     return options
 
@@ -48,7 +49,7 @@ def main() -> int:
     fleet = Fleet(options.seed)
     fleet.size = options.members or fleet.size
     binaries = os.environ["MUSTER_BIN"], os.environ.get("MUSTER_EARLIER")
-    scene = Scene(Cluster(fleet, Deployment(folder / "history", *binaries, options.agent_flag)))
+    scene = Scene(Cluster(fleet, Deployment(folder / "history", *binaries, options.agent_flag, options.earlier_agents)))
     subprocess.Popen([sys.executable, "-BS", PROGRAMS / "starvation.py", folder / "history"])
     try:
         schedule.run(scene, random.Random(options.seed), options.steps, options.seconds)

@@ -48,6 +48,8 @@ class Deployment:
     earlier: str | None
     # The checker does not know of these flags of the agents.
     flags: list[str]
+    # Whether all agents run the previous release, for a comparison.
+    is_earlier: bool = False
     seeds: list[str] = field(default_factory=list)
 
 
@@ -63,7 +65,7 @@ class Machine:
         self.key_file, self.disk = self.host.write("keys", keys), self.host.folder / "disk"
         self.record = Recorder(deployment.history, self.name)
         self.sabotage = Sabotage(deployment.history, self.name)
-        self.binary = deployment.binary
+        self.binary = (deployment.is_earlier and deployment.earlier) or deployment.binary
         self.programs: list[Process] = []
         self.port = 0
         self.disk.mkdir()

@@ -3,6 +3,7 @@
 from collections import Counter
 from html import escape
 
+from .checks.accounts import score
 from .checks.base import Violation, windows
 from .checks.holders import tenures
 from .history import Entry
@@ -19,7 +20,8 @@ def summary(history: list[Entry]) -> str:
     count = Counter(entry["op"] for entry in history)
     return (
         f"{count['step']} steps, {len(tenures(history))} holders of locks and shards, {count['call']} calls, "
-        f"{count['stored']} ledger writes, {count['taken']} takeovers, {count['event']} events"
+        f"{count['stored']} ledger writes, {count['taken']} takeovers, {count['event']} events, "
+        f"{' of '.join(map(str, score(history)))} faults told correctly"
     )
 
 

@@ -3,6 +3,7 @@
 import contextlib
 import random
 import signal
+import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -11,6 +12,7 @@ from testbed.report import Failure
 from testbed.schedule import pause
 from testbed.wait import eventually
 
+from . import accounts
 from .checks.disturbances import Kind
 from .checks.events import instances_gone
 from .cluster import Cluster, names
@@ -34,6 +36,7 @@ class Scene:
         self.meanwhile: Callable[[], None] | None = None
         self.daemons: dict[tuple[int, str], int | None] = {}
         self.entries_read = 0
+        self.last_steady = time.monotonic()
 
     def others(self, victims: Victims) -> Victims:
         return [machine for machine in self.cluster.healthy() if machine not in victims]
@@ -62,6 +65,9 @@ class Scene:
             self.hold_until_verdict(max(lengths))
         else:
             pause(seconds or self.dice.choice(lengths) * self.dice.uniform(0.8, 1.2))
+        for witness in [machine for machine in self.cluster.healthy() if machine.programs][:1]:
+            # The answer may take a second, and must not make the fault longer.
+            threading.Thread(target=accounts.record_problems, args=[witness]).start()
         if meanwhile:
             meanwhile()
 
@@ -114,7 +120,7 @@ class Scene:
         quiet = max(QUIET, *(machine.first_lease for machine in machines))
 
         def defect() -> str | None:
-            return self.cluster.defect() or self.idle_workload()
+            return self.cluster.defect() or self.idle_workload() or accounts.lasting_problem(self.cluster)
 
         def is_steady() -> bool:
             if defect():
@@ -126,6 +132,9 @@ class Scene:
 
         eventually(is_steady, lambda: f"a steady cluster ({defect()})", RECOVERY, 0.25)
         self.record("steady")
+        since, self.last_steady = self.last_steady, time.monotonic()
+        for witness in accounts.witnesses(self.cluster):
+            accounts.record_incidents(witness, since)
         self.record_status()
 
     def record_status(self) -> None:

@@ -60,6 +60,10 @@ impl Link {
         &self.app
     }
 
+    pub(crate) fn is_endpoint(&self) -> bool {
+        self.wanted.registration.port.is_some()
+    }
+
     /// The number of the current attachment, if there is one.
     pub(crate) fn attachment(&self) -> Option<u64> {
         let (held, _) = self.held.as_ref()?;

@@ -48,6 +48,9 @@ const OWN_FAILURE: u8 = 125;
 /// How long reporting the command's exit to the agent may take.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How long an agent that hangs may delay a stop without `--drain`.
+const DRAIN_NOTICE: Duration = Duration::from_millis(100);
+
 /// The pause between attempts to drain.
 const DRAIN_RETRY: Duration = Duration::from_millis(20);
 
@@ -228,9 +231,10 @@ async fn supervise(
     has_fed: bool,
 ) -> Result<(), Failure> {
     let (client, app) = (link.client().clone(), link.app().to_owned());
+    let is_endpoint = link.is_endpoint();
     let before_term = async {
-        if let Some(time) = drain_time {
-            drain(&client, &app, time).await;
+        if is_endpoint {
+            drain(&client, &app, drain_time.unwrap_or_default()).await;
         }
     };
     let notifications = unit::is_notifying().then(NotifySocket::bind).transpose();
@@ -244,7 +248,7 @@ async fn supervise(
         Ok(command) => command.expect("only a lease can expire"),
         Err(problem) => {
             let end = problem.report();
-            report_end(link, end).await;
+            report_end(link, Some(end)).await;
             return Failure::unless_zero(end.code());
         }
     };
@@ -277,13 +281,22 @@ async fn supervise(
         unit::relay(&message, Enforcer::ServiceManager);
     }
     link.finish_attempt().await;
-    report_end(link, outcome.end).await;
+    report_end(link, outcome.reported_end()).await;
     outcome.exit()
 }
 
 /// Unlists the endpoint, and gives its clients time to notice. A restarting agent gets as long
-/// again to come back.
+/// again to come back. Even without any time, the checks that fail next count as part of the stop.
 pub(crate) async fn drain(client: &AsyncClient, app: &str, time: Duration) {
+    if time.is_zero() {
+        return drop(
+            client
+                .clone()
+                .with_timeout(DRAIN_NOTICE)
+                .drain(Some(app), true)
+                .await,
+        );
+    }
     let (client, since) = (client.clone().with_timeout(REPORT_TIMEOUT), Instant::now());
     while let Err(error) = client.drain(Some(app), true).await {
         if since.elapsed() >= time {
@@ -294,7 +307,8 @@ pub(crate) async fn drain(client: &AsyncClient, app: &str, time: Duration) {
     Timer::after(time).await;
 }
 
-pub(crate) async fn report_end(link: &Link, end: End) {
+/// Without an `end`, the app is merely detached.
+pub(crate) async fn report_end(link: &Link, end: Option<End>) {
     let client = link.client();
     let Some(attachment) = link.attachment() else {
         let socket = client.socket().display();
@@ -302,8 +316,9 @@ pub(crate) async fn report_end(link: &Link, end: End) {
         return;
     };
     let (status, signal) = match end {
-        End::Exited(status) => (Some(status), None),
-        End::Signalled(signal) => (None, Some(shapes::SignalWord::Number(signal))),
+        None => (None, None),
+        Some(End::Exited(status)) => (Some(status), None),
+        Some(End::Signalled(signal)) => (None, Some(shapes::SignalWord::Number(signal))),
     };
     let ended = shapes::Ended {
         status,

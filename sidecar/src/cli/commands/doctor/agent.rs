@@ -1,25 +1,17 @@
-//! Checks based on the agent's status: membership, quorum, timers and dropped messages.
+//! Checks based on the agent's status: its version, timers and dropped messages.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use muster_client::Error;
 use muster_swim::{SeedError, limits};
 
 use super::finding::Finding;
-use crate::cli::commands::status::FaultTolerance;
-use crate::cli::output::ago;
 use crate::cli::output::messages;
 use crate::settings::human;
-use crate::shapes::{CONFLICT_ADVICE, Dropped, Member, Status, StatusReport, describe_conflict};
+use crate::shapes::{Dropped, Status, StatusReport};
 
 /// The local health score from which the `timers` check fails.
 const STARVED: u8 = 4;
-
-/// The `state` filter for missing members. A member that left is not missing.
-pub(super) const GONE: &str = "unreachable,dead";
-
-/// The maximum number of missing members that are listed.
-const MAX_LISTED: usize = 4;
 
 /// Reports the agent that responded, and warns if its version differs from this program's.
 pub(super) fn answers(status: &Status, socket: &str) -> Finding {
@@ -68,69 +60,6 @@ pub(super) fn silent(error: &Error) -> Finding {
     )
 }
 
-/// Checks that the agent is a member of a cluster that has quorum.
-pub(super) fn cluster(report: &StatusReport, unready: Option<&str>) -> Finding {
-    let status = &report.status;
-    let known: u64 = status.members.values().sum();
-    let alive = status.members.get("alive").copied().unwrap_or_default();
-    let found = format!(
-        "{}, quorum {}, {alive} of {known} known members alive",
-        status.lifecycle, status.quorum
-    );
-    let found = match &status.awaits {
-        Some(awaited) => format!("{found}; waits {awaited}"),
-        None => found,
-    };
-    if let Some(conflict) = describe_conflict(report) {
-        return Finding::fail("cluster", format!("{found}; {conflict}"), CONFLICT_ADVICE);
-    }
-    if status.lifecycle == "removed" {
-        let advice =
-            "stop the other member with this name, or restart this agent with another --name";
-        return Finding::fail("cluster", found, advice);
-    }
-    match (&*status.quorum, unready) {
-        ("held", None) => Finding::ok("cluster", found),
-        ("held", Some(reason)) => Finding::fail(
-            "cluster",
-            format!("{found}; this member is not ready: {reason}"),
-            "to be admitted, it must be reachable for 5 s, or for up to 5 minutes after repeated \
-             removals; check its address and the buddies below, and run `muster doctor` on \
-             another host too",
-        ),
-        ("lost", _) => Finding::fail(
-            "cluster",
-            found,
-            "run `muster status` on another host. If that host has quorum, this one is cut off: \
-             repair its network. Otherwise restart the missing voters; if a majority is \
-             permanently lost, see `muster recover --help`",
-        ),
-        _ => Finding::warn(
-            "cluster",
-            found,
-            "the cluster has not formed yet: `muster status` shows what the agent is waiting for, \
-             and the seeds below show which hosts respond",
-        ),
-    }
-}
-
-/// How many more voters may fail.
-pub(super) fn voters(report: &StatusReport) -> Option<Finding> {
-    let tolerance = FaultTolerance::of(report)?;
-    let found = format!("{}; {tolerance}", report.status.voters.join(", "));
-    let advice = "restart the voters that are down, or add a member, which replaces one within \
-                  seconds; `muster members` shows their states. A voter that is alive also needs \
-                  a working disk, and UDP to and from the coordinator";
-    Some(match (tolerance.is_reduced(), tolerance.full) {
-        (true, _) => Finding::warn("voters", found, advice),
-        (false, 0) => Finding::ok(
-            "voters",
-            found + "; tolerating a failure needs three voters",
-        ),
-        (false, _) => Finding::ok("voters", found),
-    })
-}
-
 /// The outage tolerance, and whatever undercuts it.
 pub(super) fn outages(report: &StatusReport) -> Vec<Finding> {
     let advice =
@@ -145,31 +74,6 @@ pub(super) fn outages(report: &StatusReport) -> Vec<Finding> {
         .map(|found| Finding::ok("outages", found))
         .into_iter()
         .collect()
-}
-
-/// Lists the members that are unreachable or dead.
-pub(super) fn members(gone: &[Member], now: SystemTime) -> Finding {
-    let Some(first) = gone.first() else {
-        return Finding::ok("members", "no member is unreachable or dead");
-    };
-    let shown = gone.iter().take(MAX_LISTED).map(|member| {
-        let span = ago(&member.since, now);
-        format!(
-            "{} at {} has been {} for {span}",
-            member.name, member.addr, member.state
-        )
-    });
-    let more = match gone.len().saturating_sub(MAX_LISTED) {
-        0 => String::new(),
-        more => format!(", and {more} more"),
-    };
-    let found = shown.collect::<Vec<_>>().join(", ") + &more;
-    let advice = format!(
-        "`muster explain {}` shows why; check that its host and its agent are running, and run \
-         `muster doctor` there",
-        first.name
-    );
-    Finding::warn("members", found, advice)
 }
 
 /// Checks the local health score. `is_unheard` means that some buddies do not respond, which also

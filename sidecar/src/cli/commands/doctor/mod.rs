@@ -9,6 +9,7 @@ mod keys;
 mod latency;
 mod outages;
 mod path;
+mod problems;
 mod reach;
 mod seeds;
 mod services;
@@ -74,8 +75,7 @@ struct Agent {
     rings: Rings,
     /// The members that it considers alive, including itself.
     alive: Vec<Member>,
-    /// The members that are unreachable or dead, except those that an operator has removed.
-    gone: Vec<Member>,
+    problems: muster_client::shapes::OpenProblems,
     /// The error from `GET /readyz`, if the agent is not ready.
     unready: Option<String>,
     services: Result<muster_client::shapes::Services, Error>,
@@ -129,8 +129,8 @@ fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
     let client = AsyncClient::find(socket)?;
     smol::block_on(async {
         let report: StatusReport = client.ask(&operations::status_report()).await?;
-        let mut gone = client.members(&[("state", agent::GONE)]).await?.members;
-        gone.retain(|member| !report.removed.contains(&member.name));
+        let unready = client.ready().await.err().as_ref().map(messages::describe);
+        let problems = problems::fetch(&client, &report, unready.as_deref()).await?;
         let latency = latency::Latency::measure(&client, &report).await?;
         // The history has the moment at which a link became slow as an outage.
         let mut incidents = outages::recent(&client).await;
@@ -145,8 +145,8 @@ fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
             report,
             rings: client.ring().await?,
             alive: client.members(&[("state", "alive")]).await?.members,
-            gone,
-            unready: client.ready().await.err().as_ref().map(messages::describe),
+            problems,
+            unready,
             services: client.services(&[("all", "true")]).await,
             incidents,
             socket: client.socket().to_owned(),
@@ -160,11 +160,8 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
     let status = &agent.report.status;
     let buddies = buddies(&agent.rings, agent.latency.longest());
     let unheard = buddies.iter().any(|finding| finding.grade == Grade::Fail);
-    let mut findings = vec![
-        agent::answers(status, &agent.socket.display().to_string()),
-        agent::cluster(&agent.report, agent.unready.as_deref()),
-    ];
-    findings.extend(agent::voters(&agent.report));
+    let mut findings = vec![agent::answers(status, &agent.socket.display().to_string())];
+    findings.extend(problems::check(&agent.problems, &agent.report));
     let zoned = agent
         .alive
         .iter()
@@ -178,10 +175,6 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
         agent.report.outage_tolerance_ms,
     ));
     findings.extend(agent.latency.check(&agent.report));
-    // An agent that is still waiting to join does not know which members are missing.
-    if status.awaits.is_none() || !agent.gone.is_empty() {
-        findings.push(agent::members(&agent.gone, SystemTime::now()));
-    }
     findings.push(agent::timers(status, unheard));
     let others = agent.rings.contacts.iter().filter_map(|other| other.addr);
     findings.extend(host::reach(status.addr.ip(), others.map(|addr| addr.ip())));

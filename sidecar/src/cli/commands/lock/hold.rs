@@ -114,8 +114,13 @@ pub(super) async fn hold(
         pending().await
     };
     let unlist = async || {
-        if let Some((endpoint, time)) = job.endpoint.as_ref().zip(args.endpoint.drain) {
-            drain(&client, &endpoint.app, time).await;
+        if let Some(endpoint) = &job.endpoint {
+            drain(
+                &client,
+                &endpoint.app,
+                args.endpoint.drain.unwrap_or_default(),
+            )
+            .await;
         }
     };
     let moved = async {
@@ -175,12 +180,17 @@ pub(super) async fn hold(
         link.finish_attempt().await;
     }
     if let Some(link) = link.filter(|link| link.attachment().is_some()) {
-        report_end(&link, outcome.end).await;
+        report_end(&link, outcome.reported_end()).await;
     }
     let failure = causes.failure.take();
-    if let Some((failure, false)) = &failure {
+    let was_stopped = outcome.was_aborted || outcome.was_asked_to_stop || command.is_stopping();
+    let crash = (!was_stopped && outcome.end.is_crash())
+        .then(|| shapes::Failure::error(format!("the command {}", outcome.end)));
+    let unrecorded = failure.as_ref().filter(|(_, is_recorded)| !is_recorded);
+    if let Some(failure) = unrecorded.map(|(failure, _)| failure).or(crash.as_ref()) {
         let client = client.clone().with_timeout(REPORT_TIMEOUT);
-        if let Err(error) = client.fail_lock(&args.name, token, failure).await {
+        let result = client.fail_lock(&args.name, token, failure).await;
+        if let Some(error) = result.err().filter(|_| crash.is_none()) {
             notice!(
                 "cannot record why {name} was given up: {}",
                 messages::describe(&error)

@@ -22,7 +22,6 @@ use crate::cli::wrapper::supervisor::{
     End, Outcome, Problem, Process, Role, SharedLease, Supervised,
 };
 use crate::clock::since_boot;
-use crate::shapes::signal_name;
 
 /// The longest delay before a command is restarted.
 const MAX_RESTART_DELAY: Duration = Duration::from_secs(30);
@@ -219,10 +218,7 @@ async fn supervise(
 }
 
 fn describe(outcome: &Outcome) -> String {
-    let end = match outcome.end {
-        End::Exited(status) => format!("exited with status {status}"),
-        End::Signalled(signal) => format!("was killed by signal {}", signal_name(signal)),
-    };
+    let end = outcome.end;
     match &outcome.terminated[..] {
         [] => format!("the command {end}"),
         leftovers => format!(

@@ -6,11 +6,14 @@ use std::time::SystemTime;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use muster_client::AsyncClient;
-use muster_client::shapes::{FailingShard, PastShard, Shard, ShardGroup, ShardTable, ShardWorker};
+use muster_client::shapes::{
+    FailingShard, HistoryRecord, PastShard, Shard, ShardGroup, ShardTable, ShardWorker,
+};
 
 use crate::cli::output::table::{Cell, Style, Table, Tone, printable};
 use crate::cli::output::{ago, between, print_json, print_lines, ranges};
 use crate::cli::{Failure, Format, OutputArgs};
+use crate::history::Sentence;
 
 const EXAMPLES: &str = "\
 A moving shard is revoked, and its owner has not released it yet. A reserved shard waits for a
@@ -88,14 +91,52 @@ pub(crate) async fn explain(
     name: &ShardName,
     format: Format,
 ) -> Result<(), Failure> {
-    let table = client.shard(&name.group, name.number).await?;
+    let mut table = client.shard(&name.group, name.number).await?;
     match format {
         Format::Json => print_json(&table),
         Format::Table => {
-            let mut lines = history_lines(&table, SystemTime::now());
             let incidents = super::history::latest(client, ("group", &name.group)).await;
+            name_failures(&mut table, &failures(client, &name.group).await);
+            let mut lines = history_lines(&table, SystemTime::now());
             lines.extend(super::history::section(incidents.as_ref()));
             print_lines(&lines)
+        }
+    }
+}
+
+async fn failures(client: &AsyncClient, group: &str) -> Vec<HistoryRecord> {
+    let incidents = client
+        .history(&[("group", group)])
+        .await
+        .unwrap_or_default()
+        .incidents;
+    let records = incidents.into_iter().flat_map(|incident| incident.records);
+    records
+        .filter(|record| record.kind == "shard-failed")
+        .collect()
+}
+
+/// The coordinator lists a failure as a release. The worker's member has recorded what it was.
+fn name_failures(table: &mut ShardTable, failures: &[HistoryRecord]) {
+    for shard in &mut table.shards {
+        for past in &mut shard.past {
+            let is_it = |record: &&HistoryRecord| {
+                record
+                    .shards
+                    .iter()
+                    .zip(&record.tokens)
+                    .any(|of| of == (&shard.shard, &past.token))
+            };
+            if let Some(failure) = failures.iter().find(is_it) {
+                let mut line = Sentence::default();
+                line.text("the work").failure(failure).note(failure);
+                past.reason = line
+                    .0
+                    .into_iter()
+                    .map(|part| part.text)
+                    .collect::<String>()
+                    .into();
+            }
         }
     }
 }

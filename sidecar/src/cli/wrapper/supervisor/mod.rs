@@ -112,6 +112,8 @@ pub(crate) struct Outcome {
     /// The whole process group received INT, as from Ctrl-C, and the command ended because of it.
     pub(crate) was_interrupted: bool,
     stop_signal: Signal,
+    /// By a signal or by the wrapper.
+    was_told_to_stop: bool,
 }
 
 /// A running command.
@@ -370,6 +372,7 @@ impl Supervised {
             witness.stop().await;
         }
         (outcome.was_asked_to_stop, outcome.stop_signal) = (was_asked_to_stop, self.stop_signal);
+        outcome.was_told_to_stop = was_asked_to_stop || outcome.was_aborted || self.is_stopping();
         if !self.is_job {
             guard.reap().await;
         }
@@ -438,7 +441,14 @@ impl Outcome {
             was_asked_to_stop: false,
             was_interrupted: false,
             stop_signal: Signal::TERM,
+            was_told_to_stop: false,
         }
+    }
+
+    /// `None` if its own stop signal has ended the command, which others would take for a crash.
+    pub(crate) fn reported_end(&self) -> Option<End> {
+        let is_own = i32::from(self.end.code()) == 128 + self.stop_signal.as_raw();
+        Some(self.end).filter(|end| !(is_own && self.was_told_to_stop && end.is_crash()))
     }
 
     /// How the wrapper ends.

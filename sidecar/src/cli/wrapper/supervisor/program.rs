@@ -36,7 +36,24 @@ pub(crate) enum End {
     Signalled(u8),
 }
 
+impl std::fmt::Display for End {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            End::Exited(status) => write!(formatter, "exited with status {status}"),
+            End::Signalled(signal) => write!(
+                formatter,
+                "was killed by signal {}",
+                crate::shapes::signal_name(*signal)
+            ),
+        }
+    }
+}
+
 impl End {
+    pub(crate) fn is_crash(self) -> bool {
+        crate::history::is_crash(Some(self.code()), None)
+    }
+
     pub(crate) const KILLED: End = End::by(Signal::KILL);
 
     /// The exit status that a shell reports for Ctrl-C.

@@ -1,7 +1,7 @@
 """Judges a history. It shares no code with Muster, and knows only what the programs and the steps recorded."""
 
 from ..history import Entry
-from . import apps, causes, deadlines, events, holders, isolation, views
+from . import accounts, apps, causes, deadlines, events, holders, isolation, views
 from .base import Violation
 
 CHECKS = [
@@ -23,6 +23,7 @@ CHECKS = [
     deadlines.check_tolerance,
     deadlines.check_moves,
     causes.check_causes,
+    accounts.check_accounts,
     isolation.check_sightings,
     isolation.check_second_cluster,
     isolation.check_keys,

@@ -138,6 +138,8 @@ def planned_stops(one: Disturbance) -> Iterator[Allowance]:
 
 def vacancies(one: Disturbance) -> Iterator[Allowance]:
     """docs/locks.md, "Behavior during failures"."""
+    if one.kind == "fail":
+        return
     takeover = one.highest.longest_lock_lease + TAKEOVER
     has_no_candidate = one.affected() >= set(one.facts["candidates"])
     # Such a host keeps asking for locks, but uses them late or not at all.

@@ -9,7 +9,7 @@ from ..timing import Timing
 from .timeline import Timeline
 
 Kind = Literal[
-    "stop", "kill", "power-off", "pause-agent", "pause-host", "pause-programs", "programs", "hang",
+    "stop", "kill", "power-off", "pause-agent", "pause-host", "pause-programs", "programs", "hang", "fail", "crash",
     "outage", "loss", "slow", "disk", "reinstall", "recovery", "join", "leave", "remove", "drain", "move",
 ]  # fmt: skip
 
@@ -107,6 +107,6 @@ def disturbances(history: list[Entry]) -> list[Disturbance]:
         timings = timeline.lowest(*span), timeline.highest(*span)
         moments = timeline.next_steady(entry["t"]), onset(entry, exits)
         new = Disturbance(entry["kind"], set(entry["hosts"]), *span, entry, *timings, *moments)
-        new.earlier = [one for one in found if one.back > new.first]
+        new.earlier = [one for one in found if one.back > new.first and one.kind != "fail"]
         found.append(new)
     return found

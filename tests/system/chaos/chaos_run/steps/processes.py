@@ -1,6 +1,7 @@
 """Faults of agents, programs and whole hosts."""
 
 import contextlib
+import os
 import signal
 import time
 
@@ -69,8 +70,9 @@ def sabotage(hangs: bool) -> Action:
             return not waiting
 
         with contextlib.ExitStack() as stack:
-            if hangs:
-                stack.enter_context(scene.disturbing("hang", victims))
+            writers = {one["host"] for one in scene.history.since(began - 0.5, "write") if "muster shard" in one["resource"]}
+            has_failed = bool(writers.intersection(names(victims)))
+            stack.enter_context(scene.disturbing("hang" if hangs else "fail", victims, has_failed=has_failed))
             for victim in victims:
                 file = victim.sabotage.hangs if hangs else victim.sabotage.fails
                 file.touch()
@@ -78,6 +80,17 @@ def sabotage(hangs: bool) -> Action:
             eventually(is_taken_over, lambda: f"other hosts to take over {waiting}", RECOVERY + BACKOFF, 0.2)
 
     return run
+
+
+def crash_leader(scene: Scene, victims: Victims) -> None:
+    writes = [one for one in scene.history.since(time.monotonic() - 1, "write") if one["resource"] == "leader lock"]
+    with scene.disturbing("crash", victims, has_failed=True):
+        os.kill(writes[-1]["holder"], signal.SIGKILL)
+        scene.hold(1)
+
+
+def the_leader(scene: Scene) -> Victims:
+    return [leader] if (leader := scene.leader()) else []
 
 
 def power_cycle(wipes: bool) -> Action:
@@ -103,6 +116,7 @@ STEPS = {
     "pause-host": Step(suspend("pause-host"), up_to(2), removes=True, is_background=True),
     "hang-work": Step(sabotage(hangs=True), up_to(2, spare=1)),
     "fail-work": Step(sabotage(hangs=False), up_to(2, spare=1)),
+    "crash-leader": Step(crash_leader, the_leader),
     "power-off": Step(power_cycle(wipes=False), up_to(2), is_background=True),
     "lose-disk": Step(power_cycle(wipes=True), minority),
 }

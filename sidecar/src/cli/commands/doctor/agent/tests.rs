@@ -1,8 +1,8 @@
 use muster_client::{Attempt, Error};
 
-use super::{answers, cluster, drops, members, silent, timers};
+use super::{answers, drops, silent, timers};
 use crate::cli::commands::doctor::finding::{Finding, Grade};
-use crate::shapes::{Member, Seed, Status};
+use crate::shapes::{Seed, Status};
 
 fn status() -> Status {
     let text = r#"{"name":"n1","addr":"127.0.0.1:7946","instance":17,"incarnation":2,"cluster":"dev",
@@ -54,59 +54,6 @@ fn missing_agent_lists_the_sockets_and_how_to_start_one() {
 }
 
 #[test]
-fn forming_warns_and_lost_quorum_or_conflict_fails() {
-    let of = |quorum: &'static str, conflict: Option<&str>| {
-        let status = Status {
-            quorum: quorum.into(),
-            conflict: conflict.map(str::to_owned),
-            ..status()
-        };
-        cluster(&status.into(), None)
-    };
-    assert_eq!(of("held", None).grade, Grade::Ok);
-    assert!(
-        of("held", None)
-            .found
-            .contains("4 of 7 known members alive")
-    );
-    assert_eq!(of("forming", None).grade, Grade::Warn);
-    assert_eq!(of("lost", None).grade, Grade::Fail);
-    assert_eq!(of("held", Some("00ab")).grade, Grade::Fail);
-    // For example, after it was removed because its address changed.
-    let outside = cluster(&status().into(), Some("it is not in the agreed view yet"));
-    assert_eq!(outside.grade, Grade::Fail);
-    assert!(outside.found.ends_with("it is not in the agreed view yet"));
-}
-
-#[test]
-fn missing_members_are_listed_with_advice() {
-    let member = |number: usize| -> Member {
-        let text = format!(
-            r#"{{"name":"n{number}","addr":"10.0.0.{number}:7946","instance":17,"incarnation":2,
-            "state":"dead","verdict":"dead","view":5,"since":"2026-01-02T03:04:05.000Z","zone":null,
-            "tags":{{}},"voter":true,"self":false,"rtt_us":null}}"#
-        );
-        serde_json::from_str(&text).expect("valid member JSON")
-    };
-    let now = humantime::parse_rfc3339("2026-01-02T03:04:12Z").expect("a time");
-    assert_eq!(members(&[], now).grade, Grade::Ok);
-    let one = members(&[member(3)], now);
-    assert_eq!(one.grade, Grade::Warn);
-    assert_eq!(one.found, "n3 at 10.0.0.3:7946 has been dead for 7s");
-    assert!(
-        one.advice
-            .expect("advice")
-            .starts_with("`muster explain n3`")
-    );
-    let six: Vec<Member> = (1..=6).map(member).collect();
-    let six = members(&six, now).found;
-    assert!(
-        six.contains("n4 ") && six.ends_with(", and 2 more"),
-        "{six}"
-    );
-}
-
-#[test]
 fn late_timers_warn_and_starvation_fails() {
     let of = |health| timers(&Status { health, ..status() }, false).grade;
     let grades: Vec<Grade> = [0, 1, 3, 4, 8].into_iter().map(of).collect();
@@ -133,13 +80,6 @@ fn silent_buddies_point_to_the_network_first() {
         let advice = timers(&warning, is_unheard).advice.expect("advice");
         assert!(advice.starts_with(first), "{advice}");
     }
-    let lost = Status {
-        quorum: "lost".into(),
-        ..status()
-    };
-    let advice = cluster(&lost.into(), None).advice.expect("advice");
-    let place = |word| advice.find(word).expect("the advice mentions it");
-    assert!(place("network") < place("muster recover"), "{advice}");
 }
 
 #[test]

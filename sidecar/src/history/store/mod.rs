@@ -1,11 +1,16 @@
 //! The records in memory, as lines of JSON, within limits of size and age.
 
+mod exchange;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::record::{self, Audience, CLASSES, Class, parse_time};
+use super::troubles::{REPEAT, Troubles};
 use super::{Coverage, Millis, Record};
+
+pub(crate) use self::exchange::Page;
 
 /// A record as JSON. It is kept as it was written, so the fields of later releases are not lost.
 pub(crate) type Line = Arc<str>;
@@ -13,11 +18,8 @@ pub(crate) type Line = Arc<str>;
 /// The most records of one source. Older ones are only counted.
 pub(super) const PER_SOURCE: usize = 64;
 
-/// Records of one source count as repeats of each other if they are at most this far apart.
-pub(super) const REPEAT: Millis = 120_000;
-
-/// How much two agents' times of the same event may differ.
-const SKEW: Millis = 10_000;
+/// Routine records may use the whole size, but are dropped first until they have 1 part of these.
+const ROUTINE_SHARE: usize = 4;
 
 /// What the indexes and the allocator need for a record, besides its line.
 const OVERHEAD: usize = 160;
@@ -41,7 +43,7 @@ pub(crate) struct Store {
     /// For each class, its records by time.
     classes: [VecDeque<Entry>; CLASSES],
     bytes: [usize; CLASSES],
-    /// The identity and the time of each record.
+    /// The identity and the version of each record, with its time.
     known: BTreeSet<(u64, Millis)>,
     per_source: BTreeMap<u64, usize>,
     /// The members whose last verdict is a death, with its instance and time.
@@ -51,6 +53,9 @@ pub(crate) struct Store {
     /// The time up to which decisions have been dropped.
     horizon: Millis,
     last_number: u64,
+    /// The number of the last record that this agent must report to the voters.
+    last_report: u64,
+    pub(crate) troubles: Troubles,
 }
 
 #[derive(Debug)]
@@ -59,9 +64,21 @@ struct Entry {
     /// Its position in the order of insertion.
     number: u64,
     identity: u64,
+    version: Option<u64>,
     source: u64,
     audience: Audience,
+    origin: Origin,
+    is_reported: bool,
+    /// The ID of the condition that it opens. It is kept for as long as that is open.
+    opens: Option<u64>,
     line: Line,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Origin {
+    is_own: bool,
+    /// Whether its time moves with this host's clock, if that is corrected soon.
+    follows_clock: bool,
 }
 
 impl Store {
@@ -76,46 +93,61 @@ impl Store {
             downtimes: BTreeMap::new(),
             horizon: 0,
             last_number: 0,
+            last_report: 0,
+            troubles: Troubles::default(),
         }
     }
 
     /// Adds one of this agent's records, and returns its line unless it was known.
     pub(crate) fn add(&mut self, record: &Record) -> Option<Line> {
         let line = to_line(record);
-        self.insert(record, &line).then_some(line)
+        let origin = Origin {
+            is_own: true,
+            follows_clock: true,
+        };
+        self.insert(record, &line, origin).then_some(line)
     }
 
     /// Adds a line of the file. False if it is not a record.
     pub(super) fn restore(&mut self, line: &str) -> bool {
-        let record = serde_json::from_str(line).ok();
-        record.map(|of| self.insert(&of, &line.into())).is_some()
-    }
-
-    /// Adds the lines of another agent, and returns those that were new.
-    pub(crate) fn import(&mut self, lines: &[&str]) -> Vec<Line> {
-        let parse = |line: &&str| Some((serde_json::from_str(line).ok()?, Line::from(*line)));
-        let is_new = |(record, _): &(Record, Line)| {
-            let (time, (identity, _)) = (parse_time(&record.time), record::identity(record));
-            let time = time.unwrap_or_default();
-            let near = (identity, time.saturating_sub(SKEW))..=(identity, time + SKEW);
-            record::audience(record) != Audience::Nobody
-                && self.known.range(near).next().is_none()
-                && !self.is_already_counted(record, time)
+        let record: Option<Record> = serde_json::from_str(line).ok();
+        // The voters may not have received it before the restart.
+        let origin = Origin {
+            is_own: true,
+            follows_clock: false,
         };
-        // Similar records of one agent are different events, so they are all checked first.
-        let new: Vec<_> = lines.iter().filter_map(parse).filter(is_new).collect();
-        let inserted = new.into_iter().filter(|(of, line)| self.insert(of, line));
-        inserted.map(|(_, line)| line).collect()
+        record
+            .map(|of| self.insert(&of, &line.into(), origin))
+            .is_some()
     }
 
-    fn is_already_counted(&self, record: &Record, time: Millis) -> bool {
-        let source = record::source(record);
-        let mut entries = self.classes[record::class(record) as usize].iter();
-        self.per_source.get(&source) == Some(&PER_SOURCE)
-            && (entries.find(|entry| entry.source == source)).is_some_and(|of| time <= of.time)
+    /// Moves the records that follow the clock, because that has been set.
+    pub(crate) fn shift(&mut self, by: i64) {
+        let earlier = std::mem::replace(self, Store::new(self.limits));
+        let mut entries: Vec<Entry> = earlier.classes.into_iter().flatten().collect();
+        entries.sort_unstable_by_key(|entry| entry.number);
+        for entry in entries {
+            let line = match entry.origin.follows_clock {
+                true => record::shifted(&entry.line, by).into(),
+                false => entry.line,
+            };
+            if let Ok(record) = serde_json::from_str(&line) {
+                // Other agents know the numbers.
+                self.last_number = entry.number - 1;
+                self.insert(&record, &line, entry.origin);
+            }
+        }
+        (self.last_number, self.horizon) = (earlier.last_number, earlier.horizon.max(self.horizon));
     }
 
-    fn insert(&mut self, record: &Record, line: &Line) -> bool {
+    /// Makes the times of all records final.
+    pub(crate) fn settle(&mut self) {
+        for entry in self.classes.iter_mut().flatten() {
+            entry.origin.follows_clock = false;
+        }
+    }
+
+    fn insert(&mut self, record: &Record, line: &Line, origin: Origin) -> bool {
         let (identity, is_unique) = record::identity(record);
         let mut same = self.known.range((identity, 0)..=(identity, Millis::MAX));
         let time = parse_time(&record.time).filter(|_| !is_unique || same.next().is_none());
@@ -123,14 +155,27 @@ impl Store {
             return false;
         };
         let class = self.classify(record, time) as usize;
-        let source = record::source(record);
+        let source = record::hash((record::source(record), class));
         self.last_number += 1;
-        self.known.insert((identity, time));
+        let (version, is_reported) = (record::version(record), record::is_reported(record));
+        self.known.extend(
+            [Some(identity), version]
+                .into_iter()
+                .flatten()
+                .map(|key| (key, time)),
+        );
+        if is_reported && origin.is_own {
+            self.last_report = self.last_number;
+        }
         self.bytes[class] += line.len() + OVERHEAD;
         let entry = Entry {
             time,
             number: self.last_number,
             identity,
+            version,
+            origin,
+            is_reported,
+            opens: record.id.filter(|_| record::is_condition(record)),
             source,
             audience: record::audience(record),
             line: Arc::clone(line),
@@ -142,15 +187,36 @@ impl Store {
         if *count > PER_SOURCE && class != Class::Decisions as usize {
             self.fold_oldest(class, source);
         }
-        while self.size() > self.limits.bytes {
-            let largest = (0..CLASSES).max_by_key(|class| self.bytes[*class]);
-            self.remove(largest.unwrap_or_default(), 0);
-        }
+        while self.size() > self.limits.bytes && self.make_room() {}
         true
+    }
+
+    /// Drops one record, and returns false if all must stay.
+    fn make_room(&mut self) -> bool {
+        let routine = Class::Routine as usize;
+        let mut classes: Vec<usize> = (0..CLASSES).collect();
+        classes.sort_by_key(|class| {
+            let is_excess =
+                *class == routine && self.bytes[routine] > self.limits.bytes / ROUTINE_SHARE;
+            std::cmp::Reverse((is_excess, *class != routine, self.bytes[*class]))
+        });
+        let oldest = classes
+            .into_iter()
+            .find_map(|class| Some((class, self.oldest(class)?)));
+        oldest
+            .and_then(|(class, at)| self.remove(class, at))
+            .is_some()
+    }
+
+    /// The position of a class's oldest record that may be dropped.
+    fn oldest(&self, class: usize) -> Option<usize> {
+        let mut entries = self.classes[class].iter();
+        entries.position(|entry| !entry.opens.is_some_and(|id| self.troubles.is_open(id)))
     }
 
     /// A return is kept for as long as the death before it.
     fn classify(&mut self, record: &Record, time: Millis) -> Class {
+        let is_trouble = self.troubles.note(record, time);
         match &*record.kind {
             "member-dead" => {
                 let death = (record.instance, time);
@@ -166,13 +232,18 @@ impl Store {
                 self.dead.remove(&record.member);
                 return Class::Decisions;
             }
-            "agent-started" => {
+            "agent-started" | "clock-set" => {
                 let since = record.since.as_deref().and_then(parse_time);
                 self.downtimes.insert(time, since.unwrap_or_default());
             }
             _ => {}
         }
-        record::class(record)
+        match record::class(record) {
+            class if is_trouble || class == Class::Decisions => class,
+            Class::Decisions | Class::Members | Class::Apps | Class::Leases | Class::Routine => {
+                Class::Routine
+            }
+        }
     }
 
     /// Drops a source's oldest record, and counts it in the next one.
@@ -202,7 +273,9 @@ impl Store {
     fn remove(&mut self, class: usize, at: usize) -> Option<Entry> {
         let entry = self.classes[class].remove(at)?;
         self.bytes[class] -= entry.line.len() + OVERHEAD;
-        self.known.remove(&(entry.identity, entry.time));
+        for key in [Some(entry.identity), entry.version].into_iter().flatten() {
+            self.known.remove(&(key, entry.time));
+        }
         if let Some(count) = self.per_source.remove(&entry.source).filter(|of| *of > 1) {
             self.per_source.insert(entry.source, count - 1);
         }
@@ -220,15 +293,31 @@ impl Store {
 
     /// Drops the records that are too old, and returns whether there were any.
     pub(crate) fn expire(&mut self, now: Millis) -> bool {
-        let age = Millis::try_from(self.limits.age.as_millis()).unwrap_or(Millis::MAX);
-        let (oldest, before) = (now.saturating_sub(age), self.size());
+        let (oldest, before) = (self.oldest_time(now), self.size());
         for class in 0..CLASSES {
-            while (self.classes[class].front()).is_some_and(|entry| entry.time < oldest) {
-                self.remove(class, 0);
+            while let Some(at) = self
+                .oldest(class)
+                .filter(|at| self.classes[class][*at].time < oldest)
+            {
+                self.remove(class, at);
             }
         }
         self.horizon = self.horizon.max(oldest);
         self.size() < before
+    }
+
+    /// Only the time in which this agent has run makes a record older, so no clock can expire it.
+    fn oldest_time(&self, now: Millis) -> Millis {
+        let mut left = Millis::try_from(self.limits.age.as_millis()).unwrap_or(Millis::MAX);
+        let mut until = now;
+        for (start, stop) in self.downtimes.range(..=now).rev() {
+            let ran = until.saturating_sub(*start);
+            if ran >= left {
+                break;
+            }
+            (left, until) = (left - ran, until.min(*stop).min(*start));
+        }
+        until.saturating_sub(left)
     }
 
     pub(super) fn size(&self) -> usize {
@@ -267,34 +356,14 @@ impl Store {
         all.iter().map(|entry| Arc::clone(&entry.line)).collect()
     }
 
-    /// The lines for the agent `name` with this coverage that were added after number `after`,
-    /// within `room` bytes. Also returns the number to continue from, and whether there are more.
-    pub(crate) fn export(
-        &self,
-        (name, coverage): (&str, &Coverage),
-        after: u64,
-        room: usize,
-    ) -> (Vec<&str>, u64, bool) {
-        // A member does not see its own outages.
-        let own = format!("\"member\":{}", serde_json::Value::from(name));
-        let is_own = |line: &str| line.contains("\"type\":\"member-") && line.contains(&own);
-        let is_wanted = |entry: &&Entry| match entry.audience {
-            _ if entry.number <= after || entry.line.len() >= room => false,
-            Audience::Nobody => false,
-            Audience::Absent => coverage.lacks(entry.time, SKEW) || is_own(&entry.line),
-            Audience::All => true,
-        };
-        let mut wanted: Vec<&Entry> = self.classes.iter().flatten().filter(is_wanted).collect();
-        wanted.sort_unstable_by_key(|entry| entry.number);
-        let (mut lines, mut used) = (Vec::new(), 0);
-        for entry in wanted {
-            used += entry.line.len() + 1;
-            if used > room {
-                return (lines, entry.number - 1, true);
-            }
-            lines.push(&*entry.line);
-        }
-        (lines, self.last_number, false)
+    /// Whether the last run has not recorded its end.
+    pub(crate) fn has_crashed(&self) -> bool {
+        let decisions = self.classes[Class::Decisions as usize].iter();
+        let is =
+            |entry: &Entry, kind: &str| entry.line.contains(&format!("\"type\":\"agent-{kind}\""));
+        let runs = decisions.filter(|entry| is(entry, "started") || is(entry, "stopped"));
+        runs.max_by_key(|entry| entry.number)
+            .is_some_and(|last| is(last, "started"))
     }
 }
 

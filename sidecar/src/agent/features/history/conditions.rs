@@ -1,0 +1,416 @@
+//! The conditions of services, locks and shards. The coordinator opens and resolves them with
+//! records, so they outlast its term and any restart. Other agents ask it.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant, SystemTime};
+
+use muster_client::shapes::OpenProblem;
+use muster_swim::{AppHealth, AppState, CatalogState, Endpoint, Node, State, Time};
+
+use super::exchange::{Answer, Need};
+use crate::agent::handle::{Feature, Handle};
+use crate::agent::recorder::{own_record, own_report};
+use crate::catalog::Outage;
+use crate::history::{self, Millis, Record, format_time, parse_time, subject_of_condition};
+use crate::{problems, shapes};
+
+/// How often the coordinator looks.
+const REVIEW: Duration = Duration::from_millis(500);
+
+/// How long a service must be down to count. A lock or a shard may take longer to change hands.
+const DOWN: Millis = 500;
+const HANDOVER: Millis = 3000;
+
+/// A new coordinator has heard from all waiters and workers after this time.
+const SETTLING: Duration = Duration::from_secs(8);
+
+/// How long after its last failure a crash loop counts as over.
+const CRASH_LOOP: Millis = 60_000;
+
+/// How long the shards of a group that the coordinator does not know stay a problem.
+const GROUP_KEPT: Millis = 3_600_000;
+
+/// The most open conditions.
+const MOST: usize = 1024;
+
+/// How old the copy of the conditions for the metrics may be, and that if it lacks a service.
+const COPY_AGE: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(1));
+
+/// The type and the subject of a condition.
+type Key = (String, String);
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DismissError {
+    #[error(
+        "there is no problem {0:?} that can be dismissed; `muster problems` lists the IDs, and only those of services, locks and shards can"
+    )]
+    Unknown(String),
+    #[error("no coordinator of release 0.5 or later answers; see `muster status`, and try again")]
+    NoCoordinator,
+}
+
+#[derive(Default)]
+struct Conditions {
+    reviewed: Option<Instant>,
+    leads_since: Option<Instant>,
+    /// What holds now, with the time at which it began.
+    holding: BTreeMap<Key, (Instant, Record)>,
+    /// On other members, the coordinator's last answer.
+    copy: Vec<OpenProblem>,
+    copied: Option<Instant>,
+}
+
+impl Feature for Conditions {
+    fn deliver(&mut self, _: &Handle) {}
+}
+
+fn key(record: &Record) -> Key {
+    (
+        record.kind.to_string(),
+        subject_of_condition(record).to_owned(),
+    )
+}
+
+fn wall() -> Millis {
+    history::millis_of(SystemTime::now())
+}
+
+fn millis(time: Duration) -> Millis {
+    Millis::try_from(time.as_millis()).unwrap_or(Millis::MAX)
+}
+
+impl Handle {
+    /// On the coordinator, records the conditions that have begun or ended.
+    pub(in crate::agent) fn review_conditions(&self) {
+        let mut state = self.feature::<Conditions>();
+        if state.reviewed.is_some_and(|at| at.elapsed() < REVIEW) {
+            return;
+        }
+        let (now, instant) = (self.clock().now(), Instant::now());
+        state.reviewed = Some(instant);
+        if self.read(|node| node.agreement(now).lease_left.is_none()) {
+            (state.leads_since, state.holding) = (None, BTreeMap::new());
+            return;
+        }
+        if state.leads_since.is_none() {
+            // Its predecessor's last records may have reached only another voter.
+            self.fetch_records();
+        }
+        let is_settled = state.leads_since.get_or_insert(instant).elapsed() >= SETTLING;
+        let earlier = std::mem::take(&mut state.holding);
+        for mut record in self.read(|node| self.holding(node, now)) {
+            let known = earlier.get(&key(&record));
+            if let Some((_, same)) =
+                known.filter(|(_, of)| (&of.member, &of.cause) == (&record.member, &record.cause))
+            {
+                record.time.clone_from(&same.time);
+            }
+            state.holding.insert(
+                key(&record),
+                (known.map_or(instant, |(since, _)| *since), record),
+            );
+        }
+        let holding = state.holding.clone();
+        drop(state);
+        let open: Vec<Record> = self
+            .recorder()
+            .store
+            .troubles
+            .conditions()
+            .cloned()
+            .collect();
+        for record in open
+            .iter()
+            .filter(|record| !holding.contains_key(&key(record)))
+        {
+            if let Some(cause) = self.resolution(record, is_settled) {
+                self.resolve(record, cause);
+            }
+        }
+        let open: Vec<Key> = open.iter().map(key).collect();
+        let new = holding.into_iter().filter(|(key, _)| !open.contains(key));
+        for ((what, name), (since, mut record)) in new.take(MOST.saturating_sub(open.len())) {
+            let (lasted, mut recorder) = (millis(since.elapsed()), self.recorder());
+            let began = wall().saturating_sub(lasted);
+            let is_dismissed = recorder
+                .store
+                .troubles
+                .dismissed_at(&name)
+                .is_some_and(|at| at >= began);
+            if !is_dismissed
+                && lasted
+                    >= if what == "service-down" {
+                        DOWN
+                    } else {
+                        HANDOVER
+                    }
+            {
+                record.time = format_time(began);
+                recorder.add(&record);
+            }
+        }
+    }
+
+    /// A record for each condition that holds now.
+    fn holding(&self, node: &Node, now: Time) -> Vec<Record> {
+        let (me, stats) = (node.identity().name, node.shard_stats());
+        let mut all = self.services_down(node, now);
+        for (name, waiters) in node.vacant_locks(now) {
+            let mut record = own_report("lock-vacant", &me);
+            (record.lock, record.count) = (Some(name.to_string()), Some(waiters as u64));
+            all.push(record);
+        }
+        let recorder = self.recorder();
+        for group in stats
+            .groups
+            .iter()
+            .filter(|of| !stats.stopped_groups.contains(&of.name))
+        {
+            let of_group = |kind, count: u32| {
+                let mut record = own_report(kind, &me);
+                (record.group, record.count) = (Some(group.name.to_string()), Some(count.into()));
+                record.total = Some(group.count.into());
+                record
+            };
+            let mut loops = recorder
+                .store
+                .troubles
+                .loops(wall().saturating_sub(history::REPEAT));
+            let failure = (group.failing > 0)
+                .then(|| loops.find(|of| of.last.group.as_deref() == Some(group.name.as_str())));
+            if let Some(streak) = failure.flatten() {
+                let mut record = of_group("shards-failing", group.failing);
+                record.member.clone_from(&streak.last.member);
+                (record.cause, record.note) = (streak.last.cause.clone(), streak.last.note.clone());
+                all.push(record);
+            }
+            // A shard whose work has failed has no owner until it is tried again.
+            if group.unowned > group.failing || group.unowned > 0 && group.workers == 0 {
+                let mut record = of_group("shards-unowned", group.unowned);
+                record.cause = (group.workers == 0).then(|| "no-worker".into());
+                all.push(record);
+            }
+        }
+        all
+    }
+
+    /// Empty if this agent may lack endpoints.
+    fn services_down(&self, node: &Node, now: Time) -> Vec<Record> {
+        let (snapshot, recorder) = (self.catalog().snapshot(), self.recorder());
+        if snapshot.state != CatalogState::Complete {
+            return Vec::new();
+        }
+        let is_starting = |of: &Endpoint| recorder.is_starting(&of.member, &of.app, now);
+        let has_failed = |lock: &str, token: u64| {
+            recorder
+                .store
+                .troubles
+                .last_failure_of(lock)
+                .is_some_and(|of| of.token == Some(token))
+        };
+        let outages = snapshot.outages(&is_starting, &has_failed).into_iter();
+        let describe = |outage: Outage<'_>| {
+            let endpoint = outage.endpoint;
+            let mut record = own_report("service-down", &endpoint.member);
+            (record.service, record.app) = (
+                Some(endpoint.service.name.clone()),
+                Some(endpoint.app.to_string()),
+            );
+            record.under_lock = endpoint.service.lock().map(|(lock, _)| lock.to_owned());
+            record.note = Some(endpoint.note.to_string())
+                .filter(|note| !note.is_empty() && outage.ending.is_none());
+            record.cause = Some(outage.cause.into());
+            (record.status, record.signal) = outage
+                .ending
+                .map_or((None, None), shapes::status_and_signal);
+            record
+        };
+        let is_removed = |record: &Record| {
+            node.member(&record.member)
+                .is_some_and(|of| shapes::is_removed(&of, node))
+        };
+        outages
+            .map(describe)
+            .filter(|record| !is_removed(record))
+            .collect()
+    }
+
+    /// Why an open condition that does not hold now has ended, if it has. Its signs also vanish
+    /// when agents restart, or when a failing program is stopped.
+    fn resolution(&self, record: &Record, is_settled: bool) -> Option<&'static str> {
+        let name = subject_of_condition(record);
+        if record.service.is_some() {
+            let is_removed = |node: &Node| {
+                node.member(&record.member)
+                    .is_some_and(|of| shapes::is_removed(&of, node))
+            };
+            return match self.catalog().snapshot().serves(name) {
+                true => Some("recovered"),
+                false => self.read(is_removed).then_some("removed"),
+            };
+        }
+        if record.lock.is_some() {
+            return match self.is_lock_held(name) {
+                true => Some("recovered"),
+                false => is_settled.then_some("withdrawn"),
+            };
+        }
+        let stats = self.read(Node::shard_stats);
+        let is_old = parse_time(&record.time).is_some_and(|at| wall().abs_diff(at) > GROUP_KEPT);
+        match stats
+            .groups
+            .iter()
+            .find(|group| group.name.as_str() == name)
+        {
+            Some(group) if stats.stopped_groups.contains(&group.name) => Some("withdrawn"),
+            Some(group) => (group.owned > 0 || is_settled).then_some("recovered"),
+            None => (is_settled && is_old).then_some("withdrawn"),
+        }
+    }
+
+    fn resolve(&self, condition: &Record, cause: &'static str) {
+        let mut record = own_record("resolved", &self.read(|node| node.identity().name));
+        (record.id, record.cause) = (condition.id, Some(cause.into()));
+        (record.service, record.lock) = (condition.service.clone(), condition.lock.clone());
+        record.group.clone_from(&condition.group);
+        self.recorder().add(&record);
+    }
+
+    /// Answers a request that is not for records.
+    pub(super) fn answer(&self, need: &Need) -> Answer {
+        let is_leading = self.read(|node| node.agreement(self.clock().now()).lease_left.is_some());
+        match need {
+            Need::Records | Need::Receipt => Answer::Done,
+            Need::Conditions | Need::Dismissal(_) if !is_leading => Answer::NotLeading,
+            Need::Conditions => Answer::Conditions(self.own_conditions()),
+            Need::Dismissal(id) => self.dismiss_here(id),
+        }
+    }
+
+    fn own_conditions(&self) -> Vec<OpenProblem> {
+        let (state, recorder) = (self.feature::<Conditions>(), self.recorder());
+        let troubles = &recorder.store.troubles;
+        let open: BTreeMap<Key, &Record> = troubles.conditions().map(|of| (key(of), of)).collect();
+        let conditions = open.iter().map(|(key, opened)| {
+            problems::of_condition(
+                state.holding.get(key).map_or(opened, |(_, latest)| latest),
+                &opened.time,
+            )
+        });
+        let loops = troubles.loops(wall().saturating_sub(CRASH_LOOP));
+        let loops = loops
+            .filter(|of| of.last.group.is_none())
+            .take(MOST)
+            .map(problems::of_crash_loop);
+        conditions.chain(loops).collect()
+    }
+
+    fn dismiss_here(&self, id: &str) -> Answer {
+        let (what, name) = id.split_once('/').unwrap_or_default();
+        let is_it = |record: &&Record| record.kind == what && subject_of_condition(record) == name;
+        let mut found: Vec<Record> = self
+            .recorder()
+            .store
+            .troubles
+            .conditions()
+            .filter(is_it)
+            .cloned()
+            .collect();
+        // That also ends the incidents of endpoints which have not returned.
+        if found.is_empty()
+            && what == "service-down"
+            && self
+                .catalog()
+                .snapshot()
+                .named(name)
+                .any(|of| of.name == name)
+        {
+            let mut record = own_report("service-down", &self.read(|node| node.identity().name));
+            record.service = Some(name.to_owned());
+            found.push(record);
+        }
+        found
+            .iter()
+            .for_each(|record| self.resolve(record, "dismissed"));
+        if found.is_empty() {
+            Answer::Unknown
+        } else {
+            Answer::Done
+        }
+    }
+
+    /// Asks the coordinator. `None` if it does not answer.
+    pub(crate) async fn conditions(&self) -> Option<Vec<OpenProblem>> {
+        let Some(Answer::Conditions(list)) = self.exchange(Need::Conditions).await else {
+            return None;
+        };
+        self.feature::<Conditions>().copy.clone_from(&list);
+        Some(list)
+    }
+
+    /// The conditions, without waiting. While this agent sees no sign of any, it asks nobody, so
+    /// scraping a healthy cluster costs the coordinator nothing.
+    pub(crate) fn known_conditions(&self) -> Vec<OpenProblem> {
+        let now = self.clock().now();
+        if !self.has_quorum() {
+            return Vec::new();
+        }
+        if self.read(|node| node.agreement(now).lease_left.is_some()) {
+            return self.own_conditions();
+        }
+        let (down, snapshot) = (
+            self.read(|node| self.services_down(node, now)),
+            self.catalog().snapshot(),
+        );
+        let mut state = self.feature::<Conditions>();
+        state.copy.retain(|of| {
+            of.what == "service-down" && !snapshot.serves(of.name.as_deref().unwrap_or_default())
+        });
+        let is_new = |record: &Record| !state.copy.iter().any(|of| of.name == record.service);
+        let age = if down.iter().any(is_new) {
+            COPY_AGE.1
+        } else {
+            COPY_AGE.0
+        };
+        if !(down.is_empty() && state.copy.is_empty())
+            && state.copied.is_none_or(|at| at.elapsed() >= age)
+        {
+            state.copied = Some(Instant::now());
+            let handle = self.clone();
+            if let Some(task) = self.spawn(async move { drop(handle.conditions().await) }) {
+                task.detach();
+            }
+        }
+        state.copy.clone()
+    }
+
+    pub(crate) async fn dismiss(&self, id: &str) -> Result<(), DismissError> {
+        match self.exchange(Need::Dismissal(id.to_owned())).await {
+            Some(Answer::Done) => Ok(()),
+            Some(Answer::Unknown) => Err(DismissError::Unknown(id.to_owned())),
+            Some(Answer::NotLeading | Answer::Conditions(_)) | None => {
+                Err(DismissError::NoCoordinator)
+            }
+        }
+    }
+
+    /// The apps that fail, other than while they start or are drained, each with its members.
+    pub(crate) fn failing_apps(&self) -> BTreeMap<String, Vec<String>> {
+        let (recorder, now, mut found) = (
+            self.recorder(),
+            self.clock().now(),
+            BTreeMap::<_, Vec<_>>::new(),
+        );
+        self.read(|node| {
+            for member in node.members().filter(|member| member.state == State::Alive) {
+                for (name, app) in member.apps.running() {
+                    let fails = matches!(&app.state, AppState::Up { health: AppHealth::Failing, note } if &**note != "draining");
+                    if fails && !recorder.is_starting(&member.name, name, now) {
+                        found.entry(name.to_string()).or_default().push(member.name.to_string());
+                    }
+                }
+            }
+        });
+        found
+    }
+}

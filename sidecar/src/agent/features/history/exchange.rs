@@ -1,0 +1,393 @@
+//! Exchanges records and conditions with the voters.
+//!
+//! A request is a [`Request`] in JSON. A response is a line with a [`Header`] in JSON, and then the
+//! lines of the records. Release 0.4 ignores the fields that have a default, and sends records.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant, SystemTime};
+
+use muster_client::shapes::OpenProblem;
+use muster_swim::{Name, Node, OfferId, RecordsMessage, State, ViewPosition, limits};
+use serde::{Deserialize, Serialize};
+use smol::Task;
+use smol::channel::{Sender, bounded};
+
+use crate::agent::command::CommandError;
+use crate::agent::handle::{Feature, Handle};
+use crate::history::{self, Coverage, Millis, Page};
+
+/// How long a query waits for the voters.
+const FETCH: Duration = Duration::from_secs(1);
+
+/// The pause between two reports to the voters, and after one that has failed.
+const REPORT: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
+
+/// The pause between two searches for the record of a death.
+const LOOKUP: Duration = Duration::from_secs(5);
+
+/// The room for records in a response. The rest is for its header.
+const ROOM: usize = limits::CALL_BYTES - 4096;
+
+/// The room for records in a request, where their quotes are escaped.
+const REPORT_ROOM: usize = ROOM / 2;
+
+/// A position in an agent's records: its run, and the number of a record in that run.
+type Position = (u64, u64);
+
+#[derive(Serialize, Deserialize)]
+struct Request {
+    name: String,
+    after: Position,
+    coverage: Coverage,
+    /// What the sender wants instead of records.
+    #[serde(default)]
+    instead: Option<Need>,
+    /// The records that only the sender has.
+    #[serde(default)]
+    reports: Vec<String>,
+    #[serde(flatten)]
+    clock: SenderClock,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Header {
+    until: Position,
+    has_more: bool,
+    coverage: Coverage,
+    /// Set if the response has no records.
+    #[serde(default)]
+    instead: Option<Answer>,
+    #[serde(flatten)]
+    clock: SenderClock,
+}
+
+#[derive(Serialize, Deserialize)]
+struct SenderClock {
+    #[serde(default)]
+    now: Option<Millis>,
+    /// See [`Page::recent`].
+    #[serde(default)]
+    recent: usize,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Need {
+    /// From all voters.
+    Records,
+    /// Only the receipt of the reports.
+    Receipt,
+    /// From the coordinator, like the next.
+    Conditions,
+    Dismissal(String),
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Answer {
+    Done,
+    Conditions(Vec<OpenProblem>),
+    Unknown,
+    NotLeading,
+}
+
+#[derive(Default)]
+pub(super) struct Exchange {
+    pub(super) voters: BTreeMap<Name, Voter>,
+    /// The view in which `is_voter` was checked.
+    mark: Option<ViewPosition>,
+    is_voter: bool,
+    /// The voters of that view.
+    last_voters: Vec<Name>,
+    next_report: Option<Instant>,
+    last_lookup: Option<Instant>,
+    clock_changes: u64,
+    /// Releases the memory of the last query.
+    pub(super) cleanup: Option<Task<()>>,
+}
+
+#[derive(Default)]
+pub(super) struct Voter {
+    fetched: Position,
+    /// The number of the last report that it has received.
+    reported: u64,
+    /// The first is in flight, with the reports up to `reporting`. Dropping a sender wakes a query.
+    queue: Vec<(Need, Vec<Sender<Answer>>)>,
+    reporting: u64,
+    /// Set if its last response with records was complete.
+    pub(super) coverage: Option<Coverage>,
+}
+
+impl Feature for Exchange {
+    fn deliver(&mut self, handle: &Handle) {
+        while let Some(message) = handle.change(Node::poll_records) {
+            match message {
+                // It needs other features, which are borrowed now.
+                RecordsMessage::Request(from, body) => drop(handle.on_drop(move |handle, now| {
+                    let response = respond(handle, &body).unwrap_or_default();
+                    send_response(handle, from, response, now);
+                })),
+                RecordsMessage::Response(from, body) => self.on_response(handle, from, body),
+            }
+        }
+        handle.recorder().repair_file();
+        let mark = handle.read(Node::mark);
+        if mark != self.mark {
+            self.mark = mark;
+            let is_voter = handle.read(|node| node.me().voter);
+            if std::mem::replace(&mut self.is_voter, is_voter) != is_voter {
+                self.keep_history(is_voter, handle);
+            }
+            self.last_voters = voters(handle);
+            let current = &self.last_voters;
+            self.voters
+                .retain(|name, voter| !voter.queue.is_empty() || current.contains(name));
+        }
+        self.report(handle);
+    }
+}
+
+impl Exchange {
+    /// The voters record the moves of locks and shards for everybody. A new one fetches the past
+    /// immediately, because the others may be replaced next. It also asks the voters that it
+    /// replaces, since a sole voter has the only copy.
+    fn keep_history(&mut self, is_voter: bool, handle: &Handle) {
+        // The node must be drained after each call, so each has its own job.
+        for record in [Handle::record_locks, Handle::record_shards] {
+            drop(handle.on_drop(move |handle, now| record(handle, is_voter, now)));
+        }
+        if is_voter {
+            for name in [voters(handle), std::mem::take(&mut self.last_voters)].concat() {
+                self.ask(name, Need::Records, None, handle);
+            }
+        }
+    }
+
+    /// Sends the voters the reports that they lack.
+    fn report(&mut self, handle: &Handle) {
+        let last = handle.recorder().store.last_report();
+        let lacks = |name: &&Name| {
+            self.voters
+                .get(*name)
+                .is_none_or(|of| of.reported < last && of.queue.is_empty())
+        };
+        if last > 0 && self.next_report.is_none_or(|at| Instant::now() >= at) {
+            self.next_report = Some(Instant::now() + REPORT.0);
+            for name in self
+                .last_voters
+                .iter()
+                .filter(lacks)
+                .cloned()
+                .collect::<Vec<_>>()
+            {
+                self.ask(name, Need::Receipt, None, handle);
+            }
+        }
+    }
+
+    /// Sends a request to another member, if it is alive.
+    fn ask(&mut self, name: Name, need: Need, waiter: Option<Sender<Answer>>, handle: &Handle) {
+        let member = handle.read(|node| node.member(name.as_str()));
+        if member.as_ref().is_some_and(|member| member.is_self) {
+            return;
+        }
+        let changes = handle.recorder().clock_changes;
+        if std::mem::replace(&mut self.clock_changes, changes) != changes {
+            // The voters have selected the records by a coverage that was wrong.
+            self.voters
+                .values_mut()
+                .for_each(|voter| voter.fetched = (0, 0));
+        }
+        let voter = self.voters.entry(name.clone()).or_default();
+        if member.is_none_or(|member| member.state != State::Alive) {
+            return;
+        }
+        // The response to the request in flight may be older than what this one is about.
+        match voter
+            .queue
+            .iter_mut()
+            .skip(1)
+            .find(|(queued, _)| *queued == need)
+        {
+            Some((_, waiters)) => waiters.extend(waiter),
+            None => voter.queue.push((need, Vec::from_iter(waiter))),
+        }
+        if voter.queue.len() == 1 {
+            voter.send_next(name, handle);
+        }
+    }
+
+    fn on_response(&mut self, handle: &Handle, from: Name, body: Option<Vec<u8>>) {
+        let text = body.and_then(|body| String::from_utf8(body).ok());
+        let mut lines = text.as_deref().unwrap_or_default().lines();
+        let header = lines
+            .next()
+            .and_then(|line| serde_json::from_str::<Header>(line).ok());
+        let Some(voter) = self
+            .voters
+            .get_mut(&from)
+            .filter(|voter| !voter.queue.is_empty())
+        else {
+            return;
+        };
+        let Some(header) = header else {
+            self.next_report = Some(Instant::now() + REPORT.1);
+            voter.coverage = None;
+            return voter.queue.clear();
+        };
+        voter.reported = voter.reporting;
+        let mut has_more = false;
+        if header.instead.is_none() {
+            let page = Page {
+                lines: lines.collect(),
+                recent: header.clock.recent,
+                ..Page::default()
+            };
+            handle.recorder().import(&page, header.clock.now);
+            voter.fetched = header.until;
+            voter.coverage = (!header.has_more).then_some(header.coverage);
+            has_more = header.has_more && voter.queue[0].0 == Need::Records;
+        }
+        if !has_more {
+            let (_, waiters) = voter.queue.remove(0);
+            for (waiter, answer) in waiters.iter().zip(header.instead.iter().cycle()) {
+                let _ = waiter.try_send(answer.clone());
+            }
+        }
+        voter.send_next(from, handle);
+    }
+}
+
+impl Voter {
+    fn send_next(&mut self, to: Name, handle: &Handle) {
+        let Some((need, _)) = self.queue.first() else {
+            return;
+        };
+        let recorder = handle.recorder();
+        let reports = recorder.store.reports(self.reported, REPORT_ROOM);
+        self.reporting = reports.until;
+        let body = to_json(&Request {
+            name: handle.read(|node| node.identity().name.to_string()),
+            after: self.fetched,
+            coverage: recorder.witnessed(),
+            instead: Some(need.clone()).filter(|need| *need != Need::Records),
+            clock: SenderClock::of(&reports),
+            reports: reports.lines.into_iter().map(str::to_owned).collect(),
+        });
+        handle.change_soon(move |node, now| node.request_records(&to, body.into_bytes(), now));
+    }
+}
+
+impl SenderClock {
+    fn of(page: &Page<'_>) -> SenderClock {
+        SenderClock {
+            now: Some(history::millis_of(SystemTime::now())),
+            recent: page.recent,
+        }
+    }
+}
+
+fn voters(handle: &Handle) -> Vec<Name> {
+    handle.read(|node| node.agreement(handle.clock().now()).voters)
+}
+
+fn to_json(message: &impl Serialize) -> String {
+    serde_json::to_string(message).expect("the messages have only text as keys")
+}
+
+fn send_response(handle: &Handle, to: OfferId, body: String, now: muster_swim::Time) {
+    handle.change(|node| node.send_records(to, body.into_bytes(), now));
+}
+
+fn respond(handle: &Handle, request: &[u8]) -> Option<String> {
+    let request: Request = serde_json::from_slice(request).ok()?;
+    let lines = request
+        .reports
+        .iter()
+        .map(String::as_str)
+        .filter(|line| !line.contains('\n'))
+        .collect();
+    let reports = Page {
+        lines,
+        recent: request.clock.recent,
+        ..Page::default()
+    };
+    handle.recorder().import(&reports, request.clock.now);
+    let mut instead = request.instead.map(|need| handle.answer(&need));
+    while let Some(Answer::Conditions(list)) = &mut instead
+        && to_json(list).len() > ROOM
+    {
+        list.truncate(list.len() * 3 / 4);
+    }
+    let (recorder, run) = (handle.recorder(), handle.log().borrow().cursor().origin);
+    let after = if request.after.0 == run {
+        request.after.1
+    } else {
+        0
+    };
+    let page = match instead {
+        Some(_) => Page::default(),
+        None => recorder
+            .store
+            .export((&request.name, &request.coverage), after, ROOM),
+    };
+    let header = to_json(&Header {
+        until: (run, page.until),
+        has_more: page.has_more,
+        coverage: recorder.store.coverage(),
+        instead,
+        clock: SenderClock::of(&page),
+    });
+    Some([vec![&*header], page.lines].concat().join("\n"))
+}
+
+impl Handle {
+    /// Waits a moment for the records of the voters, or for the coordinator's answer.
+    pub(super) async fn exchange(&self, need: Need) -> Option<Answer> {
+        let (waiter, answers) = bounded(1);
+        let start = move |handle: &Handle, now| {
+            handle.check_running()?;
+            let agreement = handle.read(|node| node.agreement(now));
+            if need != Need::Records && agreement.lease_left.is_some() {
+                let _ = waiter.try_send(handle.answer(&need));
+                return Ok(());
+            }
+            let names = match need == Need::Records {
+                true => agreement.voters,
+                false => Vec::from_iter(agreement.coordinator),
+            };
+            for name in names {
+                handle
+                    .feature::<Exchange>()
+                    .ask(name, need.clone(), Some(waiter.clone()), handle);
+            }
+            Ok::<_, CommandError>(())
+        };
+        let answer = async {
+            self.run_in_loop(start).await.ok()?;
+            answers.recv().await.ok()
+        };
+        let late = async {
+            smol::Timer::after(FETCH).await;
+            None
+        };
+        smol::future::or(answer, late).await
+    }
+
+    /// Starts to fetch the records, because a client has asked about an unknown death.
+    pub(super) fn look_up_deaths(&self) {
+        let last = &mut self.feature::<Exchange>().last_lookup;
+        if last.is_none_or(|at| at.elapsed() >= LOOKUP) {
+            *last = Some(Instant::now());
+            self.fetch_records();
+        }
+    }
+
+    pub(super) fn fetch_records(&self) {
+        drop(self.on_drop(|handle, _| {
+            for name in voters(handle) {
+                handle
+                    .feature::<Exchange>()
+                    .ask(name, Need::Records, None, handle);
+            }
+        }));
+    }
+}

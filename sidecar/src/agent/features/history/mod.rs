@@ -1,0 +1,170 @@
+//! Answers queries of the history. `exchange` fetches what this agent has not seen, and
+//! `conditions` decides on the coordinator what is wrong with services, locks and shards.
+
+mod conditions;
+mod exchange;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use muster_client::shapes::{History, HistoryGap};
+use muster_swim::{MemberInfo, Quorum, State};
+
+pub(crate) use self::conditions::DismissError;
+use self::exchange::{Exchange, Need};
+use crate::agent::blocking;
+use crate::agent::handle::Handle;
+use crate::history::{self, Millis, Query, Record, format_time};
+use crate::settings::Settings;
+use crate::shapes::{self, Case, Evidence, Member};
+
+/// How long a stopping agent waits for the disk.
+const CLOSE: Duration = Duration::from_millis(500);
+
+/// How long after a query its response has usually been sent.
+const CLEANUP: Duration = Duration::from_secs(1);
+
+/// The most stored cases that are added to the evidence against a member.
+const CASES: usize = 16;
+
+/// Shorter gaps are not reported.
+const SHORTEST_GAP: u64 = 100;
+
+impl Handle {
+    /// Loads the history from `dir`, and starts to record.
+    pub(crate) fn start_history(&self, settings: &Settings, dir: Option<&Path>) {
+        self.recorder().start(settings.history, dir, &settings.name);
+        drop(self.feature::<Exchange>());
+    }
+
+    pub(crate) async fn stop_history(&self) {
+        let me = self.read(|node| node.identity().name);
+        let closed = self.recorder().stop(&me);
+        if let Some(closed) = closed {
+            smol::future::or(closed, async { _ = smol::Timer::after(CLOSE).await }).await;
+        }
+    }
+
+    /// Call this in each turn of the loop, before anything is recorded.
+    pub(in crate::agent) fn note_turn(&self) {
+        let has_quorum = self.has_quorum();
+        self.recorder().note_turn(has_quorum);
+    }
+
+    fn has_quorum(&self) -> bool {
+        self.read(|node| node.agreement(self.clock().now()).quorum) == Quorum::Held
+    }
+
+    pub(crate) async fn history(&self, query: Query) -> History {
+        self.exchange(Need::Records).await;
+        // One at a time, because each needs a thread and a multiple of the history's size.
+        let _turn = self.history_turn().lock().await;
+        let (mut history, lines) = self.describe_history(&query);
+        let down: BTreeSet<String> = self.read(|node| {
+            let down = node.members().filter(|member| match member.state {
+                State::Alive => false,
+                State::Dead => node.is_missing(member.name.as_str()),
+                State::Suspect | State::Degraded | State::Unreachable | State::Left => true,
+            });
+            down.map(|member| member.name.to_string()).collect()
+        });
+        let now = history::millis_of(SystemTime::now());
+        let has_quorum = self.has_quorum();
+        let find = move || history::find_incidents(&lines, (&down, has_quorum), &query, now);
+        (history.incidents, history.truncated) = blocking::run(find).await;
+        self.feature::<Exchange>().cleanup = self.spawn(async {
+            smol::Timer::after(CLEANUP).await;
+            blocking::run(muster_peer::release_free_memory).await;
+        });
+        history
+    }
+
+    fn describe_history(&self, query: &Query) -> (History, Vec<history::Line>) {
+        let (mut history, mut recorder) = (History::default(), self.recorder());
+        recorder.maintain();
+        let mut coverage = recorder.store.coverage();
+        for (name, voter) in &self.feature::<Exchange>().voters {
+            match &voter.coverage {
+                Some(theirs) => coverage = coverage.with(theirs),
+                None => history.silent.push(name.to_string()),
+            }
+        }
+        (history.since, history.stored) = (format_time(coverage.since()), recorder.is_stored());
+        let gaps = coverage.gaps().iter().filter(|(from, to)| {
+            to - from >= SHORTEST_GAP
+                && query.from.is_none_or(|first| *to >= first)
+                && query.to.is_none_or(|last| *from <= last)
+        });
+        let gaps = gaps.map(|(from, to)| {
+            let mut gap = HistoryGap::default();
+            (gap.from, gap.to) = (format_time(*from), format_time(*to));
+            gap
+        });
+        history.gaps = gaps.collect();
+        (history, recorder.store.lines())
+    }
+
+    fn time_of_death(&self, member: &MemberInfo) -> Option<Millis> {
+        (self.recorder().store).time_of_death(member.name.as_str(), member.instance.0)
+    }
+
+    /// Converts an entry of the member table. The table dates a death from when this agent learned
+    /// of it, which may be its own start.
+    pub(crate) fn describe_member(&self, info: &MemberInfo) -> Member {
+        if info.state == State::Dead && self.time_of_death(info).is_none() {
+            self.look_up_deaths();
+        }
+        self.describe_as_known(info)
+    }
+
+    /// The same without fetching the record of a death that this agent has not seen.
+    pub(crate) fn describe_as_known(&self, info: &MemberInfo) -> Member {
+        let mut member = shapes::member(info, self.clock());
+        let died = (info.state == State::Dead).then(|| self.time_of_death(info));
+        if let Some(died) = died.flatten() {
+            member.since = member.since.min(format_time(died));
+        }
+        member
+    }
+
+    /// Completes the evidence against a member with the stored cases, which have their real times.
+    pub(crate) fn with_stored_cases(
+        &self,
+        name: &str,
+        known: Option<Evidence>,
+    ) -> Option<Evidence> {
+        let (recorder, field) = (
+            self.recorder(),
+            format!("\"member\":{}", serde_json::Value::from(name)),
+        );
+        let lines = recorder.store.lines();
+        let lines = lines.iter().rev().filter(|of| of.contains(&field));
+        let records = lines.filter_map(|line| serde_json::from_str::<Record>(line).ok());
+        let mut cases: Vec<Case> = records
+            .filter_map(|of| Some(*of.evidence?))
+            .take(CASES)
+            .collect();
+        let (suspicion, hearing, recent) = known
+            .map(|of| (of.suspicion, of.hearing, of.cases))
+            .unwrap_or_default();
+        // A case that was replayed at startup has the time of that start.
+        let admitted = recorder
+            .admitted()
+            .map(|at| shapes::rfc3339(self.clock().wall(at)));
+        cases.extend(
+            recent
+                .into_iter()
+                .filter(|of| admitted.as_ref().is_some_and(|at| of.at >= *at)),
+        );
+        cases.sort_by_key(|case| std::cmp::Reverse((case.instance, case.view)));
+        cases.dedup_by_key(|case| (case.instance, case.view));
+        let is_any = suspicion.is_some() || hearing.is_some() || !cases.is_empty();
+        is_any.then(|| Evidence {
+            name: name.to_owned(),
+            suspicion,
+            hearing,
+            cases,
+        })
+    }
+}

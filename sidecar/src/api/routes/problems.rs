@@ -1,0 +1,67 @@
+//! The routes for the list of open problems.
+
+use std::time::SystemTime;
+
+use hyper::{Response, StatusCode};
+use muster_client::shapes::{OpenProblem, OpenProblems};
+use muster_swim::{State, Time};
+
+use super::handler::{Handler, Result, empty, json};
+use super::state::status;
+use crate::agent::{DismissError, Handle};
+use crate::api::body::ResponseBody;
+use crate::api::problem::{Kind, Problem};
+use crate::api::state::readiness::why_not_ready;
+use crate::{history, problems, shapes};
+
+impl Handler {
+    pub(super) async fn problems(&self) -> Result<Response<ResponseBody>> {
+        let conditions = self.handle.conditions().await;
+        json(StatusCode::OK, &open_problems(&self.handle, conditions))
+    }
+
+    pub(super) async fn dismiss(&self, id: &str) -> Result<Response<ResponseBody>> {
+        self.handle.dismiss(id).await.map_err(|error| {
+            let kind = match error {
+                DismissError::Unknown(_) => Kind::InvalidRequest,
+                DismissError::NoCoordinator => Kind::NoCoordinator,
+            };
+            Problem::new(kind, error.to_string())
+        })?;
+        Ok(empty(StatusCode::NO_CONTENT))
+    }
+}
+
+/// Adds this agent's problems to the coordinator's.
+pub(in crate::api) fn open_problems(
+    handle: &Handle,
+    conditions: Option<Vec<OpenProblem>>,
+) -> OpenProblems {
+    let (clock, is_complete) = (handle.clock(), conditions.is_some());
+    let mut all = conditions.unwrap_or_default();
+    let has_quorum = handle.read(|node| {
+        let report = status(node, clock, Time::ZERO, handle.waits_for(), handle.paths());
+        all.extend(problems::of_agent(
+            &report,
+            why_not_ready(node, clock.now()).as_deref(),
+        ));
+        let troubled = node.members().filter(|of| {
+            !matches!(of.state, State::Alive | State::Left) && !shapes::is_removed(of, node)
+        });
+        let troubled: Vec<_> = troubled.map(|of| handle.describe_as_known(&of)).collect();
+        all.extend(problems::of_members(
+            &troubled,
+            history::millis_of(SystemTime::now()),
+        ));
+        report.status.quorum == "held"
+    });
+    if has_quorum {
+        all.extend(
+            handle
+                .failing_apps()
+                .into_iter()
+                .map(problems::of_failing_app),
+        );
+    }
+    problems::list(all, is_complete)
+}

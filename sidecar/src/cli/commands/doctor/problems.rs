@@ -1,0 +1,95 @@
+//! Shows the agent's list of open problems as findings.
+
+use std::time::SystemTime;
+
+use muster_client::shapes::{OpenProblem, OpenProblems};
+use muster_client::{AsyncClient, Error};
+
+use super::finding::Finding;
+use crate::cli::commands::status::FaultTolerance;
+use crate::shapes::StatusReport;
+use crate::{history, problems};
+
+/// An earlier release has no such list, so the same rules are applied to what it reports.
+pub(super) async fn fetch(
+    client: &AsyncClient,
+    report: &StatusReport,
+    unready: Option<&str>,
+) -> Result<OpenProblems, Error> {
+    if let Ok(open) = client.problems().await {
+        return Ok(open);
+    }
+    let mut gone = client
+        .members(&[("state", "unreachable,dead")])
+        .await?
+        .members;
+    gone.retain(|member| !report.removed.contains(&member.name));
+    let mut all = problems::of_agent(report, unready);
+    all.extend(problems::of_members(
+        &gone,
+        history::millis_of(SystemTime::now()),
+    ));
+    Ok(problems::list(all, false))
+}
+
+/// Only a problem that keeps this host from working is a failure.
+pub(super) fn check(open: &OpenProblems, report: &StatusReport) -> Vec<Finding> {
+    let (status, tolerance) = (&report.status, FaultTolerance::of(report));
+    let voters = tolerance.map(|of| {
+        let hint = if of.full == 0 {
+            "; tolerating a failure needs three voters"
+        } else {
+            ""
+        };
+        format!("{}; {of}{hint}", status.voters.join(", "))
+    });
+    let checks = [
+        ("cluster", Some(problems::describe_membership(report))),
+        ("voters", voters),
+        // An agent that is still waiting to join does not know which members are missing.
+        (
+            "members",
+            status
+                .awaits
+                .is_none()
+                .then(|| "no member is unreachable or dead".to_owned()),
+        ),
+        (
+            "work",
+            open.complete
+                .then(|| "no service, lock or shard has a problem".to_owned()),
+        ),
+    ];
+    let mut findings = Vec::new();
+    for (check, otherwise) in checks {
+        let own = open
+            .problems
+            .iter()
+            .filter(|of| check_of(of, &status.name) == Some(check));
+        let before = findings.len();
+        findings.extend(
+            own.map(|of| match check == "cluster" && of.severity == "critical" {
+                true => Finding::fail(check, &of.summary, &of.advice),
+                false => Finding::warn(check, &of.summary, &of.advice),
+            }),
+        );
+        findings.extend(
+            otherwise
+                .filter(|_| findings.len() == before)
+                .map(|text| Finding::ok(check, text)),
+        );
+    }
+    findings
+}
+
+/// `None` if a check of this host says more about it.
+fn check_of(problem: &OpenProblem, me: &str) -> Option<&'static str> {
+    match &*problem.what {
+        "storage-failed" => None,
+        "app-failing" if problem.members == [me] => None,
+        "quorum-lost" | "cannot-join" | "forming" | "not-admitted" | "conflict" => Some("cluster"),
+        "fault-tolerance" => Some("voters"),
+        what if what.starts_with("members-") => Some("members"),
+        _ => Some("work"),
+    }
+}

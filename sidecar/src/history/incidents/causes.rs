@@ -1,0 +1,202 @@
+//! Decides which incident has led to which. A record names the member, the app or the lock that has
+//! failed, and the incident of that at the time is its cause.
+
+use std::collections::BTreeMap;
+
+use super::grouping::PAUSE;
+use super::spells::TAKEOVER;
+use super::{Draft, Timed};
+use crate::history::Millis;
+
+/// How long before this agent's first record of a failure something can be its effect.
+const HEAD_START: Millis = 1000;
+
+/// How long after a member's return a lease that it has lost can expire.
+const EXPIRY: Millis = 10_000;
+
+/// What an incident is about.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Subject<'a> {
+    Quorum,
+    /// A member that was absent, and that has ended or left if the flag is set.
+    Member(&'a str, bool),
+    App(&'a str, &'a str),
+    Lock(&'a str),
+    Group(&'a str),
+}
+
+/// The periods of the incidents of each subject, with their positions.
+struct Index<'a>(BTreeMap<Subject<'a>, Vec<(Millis, Millis, usize)>>);
+
+pub(super) fn link(all: &mut [Draft<'_>]) {
+    let index = Index::of(all);
+    // A lock can be lost with the coordinator, whose change has a cause in turn.
+    let changes: Vec<(Millis, Option<usize>)> = all
+        .iter()
+        .filter(|draft| draft.what == "coordinator")
+        .map(|draft| (draft.first().at, index.cause_of(draft)))
+        .collect();
+    for (at, draft) in all.iter_mut().enumerate() {
+        let is_loss = matches!(
+            draft.what,
+            "lock-lost" | "shard-lost" | "lock-vacant" | "shards-unowned"
+        );
+        let is_own_fault = matches!(
+            draft.first().cause.as_deref(),
+            Some("not-read" | "closed" | "release-timeout")
+        );
+        let of_election = || {
+            changes
+                .iter()
+                .find(|(time, _)| {
+                    is_loss && !is_own_fault && time.abs_diff(draft.first().at) <= EXPIRY
+                })?
+                .1
+        };
+        draft.cause = draft
+            .cause
+            .or_else(|| index.cause_of(draft))
+            .or_else(of_election)
+            .filter(|cause| *cause != at);
+    }
+    // The effect of an effect is listed under their common cause.
+    for at in 0..all.len() {
+        let chain = std::iter::successors(all[at].cause, |cause| all[*cause].cause);
+        all[at].cause = chain
+            .take(8)
+            .last()
+            .filter(|root| all[*root].cause.is_none());
+        if let Some(root) = all[at].cause.filter(|_| all[at].what.ends_with("-lost")) {
+            all[root].has_cost = true;
+        }
+    }
+}
+
+impl<'a> Index<'a> {
+    fn of(all: &[Draft<'a>]) -> Index<'a> {
+        let mut index: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (at, draft) in all
+            .iter()
+            .enumerate()
+            .filter(|(_, draft)| !draft.is_merged && !draft.is_belief())
+        {
+            let mut add = |subject, from, to: Option<Millis>| {
+                index
+                    .entry(subject)
+                    .or_default()
+                    .push((from, to.unwrap_or(Millis::MAX), at))
+            };
+            for episode in &draft.episodes {
+                let last = episode.verdict.unwrap_or(episode.first).at;
+                let until = episode
+                    .end
+                    .filter(|_| episode.is_back)
+                    .unwrap_or(Millis::MAX)
+                    .min(last + 10 * TAKEOVER);
+                let member = &*episode.first.record.member;
+                add(
+                    Subject::Member(member, false),
+                    episode.first.at,
+                    Some(until),
+                );
+                if matches!(draft.what, "dead" | "removed" | "restarted" | "left") {
+                    add(
+                        Subject::Member(member, true),
+                        episode.first.at,
+                        Some(until.min(last + TAKEOVER)),
+                    );
+                }
+            }
+            for spell in &draft.spells {
+                let first = &spell.failures[0].record;
+                let subject = match (&first.lock, &first.app) {
+                    (Some(lock), _) => Subject::Lock(lock),
+                    (None, app) => Subject::App(&first.member, app.as_deref().unwrap_or_default()),
+                };
+                add(subject, spell.failures[0].at, spell.end);
+            }
+            let first = draft.first();
+            match draft.what {
+                // It is noticed a lease after it has begun.
+                "quorum-lost" => add(Subject::Quorum, first.at.saturating_sub(PAUSE), draft.end),
+                "shard-failed" | "shard-lost" => add(
+                    Subject::Group(first.record.group.as_deref().unwrap_or_default()),
+                    first.began(),
+                    draft.end,
+                ),
+                "restarted" if draft.episodes.is_empty() => add(
+                    Subject::Member(&first.record.member, false),
+                    first.at,
+                    draft.end,
+                ),
+                _ => {}
+            }
+        }
+        Index(index)
+    }
+
+    /// The latest incident of the subject that has lasted until at most `lag` before the period.
+    fn during(
+        &self,
+        subject: Subject<'_>,
+        (first, last): (Millis, Millis),
+        lag: Millis,
+    ) -> Option<usize> {
+        let periods = self.0.get(&subject)?.iter();
+        let overlapping = periods
+            .filter(|(from, to, _)| *from <= last + HEAD_START && first <= to.saturating_add(lag));
+        overlapping.max().map(|(.., at)| *at)
+    }
+
+    fn cause_of(&self, draft: &Draft<'a>) -> Option<usize> {
+        let first: &Timed = draft.first();
+        let (span, moment) = ((first.at, draft.last().at), (first.at, first.at));
+        let quorum = |lag| self.during(Subject::Quorum, moment, lag);
+        let member = |lag| self.during(Subject::Member(&first.member, false), moment, lag);
+        let lock = |name: &Option<String>| {
+            self.during(
+                Subject::Lock(name.as_deref()?),
+                (first.at, first.at + PAUSE),
+                PAUSE,
+            )
+        };
+        let group = || self.during(Subject::Group(first.group.as_deref()?), moment, PAUSE);
+        let mut losers = draft.from.iter().copied().chain(
+            draft
+                .what
+                .ends_with("-free")
+                .then(|| draft.members())
+                .into_iter()
+                .flatten(),
+        );
+        match draft.what {
+            "suspect" | "unreachable" | "recovered" | "restarted" => self.during(
+                Subject::Quorum,
+                (first.at, draft.end.unwrap_or(Millis::MAX - HEAD_START)),
+                0,
+            ),
+            "lock-lost" | "shard-lost" if first.cause.as_deref() == Some("not-read") => {
+                member(HEAD_START)
+            }
+            "lock-lost" | "shard-lost" => member(HEAD_START)
+                .or_else(|| quorum(EXPIRY))
+                .or_else(|| member(EXPIRY)),
+            "app-down" | "app-health" if first.is_failure => lock(&first.under_lock)
+                .or_else(|| member(0).filter(|_| first.cause.as_deref() == Some("lost"))),
+            "service-down" => (first.app.as_deref())
+                .and_then(|app| self.during(Subject::App(&first.member, app), moment, HEAD_START))
+                .or_else(|| lock(&first.under_lock))
+                .or_else(|| member(EXPIRY)),
+            "lock-vacant" => lock(&first.lock).or_else(|| quorum(EXPIRY)),
+            "shards-unowned" | "shards-failing" => group().or_else(|| quorum(EXPIRY)),
+            // A program releases a lock by itself, unless its member has ended.
+            "lock-free" | "lock-held" => {
+                losers.find_map(|of| self.during(Subject::Member(of, true), span, 0))
+            }
+            "coordinator" | "shard-free" | "shard-owned" => losers
+                .find_map(|of| self.during(Subject::Member(of, false), span, PAUSE))
+                .or_else(|| quorum(PAUSE).filter(|_| !draft.from.is_empty())),
+            _ => None,
+        }
+    }
+}

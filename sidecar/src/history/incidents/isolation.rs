@@ -1,0 +1,186 @@
+//! Tells a cluster that has lost its quorum from a member that was cut off from it. What such a
+//! member has believed meanwhile is a part of its own incident.
+
+use std::collections::BTreeMap;
+
+use super::grouping::PAUSE;
+use super::{Draft, Timed};
+use crate::history::Millis;
+
+/// The voters need this long to decide, so a decision just before a return proves no quorum.
+const RETURN: Millis = 1000;
+
+/// A period in which one agent had no quorum, or was outside the view.
+struct Loss<'a> {
+    start: &'a Timed,
+    regained: Option<&'a Timed>,
+    end: Option<Millis>,
+}
+
+/// `has_quorum` is that of this agent now.
+pub(super) fn attribute<'a>(all: &mut Vec<Draft<'a>>, records: &'a [Timed], has_quorum: bool) {
+    // The periods in which each member could not know, and the incidents of those.
+    let mut blind: Vec<(&str, Millis, Millis, usize)> = Vec::new();
+    for (at, draft) in all
+        .iter()
+        .enumerate()
+        .filter(|(_, draft)| draft.what != "left")
+    {
+        for episode in draft.episodes.iter().filter(|of| of.agreed_at().is_some()) {
+            blind.push((
+                &episode.first.member,
+                episode.first.at,
+                episode.end.unwrap_or(Millis::MAX),
+                at,
+            ));
+        }
+    }
+    let mut shared: Option<usize> = None;
+    for loss in losses(records, has_quorum) {
+        let (member, end) = (&*loss.start.member, loss.end.unwrap_or(Millis::MAX));
+        if let Some(at) = own_incident(all, &loss) {
+            all[at]
+                .related
+                .extend([loss.start].into_iter().chain(loss.regained));
+            blind.push((member, loss.start.at.saturating_sub(PAUSE), end, at));
+            continue;
+        }
+        let what = if loss.start.kind == "quorum-lost" {
+            "quorum-lost"
+        } else {
+            "self-removed"
+        };
+        let overlaps = |at: &usize| {
+            what == "quorum-lost" && all[*at].end.is_none_or(|end| loss.start.at <= end + RETURN)
+        };
+        let at = shared.filter(overlaps).unwrap_or_else(|| {
+            all.push(Draft {
+                what,
+                end: loss.end,
+                ..Draft::default()
+            });
+            all.len() - 1
+        });
+        shared = (what == "quorum-lost").then_some(at).or(shared);
+        all[at].own.push(loss.start);
+        all[at].related.extend(loss.regained);
+        all[at].end = all[at].end.into_iter().chain(loss.end).reduce(Millis::max);
+    }
+    for at in 0..all.len() {
+        let own_incident = |record: &Timed| {
+            let observer = record.by.as_deref()?;
+            let is_during = |from: Millis, to: Millis| {
+                from <= record.at + PAUSE && record.at <= to.saturating_add(RETURN)
+            };
+            blind
+                .iter()
+                .find(|(member, from, to, _)| *member == observer && is_during(*from, *to))
+                .map(|(.., at)| *at)
+        };
+        let owners: Option<Vec<usize>> = all[at]
+            .own
+            .iter()
+            .map(|record| own_incident(record))
+            .collect();
+        if let Some(owners) = owners.filter(|_| all[at].is_belief()) {
+            let believed: Vec<&Timed> = all[at].records().collect();
+            all[owners[0]].related.extend(believed);
+            all[at].is_merged = true;
+        }
+    }
+    for crash in records
+        .iter()
+        .filter(|record| record.kind == "agent-crashed")
+    {
+        add_crash(all, crash);
+    }
+}
+
+fn losses(records: &[Timed], has_quorum: bool) -> Vec<Loss<'_>> {
+    let (mut all, mut open): (Vec<Loss<'_>>, BTreeMap<(&str, &str), usize>) = Default::default();
+    for record in records {
+        let ends: &[&str] = match &*record.kind {
+            kind @ ("quorum-lost" | "self-removed") => {
+                open.entry((&record.member, kind)).or_insert_with(|| {
+                    all.push(Loss {
+                        start: record,
+                        regained: None,
+                        end: None,
+                    });
+                    all.len() - 1
+                });
+                &[]
+            }
+            "quorum-regained" => &["quorum-lost"],
+            "self-readmitted" => &["self-removed"],
+            // An agent that restarts while it has no quorum never reports its return.
+            "member-up" => &["quorum-lost", "self-removed"],
+            _ => &[],
+        };
+        for at in ends
+            .iter()
+            .filter_map(|kind| open.remove(&(&*record.member, *kind)))
+        {
+            (all[at].regained, all[at].end) = (Some(record), Some(record.at));
+        }
+    }
+    // Its agent has not returned, or has not told of it.
+    for at in open.into_values().filter(|_| has_quorum) {
+        let start = all[at].start.at;
+        let is_decision = |of: &&Timed| {
+            of.at > start
+                && matches!(
+                    &*of.kind,
+                    "coordinator-changed" | "member-up" | "quorum-regained"
+                )
+        };
+        all[at].end = Some(records.iter().find(is_decision).map_or(start, |of| of.at));
+    }
+    all
+}
+
+/// The incident of the member, if the voters have decided without it during its loss.
+fn own_incident(all: &[Draft<'_>], loss: &Loss<'_>) -> Option<usize> {
+    let (start, is_removal) = (loss.start, loss.start.kind == "self-removed");
+    let end = loss.regained.map_or(Millis::MAX, |record| record.at);
+    all.iter().position(|draft| {
+        draft
+            .episodes
+            .iter()
+            .filter(|of| of.first.member == start.member)
+            .any(|episode| {
+                // A paused agent notices its loss only when it is about to return.
+                let is_before_return =
+                    |at: Millis| is_removal || at + RETURN <= end || at <= start.at;
+                let is_same = episode.first.instance == start.instance;
+                is_same
+                    && episode
+                        .agreed_at()
+                        .is_some_and(|at| is_before_return(at) && at <= start.at + 3 * PAUSE)
+                    && episode.end.is_none_or(|back| back + RETURN >= start.at)
+            })
+    })
+}
+
+/// An agent has found that its last run has not stopped. Usually the others have seen that.
+fn add_crash<'a>(all: &mut Vec<Draft<'a>>, crash: &'a Timed) {
+    let is_seen = |draft: &Draft<'_>| {
+        let mut own = draft
+            .episodes
+            .iter()
+            .filter(|of| of.first.member == crash.member);
+        let has_ended_it = own.any(|of| {
+            of.first.instance < crash.instance && of.end.is_none_or(|end| end + PAUSE >= crash.at)
+        });
+        has_ended_it && !draft.is_merged && !draft.is_belief()
+    };
+    match all.iter().position(is_seen) {
+        Some(at) => all[at].related.push(crash),
+        None => all.push(Draft {
+            what: "restarted",
+            own: vec![crash],
+            end: Some(crash.at),
+            ..Draft::default()
+        }),
+    }
+}

@@ -1,0 +1,160 @@
+//! What the stored records say has gone wrong and has not ended, without reading them again.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::record::{self, is_condition, is_failure_of_work, is_serving, subject_of_condition};
+use super::{Millis, Record};
+
+/// Failures count as repeats of each other if they are at most this far apart.
+pub(crate) const REPEAT: Millis = 120_000;
+
+/// So many repeated failures are a crash loop.
+pub(crate) const CRASH_LOOP: u64 = 3;
+
+/// The most entries of each table.
+const MOST: usize = 16_384;
+
+#[derive(Debug, Default)]
+pub(crate) struct Troubles {
+    /// The open conditions, by ID.
+    conditions: BTreeMap<u64, Record>,
+    /// A condition's end can arrive before its start.
+    resolved: BTreeSet<u64>,
+    /// When the conditions of each name were last dismissed.
+    dismissed: BTreeMap<String, Millis>,
+    /// By the lock, the group, or the app and its member.
+    streaks: BTreeMap<u64, Streak>,
+    /// The members, apps and locks whose last news was bad.
+    subjects: BTreeSet<u64>,
+}
+
+/// Repeated failures.
+#[derive(Debug)]
+pub(crate) struct Streak {
+    pub(crate) count: u64,
+    pub(crate) first_at: Millis,
+    pub(crate) last_at: Millis,
+    pub(crate) last: Record,
+}
+
+impl Troubles {
+    /// Returns whether the record begins, continues or ends a trouble.
+    pub(super) fn note(&mut self, record: &Record, time: Millis) -> bool {
+        let id = record.id.unwrap_or_default();
+        if is_condition(record) {
+            if !self.resolved.contains(&id) && self.conditions.len() < MOST {
+                self.conditions.insert(id, record.clone());
+            }
+            return true;
+        }
+        if record.kind == "resolved" {
+            self.conditions.remove(&id);
+            insert_within(&mut self.resolved, id);
+            if record.cause.as_deref() == Some("dismissed") && self.dismissed.len() < MOST {
+                let last = self
+                    .dismissed
+                    .entry(subject_of_condition(record).to_owned())
+                    .or_default();
+                *last = time.max(*last);
+            }
+            return true;
+        }
+        let subject = subject(record);
+        if is_failure_of_work(record)
+            && !matches!(&*record.kind, "app-health" | "lock-lost" | "shard-lost")
+        {
+            self.count(subject, record, time);
+        }
+        let is_goodbye = record.cause.as_deref() == Some("goodbye");
+        let (is_bad, is_good) = match &*record.kind {
+            "member-suspect" | "member-degraded" | "member-dead" => (true, false),
+            "member-unreachable" => (!is_goodbye, false),
+            "member-up" | "member-reachable" | "member-left" | "lock-held" | "shard-owned" => {
+                (false, true)
+            }
+            _ => (is_failure_of_work(record), is_serving(record)),
+        };
+        if is_bad {
+            insert_within(&mut self.subjects, subject);
+        }
+        let is_of_absent = record.kind.starts_with("shard-")
+            && self.subjects.contains(&subject_of_member(&record.member));
+        match is_good {
+            true => self.subjects.remove(&subject),
+            false => self.subjects.contains(&subject) || is_of_absent,
+        }
+    }
+
+    fn count(&mut self, subject: u64, record: &Record, time: Millis) {
+        if self.streaks.len() >= MOST {
+            self.streaks
+                .retain(|_, streak| streak.last_at + REPEAT >= time);
+        }
+        let new = Streak {
+            count: 1,
+            first_at: time,
+            last_at: time,
+            last: record.clone(),
+        };
+        let has_room = self.streaks.len() < MOST;
+        match self.streaks.get_mut(&subject) {
+            // Its holder and the coordinator both report the failure of a lock.
+            Some(known)
+                if time < known.last_at
+                    || record.token.is_some() && record.token <= known.last.token => {}
+            Some(known) if time <= known.last_at + REPEAT => {
+                *known = Streak {
+                    count: known.count + 1,
+                    first_at: known.first_at,
+                    ..new
+                };
+            }
+            Some(known) => *known = new,
+            None if has_room => drop(self.streaks.insert(subject, new)),
+            None => {}
+        }
+    }
+
+    pub(crate) fn conditions(&self) -> impl Iterator<Item = &Record> {
+        self.conditions.values()
+    }
+
+    pub(super) fn is_open(&self, id: u64) -> bool {
+        self.conditions.contains_key(&id)
+    }
+
+    pub(crate) fn dismissed_at(&self, name: &str) -> Option<Millis> {
+        self.dismissed.get(name).copied()
+    }
+
+    /// The crash loops that had a failure since this time.
+    pub(crate) fn loops(&self, since: Millis) -> impl Iterator<Item = &Streak> {
+        let streaks = self.streaks.values();
+        streaks.filter(move |streak| streak.count >= CRASH_LOOP && streak.last_at >= since)
+    }
+
+    /// The last failure of a lock's holder.
+    pub(crate) fn last_failure_of(&self, lock: &str) -> Option<&Record> {
+        Some(&self.streaks.get(&record::hash(("lock", lock)))?.last)
+    }
+}
+
+fn subject(record: &Record) -> u64 {
+    match (&record.lock, &record.group, &record.app) {
+        (Some(lock), ..) => record::hash(("lock", lock)),
+        (_, Some(group), _) => record::hash(("group", group)),
+        (.., Some(app)) => record::hash(("app", app, &record.member)),
+        _ => subject_of_member(&record.member),
+    }
+}
+
+fn subject_of_member(name: &str) -> u64 {
+    record::hash(("member", name))
+}
+
+fn insert_within(set: &mut BTreeSet<u64>, value: u64) {
+    if set.len() >= MOST {
+        set.pop_first();
+    }
+    set.insert(value);
+}

@@ -1,0 +1,145 @@
+//! The problems that an agent's status and its table of members show.
+
+use muster_client::shapes::OpenProblem;
+use muster_swim::SeedError;
+
+use super::{MEMBERS, problem};
+use crate::history::{Millis, Sentence, duration, parse_time};
+use crate::shapes::{CONFLICT_ADVICE, Member, StatusReport, describe_conflict};
+
+/// The most members that a summary describes.
+const DESCRIBED: usize = 4;
+
+/// An agent whose seeds have failed for this long is not merely the first to start.
+const JOIN_MS: u64 = 60_000;
+
+fn plain(what: &str, text: String, advice: &str) -> OpenProblem {
+    let mut sentence = Sentence::default();
+    sentence.text(text);
+    problem(what, None, sentence, advice)
+}
+
+/// `member, quorum held, 4 of 7 known members alive`.
+pub(crate) fn describe_membership(report: &StatusReport) -> String {
+    let status = &report.status;
+    let known: u64 = status.members.values().sum();
+    let alive = status.members.get("alive").copied().unwrap_or_default();
+    let awaited = status.awaits.as_ref().map(|of| format!("; waits {of}"));
+    format!(
+        "{}, quorum {}, {alive} of {known} known members alive{}",
+        status.lifecycle,
+        status.quorum,
+        awaited.unwrap_or_default()
+    )
+}
+
+/// `unready` is why `/readyz` fails.
+pub(crate) fn of_agent(report: &StatusReport, unready: Option<&str>) -> Vec<OpenProblem> {
+    let status = &report.status;
+    let mut all = Vec::from_iter(of_membership(report, unready));
+    if let Some(conflict) = describe_conflict(report) {
+        all.push(plain("conflict", conflict, CONFLICT_ADVICE));
+    }
+    if status.memory_failed {
+        let text = "a write to the data directory has failed, so this member does not vote";
+        all.push(plain(
+            "storage-failed",
+            text.to_owned(),
+            "free disk space, or repair the disk",
+        ));
+    }
+    let full = status.voters.len().saturating_sub(1) as u64 / 2;
+    if let Some(now) = report
+        .fault_tolerance
+        .filter(|now| status.quorum == "held" && *now < full)
+    {
+        let (names, voters) = (
+            status.voters.join(", "),
+            if now == 1 { "voter" } else { "voters" },
+        );
+        let text = format!("{names}; {now} more {voters} may fail ({full} when all voters work)");
+        let advice = "restart the voters that are down, or add a member, which replaces one within \
+                      seconds; `muster members` shows their states. A voter that is alive also \
+                      needs a working disk, and UDP to and from the coordinator";
+        all.push(plain("fault-tolerance", text, advice));
+    }
+    all
+}
+
+fn of_membership(report: &StatusReport, unready: Option<&str>) -> Option<OpenProblem> {
+    let (status, found) = (&report.status, describe_membership(report));
+    if status.lifecycle == "removed" {
+        let advice =
+            "stop the other member with this name, or restart this agent with another --name";
+        return Some(plain("not-admitted", found, advice));
+    }
+    let refusals = [SeedError::OtherKey, SeedError::OtherCluster].map(|of| of.to_string());
+    let is_alone = status.members.get("alive").is_none_or(|alive| *alive <= 1);
+    let mut errors = status
+        .seeds
+        .iter()
+        .filter(|seed| !seed.joined && is_alone)
+        .filter_map(|seed| Some((&seed.seed, seed.last_error.as_ref()?)));
+    let obstacle =
+        errors.find(|(_, error)| refusals.contains(error) || status.uptime_ms >= JOIN_MS);
+    Some(match (&*status.quorum, obstacle) {
+        ("held", _) => plain(
+            "not-admitted",
+            format!("{found}; this member is not ready: {}", unready?),
+            "to be admitted, it must be reachable for 5 s, or for up to 5 minutes after repeated \
+             removals; check its address, and run `muster doctor` here and on another host",
+        ),
+        ("lost", _) => plain(
+            "quorum-lost",
+            found,
+            "run `muster status` on another host. If that host has quorum, this one is cut off: \
+             repair its network. Otherwise restart the missing voters; if a majority is \
+             permanently lost, see `muster recover --help`",
+        ),
+        (_, Some((seed, error))) => plain(
+            "cannot-join",
+            format!("this agent cannot join through {seed}: {error}"),
+            "correct that, or the seeds; `muster doctor` checks each of them",
+        ),
+        (_, None) => plain(
+            "forming",
+            found,
+            "the cluster has not formed yet: `muster status` shows what the agent is waiting for, \
+             and which seeds respond",
+        ),
+    })
+}
+
+/// `troubled` has the members that are not alive, except those that have left or were removed.
+pub(crate) fn of_members(troubled: &[Member], now: Millis) -> Vec<OpenProblem> {
+    let of_state = |state: &str| {
+        let own: Vec<&Member> = troubled.iter().filter(|of| of.state == state).collect();
+        let mut sentence = Sentence::default();
+        for (at, member) in own.iter().take(DESCRIBED).enumerate() {
+            let time = duration(now.saturating_sub(parse_time(&member.since).unwrap_or(now)));
+            (sentence
+                .text(if at > 0 { ", " } else { "" })
+                .name("member", Some(&member.name)))
+            .text(format!(" at {} has been {state} for {time}", member.addr));
+        }
+        if own.len() > DESCRIBED {
+            sentence.text(format!(", and {} more", own.len() - DESCRIBED));
+        }
+        let advice = format!(
+            "`muster explain {}` shows why; check that its host and its agent are running, and run \
+             `muster doctor` there. If it will not return, run `muster remove`",
+            own.first()?.name
+        );
+        let mut problem = problem(&format!("members-{state}"), None, sentence, advice);
+        problem.members = own.iter().take(MEMBERS).map(|of| of.name.clone()).collect();
+        (problem.count, problem.since) = (
+            own.len() as u64,
+            own.iter().map(|of| of.since.clone()).min(),
+        );
+        Some(problem)
+    };
+    ["dead", "unreachable", "degraded"]
+        .into_iter()
+        .filter_map(of_state)
+        .collect()
+}

@@ -1,0 +1,152 @@
+//! Describes the problems of services, apps, locks and shards.
+
+use muster_client::shapes::OpenProblem;
+
+use super::{MEMBERS, problem};
+use crate::history::{Record, Sentence, Streak, duration, format_time, subject_of_condition};
+
+/// `latest` describes the condition as it is now.
+pub(crate) fn of_condition(latest: &Record, since: &str) -> OpenProblem {
+    let (name, count, mut line) = (
+        subject_of_condition(latest),
+        latest.count.unwrap_or(1),
+        Sentence::default(),
+    );
+    let plural =
+        |count: u64, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
+    let shards = format!(
+        "{count} of {}",
+        plural(latest.total.unwrap_or(count), "shard")
+    );
+    let advice = match &*latest.kind {
+        "service-down" => {
+            why_down(
+                line.text("Service ")
+                    .name("service", Some(name))
+                    .text(" has no healthy endpoint. "),
+                latest,
+            );
+            "`muster services NAME` shows its endpoints, and `muster history --service NAME` what has \
+             happened. If it is retired, run `muster problems --dismiss ID`"
+        }
+        "lock-vacant" => {
+            line.text("Lock ")
+                .name("lock", Some(name))
+                .text(format!(" has {} and no holder", plural(count, "waiter")));
+            "`muster explain --lock NAME` shows why its waiters are passed over"
+        }
+        "shards-unowned" => {
+            line.text("Shard group ")
+                .name("group", Some(name))
+                .text(format!(" has {shards} unowned"));
+            line.text(if latest.cause.is_some() {
+                ". No worker is active"
+            } else {
+                ""
+            });
+            "`muster shards NAME` shows its workers; if it has none, start one"
+        }
+        _ => {
+            line.text("Shard group ")
+                .name("group", Some(name))
+                .text(format!(" has {shards} failing. On "));
+            line.name("member", Some(&latest.member))
+                .text(", the work")
+                .failure(latest)
+                .note(latest);
+            "`muster shards NAME` shows the failing shards and their last errors"
+        }
+    };
+    let mut problem = problem(&latest.kind, Some(name), line, advice);
+    (problem.count, problem.since) = (count, Some(since.to_owned()));
+    problem.members.extend(
+        matches!(&*latest.kind, "service-down" | "shards-failing").then(|| latest.member.clone()),
+    );
+    problem.ended = has_ended(latest).then(|| latest.time.clone());
+    problem
+}
+
+fn has_ended(record: &Record) -> bool {
+    matches!(
+        record.cause.as_deref(),
+        Some("exited" | "signalled" | "lost")
+    )
+}
+
+fn why_down(line: &mut Sentence, record: &Record) {
+    if has_ended(record) {
+        line.text("Its process on ")
+            .name("member", Some(&record.member));
+        match &record.signal {
+            Some(signal) => line.text(format!(" was killed by {signal}")),
+            None => line.ending(record),
+        };
+        return;
+    }
+    line.text("On ")
+        .name("member", Some(&record.member))
+        .text(match record.cause.as_deref() {
+            Some("check-failed") => ", its check failed",
+            Some("reported-failing") => ", it reports a failure",
+            Some("holder-failed") => ", the holder of its lock has failed",
+            Some("member-unreachable") => ", its member is unreachable",
+            _ => ", it does not become ready",
+        });
+    line.note(record);
+}
+
+pub(crate) fn of_crash_loop(streak: &Streak) -> OpenProblem {
+    let (last, mut line) = (&streak.last, Sentence::default());
+    let often = format!(
+        " {} times in {}, last on ",
+        streak.count,
+        duration(streak.last_at.saturating_sub(streak.first_at))
+    );
+    line.text("Crash loop: ");
+    match &last.lock {
+        Some(_) => line
+            .text("the holder of ")
+            .lock(last)
+            .text(" failed")
+            .text(often)
+            .name("member", Some(&last.member))
+            .note(last),
+        None => (line
+            .app(last)
+            .text(" crashed")
+            .text(often)
+            .name("member", Some(&last.member)))
+        .text(", where it")
+        .ending(last),
+    };
+    let name = [&last.lock, &last.service, &last.app]
+        .into_iter()
+        .find_map(Option::as_deref);
+    let mut problem = problem(
+        "crash-loop",
+        name,
+        line,
+        "see the program's log on that member",
+    );
+    (problem.members, problem.since) = (
+        vec![last.member.clone()],
+        Some(format_time(streak.first_at)),
+    );
+    problem
+}
+
+pub(crate) fn of_failing_app((app, mut members): (String, Vec<String>)) -> OpenProblem {
+    let mut line = Sentence::default();
+    line.text(format!("The app {app} is failing on "))
+        .members(&members.iter().map(String::as_str).collect());
+    let mut problem = problem(
+        "app-failing",
+        Some(&app),
+        line,
+        "see the app's log, and run its health check by hand",
+    );
+    problem.count = members.len() as u64;
+    members.truncate(MEMBERS);
+    problem.members = members;
+    problem
+}

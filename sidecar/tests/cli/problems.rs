@@ -1,0 +1,128 @@
+//! The list of open problems, and the facts behind it. `n1` is the only voter.
+
+use muster_tests::{Agent, Running, TestDir, output, signal, stdout, wait_for, wait_for_metrics};
+use rustix::process::Signal;
+
+use crate::pair::{Pair, prints};
+
+fn headline_is(agent: &Agent, expected: &str) {
+    let open = || agent.client().problems().ok();
+    wait_for(
+        expected,
+        || format!("{:?}", open()),
+        || open().filter(|of| of.complete && of.headline == expected),
+    );
+}
+
+#[test]
+fn a_service_stays_down_over_restarts_until_it_is_dismissed() {
+    let dir = TestDir::new();
+    let mut voter = Agent::start_with(
+        &dir,
+        "n1",
+        &["--data-dir", &dir.join("n1"), "--restart-grace=0s"],
+    );
+    let join = [
+        "--non-voting",
+        "--restart-grace=0s",
+        "--join",
+        &voter.status_field("addr"),
+    ];
+    let other = Agent::start_with(&dir, "n2", &join);
+    let mut attach = other.ask(&["attach", "--name=web", "--port=80", "--check=none"]);
+    let mut server = Running::start(attach.args(["--", "sh", "-c", "read line; exit 3"]));
+    voter.wait_for_endpoints("web passing");
+    server.type_line("");
+    let down = r#"muster_service_down{service="web"} 1"#;
+    for agent in [&voter, &other] {
+        wait_for_metrics(&agent.socket, &[down]);
+    }
+    stdout(&mut other.ask(&["leave"]));
+    voter.restart();
+    headline_is(&voter, "1 service down");
+    wait_for_metrics(&voter.socket, &[down]);
+    for command in ["problems", "doctor"] {
+        let said = String::from_utf8(output(&mut voter.ask(&[command])).stdout).unwrap();
+        assert!(
+            said.contains("Its process on n2 exited with status 3"),
+            "{said}"
+        );
+    }
+    assert!(
+        voter
+            .refusal(&["problems", "--dismiss=service-down/typo"])
+            .contains("there is no problem")
+    );
+    stdout(&mut voter.ask(&["problems", "--dismiss=service-down/web"]));
+    headline_is(&voter, "");
+    let history = stdout(&mut voter.ask(&["history"]));
+    assert!(
+        history.contains("status 3 on n2, dismissed after"),
+        "{history}"
+    );
+    assert!(
+        history.contains("- service web had no healthy endpoint, dismissed"),
+        "{history}"
+    );
+}
+
+#[test]
+fn the_crashes_of_a_leader_on_a_non_voter_are_recorded_with_their_signal() {
+    let pair = Pair::new();
+    let crash = || pair.wrap(1, "lock db", "ulimit -c 0; kill -SEGV $$").wait();
+    crash();
+    let cause = "the command was killed by signal SIGSEGV";
+    pair.shows(
+        "history",
+        &format!("the holder of lock db failed on n2: {cause}"),
+    );
+    pair.shows("explain --lock db", cause);
+    headline_is(&pair.agents[1], "");
+    crash();
+    crash();
+    headline_is(&pair.agents[1], "1 program in a crash loop");
+    pair.shows("history", "the holder of lock db failed 3 times");
+}
+
+#[test]
+fn a_failed_shard_of_a_non_voter_reaches_the_voter() {
+    let pair = Pair::new();
+    let _worker = pair.wrap(1, "shard g --count 1", "exit 3");
+    let voter = || stdout(&mut pair.muster(0, "explain --shard g/0"));
+    let failure = "the work failed: the command exited with status 3";
+    pair.shows("history", "the work on shard 0 of g failed");
+    wait_for(failure, voter, || {
+        voter()
+            .lines()
+            .any(|line| line.contains("token") && line.contains(failure))
+            .then_some(())
+    });
+    headline_is(&pair.agents[1], "1 shard failing");
+}
+
+#[test]
+fn a_suspended_holder_is_recorded_as_having_lost_its_lock() {
+    let pair = Pair::new();
+    let (leader, standby): (Running, _) = (pair.leader(1, ""), pair.standby(0, ""));
+    signal(leader.pid(), Signal::STOP);
+    prints(&standby, "runs");
+    pair.shows("history", "lock db was lost on n2");
+    signal(leader.pid(), Signal::CONT);
+}
+
+#[test]
+fn an_empty_result_names_the_range() {
+    let pair = Pair::new();
+    let said = output(
+        pair.muster(0, "history --since -1h --until yesterday")
+            .env("TZ", "UTC"),
+    );
+    assert_eq!(said.status.code(), Some(2));
+    let said = output(
+        pair.muster(0, "history --since @60 --until @120")
+            .env("TZ", "CET-1"),
+    )
+    .stderr;
+    let range = "from 1970-01-01T00:01:00.000Z to 1970-01-01T00:02:00.000Z, in UTC";
+    assert!(String::from_utf8_lossy(&said).contains(range));
+}

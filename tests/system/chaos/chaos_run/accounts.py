@@ -1,0 +1,71 @@
+"""Records what the agents say has happened, and what they say is wrong, for `checks.accounts`."""
+
+import contextlib
+import time
+from datetime import datetime
+from typing import Any
+from urllib.parse import quote
+
+from testbed.http import Server
+from testbed.wait import Unavailable
+
+from .cluster import Cluster
+from .history import host_of
+from .machine import Machine
+
+# The problems that last for a minute or two after their last failure.
+FADING = ("crash-loop", "shards-failing")
+
+
+def ask(machine: Machine, path: str) -> dict[str, Any]:
+    """Empty if the agent does not answer, or lacks the route."""
+    with contextlib.suppress(Unavailable):
+        answer: dict[str, Any] = Server(machine.agent.socket, timeout=10).get(path)
+        return answer
+    return {}
+
+
+def witnesses(cluster: Cluster) -> list[Machine]:
+    """A voter, and a member that is none if there is one."""
+    _, voters = cluster.roles()
+    return list({machine.name in voters: machine for machine in cluster.machines}.values())
+
+
+def record_incidents(machine: Machine, since: float) -> None:
+    offset = time.time() - time.monotonic()
+
+    def moment(text: str | None) -> float | None:
+        return datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp() - offset if text else None
+
+    def digest(incident: dict[str, Any]) -> dict[str, Any]:
+        records = incident["records"]
+        return {
+            **{key: incident.get(key) for key in ("id", "type", "summary", "cause", "failure")},
+            "hosts": [host_of(member) for member in incident["members"]],
+            "start": moment(incident["start"]),
+            "end": moment(incident["end"]),
+            "names": sorted({one[key] for one in records for key in ("lock", "group", "service") if key in one}),
+            "dead": [f"{one['member']}/{one['instance']}" for one in records if one["type"] == "member-dead"],
+        }
+
+    first = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(since + offset))
+    incidents = ask(machine, f"/v1/history?from={first}&limit=100000").get("incidents", [])
+    machine.record("account", since=since, incidents=[digest(one) for one in reversed(incidents)])
+
+
+def record_problems(machine: Machine) -> None:
+    began, answer = time.monotonic(), ask(machine, "/v1/problems")
+    if answer:
+        problems = {one["id"]: [host_of(member) for member in one["members"]] for one in answer["problems"]}
+        machine.record("problems", began=began, problems=problems, complete=answer["complete"])
+
+
+def lasting_problem(cluster: Cluster) -> str | None:
+    """Each start of a host's programs has a shard group of its own, which the operator retires with them."""
+    machine, in_use = cluster.machines[-1], {f"own-{one.port}" for one in cluster.machines}
+    for problem in ask(machine, "/v1/problems").get("problems", []):
+        if problem["type"] == "shards-unowned" and problem["name"].startswith("own-") and problem["name"] not in in_use:
+            machine.agent.api.request("DELETE", f"/v1/problems/{quote(problem['id'], safe='')}")
+        elif problem["type"] not in FADING:
+            return f"{machine.name} lists a problem: {problem['summary']}"
+    return None
