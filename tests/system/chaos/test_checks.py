@@ -85,6 +85,27 @@ def conflict(*reports):
     return entry("conflict", 1, source="h1", other={"id": "abc", "addresses": ["b:7946"]}, reports=reports)
 
 
+def incident(kind, start, end, *hosts, summary="", **fields):
+    usual = {"summary": summary, "cause": None, "failure": True, "names": [], "dead": []}
+    return {"type": kind, "start": start, "end": end, "hosts": hosts, **usual | fields}
+
+
+def account(*incidents):
+    return entry("account", 90, since=5, incidents=incidents)
+
+
+def death(start=10, end=19, summary="(agent crashed)"):
+    return incident("dead", start, end, "h2", summary=summary, dead=["h2/1"])
+
+
+def lost_lock(**fields):
+    return incident("lock-lost", 13, 20, "h2", names=["own-80"], **fields)
+
+
+def problems(t, **open_now):
+    return entry("problems", t, began=t, complete=True, problems=open_now)
+
+
 EXECUTED = entry("execute", 1, call="c")
 SPLIT = entry("step", 3, name="reinstall-alone", hosts=["h2"], voids=["one cluster"], began=1.5)
 # h2 has a cluster of its own, with higher tokens, until h1 admits it.
@@ -100,6 +121,8 @@ DEATH = [KILLED, event(1), view(2, 1, "h2/1"), view(12, 2, gone=["h2/1"]), event
 TOLERANT = [settings("h1", 2), settings("h3", 8), entry("steady", -80)]
 RETIRED = [entry("retired", -70, "h3"), entry("steady", -60)]
 LAGGING = [entry("live", t, wrong=["h2"]) for t in range(9)]
+DIED = [fault("kill", 9, "h2"), dead(12)]
+CRASHED = [fault("crash", 1, "h2", has_failed=True)]
 END = entry("steady", 100)
 
 # For each rule: what both histories begin with, the correct end, and the wrong end.
@@ -107,6 +130,20 @@ CASES = {
     "one holder": [
         (holds("h1", 1, 1, 3), holds("h2", 2, 4), holds("h2", 2, 2)),
         (holds("h1", 1, 1, 5) + [SPLIT], holds("h2", 2, 2), holds("h2", 2, 4)),
+    ],
+    "history": [
+        (DIED, [account(death())], [account()]),
+        (DIED, [account(death())], [account(death(), death())]),
+        (DIED, [account(death())], [account(death(end=None))]),
+        (DIED, [account(death())], [account(death(end=13))]),
+        (DIED, [account(death())], [account(death(summary="(host cut off)"))]),
+        (DIED, [account(death())], [account(death(), incident("outage", 11, 12, "h3"))]),
+        (DIED, [account(death())], [account(death(), incident("quorum-lost", 11, 12, "h1"))]),
+        ([*DIED, account(death())], [problems(15, dead=["h2"])], [problems(15)]),
+        ([*DIED, terminated(13)], [account(death(), lost_lock(cause="x"))], [account(death())]),
+        ([*DIED, terminated(13)], [account(death(), lost_lock(cause="x"))], [account(death(), lost_lock())]),
+        (CRASHED, [account(incident("lock-failed", 10, 11, "h2", names=["leader"]))], [account()]),
+        ([fault("leave", 1, "h2")], [account()], [account(incident("outage", 10, 11, "h2"))]),
     ],
     "live lists are current": [
         (LAGGING, [entry("live", 9, wrong=["h3"])], [entry("live", 9, wrong=["h2"])]),
