@@ -25,6 +25,9 @@ const CORRECTION: Millis = 3_600_000;
 /// If the loop has not run for this long, the agent has missed events.
 const PAUSE: Millis = 2000;
 
+/// A member may be cut off for this many periods, and the tolerance, before it notices.
+const UNNOTICED_PERIODS: u32 = 4;
+
 /// The most periods of missed events that are remembered.
 const BLIND: usize = 32;
 
@@ -172,6 +175,15 @@ impl Recorder {
         clock: &Clock,
     ) {
         let is_starting = self.follow_start(event);
+        if matches!(
+            event.kind,
+            EventKind::QuorumLost | EventKind::SelfRemoved { .. }
+        ) {
+            let (settings, now) = (node.effective_settings(), uptime());
+            let unnoticed = settings.period * UNNOTICED_PERIODS + settings.outage_tolerance;
+            let unnoticed = Millis::try_from(unnoticed.as_millis()).unwrap_or(now);
+            self.note_blind(now.saturating_sub(unnoticed), now);
+        }
         if !self.is_worth_keeping(event) {
             return;
         }
@@ -274,13 +286,17 @@ impl Recorder {
         self.follow_clock();
         let now = uptime();
         let last = std::mem::replace(&mut self.last_turn, now);
-        if self.admitted.is_none() || has_quorum && now - last < PAUSE {
-            return;
+        if self.admitted.is_some() && !(has_quorum && now - last < PAUSE) {
+            self.note_blind(last, now);
         }
-        match self.blind.back_mut().filter(|(_, to)| *to >= last) {
-            Some((_, to)) => *to = now,
-            None => self.blind.push_back((last, now)),
+    }
+
+    fn note_blind(&mut self, mut from: Millis, to: Millis) {
+        while let Some((earlier, _)) = self.blind.back().filter(|(_, end)| *end >= from) {
+            from = from.min(*earlier);
+            self.blind.pop_back();
         }
+        self.blind.push_back((from, to));
         if self.blind.len() > BLIND {
             self.blind.pop_front();
         }

@@ -85,10 +85,16 @@ pub(super) fn is_failure_of_work(record: &Record) -> bool {
     }
 }
 
-/// Whether an app is failing, other than by being drained or without a result yet.
+/// Whether the note of a failing app says that it is not meant to serve. The loss of a lock has a
+/// record of its own.
+pub(crate) fn is_standby_note(note: &str) -> bool {
+    matches!(note, "draining" | "its lock is not held")
+}
+
+/// Whether an app is failing, other than by standing by or without a result yet.
 pub(super) fn is_failing(record: &Record) -> bool {
     record.health.as_deref() == Some("failing")
-        && !matches!(record.note.as_deref(), Some("starting" | "draining"))
+        && (record.note.as_deref()).is_none_or(|note| note != "starting" && !is_standby_note(note))
 }
 
 /// Whether an app works.

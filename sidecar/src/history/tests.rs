@@ -406,6 +406,38 @@ fn what_an_isolated_member_believed_is_part_of_its_own_incident() {
 }
 
 #[test]
+fn a_belief_of_an_isolated_member_does_not_begin_the_incident_of_another() {
+    let store = store_of([
+        record(
+            400,
+            "member-suspect",
+            "n1",
+            json!({"instance": 1, "by": "n3"}),
+        ),
+        death(2500, "n3"),
+        of_member(8000, "member-left", "n1", 1),
+        of_member(15_000, "member-up", "n3", 2),
+    ]);
+    let left = incidents(&store, with_routine()).pop().unwrap();
+    assert_eq!(
+        (&*left.summary, left.start),
+        ("n1 left", format_time(BASE + 8000))
+    );
+}
+
+#[test]
+fn an_endpoint_without_its_lock_has_not_failed() {
+    let more =
+        json!({"app": "db", "attachment": 1, "health": "failing", "note": "its lock is not held"});
+    let store = store_of([record(0, "app-health", "n1", more)]);
+    assert_eq!(summaries(&store, Query::default()), [""; 0]);
+    assert_eq!(
+        summaries(&store, with_routine()),
+        ["app db is without its lock on n1"]
+    );
+}
+
+#[test]
 fn an_outage_that_costs_a_lock_was_not_tolerated() {
     let store = store_of([
         record(

@@ -11,7 +11,7 @@ use crate::agreement::{
 use crate::base::{Config, Lifecycle, ProtocolSettings, Time};
 use crate::history::{OpenCase, Roster, RosterEntry};
 use crate::members::{
-    AppError, AppHealth, Apps, Attachment, Ending, Name, Profile, Status, TagError, Tags,
+    AppError, AppHealth, Apps, Attachment, Ending, Intent, Name, Profile, Status, TagError, Tags,
 };
 use crate::protocol::detection::ContactInfo;
 use crate::protocol::links::LinkInfo;
@@ -385,6 +385,20 @@ impl Node {
             let state = self.membership.describe(member, &self.replica).state;
             matches!(state, State::Unreachable | State::Dead)
         })
+    }
+
+    /// Whether a member has [left permanently](Node::retire). One that was only stopped has not.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (node, _) = founder()?;
+    /// assert!(!node.has_retired("anna"));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn has_retired(&self, name: &str) -> bool {
+        let held = self.membership.table().get(name).map(|of| &of.statement);
+        let left = held.filter(|held| held.status == Status::Left);
+        left.and_then(|held| held.record.tags.profile()?.intent()) == Some(Intent::Retires)
     }
 
     /// The number of known members, including this node. See the example of

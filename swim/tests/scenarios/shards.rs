@@ -156,6 +156,20 @@ fn a_join_or_a_departure_moves_only_the_necessary_shards() {
 }
 
 #[test]
+fn a_member_that_waits_to_leave_accepts_no_worker() {
+    let mut world = World::new(1, 2, 4);
+    let pid = world.pids[0];
+    world.cluster.retire(pid);
+    world.cluster.run_for(secs(1));
+    assert_eq!(
+        world.cluster.node(pid).lifecycle(),
+        muster_swim::Lifecycle::Member
+    );
+    let joined = world.cluster.join_group(pid, worker(GROUP, 4), 7);
+    assert_eq!(joined, Err(ShardError::Stopped));
+}
+
+#[test]
 fn more_workers_than_shards_leave_some_idle_until_one_is_needed() {
     let mut world = World::new(1, 5, 2);
     assert_eq!(world.loads().iter().sum::<usize>(), 2);

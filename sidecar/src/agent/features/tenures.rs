@@ -140,6 +140,8 @@ impl Holder {
     /// Whether this member is the coordinator, and knows that the holder has not released its lock.
     fn has_expired(&self, name: &Name, handle: &Handle) -> bool {
         handle.read(|node| match node.lock_cause(name, self.token) {
+            // An operator has ended it, and its program has taken long to stop.
+            _ if node.has_retired(self.member.as_str()) => false,
             Some(cause) => cause == LostCause::NotRenewed,
             // It has not reported to this coordinator. If its agent still runs, that one tells.
             None => {

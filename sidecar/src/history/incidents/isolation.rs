@@ -1,7 +1,7 @@
 //! Tells a cluster that has lost its quorum from a member that was cut off from it. What such a
 //! member has believed meanwhile is a part of its own incident.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::grouping::PAUSE;
 use super::{Draft, Timed};
@@ -17,8 +17,13 @@ struct Loss<'a> {
     end: Option<Millis>,
 }
 
-/// `has_quorum` is that of this agent now.
-pub(super) fn attribute<'a>(all: &mut Vec<Draft<'a>>, records: &'a [Timed], has_quorum: bool) {
+/// `has_quorum` is that of this agent now. Returns the positions of the beliefs that have become a
+/// part of another member's incident, whose start they would falsify.
+pub(super) fn attribute<'a>(
+    all: &mut Vec<Draft<'a>>,
+    records: &'a [Timed],
+    has_quorum: bool,
+) -> BTreeSet<usize> {
     // The periods in which each member could not know, and the incidents of those.
     let mut blind: Vec<(&str, Millis, Millis, usize)> = Vec::new();
     for (at, draft) in all
@@ -66,6 +71,7 @@ pub(super) fn attribute<'a>(all: &mut Vec<Draft<'a>>, records: &'a [Timed], has_
         all[at].related.extend(loss.regained);
         all[at].end = all[at].end.into_iter().chain(loss.end).reduce(Millis::max);
     }
+    let mut misleading = BTreeSet::new();
     for at in 0..all.len() {
         let own_incident = |record: &Timed| {
             let observer = record.by.as_deref()?;
@@ -77,6 +83,13 @@ pub(super) fn attribute<'a>(all: &mut Vec<Draft<'a>>, records: &'a [Timed], has_
                 .find(|(member, from, to, _)| *member == observer && is_during(*from, *to))
                 .map(|(.., at)| *at)
         };
+        let agreed = all[at]
+            .episodes
+            .iter()
+            .filter(|of| of.agreed_at().is_some());
+        let hints = agreed.flat_map(|of| of.records());
+        let hints = hints.filter(|record| own_incident(record).is_some());
+        misleading.extend(hints.map(|record| record.position));
         let owners: Option<Vec<usize>> = all[at]
             .own
             .iter()
@@ -94,6 +107,7 @@ pub(super) fn attribute<'a>(all: &mut Vec<Draft<'a>>, records: &'a [Timed], has_
     {
         add_crash(all, crash);
     }
+    misleading
 }
 
 fn losses(records: &[Timed], has_quorum: bool) -> Vec<Loss<'_>> {

@@ -35,6 +35,8 @@ pub(crate) struct Query {
 /// A record with its time.
 #[derive(Debug)]
 struct Timed {
+    /// Its position among the lines.
+    position: usize,
     at: Millis,
     /// Whether an app, a lock's holder or the work on a shard has failed.
     is_failure: bool,
@@ -202,10 +204,11 @@ pub(crate) fn find_incidents(
     query: &Query,
     now: Millis,
 ) -> (Vec<Incident>, bool) {
-    let parse = |line: &Line| {
+    let parse = |(position, line): (usize, &Line)| {
         let record: Record = serde_json::from_str(line).ok()?;
         let at = parse_time(&record.time)?;
         Some(Timed {
+            position,
             at,
             is_failure: false,
             is_excused: false,
@@ -214,10 +217,17 @@ pub(crate) fn find_incidents(
         })
     };
     let mut records = Vec::with_capacity(lines.len());
-    records.extend(lines.iter().filter_map(parse));
+    records.extend(lines.iter().enumerate().filter_map(parse));
     deploys::mark_failures(&mut records, now);
     let mut all = grouping::group(&records, down);
-    isolation::attribute(&mut all, &records, has_quorum);
+    let misleading = isolation::attribute(&mut all, &records, has_quorum);
+    if !misleading.is_empty() {
+        drop(all);
+        records.retain(|record| !misleading.contains(&record.position));
+        records.iter().for_each(|record| record.is_taken.set(false));
+        all = grouping::group(&records, down);
+        isolation::attribute(&mut all, &records, has_quorum);
+    }
     causes::link(&mut all);
     let is_selected = |draft: &Draft<'_>| {
         let is_effect = draft.cause.is_some_and(|at| all[at].is_failure());

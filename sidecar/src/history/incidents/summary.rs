@@ -281,6 +281,7 @@ fn describe_records(line: &mut Sentence, draft: &Draft<'_>) {
         "app-health" => {
             let health = match (first.cause.as_deref(), first.note.as_deref()) {
                 (Some(word @ "starting"), _) | (_, Some(word @ ("starting" | "draining"))) => word,
+                (_, Some(note)) if crate::history::is_standby_note(note) => "without its lock",
                 _ if first.is_excused => "starting or stopping",
                 _ => first.health.as_deref().unwrap_or_default(),
             };

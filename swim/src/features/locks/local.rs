@@ -56,8 +56,8 @@ impl Local {
     /// This request, if a lock may be moved to it.
     pub(super) fn successor(&mut self, name: &Name, request: u64) -> Option<&mut LocalRequest> {
         let mut all = self.wanted.values_mut();
-        let found = all.find(|of| of.request == request && of.name == *name && !of.is_stalled);
-        found.filter(|_| !self.is_drained)
+        let found = all.find(|of| of.request == request && of.name == *name);
+        found.filter(|of| !(self.is_drained || of.is_stalled || of.is_late))
     }
 
     /// Whether the only remaining locks are those that stay held while this member restarts.

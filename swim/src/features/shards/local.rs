@@ -24,6 +24,8 @@ pub(super) struct Local {
     /// Whether a report is in flight, or has just failed. Assignments thus arrive in order.
     pub(super) is_reporting: bool,
     pub(super) is_drained: bool,
+    /// Whether this member is about to leave. A new worker would take its shards with it.
+    pub(super) is_stopping: bool,
 }
 
 impl Local {
@@ -67,7 +69,7 @@ impl Shards {
         if let Some(me) = cx.too_old_for(SINCE) {
             return Err(ShardError::TooOld(me));
         }
-        if !cx.local.lifecycle.stays() {
+        if !cx.local.lifecycle.stays() || self.local.is_stopping {
             return Err(ShardError::Stopped);
         }
         if self.local.workers.len() >= limits::MEMBER_WORKERS {

@@ -203,6 +203,7 @@ impl Feature for Shards {
     }
 
     fn handle_change(&mut self, change: &Change, cx: &mut FeatureContext<'_>) {
+        self.local.is_stopping |= matches!(change, Change::Stopping { .. });
         if self.local.is_idle() && self.table.is_none() && !self.watching.is_wanted {
             return;
         }

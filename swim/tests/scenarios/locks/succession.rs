@@ -178,6 +178,19 @@ fn a_drained_member_gives_up_its_lock_and_is_passed_over_by_every_coordinator() 
 }
 
 #[test]
+fn a_drain_stops_no_holder_for_a_program_that_does_not_wait() {
+    let (mut cluster, pids) = agreed_with(1, 3, Launch::numbered);
+    let held = cluster.lock(pids[1], new(None)).unwrap();
+    until_held(&mut cluster, pids[1], held, 5_000).unwrap();
+    cluster.drain_locks(pids[1]);
+    for pid in [pids[0], pids[2]].repeat(3) {
+        cluster.lock(pid, new(Some(0))).unwrap();
+        assert_eq!(read_for(&mut cluster, &pids, 500), []);
+        assert!(!cluster.node(pids[1]).is_lock_moving(held));
+    }
+}
+
+#[test]
 fn a_coordinator_of_release_0_3_is_named_and_still_grants_locks() {
     let (mut cluster, pids) = agreed_with(1, 3, |at| {
         let mut launch = Launch::numbered(at);

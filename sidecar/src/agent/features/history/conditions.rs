@@ -404,9 +404,17 @@ impl Handle {
         self.read(|node| {
             for member in node.members().filter(|member| member.state == State::Alive) {
                 for (name, app) in member.apps.running() {
-                    let fails = matches!(&app.state, AppState::Up { health: AppHealth::Failing, note } if &**note != "draining");
+                    let fails = match &app.state {
+                        AppState::Up { health, note } => {
+                            *health == AppHealth::Failing && !history::is_standby_note(note)
+                        }
+                        AppState::Down(_) => false,
+                    };
                     if fails && !recorder.is_starting(&member.name, name, now) {
-                        found.entry(name.to_string()).or_default().push(member.name.to_string());
+                        found
+                            .entry(name.to_string())
+                            .or_default()
+                            .push(member.name.to_string());
                     }
                 }
             }

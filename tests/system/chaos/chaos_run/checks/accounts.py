@@ -14,6 +14,7 @@ OPERATIONS: set[Kind] = {"join", "leave", "drain", "move", "stop"}
 
 # The incidents of members, and the kinds that can have caused each phrase.
 ABSENCES = {"dead", "restarted", "removed", "outage", "degraded", "unreachable", "self-removed"}
+VACANCIES = {"lock-vacant", "shards-unowned"}
 NETWORK: set[Kind] = {"outage", "loss", "slow"}
 PHRASES: dict[str, set[Kind]] = {
     "(agent crashed)": AGENT_DOWN,
@@ -21,6 +22,9 @@ PHRASES: dict[str, set[Kind]] = {
     "(host cut off)": {*HOST_DOWN, *NETWORK},
     "by an operator": {"remove", "recovery"},
 }
+
+# These end when the operator dismisses them, or when the work has succeeded for a while.
+OUTLASTING = {"shards-unowned", "shards-failing"}
 
 # How far the times of an incident may be from those of its fault, in seconds.
 SLACK = 2
@@ -76,6 +80,10 @@ def invented(period: Period) -> Iterator[str]:
         without_quorum = [one for one in without_quorum if one.kind in {*NOT_VOTING, "slow"}]
         if incident["type"] == "quorum-lost":
             causes = [one for one in without_quorum if one.first - SLACK <= start <= one.horizon]
+        elif incident["type"] in VACANCIES:
+            # docs/locks.md, "Behavior during failures": a lease that nobody can release must expire.
+            stops = [one for one in period.operations if one.kind in ("stop", "leave")]
+            causes += [one for one in stops if one.first <= start <= one.horizon]
         elif incident["type"] in ABSENCES:
             kinds = next((kinds for phrase, kinds in PHRASES.items() if phrase in summary), None)
             causes = [one for one in causes if not kinds or one.kind in kinds or one.affected(kinds)]
@@ -85,7 +93,7 @@ def invented(period: Period) -> Iterator[str]:
                 yield from mistimed(incident, causes[0])
         if not causes:
             yield f"no fault explains: {summary}"
-        if end is None and incident["type"] != "shards-unowned" and not is_for_good(incident, period):
+        if end is None and incident["type"] not in OUTLASTING and not is_for_good(incident, period):
             yield f"it has not ended: {summary}"
         if "was tolerated" in summary:
             jobs = [one for one in period.harms if one.effect is Effect.LOCK_JOB and one.host in incident["hosts"]]
