@@ -101,7 +101,7 @@ pub use features::locks::{
     LostCause, NewLock, PastHolder, Token, WaiterStanding,
 };
 pub use features::records::RecordsMessage;
-pub use features::services::{CatalogState, Endpoint, Listing};
+pub use features::services::{CatalogState, Endpoint, Listing, ServiceUpdate};
 pub use features::shards::{
     FailingShard, GroupTable, GroupTotals, NewWorker, PastOwner, ShardAnswer, ShardCause,
     ShardChange, ShardError, ShardInfo, ShardLimit, ShardOwner, ShardQuery, ShardState, ShardStats,

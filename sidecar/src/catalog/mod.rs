@@ -6,8 +6,9 @@
 mod outages;
 #[cfg(any(test, feature = "fuzz"))]
 pub(crate) mod sample;
+mod service;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,6 +20,7 @@ use smol::channel::{Receiver, Sender, bounded};
 use xxhash_rust::xxh3::Xxh3;
 
 pub(crate) use self::outages::Outage;
+pub(crate) use self::service::ServiceEntry;
 
 /// The latest snapshot, and the counters of the work on services.
 #[derive(Debug)]
@@ -38,6 +40,8 @@ pub(crate) struct Snapshot {
     pub(crate) state: CatalogState,
     /// By name in lower case, and then by exact name.
     services: BTreeMap<(String, String), Arc<ServiceEntry>>,
+    /// Those that have no listed endpoint.
+    unserved: BTreeSet<(String, String)>,
     /// Only if a listener needs them.
     pub(crate) members: Arc<BTreeMap<Name, MemberEntry>>,
     /// The last endpoints of the members that are missing. Only monitoring shows them.
@@ -52,15 +56,6 @@ pub(crate) struct Snapshot {
     unknown_index: u64,
     pub(crate) members_index: u64,
     replaced: Receiver<Infallible>,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) struct ServiceEntry {
-    pub(crate) name: String,
-    pub(crate) listing: Listing,
-    /// The ID of each endpoint.
-    pub(crate) ids: Vec<u64>,
-    pub(crate) index: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -119,6 +114,7 @@ impl SharedCatalog {
         let snapshot = Snapshot {
             state: CatalogState::Synchronizing,
             services: BTreeMap::new(),
+            unserved: BTreeSet::new(),
             members: Arc::default(),
             lost: Arc::default(),
             ended: BTreeMap::new(),
@@ -176,69 +172,84 @@ impl SharedCatalog {
 }
 
 impl Snapshot {
-    /// Sets the endpoints of a service, or forgets it.
-    pub(crate) fn set_service(&mut self, name: String, listing: Option<Listing>) {
-        let key = (name.to_ascii_lowercase(), name.clone());
-        if self.services.get(&key).map(|entry| &entry.listing) == listing.as_ref() {
-            return;
+    /// Replaces the endpoints that some members or all have in a service, or forgets it. Returns
+    /// those that have vanished.
+    pub(crate) fn set_endpoints(
+        &mut self,
+        name: &str,
+        members: Option<&[Name]>,
+        listing: Option<Listing>,
+    ) -> Vec<Endpoint> {
+        let key = (name.to_ascii_lowercase(), name.to_owned());
+        let Some(mut listing) = listing else {
+            self.unserved.remove(&key);
+            let Some(entry) = self.services.remove(&key) else {
+                return Vec::new();
+            };
+            self.index += 1;
+            self.unknown_index = self.index;
+            return Arc::unwrap_or_clone(entry).listing.endpoints;
+        };
+        let (endpoints, is_stale) = (std::mem::take(&mut listing.endpoints), listing.is_stale);
+        let is_new = !self.services.contains_key(&key);
+        let entry = self.services.entry(key.clone());
+        let entry = entry.or_insert_with(|| Arc::new(ServiceEntry::new(name, listing)));
+        let mut parts = entry.differing(members, endpoints).into_iter().peekable();
+        if parts.peek().is_none() && !is_new && entry.listing.is_stale == is_stale {
+            return Vec::new();
         }
         self.index += 1;
-        let Some(listing) = listing else {
-            self.services.remove(&key);
-            self.unknown_index = self.index;
-            return;
+        let entry = Arc::make_mut(entry);
+        (entry.index, entry.listing.is_stale) = (self.index, is_stale);
+        let vanished = parts
+            .rev()
+            .flat_map(|(range, new)| entry.replace(range, new))
+            .collect();
+        match entry.listed {
+            0 => self.unserved.insert(key),
+            _ => self.unserved.remove(&key),
         };
-        let entry = ServiceEntry {
-            name,
-            ids: listing.endpoints.iter().map(endpoint_id).collect(),
-            listing,
-            index: self.index,
-        };
-        self.services.insert(key, Arc::new(entry));
+        vanished
     }
 
-    /// Call this before [`Snapshot::set_service`]. It keeps the endpoints that vanish from the
-    /// service because their member is missing, and notes how the last one has ended.
-    pub(crate) fn keep_lost(&mut self, name: &str, listing: Option<&Listing>, node: &Node) {
-        let key = (name.to_ascii_lowercase(), name.to_owned());
-        let before = self
-            .services
-            .get(&key)
-            .map_or(&[][..], |entry| &entry.listing.endpoints);
-        let after = listing.map_or(&[][..], |listing| &listing.endpoints);
-        let stays = |old: &Endpoint| {
-            let order = |new: &Endpoint| (&new.member, &new.app).cmp(&(&old.member, &old.app));
-            after.binary_search_by(order).is_ok()
-        };
-        let mut vanished = Vec::new();
-        for old in before.iter().filter(|old| !stays(old)) {
-            vanished.push((old, outages::ending(old, node)));
-            if node.is_missing(old.member.as_str()) {
-                let mut lost = old.clone();
-                (lost.is_listed, lost.is_unreachable, lost.is_retained) = (false, true, false);
-                let kept = Arc::make_mut(&mut self.lost)
-                    .entry(old.member.clone())
-                    .or_default();
-                kept.retain(|earlier| earlier.app != lost.app);
-                kept.push(lost);
-            }
+    /// Keeps the endpoints that have vanished from a service because their member is missing, and
+    /// notes how the last one has ended.
+    pub(crate) fn keep_lost(&mut self, name: &str, vanished: Vec<Endpoint>, node: &Node) {
+        for old in vanished
+            .iter()
+            .filter(|old| node.is_missing(old.member.as_str()))
+        {
+            let mut lost = old.clone();
+            (lost.is_listed, lost.is_unreachable, lost.is_retained) = (false, true, false);
+            let kept = Arc::make_mut(&mut self.lost)
+                .entry(old.member.clone())
+                .or_default();
+            kept.retain(|earlier| earlier.app != lost.app);
+            kept.push(lost);
         }
-        let weight = |(old, ending): &(&Endpoint, Option<Ending>)| {
+        let weight = |(old, ending): &(Endpoint, Option<Ending>)| {
             (
                 !outages::is_standing_by(old),
                 ending.is_some_and(outages::is_failure),
             )
         };
-        if listing.is_none() || after.iter().any(|of| of.is_listed) {
+        let with_ending = |old: Endpoint| {
+            let ending = outages::ending(&old, node);
+            (old, ending)
+        };
+        if !self
+            .unserved
+            .contains(&(name.to_ascii_lowercase(), name.to_owned()))
+        {
             self.ended.remove(name);
-        } else if let Some((old, ending)) = vanished.into_iter().max_by_key(weight) {
-            self.ended.insert(name.to_owned(), (old.clone(), ending));
+        } else if let Some(last) = vanished.into_iter().map(with_ending).max_by_key(weight) {
+            self.ended.insert(name.to_owned(), last);
         }
     }
 
-    /// The members that have lost endpoints.
-    pub(crate) fn losers(&self) -> impl Iterator<Item = &Name> {
-        self.lost.keys()
+    /// Whether a member has lost endpoints.
+    pub(crate) fn has_lost(&self, member: &Name) -> bool {
+        self.lost.contains_key(member)
     }
 
     pub(crate) fn lost(&self) -> impl Iterator<Item = &Endpoint> {
@@ -359,9 +370,4 @@ pub(crate) fn endpoint_hash(endpoint: &Endpoint, salt: &str) -> u64 {
         hash.update(part.as_bytes());
     }
     hash.digest()
-}
-
-/// 48 bits that change with the address, so that a cached address never belongs to a new ID.
-fn endpoint_id(endpoint: &Endpoint) -> u64 {
-    endpoint_hash(endpoint, &endpoint.address().ip().to_string()) >> 16
 }

@@ -18,11 +18,8 @@ pub(crate) struct Outage<'a> {
 
 impl Snapshot {
     pub(crate) fn serves(&self, service: &str) -> bool {
-        let mut endpoints = self
-            .named(service)
-            .filter(|of| of.name == service)
-            .flat_map(|of| &of.listing.endpoints);
-        endpoints.any(|endpoint| endpoint.is_listed)
+        self.named(service)
+            .any(|of| of.name == service && of.listed > 0)
     }
 
     /// One for each service that is down. `has_failed` takes the name and the token of a lock.
@@ -47,11 +44,12 @@ impl Snapshot {
             })
         });
         let empty = self
-            .services()
-            .filter(|entry| !entry.listing.endpoints.iter().any(|of| of.is_listed));
+            .unserved
+            .iter()
+            .filter_map(|key| self.services.get(key));
         let unlisted = empty
             .flat_map(|entry| &entry.listing.endpoints)
-            .chain(self.lost());
+            .chain(self.lost().take_while(|_| !self.unserved.is_empty()));
         let failing = unlisted
             .filter(|of| !is_standing_by(of))
             .filter_map(|endpoint| {

@@ -55,7 +55,7 @@ pub(crate) fn catalog(services: &[(&str, u32)]) -> Arc<SharedCatalog> {
         for (name, count) in services {
             let mut listing = model.clone();
             listing.endpoints = (0..=*count).map(|number| endpoint(name, number)).collect();
-            snapshot.set_service((*name).to_owned(), Some(listing));
+            snapshot.set_endpoints(name, None, Some(listing));
         }
     });
     Arc::new(catalog)

@@ -61,7 +61,7 @@ impl Feature for RecordsExchange {
         _: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>> {
         // A program that embeds the core need not poll.
-        if self.messages.len() >= limits::CALLERS {
+        if self.messages.len() >= limits::QUESTIONS {
             return Some(Vec::new());
         }
         let request = RecordsMessage::Request(from, body.to_vec());

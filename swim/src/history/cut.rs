@@ -99,6 +99,14 @@ pub enum Verdict {
 }
 
 impl Verdict {
+    pub(crate) fn of_end(end: crate::members::End) -> Verdict {
+        if end.is_dead {
+            Verdict::Dead
+        } else {
+            Verdict::Left
+        }
+    }
+
     /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
         match self {

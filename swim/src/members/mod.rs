@@ -35,7 +35,7 @@ pub use service::{Service, ServiceError};
 pub(crate) use statement::RecordRef;
 pub use statement::{Incarnation, Instance, Rank, Record, Statement, Status, precedence};
 pub(crate) use suspicion::Suspicion;
-pub(crate) use table::{Member, MemberId, Merge, Table};
+pub(crate) use table::{End, Member, MemberId, Merge, Table};
 pub use tags::{TagError, Tags};
 #[cfg(test)]
 pub(crate) use tests::{fullest_apps, some_apps};

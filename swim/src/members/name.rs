@@ -74,7 +74,7 @@ impl<'a> NameRef<'a> {
 
 /// A hash of a name, for places where the name is too long or must not be readable. It need not
 /// resist collisions, because only holders of the cluster key can choose names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct NameHash([u8; 8]);
 
 impl NameHash {

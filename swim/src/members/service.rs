@@ -10,7 +10,7 @@ use crate::base::{Token, limits};
 
 /// The definition of one endpoint of a service; see the example of
 /// [`Node::attach_service`](crate::Node::attach_service).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Service {
     /// The name of the service, which follows the rules for app names.

@@ -1,6 +1,7 @@
 //! The member table: this node's knowledge of every member, including itself.
 
 mod capacity;
+mod changes;
 mod invariants;
 mod round_trips;
 #[cfg(feature = "sim")]
@@ -20,7 +21,7 @@ use super::column::Column;
 use super::digest::{self, Digest};
 use super::order::Order;
 use super::{Name, Statement, Status, precedence};
-use crate::base::{Rng, State, Time, limits};
+use crate::base::{Rng, State, Time, View, limits};
 use crate::members::ring::Rings;
 use crate::members::{RoundTrip, Suspicion};
 
@@ -50,12 +51,21 @@ pub(crate) struct Member {
     pub(crate) suspicion: Option<Box<Suspicion>>,
     /// Whether this node received the leave message directly from the member.
     pub(crate) left_directly: bool,
+    /// The verdict that has removed this instance. The roster keeps only the latest ones.
+    pub(crate) end: Option<End>,
     /// How many seconds it had already been unreachable when this node learned of that.
     lost_before_s: u32,
     /// Its position in the list `present` or `lost`, which is below [`limits::MEMBERS`].
     place: u16,
     /// Its bucket among [`limits::DIGEST_BUCKETS`], cached so that pulls need not hash its name.
     bucket: u8,
+}
+
+/// A final verdict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct End {
+    pub(crate) view: View,
+    pub(crate) is_dead: bool,
 }
 
 /// The result of merging a statement.
@@ -103,6 +113,8 @@ pub(crate) struct Table {
     changed: Time,
     /// Incremented on every change to a member.
     revision: u64,
+    /// The members that have changed since they were last polled. `None` if nobody polls.
+    changes: Option<BTreeSet<Name>>,
 }
 
 impl Member {
@@ -155,6 +167,7 @@ impl Table {
             addresses: Addresses::default(),
             changed: now,
             revision: 0,
+            changes: None,
         };
         table.insert(me, now);
         table
@@ -296,6 +309,7 @@ impl Table {
 
     fn insert(&mut self, statement: Statement, now: Time) -> MemberId {
         self.revision += 1;
+        self.note_change(&statement.record.name);
         self.digest.toggle(&statement);
         let status = statement.status;
         let hash = self.hash(statement.record.name.as_str());
@@ -306,6 +320,7 @@ impl Table {
             round_trip: RoundTrip::default(),
             suspicion: None,
             left_directly: false,
+            end: None,
             lost_before_s: 0,
             place: 0,
             bucket: u8::try_from(bucket).expect("256 buckets have numbers of one byte"),
@@ -331,13 +346,14 @@ impl Table {
 
     fn replace(&mut self, id: u32, statement: Statement, now: Time) -> Statement {
         self.revision += 1;
+        self.note_change(&statement.record.name);
         let before = self.digest.total();
         let member = self.slots[id as usize]
             .as_mut()
             .expect("only filled slots are replaced");
         let (old_rank, new_rank) = (member.statement.rank(), statement.rank());
         if old_rank.instance != new_rank.instance {
-            member.round_trip = RoundTrip::default();
+            (member.round_trip, member.end) = (RoundTrip::default(), None);
         }
         if old_rank.status != new_rank.status || old_rank.instance != new_rank.instance {
             member.since = now;
@@ -378,6 +394,7 @@ impl Table {
             return None;
         }
         self.revision += 1;
+        self.note_change(name);
         let held = &self.slots[id as usize].as_ref()?.statement;
         let (status, at) = (held.status, held.record.addr.ip());
         self.delist(id, status, at);

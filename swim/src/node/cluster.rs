@@ -401,6 +401,28 @@ impl Node {
         left.and_then(|held| held.record.tags.profile()?.intent()) == Some(Intent::Retires)
     }
 
+    /// Starts to report the members whose entries change, beginning with all of them.
+    pub fn track_member_changes(&mut self, includes_round_trips: bool) {
+        self.membership.track_changes(includes_round_trips);
+    }
+
+    /// The next member that was added or forgotten, or whose record or status has changed. Verdicts
+    /// are reported only as events. Each is queued at most once, so the draining rule does not
+    /// apply.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, _) = founder()?;
+    /// node.track_member_changes(false);
+    /// assert_eq!(node.poll_member_change(), Some(node.identity().name));
+    /// assert_eq!(node.poll_member_change(), None);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    #[must_use]
+    pub fn poll_member_change(&mut self) -> Option<Name> {
+        self.membership.poll_change()
+    }
+
     /// The number of known members, including this node. See the example of
     /// [`CaseFile`].
     pub fn remembered(&self) -> usize {

@@ -14,6 +14,7 @@ mod clones;
 mod outages;
 pub(crate) mod programs;
 mod resume;
+mod scale;
 mod steering;
 mod succession;
 mod tokens;

@@ -9,6 +9,7 @@
 mod apps;
 mod bytes;
 mod calls;
+mod churn;
 mod cost;
 mod crashes;
 mod detection_time;

@@ -62,6 +62,7 @@ pub(crate) struct Swarm {
     programs: Option<Programs>,
     /// The workers of shard groups, if this run has any.
     churn: Option<shards::Churn>,
+    copies: services::Copies,
 }
 
 /// One seed in this many checks every node's invariants at every step, instead of periodically.
@@ -107,6 +108,7 @@ impl Swarm {
             keys: outsiders::keys(seed),
             earlier: draws::earlier(seed),
             programs: draws::programs(seed),
+            copies: services::Copies::default(),
             churn: shards::Churn::new(seed),
         };
         swarm.forgets = swarm.actions.iter().any(|action| action.name() == "forget");
@@ -191,6 +193,7 @@ impl Swarm {
             }
         }
         self.cluster.run_for(until - self.cluster.now());
+        self.copies.follow(&mut self.cluster);
     }
 
     /// Starts a process, at a new address if its own is in use.

@@ -32,8 +32,8 @@ impl Host {
         change(&mut self.node);
         self.catalog.update(|snapshot| {
             let listing = self.node.service("web");
-            snapshot.keep_lost("web", listing.as_ref(), &self.node);
-            snapshot.set_service("web".to_owned(), listing);
+            let vanished = snapshot.set_endpoints("web", None, listing);
+            snapshot.keep_lost("web", vanished, &self.node);
         });
     }
 
@@ -102,7 +102,7 @@ fn an_unlisted_endpoint_counts_only_if_it_has_failed() {
         for entry in catalog.snapshot().services() {
             let mut listing = entry.listing.clone();
             listing.endpoints[0].state = state;
-            snapshot.set_service(entry.name.clone(), Some(listing));
+            snapshot.set_endpoints(&entry.name, None, Some(listing));
         }
         let expected = Vec::from_iter(is_down.then_some("alone"));
         assert_eq!(down(&snapshot), expected, "{state:?}");

@@ -272,7 +272,7 @@ fn describe_reason(reason: &str) -> &str {
         "no-consumer" => {
             "the topic has no consumer on that member; start `muster answer TOPIC -- CMD` there"
         }
-        "full" => "its call queue is full; try again later",
+        "full" => "its call queue is full, or it has too many callers; try again later",
         "expired" => "the call could not start before the deadline",
         "other-life" => "it is running as a different instance than the one requested",
         "not-holder" => "it no longer holds the lock; try again",

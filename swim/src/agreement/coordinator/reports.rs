@@ -219,9 +219,13 @@ impl ActiveTerm<'_> {
                 self.term.dismissed.insert(name.clone());
                 return None;
             }
-            return Some(
-                removal.map_or(Reply::NoSuchMember, |removal| Reply::Removed(removal.view)),
-            );
+            // Its removal may be older than those that the roster keeps.
+            let held = cx.members.get(name.as_str());
+            let is_gone = held.is_some_and(|of| !of.statement.status.is_present());
+            let view = removal
+                .map(|of| of.view)
+                .or(is_gone.then_some(roster.head.view));
+            return Some(view.map_or(Reply::NoSuchMember, Reply::Removed));
         };
         let (instance, before) = (entry.instance, entry.removals);
         let held = cx

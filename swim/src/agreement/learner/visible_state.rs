@@ -14,7 +14,10 @@ impl Learner {
         let (name, instance) = (held.name.as_str(), held.instance);
         let agreed = self
             .roster()
-            .and_then(|roster| roster.agreed_on(name, instance));
+            .and_then(|roster| roster.agreed_on(name, instance))
+            .or(member
+                .end
+                .map(|end| (Verdict::of_end(end), end.view, false)));
         let state = member.state();
         let is_unreachable = held.name != cx.me.name && self.is_unreachable(name, instance);
         VisibleState {

@@ -193,7 +193,7 @@ pub const HOLDER_TIMEOUT: Duration = Duration::from_secs(2);
 pub const KEY_STREAMS: usize = 32;
 
 /// Maximum number of open streams, incoming and outgoing combined.
-pub const STREAMS: usize = 1024;
+pub const STREAMS: usize = CALLERS + 1024;
 
 /// Maximum number of concurrent probe rounds.
 pub const PROBES: usize = 256;
@@ -224,6 +224,17 @@ pub const STREAM_IDLE: Duration = Duration::from_secs(10);
 
 /// How long a departed member is remembered, so that old gossip cannot revive it.
 pub const TOMBSTONE: Duration = Duration::from_secs(24 * 3600);
+
+/// The number of departed members that stay in the table. Of earlier ones, up to [`TOMBSTONES`] are
+/// remembered without their records.
+pub const DEPARTED: usize = 1024;
+
+/// See [`DEPARTED`].
+pub const TOMBSTONES: usize = 8192;
+
+/// The number of dead members that stay in the table after the roster has dropped their removals.
+/// Those that were started last are forgotten first.
+pub const DEAD: usize = 1024;
 
 /// Maximum number of voters in a cluster.
 pub const VOTERS: usize = 7;
@@ -342,9 +353,9 @@ pub const OPEN_CALLS: usize = 65_536;
 /// Maximum number of open streams for outgoing calls.
 pub const CALL_STREAMS: usize = 128;
 
-/// Maximum number of open streams for incoming calls. On the coordinator, that leaves room for
-/// other callers if [`WORKER_MEMBERS`] have workers.
-pub const CALLERS: usize = 768;
+/// Maximum number of open streams for incoming calls. The coordinator has one for each member that
+/// uses locks or shards. A further caller is refused, and renews its leases in datagrams.
+pub const CALLERS: usize = 8192;
 
 /// How long a call stream stays open without a call.
 pub const CALL_IDLE: Duration = Duration::from_secs(10);
@@ -396,7 +407,7 @@ pub const RESTART_GRACE: Duration = Duration::from_secs(3600);
 pub const LEDGER_WRITES: usize = 1024;
 
 /// Maximum number of locks that are held or awaited in a cluster.
-pub const LOCKS: usize = 1024;
+pub const LOCKS: usize = 16_384;
 
 /// Maximum number of waiters per lock.
 pub const LOCK_WAITERS: usize = 2048;

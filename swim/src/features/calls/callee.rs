@@ -20,6 +20,9 @@ pub(super) type CallerId = (Name, Instance);
 /// If a call may be older than this, its caller is first asked whether it is still waiting.
 const MAX_UNCONFIRMED_AGE: Duration = Duration::from_millis(100);
 
+/// That many callers are remembered however long they have been silent.
+pub(super) const SILENT_CALLERS: usize = 768;
+
 /// No call begins within this time of its deadline, so that the caller learns the outcome in time.
 const SLACK: Duration = Duration::from_millis(10);
 
@@ -45,10 +48,13 @@ pub(super) struct Callee {
     /// The highest call number of each caller, and when it arrived. This keeps a call from running
     /// again after it has been forgotten.
     highest: BTreeMap<CallerId, (u64, Time)>,
+    /// When `highest` is next cleared of the callers that have been silent for long.
+    next_sweep: Time,
     /// Offers by topic and idempotency key.
     keys: BTreeMap<(TopicKey, Name), OfferId>,
-    /// The stream of each caller.
+    /// The stream of each caller, and the reverse.
     connections: BTreeMap<CallerId, StreamId>,
+    callers: BTreeMap<StreamId, CallerId>,
     /// This member's own identity as a caller, for calls to itself.
     pub(super) own: Option<CallerId>,
     /// Once set, no further call begins.
@@ -271,9 +277,7 @@ impl Calls {
         message: CallMessage,
         cx: &mut CallContext<'_>,
     ) {
-        let mut connections = self.callee.connections.iter();
-        let caller_id = connections.find(|(_, known)| **known == stream);
-        if let Some(caller_id) = caller_id.map(|(caller_id, _)| caller_id.clone()) {
+        if let Some(caller_id) = self.callee.callers.get(&stream).cloned() {
             self.on_caller_message(&caller_id, message, cx);
         }
     }
@@ -515,7 +519,8 @@ impl Calls {
     fn note_number(&mut self, caller_id: &CallerId, number: u64, now: Time) {
         let highest = &mut self.callee.highest;
         highest.insert(caller_id.clone(), (number, now));
-        if highest.len() > limits::CALLERS {
+        if highest.len() > SILENT_CALLERS && now >= self.callee.next_sweep {
+            self.callee.next_sweep = now + limits::CALL_IDLE;
             highest.retain(|_, (_, at)| now.since(*at) < limits::CALL_KEPT);
         }
     }
@@ -679,9 +684,11 @@ impl Calls {
 
     /// Expires the calls of an instance that has ended, and closes its streams.
     pub(super) fn on_caller_gone(&mut self, name: &Name, gone: Instance, cx: &mut CallContext<'_>) {
-        let is_gone = |caller_id: &CallerId| caller_id.0 == *name && caller_id.1 <= gone;
-        let numbers = self.callee.numbers.iter();
-        let numbers = numbers.filter(|((caller_id, _), _)| is_gone(caller_id));
+        let (first, last) = ((name.clone(), Instance(0)), (name.clone(), gone));
+        let numbers = self
+            .callee
+            .numbers
+            .range((first.clone(), 0)..=(last.clone(), u64::MAX));
         let offers: Vec<OfferId> = numbers.map(|(_, offer)| *offer).collect();
         for offer in offers {
             // If the caller is in fact still running, it learns that the call was not done.
@@ -690,11 +697,7 @@ impl Calls {
                 self.expire(offer, cx);
             }
         }
-        let connections = self
-            .callee
-            .connections
-            .iter()
-            .filter(|(caller_id, _)| is_gone(caller_id));
+        let connections = self.callee.connections.range(first..=last);
         let connections: Vec<StreamId> = connections.map(|(_, stream)| *stream).collect();
         for stream in connections {
             self.on_caller_closed(stream);

@@ -281,6 +281,9 @@ impl Calls {
                 cx.streams().keep_open(stream);
                 self.on_callee_stream(stream, message, cx);
             }
+            (Role::CallsOut, StreamEvent::Frame(Frame::Refuse(_))) => {
+                self.on_callee_full(stream, cx)
+            }
             (Role::CallsOut, StreamEvent::Closed(end)) => self.on_callee_closed(stream, end, cx),
             (_, StreamEvent::Frame(Frame::Call(message))) => {
                 self.on_caller_stream(stream, message, cx)

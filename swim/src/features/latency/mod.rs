@@ -90,7 +90,7 @@ impl Feature for Latency {
         body: &[u8],
         cx: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>> {
-        let request = decode::<Request>(body).filter(|_| self.asked.len() < limits::CALLERS);
+        let request = decode::<Request>(body).filter(|_| self.asked.len() < limits::QUESTIONS);
         let Some(request) = request.filter(|of| self.pinger.measure(&of.targets, cx)) else {
             return Some(encode(&Response::Busy));
         };

@@ -1,5 +1,6 @@
 //! The long poll with which a member watches the coordinator's locks or shards.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::LeaseContext;
@@ -61,7 +62,13 @@ impl<Known: Default> LongPoll<Known> {
 /// The coordinator's side: the pending polls, with their options and the last change that each has
 /// seen.
 #[derive(Debug, Default)]
-pub(crate) struct PendingPolls<Options>(pub(crate) Vec<(OfferId, Options, Option<u64>)>);
+pub(crate) struct PendingPolls<Options> {
+    all: VecDeque<Poll<Options>>,
+    /// The first `current.1` polls have seen the change `current.0`.
+    current: (u64, usize),
+}
+
+type Poll<Options> = (OfferId, Options, Option<u64>);
 
 impl<Options> PendingPolls<Options> {
     /// Returns a poll that must be refused to make room. Those that have timed out would otherwise
@@ -73,15 +80,36 @@ impl<Options> PendingPolls<Options> {
         epoch: Epoch,
     ) -> Option<OfferId> {
         let seen = since.filter(|(of, _)| *of == epoch).map(|(_, seen)| seen);
-        self.0.push((offer, options, seen));
-        (self.0.len() > 2 * limits::CALLERS).then(|| self.0.remove(0).0)
+        self.all.push_back((offer, options, seen));
+        if self.all.len() <= 2 * limits::CALLERS {
+            return None;
+        }
+        self.current.1 = self.current.1.saturating_sub(1);
+        self.all.pop_front().map(|(offer, ..)| offer)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    pub(crate) fn into_offers(self) -> impl Iterator<Item = OfferId> {
+        self.all.into_iter().map(|(offer, ..)| offer)
     }
 
     /// Removes the polls that have not seen the `last` change.
-    pub(crate) fn take_behind(&mut self, last: u64) -> Vec<(OfferId, Options, Option<u64>)> {
-        self.0
-            .extract_if(.., |(.., seen)| *seen != Some(last))
-            .collect()
+    pub(crate) fn take_behind(&mut self, last: u64) -> Vec<Poll<Options>> {
+        let checked = if self.current.0 == last {
+            self.current.1
+        } else {
+            0
+        };
+        let (current, behind): (Vec<_>, _) = self
+            .all
+            .drain(checked..)
+            .partition(|(.., seen)| *seen == Some(last));
+        self.all.extend(current);
+        self.current = (last, self.all.len());
+        behind
     }
 }
 

@@ -7,6 +7,7 @@
 mod context;
 mod failure;
 mod long_poll;
+mod room;
 mod tenure;
 
 use std::time::Duration;
@@ -23,6 +24,7 @@ pub(crate) use context::{Barrier, Leading, LeaseContext};
 pub(crate) use failure::one_line;
 pub use failure::{Failure, FailureKind};
 pub(crate) use long_poll::{LongPoll, PendingPolls};
+pub(crate) use room::Room;
 pub(crate) use tenure::Tenure;
 
 /// How long to wait for the coordinator's response before the request may be repeated.

@@ -3,20 +3,26 @@
 //! All recent changes are kept. Of the older ones, each lock keeps only its last few, so that a
 //! busy lock does not push out the changes of the others.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use super::message::Change;
+use crate::base::limits;
+use crate::members::Name;
 
-const RECENT: usize = 256;
-const OLDER: usize = 128;
+const RECENT: u64 = 256;
+
+/// All locks can be released at once, and every watcher gets each release.
+const CHANGES: usize = limits::LOCKS + RECENT as usize;
 
 /// At least 2, because a watcher ignores a release unless it has seen the acquisition.
 const OLDER_PER_LOCK: usize = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct ChangeLog {
-    /// The changes with their sequence numbers, oldest first.
-    entries: VecDeque<(u64, Change)>,
+    /// The changes by their sequence numbers.
+    entries: BTreeMap<u64, Change>,
+    /// The numbers of each lock's changes that are not recent, oldest first.
+    older: BTreeMap<Name, VecDeque<u64>>,
     last: u64,
     /// A watcher that has not seen this change needs the list of all held locks.
     horizon: u64,
@@ -30,33 +36,46 @@ impl ChangeLog {
 
     pub(super) fn push(&mut self, change: Change) {
         self.last += 1;
-        self.entries.push_back((self.last, change));
-        let Some(aged) = self.entries.len().checked_sub(RECENT + 1) else {
+        self.entries.insert(self.last, change);
+        let aged = self.last.saturating_sub(RECENT);
+        let Some(change) = self.entries.get(&aged) else {
             return;
         };
-        let name = |at: usize| &self.entries[at].1.name;
-        let mut same_lock = (0..=aged).rev().filter(|at| name(*at) == name(aged));
-        if let Some(superseded) = same_lock.nth(OLDER_PER_LOCK) {
-            self.entries.remove(superseded);
-        } else if aged >= OLDER
-            && let Some((number, _)) = self.entries.pop_front()
+        let numbers = self.older.entry(change.name.clone()).or_default();
+        numbers.push_back(aged);
+        if numbers.len() > OLDER_PER_LOCK
+            && let Some(superseded) = numbers.pop_front()
+        {
+            self.entries.remove(&superseded);
+        } else if self.entries.len() > CHANGES
+            && let Some((number, change)) = self.entries.pop_first()
         {
             self.horizon = number;
+            let numbers = self.older.entry(change.name.clone()).or_default();
+            numbers.pop_front();
+            if numbers.is_empty() {
+                self.older.remove(&change.name);
+            }
         }
     }
 
     /// Makes every watcher fetch the list of all held locks.
     pub(super) fn invalidate(&mut self) {
-        self.last += 1;
-        self.horizon = self.last;
-        self.entries.clear();
+        let last = self.last + 1;
+        *self = ChangeLog {
+            last,
+            horizon: last,
+            ..ChangeLog::default()
+        };
     }
 
     /// The changes after number `seen`, or `None` if the last change of a lock may be missing.
-    pub(super) fn after(&self, seen: u64) -> Option<Vec<Change>> {
-        let first = self.entries.partition_point(|(number, _)| *number <= seen);
-        let changes = self.entries.range(first..).map(|(_, of)| of.clone());
+    pub(super) fn after(&self, seen: u64) -> Option<impl Iterator<Item = (u64, &Change)>> {
         let is_covered = (self.horizon..=self.last).contains(&seen);
-        is_covered.then(|| changes.collect())
+        is_covered.then(|| {
+            self.entries
+                .range(seen + 1..)
+                .map(|(number, change)| (*number, change))
+        })
     }
 }

@@ -1,11 +1,11 @@
 //! The coordinator's handling of lock requests.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::message::{Held, Refusal, Request, Requester, Response, Stand, Terms, Value, Want};
-use super::table::{Holder, Inherited, REPORT_TIME, Sender, Table, Waiter};
+use super::handover::Inherited;
+use super::message::{ITEMS, Refusal, Request, Requester, Response, Stand, Terms, Value, Want};
+use super::table::{Holder, REPORT_TIME, Sender, Table, Waiter};
 use super::{
     Locks, LostCause, Purpose, RESPONSE_TIMEOUT, RETRY, SINCE, Timer, Token, WaiterStanding,
 };
@@ -38,10 +38,7 @@ impl Locks {
             }
         };
         let is_over = table.tenure.is_handed_over;
-        let of_last = |last: &mut Inherited| {
-            let is_ours = |held: &Held| Some(held.by.family) == cx.family;
-            last.epoch == leading.previous && last.held.iter().all(is_ours)
-        };
+        let of_last = |last: &mut Inherited| last.is_of(leading.previous, cx.family);
         if let Some(last) = self.inherited.take_if(of_last) {
             let ends = table.tenure.known_from;
             for name in table.inherit(last, cx.now) {
@@ -62,24 +59,6 @@ impl Locks {
         if let Some(table) = self.table.take_if(|table| table.tenure.is_over(cx)) {
             self.timers.cancel(&Timer::Known);
             self.dismiss_watchers(table.watchers, cx);
-        }
-    }
-
-    /// Sends the held locks to the next coordinator, and answers no more lock requests. If they do
-    /// not fit into one call, nothing is sent, and the successor waits for the leases instead.
-    pub(crate) fn resign(&mut self, successor: &Name, cx: &mut LeaseContext<'_>) {
-        let Some(table) = &mut self.table else {
-            return;
-        };
-        let hand_over = table.hand_over(cx.now);
-        if super::message::encode(&hand_over).len() <= limits::CALL_BYTES {
-            self.call(
-                Purpose::Notification,
-                successor,
-                &hand_over,
-                RESPONSE_TIMEOUT,
-                cx,
-            );
         }
     }
 
@@ -187,6 +166,8 @@ impl Locks {
             | Request::Published { .. }
             | Request::HandOver { .. }
             | Request::HandOverEarly { .. }
+            | Request::HandOverPart { .. }
+            | Request::Follow { .. }
             | Request::Watch { .. } => {
                 unreachable!("`handle_request` answers these itself")
             }
@@ -259,7 +240,13 @@ impl Locks {
             return self.on_claim(sender, token, (want, terms), cx);
         }
         let table = self.table();
-        if !table.locks.contains_key(&name) && table.locks.len() >= limits::LOCKS {
+        let most = match table.locks.len() >= ITEMS && cx.member_before_lock_options().is_some() {
+            true => ITEMS,
+            false => limits::LOCKS,
+        };
+        // A waiter of an earlier coordinator is not displaced by a new request that was faster.
+        let most = most * if want.place.is_some() { 2 } else { 1 };
+        if !table.locks.contains_key(&name) && table.locks.len() >= most {
             return Stand::TooManyLocks;
         }
         let lock = table.locks.entry(name.clone()).or_default();
@@ -344,13 +331,11 @@ impl Locks {
         let ends = ends.max(before.unwrap_or(table.tenure.known_from));
         let known = holder.filter(|_| is_same).map(|holder| holder.held(cx.now));
         let held = Duration::from_millis(want.held_ms).max(known.unwrap_or_default());
-        let lock = table.locks.entry(name.clone()).or_default();
-        lock.is_known = true;
-        let earlier = lock.holder.take().filter(|_| is_same);
+        let earlier = table.take_holder(&name).filter(|_| is_same);
         let is_new = earlier.as_ref().is_none_or(|earlier| earlier.is_offered);
         let undelivered = earlier.as_ref().and_then(|of| of.undelivered);
         let (release_by, ending) = earlier.map_or((None, None), |of| (of.release_by, of.ending));
-        lock.holder = Some(Holder {
+        let holder = Holder {
             before: held,
             release_by,
             undelivered,
@@ -361,7 +346,8 @@ impl Locks {
                 ends,
                 cx.now,
             )
-        });
+        };
+        table.set_holder(&name, holder);
         if is_new {
             table.note(&name, token, &from.name, true);
         }
@@ -426,11 +412,12 @@ impl Locks {
         let offer = OFFER_TIMEOUT + cx.call_time(&by.requester.name);
         let expires = cx.now + if is_asking { lease } else { offer };
         let (to, request) = (by.requester.name.clone(), by.request);
-        (lock.is_known, lock.successor) = (true, None);
-        lock.holder = Some(Holder {
+        lock.successor = None;
+        let holder = Holder {
             is_offered: !is_asking,
             ..Holder::new(by, token, expires, cx.now)
-        });
+        };
+        table.set_holder(name, holder);
         self.timers.set(Timer::Ends(name.clone()), expires);
         if is_asking {
             self.table().note(name, token, &to, true);
@@ -458,9 +445,12 @@ impl Locks {
         if matches!(response, Ok(Response::Done)) || self.active_table(cx).is_err() {
             return;
         }
-        let lock = self.table().locks.get_mut(name);
-        let is_it = |holder: &mut Holder| holder.token == token && holder.is_offered;
-        if lock.is_some_and(|lock| lock.holder.take_if(is_it).is_some()) {
+        let table = self.table();
+        if table
+            .with_token(token)
+            .is_some_and(|(of, holder)| of == name && holder.is_offered)
+        {
+            table.take_holder(name);
             self.grant_next(name, None, cx);
         }
     }
@@ -473,42 +463,37 @@ impl Locks {
         cx: &mut LeaseContext<'_>,
     ) -> Vec<(Token, LostCause)> {
         let expires = cx.now + cx.lease();
-        let lost = tokens.into_iter().map(|token| (token, LostCause::Unknown));
-        let mut lost: BTreeMap<Token, LostCause> = lost.collect();
-        let mut begun = Vec::new();
-        let locks = self.table().locks.iter_mut();
-        let held = locks.filter_map(|(name, lock)| Some((name, lock.holder.as_mut()?)));
-        let (mut renewed, mut moving) = (Vec::new(), Vec::new());
-        for (name, holder) in held.filter(|(_, holder)| holder.by.requester == *from) {
+        let mut lost = Vec::new();
+        for token in tokens {
+            let own = self.table().with_token(token);
+            let Some((name, holder)) = own.filter(|(_, holder)| holder.by.requester == *from)
+            else {
+                lost.push((token, LostCause::Unknown));
+                continue;
+            };
             holder.is_taken |= holder.release_by.is_some_and(|at| at <= cx.now);
             if holder.is_taken {
-                lost.entry(holder.token)
-                    .and_modify(|cause| *cause = LostCause::Taken);
-            } else if lost.remove(&holder.token).is_some() {
-                // The lease duration can shrink, but a lease that was already granted must not.
-                holder.expires = holder.expires.max(expires);
-                holder.by.heard = cx.now;
-                renewed.push((name.clone(), holder.expires));
-                moving.extend(holder.release_by.map(|_| name.clone()));
-                if std::mem::replace(&mut holder.is_offered, false) {
-                    holder.since = cx.now;
-                    begun.push((name.clone(), holder.token));
-                }
+                lost.push((token, LostCause::Taken));
+                continue;
+            }
+            // The lease duration can shrink, but a lease that was already granted must not.
+            holder.expires = holder.expires.max(expires);
+            holder.by.heard = cx.now;
+            let (name, is_moving) = (name.clone(), holder.release_by.is_some());
+            if std::mem::replace(&mut holder.is_offered, false) {
+                holder.since = cx.now;
+                self.table().note(&name, token, &from.name, true);
+            }
+            if !self.pauses.is_empty() {
+                self.notify_holder_of_pause(&name, cx);
+            }
+            // Repeated with each renewal, because the member may have restarted.
+            if is_moving {
+                self.notify_of_move(&name, cx);
             }
         }
-        for (name, expires) in renewed {
-            self.notify_holder_of_pause(&name, cx);
-            self.timers.set(Timer::Ends(name), expires);
-        }
-        // Repeated with each renewal, because the member may have restarted.
-        for name in moving {
-            self.notify_of_move(&name, cx);
-        }
-        for (name, token) in begun {
-            self.table().note(&name, token, &from.name, true);
-        }
         self.notify_watchers(cx);
-        lost.into_iter().collect()
+        lost
     }
 
     fn on_free(&mut self, from: &Requester, name: &Name, request: u64, cx: &mut LeaseContext<'_>) {
@@ -543,8 +528,8 @@ impl Locks {
         };
         let lock = table.locks.get(name);
         let expires = lock.and_then(|lock| Some(lock.holder.as_ref()?.expires));
-        if expires.is_some_and(|at| at > cx.now) {
-            return;
+        if let Some(renewed) = expires.filter(|at| *at > cx.now) {
+            return self.timers.set(Timer::Ends(name.clone()), renewed);
         }
         table.end(name, LostCause::NotRenewed, cx.now);
         self.grant_next(name, None, cx);
@@ -561,7 +546,8 @@ impl Locks {
             return;
         };
         let known_from = table.tenure.known_from;
-        let names: Vec<Name> = table.locks.keys().cloned().collect();
+        let free = table.locks.iter().filter(|(_, lock)| lock.holder.is_none());
+        let names: Vec<Name> = free.map(|(name, _)| name.clone()).collect();
         if cx.now < known_from {
             self.timers.set(Timer::Known, known_from);
         } else if !std::mem::replace(&mut table.is_complete, true) {

@@ -60,16 +60,22 @@ impl Endings {
 }
 
 impl Table {
+    pub(super) fn ending(&self, name: &Name, token: Token) -> Option<&LockEnding> {
+        self.past
+            .get(name)?
+            .iter()
+            .find(|of| of.token == token)?
+            .ending
+            .as_ref()
+    }
+
     /// Adds the endings of these holders to a response, as many as the limit allows.
     pub(super) fn explain<'a>(
         &self,
         response: &Response,
         holders: impl Iterator<Item = (&'a Name, Token)>,
     ) -> Response {
-        let ending = |(name, token): (&Name, Token)| {
-            let past = self.past.get(name)?.iter().find(|of| of.token == token)?;
-            Some((token, past.ending.clone()?))
-        };
+        let ending = |(name, token)| Some((token, self.ending(name, token)?.clone()));
         Response::Explained {
             endings: holders.filter_map(ending).take(ENDINGS).collect(),
             response: encode(response),

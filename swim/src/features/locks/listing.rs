@@ -30,8 +30,8 @@ impl Locks {
         };
         let vacant = table.locks.iter().filter_map(|(name, lock)| {
             let is_held = lock.holder.as_ref().is_some_and(|of| !of.is_offered);
-            let last = table.past.get(name).and_then(VecDeque::front);
-            if is_held || last.is_some_and(|last| now.since(last.until) < CHANGING_HANDS) {
+            let last = || table.past.get(name).and_then(VecDeque::front);
+            if is_held || last().is_some_and(|last| now.since(last.until) < CHANGING_HANDS) {
                 return None;
             }
             let count = lock
@@ -54,15 +54,15 @@ impl Locks {
         let Ok(table) = self.active_table(cx) else {
             unreachable!("`on_request` checked that this member is the coordinator")
         };
-        let locks = table.locks.values_mut();
-        locks.for_each(|lock| lock.forget_silent(cx.now));
         if let Some(name) = name {
             let locks = vec![table.describe(name, table.locks.get(name), cx)];
             return Response::Listed { locks, more: false };
         }
         let from = after.map_or(Bound::Unbounded, |after| Bound::Excluded(after.clone()));
         let mut rest = table.locks.range((from, Bound::Unbounded));
-        let is_used = |lock: &Lock| lock.holder.is_some() || !lock.waiting.is_empty();
+        let is_used = |lock: &Lock| {
+            lock.holder.is_some() || lock.waiting.values().any(|of| !of.is_silent(cx.now))
+        };
         let used = rest.by_ref().filter(|(_, lock)| is_used(lock));
         let locks = used.take(PAGE_SIZE).map(|(name, lock)| Listed {
             past: Vec::new(),
@@ -76,7 +76,8 @@ impl Locks {
 
 impl Lock {
     fn live_queue(&self, cx: &LeaseContext<'_>) -> impl Iterator<Item = &Waiter> {
-        self.queue().filter(|of| cx.can_serve(&of.requester.name))
+        self.queue()
+            .filter(|of| !of.is_silent(cx.now) && cx.can_serve(&of.requester.name))
     }
 
     /// The waiters in order. One that has been offered the lock waits until it accepts.

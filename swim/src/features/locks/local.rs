@@ -23,6 +23,9 @@ use crate::runtime::{ToMembership, Urgency};
 /// intervals.
 pub(super) const REMIND: Duration = Duration::from_secs(5);
 
+/// The most locks in one renewal, so that it can be repeated in datagrams.
+const RENEWED: usize = 2048;
+
 #[derive(Debug, Default)]
 pub(super) struct Local {
     pub(super) wanted: BTreeMap<LockId, LocalRequest>,
@@ -421,7 +424,7 @@ impl Locks {
         }
     }
 
-    /// Renews all locks that local programs hold, with one request.
+    /// Renews all locks that local programs hold.
     pub(super) fn renew(&mut self, cx: &mut LeaseContext<'_>) {
         let wanted = self.local.wanted.values();
         let has_any = wanted.clone().any(|held| held.token().is_some());
@@ -430,20 +433,25 @@ impl Locks {
                 .set(Timer::Renew, cx.now + cx.timing().renewal());
         }
         let renewed = wanted.filter(|held| held.is_known && held.is_renewed());
-        let tokens: BTreeSet<Token> = renewed.filter_map(LocalRequest::token).collect();
-        if tokens.is_empty() || self.local.told != cx.leader {
+        let tokens: Vec<Token> = renewed.filter_map(LocalRequest::token).collect();
+        if self.local.told != cx.leader {
             return;
         }
-        let from = cx.requester(&mut self.session);
-        let renew = Request::Renew {
-            from,
-            tokens: tokens.iter().copied().collect(),
-        };
-        self.send_to_coordinator(
-            Sent::Renewal(tokens, cx.now),
-            (&renew, Urgency::Renewal),
-            cx,
-        );
+        for (at, tokens) in tokens.chunks(RENEWED).enumerate() {
+            let from = cx.requester(&mut self.session);
+            let sent = Sent::Renewal(tokens.iter().copied().collect(), cx.now);
+            let renew = Request::Renew {
+                from,
+                tokens: tokens.to_vec(),
+            };
+            // Of the renewals, only the latest is repeated.
+            let urgency = if at == 0 {
+                Urgency::Renewal
+            } else {
+                Urgency::Claim
+            };
+            self.send_to_coordinator(sent, (&renew, urgency), cx);
+        }
     }
 
     /// Repeats the requests of all waiters, so that the coordinator keeps them.

@@ -26,7 +26,7 @@ pub(super) enum Request {
     /// Renews all of the sender's locks.
     Renew {
         from: Requester,
-        #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
+        #[serde(deserialize_with = "at_most::<{ limits::LOCKS_WANTED }, _, _>")]
         tokens: Vec<Token>,
     },
     /// Releases a lock, or cancels the request for it.
@@ -63,7 +63,7 @@ pub(super) enum Request {
     /// From a resigning coordinator to its successor: the complete list of held locks.
     HandOver {
         epoch: Epoch,
-        #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
+        #[serde(deserialize_with = "at_most::<ITEMS, _, _>")]
         held: Vec<Held>,
     },
     /// Asks for the changes after `since`. The response is delayed until there are any.
@@ -121,9 +121,9 @@ pub(super) enum Request {
     /// neither list may be held for `wait_ms`.
     HandOverEarly {
         epoch: Epoch,
-        #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
+        #[serde(deserialize_with = "at_most::<ITEMS, _, _>")]
         held: Vec<Held>,
-        #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
+        #[serde(deserialize_with = "at_most::<ITEMS, _, _>")]
         free: Vec<Name>,
         wait_ms: u32,
     },
@@ -148,6 +148,23 @@ pub(super) enum Request {
     Pauses(#[serde(deserialize_with = "at_most::<{ limits::PAUSED_LOCKS }, _, _>")] Vec<Pause>),
     /// `Waiters`, with a `Succession` response.
     Succession { name: Name },
+    /// `WatchExplained`, with a `Page` in the response. With `after`, it asks for the held locks
+    /// that follow that name, and is answered immediately.
+    Follow {
+        since: Option<(Epoch, u64)>,
+        after: Option<Name>,
+    },
+    /// One of the `count` parts of a `HandOverEarly` that does not fit into a call.
+    HandOverPart {
+        epoch: Epoch,
+        index: u32,
+        count: u32,
+        #[serde(deserialize_with = "at_most::<ITEMS, _, _>")]
+        held: Vec<Held>,
+        #[serde(deserialize_with = "at_most::<ITEMS, _, _>")]
+        free: Vec<Name>,
+        wait_ms: u32,
+    },
 }
 
 impl Request {
@@ -168,6 +185,8 @@ impl Request {
             | Request::Waiters { .. }
             | Request::HandOver { .. }
             | Request::HandOverEarly { .. }
+            | Request::HandOverPart { .. }
+            | Request::Follow { .. }
             | Request::Fail { .. }
             | Request::Failing { .. }
             | Request::Pause { .. }
@@ -290,12 +309,12 @@ pub(super) enum Response {
     /// All locks were renewed for `lease_ms`, except those in `lost`.
     Renewed {
         lease_ms: u32,
-        #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
+        #[serde(deserialize_with = "at_most::<{ limits::LOCKS_WANTED }, _, _>")]
         lost: Vec<(Token, LostCause)>,
     },
     /// Locks sorted by name. `more` is set if another page follows.
     Listed {
-        #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
+        #[serde(deserialize_with = "at_most::<ITEMS, _, _>")]
         locks: Vec<Listed>,
         more: bool,
     },
@@ -304,7 +323,7 @@ pub(super) enum Response {
     Changed {
         at: (Epoch, u64),
         whole: bool,
-        #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
+        #[serde(deserialize_with = "at_most::<ITEMS, _, _>")]
         changes: Vec<Change>,
     },
     Waiters {
@@ -326,6 +345,31 @@ pub(super) enum Response {
         waiters: Vec<Queued>,
         stop_ms: Option<u32>,
     },
+    Page(Page),
+}
+
+/// Maximum number of locks in one message. Releases before 0.5 allow no more in a cluster.
+pub(super) const ITEMS: usize = 1024;
+
+/// As much of the answer to a watcher as fits into a call.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Page {
+    /// The last change that it reflects.
+    pub(super) at: (Epoch, u64),
+    pub(super) scope: Scope,
+    pub(super) has_more: bool,
+    #[serde(deserialize_with = "at_most::<ITEMS, _, _>")]
+    pub(super) changes: Vec<Change>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Scope {
+    /// The changes after the requested position.
+    Changes,
+    /// Held locks in the order of their names, from a coordinator that may not know all yet.
+    SomeHeld,
+    /// The same, and every other lock in that range of names is free.
+    AllHeld,
 }
 
 /// Maximum number of endings in one response.

@@ -9,12 +9,14 @@
 mod change_log;
 mod coordinator;
 mod endings;
+mod handover;
 mod listing;
 mod local;
 mod message;
 mod moves;
 mod operations;
 mod order;
+mod pages;
 mod pauses;
 mod planned;
 mod request;
@@ -35,20 +37,22 @@ use crate::agreement::Ticket;
 use crate::base::{Binding, Time, Timers};
 use crate::features::calls::{CallOutcome, OfferId};
 use crate::features::feature::{Feature, FeatureContext};
-use crate::features::leases::{DRIFT_DIVISOR, LeaseContext, RELEASE_TIME, RESPONSE_TIMEOUT, RETRY};
+use crate::features::leases::{LeaseContext, RELEASE_TIME, RESPONSE_TIMEOUT, RETRY};
 use crate::history::Epoch;
 use crate::members::{Instance, Name};
 use crate::runtime::{Change, Deadline, Topic, Urgency};
 use crate::wire::stats::Stats;
 use endings::Endings;
+use handover::{Inherited, Part};
 use local::Local;
 use message::{Request, Response};
 use moves::Order;
 use operations::Operation;
+use pages::Form;
 use pauses::Pauses;
 use planned::PlannedMove;
 use request::Sent;
-use table::{Inherited, Table};
+use table::Table;
 use terms::Failures;
 use watch::Watching;
 
@@ -306,12 +310,8 @@ impl Locks {
                 token,
             }) => self.on_offer(&name, request, token, cx),
             Some(Request::HandOver { epoch, held }) => {
-                self.inherited = Some(Inherited {
-                    epoch,
-                    held,
-                    free: Vec::new(),
-                    known_from: cx.now,
-                });
+                let free = Vec::new();
+                self.on_handover(epoch, (0, 1), (Part { held, free }, 0), cx.now);
                 Response::Done
             }
             Some(Request::HandOverEarly {
@@ -320,14 +320,23 @@ impl Locks {
                 free,
                 wait_ms,
             }) => {
-                let wait = Duration::from_millis(wait_ms.into());
-                let known_from = cx.now + wait + wait / DRIFT_DIVISOR;
-                self.inherited = Some(Inherited {
+                self.on_handover(epoch, (0, 1), (Part { held, free }, wait_ms), cx.now);
+                Response::Done
+            }
+            Some(Request::HandOverPart {
+                epoch,
+                index,
+                count,
+                held,
+                free,
+                wait_ms,
+            }) => {
+                self.on_handover(
                     epoch,
-                    held,
-                    free,
-                    known_from,
-                });
+                    (index, count),
+                    (Part { held, free }, wait_ms),
+                    cx.now,
+                );
                 Response::Done
             }
             Some(Request::Published { name, token, value }) => {
@@ -374,10 +383,19 @@ impl Locks {
                 );
                 return None;
             }
-            Some(Request::Watch { since }) => return self.on_watch((offer, false), since, cx),
-            Some(Request::WatchExplained { since }) => {
-                return self.on_watch((offer, true), since, cx);
+            Some(Request::Watch { since }) => {
+                return self.on_watch((offer, Form::Plain), since, cx);
             }
+            Some(Request::WatchExplained { since }) => {
+                return self.on_watch((offer, Form::Explained), since, cx);
+            }
+            Some(Request::Follow { since, after: None }) => {
+                return self.on_watch((offer, Form::Paged), since, cx);
+            }
+            Some(Request::Follow { after, .. }) => match self.active_table(cx) {
+                Ok(table) => return Some(table.encode_page(table.held_page(after), Form::Paged)),
+                Err(refusal) => Response::Refused(refusal),
+            },
             Some(request) => self.on_request(request, cx),
             None => Response::Refused(message::Refusal::NotLeading),
         };

@@ -254,6 +254,8 @@ impl Locks {
             | Request::Published { .. }
             | Request::HandOver { .. }
             | Request::HandOverEarly { .. }
+            | Request::HandOverPart { .. }
+            | Request::Follow { .. }
             | Request::Watch { .. } => None,
         };
         let refused = |error: fn(Name) -> LockError| match name.clone() {
@@ -328,6 +330,7 @@ impl Locks {
                 | Response::Stand { .. }
                 | Response::Renewed { .. }
                 | Response::Explained { .. }
+                | Response::Page(_)
                 | Response::Changed { .. },
             )
             | Err(_) => return self.retry_operation(ticket, cx),

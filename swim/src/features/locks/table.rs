@@ -3,18 +3,20 @@
 //! A lock passes to the next waiter when the holder closes its request, or when the full lease has
 //! expired. A new coordinator starts with an empty table. Until the leases of earlier coordinators
 //! have expired, it accepts the claims of holders, and grants no lock whose state it does not know.
-//! A coordinator that resigns gracefully sends its held locks to its successor.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
+
+use hashbrown::HashMap;
 
 use super::change_log::ChangeLog;
 use super::local::REMIND;
-use super::message::{Change, Held, PAST, Request, Terms, Value, Want};
+use super::message::{Change, PAST, Terms, Value, Want};
+use super::pages::Form;
 use super::{LockEnding, LostCause, Token};
 use crate::base::Time;
 use crate::features::leases::PendingPolls;
-use crate::features::leases::{Leading, Requester, Tenure, millis};
+use crate::features::leases::{Leading, Requester, Tenure};
 use crate::history::Epoch;
 use crate::members::Name;
 
@@ -34,12 +36,15 @@ pub(super) struct Table {
     pub(super) settled_from: Time,
     places: u64,
     pub(super) locks: BTreeMap<Name, Lock>,
+    /// The locks by the tokens of their holders.
+    tokens: HashMap<Token, Name>,
     pub(super) past: BTreeMap<Name, VecDeque<Past>>,
+    /// The keys of `past`, by the end of their last holders.
+    past_order: BTreeSet<(Time, Name)>,
     /// Whether the table is known to contain all held locks.
     pub(super) is_complete: bool,
     pub(super) changes: ChangeLog,
-    /// Each poll says whether it has asked for the endings.
-    pub(super) watchers: PendingPolls<bool>,
+    pub(super) watchers: PendingPolls<Form>,
 }
 
 #[derive(Debug, Default)]
@@ -135,16 +140,6 @@ pub(super) struct Past {
     pub(super) ending: Option<LockEnding>,
 }
 
-/// The locks that were held when the previous coordinator resigned.
-#[derive(Debug)]
-pub(super) struct Inherited {
-    pub(super) epoch: Epoch,
-    pub(super) held: Vec<Held>,
-    pub(super) free: Vec<Name>,
-    /// From this time, all other locks are free too.
-    pub(super) known_from: Time,
-}
-
 /// The member that sent a request, and whether its locks are drained.
 pub(super) type Sender<'a> = (&'a Requester, bool);
 
@@ -184,7 +179,9 @@ impl Table {
             settled_from: known_from.min(since + SETTLE_TIME),
             places: 0,
             locks: BTreeMap::new(),
+            tokens: HashMap::new(),
             past: BTreeMap::new(),
+            past_order: BTreeSet::new(),
             is_complete: known_from == since,
             changes: ChangeLog::default(),
             watchers: PendingPolls::default(),
@@ -214,29 +211,31 @@ impl Table {
         });
     }
 
-    /// All held locks, in the form of changes.
-    pub(super) fn all_held(&self) -> Vec<Change> {
-        let held = self.locks.iter().filter_map(|(name, lock)| {
-            let holder = lock.holder.as_ref().filter(|holder| !holder.is_offered)?;
-            Some(Change {
-                name: name.clone(),
-                token: holder.token,
-                member: holder.by.requester.name.clone(),
-                is_held: true,
-            })
-        });
-        held.collect()
+    /// Replaces the holder of a lock.
+    pub(super) fn set_holder(&mut self, name: &Name, holder: Holder) {
+        self.take_holder(name);
+        self.tokens.insert(holder.token, name.clone());
+        let lock = self.locks.entry(name.clone()).or_default();
+        (lock.holder, lock.is_known) = (Some(holder), true);
+    }
+
+    pub(super) fn take_holder(&mut self, name: &Name) -> Option<Holder> {
+        let holder = self.locks.get_mut(name)?.holder.take()?;
+        self.tokens.remove(&holder.token);
+        Some(holder)
+    }
+
+    /// The lock that is held or offered with this token.
+    pub(super) fn with_token(&mut self, token: Token) -> Option<(&Name, &mut Holder)> {
+        let name = self.tokens.get(&token)?;
+        Some((name, self.locks.get_mut(name)?.holder.as_mut()?))
     }
 
     /// Removes the holder of a lock, and records it in the lock's history.
     pub(super) fn end(&mut self, name: &Name, cause: LostCause, now: Time) {
-        let lock = self.locks.get_mut(name);
-        let Some(holder) = lock.and_then(|lock| lock.holder.take()) else {
+        let Some(holder) = self.take_holder(name).filter(|of| !of.is_offered) else {
             return;
         };
-        if holder.is_offered {
-            return;
-        }
         // A holder that stopped renewing is recorded as holding the lock until its last renewal.
         let until = if cause == LostCause::NotRenewed {
             holder.by.heard
@@ -247,6 +246,11 @@ impl Table {
         let member = holder.by.requester.name;
         self.note(name, holder.token, &member, false);
         let past = self.past.entry(name.clone()).or_default();
+        if let Some(last) = past.front() {
+            self.past_order.remove(&(last.until, name.clone()));
+        }
+        self.past_order.insert((until, name.clone()));
+        past.reserve_exact(1);
         past.push_front(Past {
             member,
             token: holder.token,
@@ -260,78 +264,19 @@ impl Table {
             ending: holder.ending,
         });
         past.truncate(PAST);
-        if self.past.len() > PAST_LOCKS {
-            let ended = |past: &VecDeque<Past>| past.front().map(|last| last.until);
-            let oldest = self.past.iter().min_by_key(|(_, past)| ended(past));
-            if let Some(oldest) = oldest.map(|(name, _)| name.clone()) {
-                self.past.remove(&oldest);
-            }
-        }
-    }
-
-    /// Adds the locks that the previous coordinator handed over. No other lock can then be held.
-    pub(super) fn inherit(&mut self, last: Inherited, now: Time) -> Vec<Name> {
-        let names = last.held.iter().map(|held| held.name.clone()).collect();
-        for name in last.free {
-            self.locks.entry(name).or_default().is_known = true;
-        }
-        for held in last.held {
-            let lock = self.locks.entry(held.name.clone()).or_default();
-            lock.is_known = true;
-            // If the holder has already reported, its own information is more accurate.
-            let by = Waiter {
-                requester: held.by,
-                request: held.request,
-                app: None,
-                value: Value::default(),
-                heard: now,
-                is_drained: false,
-                terms: Terms::default(),
-            };
-            let holder = Holder::new(by, held.token, self.tenure.known_from, now);
-            lock.holder.get_or_insert(holder);
-        }
-        self.tenure.known_from = last
-            .known_from
-            .min(self.tenure.known_from)
-            .max(self.settled_from);
-        names
-    }
-
-    /// Freezes the table, and returns what the next coordinator needs of it.
-    pub(super) fn hand_over(&mut self, now: Time) -> Request {
-        self.tenure.is_handed_over = true;
-        let held = self.locks.iter().filter_map(|(name, lock)| {
-            let holder = lock.holder.as_ref().filter(|holder| !holder.is_offered)?;
-            Some(Held {
-                name: name.clone(),
-                by: holder.by.requester.clone(),
-                request: holder.by.request,
-                token: holder.token,
-            })
-        });
-        let (epoch, held) = (self.tenure.epoch, held.collect());
-        if now >= self.tenure.known_from {
-            return Request::HandOver { epoch, held };
-        }
-        let is_free =
-            |lock: &Lock| lock.is_known && lock.holder.as_ref().is_none_or(|of| of.is_offered);
-        let free = self.locks.iter().filter(|(_, lock)| is_free(lock));
-        Request::HandOverEarly {
-            epoch,
-            held,
-            free: free.map(|(name, _)| name.clone()).collect(),
-            wait_ms: millis(self.tenure.known_from.since(now)).saturating_add(1),
+        if self.past.len() > PAST_LOCKS
+            && let Some((_, oldest)) = self.past_order.pop_first()
+        {
+            self.past.remove(&oldest);
         }
     }
 
     /// Whether a member renews these tokens because it does not know of this term yet. That happens
     /// when the same member is the coordinator again.
     pub(super) fn awaits_claims(&self, tokens: &[Token], now: Time) -> bool {
-        let mut held = self.locks.values().filter_map(|lock| lock.holder.as_ref());
         self.tenure.accepts_claims(now)
             && tokens.iter().all(|token| self.tenure.is_earlier(*token))
-            && !held.any(|holder| tokens.contains(&holder.token))
+            && !tokens.iter().any(|token| self.tokens.contains_key(token))
     }
 
     /// The earliest time at which a free lock may be granted.

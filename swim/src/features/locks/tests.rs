@@ -1,8 +1,8 @@
 //! The encoding of lock messages, and the rejection of invalid ones.
 
 use super::message::{
-    Change, Held, Listed, Pause, Queued, Reason, Refusal, Request, Requester, Response, Stand,
-    Terms, Value, WANTS, WANTS_ON_TERMS, Want, decode, encode,
+    Change, Held, Listed, Page, Pause, Queued, Reason, Refusal, Request, Requester, Response,
+    Scope, Stand, Terms, Value, WANTS, WANTS_ON_TERMS, Want, decode, encode,
 };
 use super::{
     Deferral, LockEnding, LockHolder, LockWaiter, LostCause, PastHolder, Token, WaiterStanding,
@@ -191,7 +191,24 @@ fn request_after(request: &Request) -> Option<Request> {
         },
         Request::Pause { .. } => Request::Pauses(vec![pause()]),
         Request::Pauses(_) => Request::Succession { name: lock },
-        Request::Succession { .. } => return None,
+        Request::Succession { .. } => Request::Follow {
+            since: Some((Epoch(1_767_225_601), 41)),
+            after: Some(lock),
+        },
+        Request::Follow { .. } => Request::HandOverPart {
+            epoch: Epoch(1_767_225_601),
+            index: 1,
+            count: 3,
+            held: vec![Held {
+                name: lock,
+                by: requester(),
+                request: 5,
+                token: TOKEN,
+            }],
+            free: vec![name("cron")],
+            wait_ms: 1_200,
+        },
+        Request::HandOverPart { .. } => return None,
     })
 }
 
@@ -290,7 +307,18 @@ fn response_after(response: &Response) -> Option<Response> {
                 stop_ms: Some(60_000),
             }
         }
-        Response::Succession { .. } => return None,
+        Response::Succession { .. } => Response::Page(Page {
+            at: (Epoch(1_767_225_601), 42),
+            scope: Scope::AllHeld,
+            has_more: true,
+            changes: vec![Change {
+                name: name("broker"),
+                token: TOKEN,
+                member: name("m3"),
+                is_held: true,
+            }],
+        }),
+        Response::Page(_) => return None,
     })
 }
 

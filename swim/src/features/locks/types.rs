@@ -250,7 +250,11 @@ pub enum LockError {
     )]
     Unsure(Name),
     /// The cluster has too many locks.
-    #[error("{max} locks are already held or awaited in the cluster: release some first", max = limits::LOCKS)]
+    #[error(
+        "{max} locks are already held or awaited in the cluster, or 1024 while a voter runs a \
+         release before 0.5: release some first",
+        max = limits::LOCKS
+    )]
     TooManyLocks,
     /// The lock has too many waiters.
     #[error("lock {0:?} already has {max} waiters: try again later", max = limits::LOCK_WAITERS)]

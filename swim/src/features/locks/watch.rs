@@ -1,24 +1,34 @@
 //! Watching locks. A member whose programs watch locks long-polls the coordinator for changes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::time::Duration;
 
-use super::message::{self, Change, Refusal, Request, Response};
-use super::table::Table;
+use super::message::{Change, Page, Request, Response, Scope};
 use super::{LockChange, LockUpdate, Locks, Purpose, RETRY, Timer, Token};
-use crate::base::limits;
-use crate::features::calls::{CallOutcome, OfferId};
-use crate::features::leases::{LeaseContext, LongPoll, POLL_TIMEOUT, PendingPolls};
+use crate::features::calls::CallOutcome;
+use crate::features::leases::{LeaseContext, LongPoll, POLL_TIMEOUT};
 use crate::history::Epoch;
 use crate::members::Name;
 
-/// A watch of the held locks, with the token and the member of each.
-pub(super) type Watching = LongPoll<BTreeMap<Name, (Token, Name)>>;
+pub(super) type Watching = LongPoll<Holders>;
+
+/// The watching member's copy of the held locks.
+#[derive(Debug, Default)]
+pub(super) struct Holders {
+    /// False while the initial state arrives, which is not reported as changes.
+    is_current: bool,
+    held: BTreeMap<Name, (Token, Name)>,
+    /// While the held locks are being listed, the last name of the previous page.
+    after: Option<Name>,
+    /// The last change that such a page has reflected. Earlier changes may still arrive.
+    listed_at: u64,
+}
 
 impl Locks {
     /// Whether locks are watched, and their initial state has yet to arrive.
     pub(crate) fn is_starting_watch(&self) -> bool {
-        self.watching.is_wanted && self.watching.seen.is_none()
+        self.watching.is_wanted && !self.watching.known.is_current
     }
 
     /// Starts or stops watching all locks.
@@ -42,8 +52,14 @@ impl Locks {
     pub(super) fn poll_changes(&mut self, cx: &mut LeaseContext<'_>) {
         if let Some((to, epoch)) = self.watching.begin(cx) {
             let since = self.watching.seen;
+            let after = &mut self.watching.known.after;
+            after.take_if(|_| since.is_none_or(|(of, _)| of != epoch));
             let watch = match cx.member_before_failures() {
                 Some(_) => Request::Watch { since },
+                None if cx.knows_lock_options(&to) == Some(true) => Request::Follow {
+                    since,
+                    after: after.clone(),
+                },
                 None => Request::WatchExplained { since },
             };
             self.call(Purpose::Watch(epoch), &to, &watch, POLL_TIMEOUT, cx);
@@ -59,38 +75,95 @@ impl Locks {
         if !self.watching.end(of) {
             return;
         }
-        let Ok(Response::Changed { at, whole, changes }) = response else {
-            return self.timers.set(Timer::Watch, cx.now + RETRY);
+        let page = match response {
+            Ok(Response::Page(page)) => page,
+            Ok(Response::Changed { at, whole, changes }) => {
+                self.watching.known.after = None;
+                let scope = if whole {
+                    Scope::AllHeld
+                } else {
+                    Scope::Changes
+                };
+                Page {
+                    at,
+                    scope,
+                    has_more: false,
+                    changes,
+                }
+            }
+            _ => return self.timers.set(Timer::Watch, cx.now + RETRY),
         };
-        // The first response is the initial state, which is not reported as changes.
-        let is_news = self.watching.seen.replace(at).is_some();
-        if whole {
-            let gone = |name: &Name| !changes.iter().any(|change| change.name == *name);
-            let held = &self.watching.known;
-            let gone: Vec<Name> = held.keys().filter(|name| gone(name)).cloned().collect();
-            for name in gone {
-                self.note_free(name);
-            }
+        let has_more = page.has_more;
+        match page.scope {
+            Scope::Changes => self.apply_changes(page),
+            Scope::SomeHeld | Scope::AllHeld => self.apply_listing(page),
         }
-        for change in changes {
-            if change.is_held {
-                self.note_held(change, is_news);
-            } else if self.watching.known.get(&change.name).map(|held| held.0) == Some(change.token)
-            {
-                self.note_free(change.name);
-            }
-        }
-        match self.watching.pause() {
+        self.watching.known.is_current |= !has_more;
+        match (!has_more).then(|| self.watching.pause()).flatten() {
             Some(pause) => self.timers.set(Timer::Watch, cx.now + pause),
             None => self.poll_changes(cx),
         }
     }
 
-    fn note_held(&mut self, change: Change, is_news: bool) {
+    fn apply_changes(&mut self, page: Page) {
+        let before = self.watching.seen.replace(page.at);
+        let listed_at = self.watching.known.listed_at;
+        let overlaps = before.is_some_and(|(epoch, seen)| epoch == page.at.0 && seen < listed_at);
+        for change in page.changes {
+            let known = self
+                .watching
+                .known
+                .held
+                .get(&change.name)
+                .map(|held| held.0);
+            if change.is_held && !(overlaps && known > Some(change.token)) {
+                self.note_held(change);
+            } else if known == Some(change.token) {
+                self.note_free(change.name);
+            }
+        }
+    }
+
+    /// The changes continue from the position of the first page.
+    fn apply_listing(&mut self, page: Page) {
+        let known = &mut self.watching.known;
+        let last = page
+            .changes
+            .last()
+            .filter(|_| page.has_more)
+            .map(|of| of.name.clone());
+        let after = std::mem::replace(&mut known.after, last.clone());
+        if after.is_none() {
+            self.watching.seen = Some(page.at);
+        }
+        known.listed_at = page.at.1;
+        if page.scope == Scope::AllHeld {
+            let listed: BTreeSet<&Name> = page.changes.iter().map(|of| &of.name).collect();
+            let names = known.held.range((
+                after.map_or(Bound::Unbounded, Bound::Excluded),
+                Bound::Unbounded,
+            ));
+            let names = names
+                .map(|(name, _)| name)
+                .take_while(|name| last.as_ref().is_none_or(|last| *name <= last));
+            for name in names
+                .filter(|name| !listed.contains(name))
+                .cloned()
+                .collect::<Vec<_>>()
+            {
+                self.note_free(name);
+            }
+        }
+        page.changes
+            .into_iter()
+            .for_each(|change| self.note_held(change));
+    }
+
+    fn note_held(&mut self, change: Change) {
         let (name, token, member) = (change.name, change.token, change.member);
         let held = (token, member.clone());
-        let before = self.watching.known.insert(name.clone(), held);
-        if is_news && before.is_none_or(|(before, _)| before != token) {
+        let before = self.watching.known.held.insert(name.clone(), held);
+        if self.watching.known.is_current && before.is_none_or(|(before, _)| before != token) {
             self.news.push_back(LockUpdate::Changed(LockChange {
                 name,
                 token,
@@ -101,7 +174,8 @@ impl Locks {
     }
 
     fn note_free(&mut self, name: Name) {
-        if let Some((token, member)) = self.watching.known.remove(&name) {
+        let known = &mut self.watching.known;
+        if let Some((token, member)) = known.held.remove(&name).filter(|_| known.is_current) {
             self.news.push_back(LockUpdate::Changed(LockChange {
                 name,
                 token,
@@ -109,84 +183,5 @@ impl Locks {
                 is_held: false,
             }));
         }
-    }
-
-    /// Registers a member's long poll for the changes after `since`.
-    pub(super) fn on_watch(
-        &mut self,
-        poll: (OfferId, bool),
-        since: Option<(Epoch, u64)>,
-        cx: &mut LeaseContext<'_>,
-    ) -> Option<Vec<u8>> {
-        let table = match self.active_table(cx) {
-            Ok(table) => table,
-            Err(refusal) => return Some(message::encode(&Response::Refused(refusal))),
-        };
-        if let Some(oldest) = table.watchers.add(poll, since, table.epoch()) {
-            let refusal = Response::Refused(Refusal::NotLeading);
-            cx.respond(oldest, message::encode(&refusal));
-        }
-
-        self.notify_watchers(cx);
-        None
-    }
-
-    /// Answers the long polls that have not seen the last change.
-    pub(super) fn notify_watchers(&mut self, cx: &mut LeaseContext<'_>) {
-        let Some(table) = &mut self.table else {
-            return;
-        };
-        for (offer, is_explained, seen) in table.watchers.take_behind(table.changes.last()) {
-            cx.respond(offer, table.watch_response(seen, is_explained));
-        }
-    }
-
-    /// Refuses the pending long polls because this member is no longer the coordinator.
-    pub(super) fn dismiss_watchers(
-        &mut self,
-        watchers: PendingPolls<bool>,
-        cx: &mut LeaseContext<'_>,
-    ) {
-        for (offer, ..) in watchers.0 {
-            let body = message::encode(&Response::Refused(Refusal::NotLeading));
-            cx.respond(offer, body);
-        }
-    }
-}
-
-impl Table {
-    /// Encodes the changes after `seen`, or else as many of the held locks as fit into a call.
-    pub(super) fn watch_response(&self, seen: Option<u64>, is_explained: bool) -> Vec<u8> {
-        if let Some(missed) = seen.and_then(|seen| self.changes.after(seen))
-            && let Some(body) = self.encode_changes((false, &missed), is_explained)
-        {
-            return body;
-        }
-        let (mut whole, mut held) = (self.is_complete, self.all_held());
-        loop {
-            if let Some(body) = self.encode_changes((whole, &held), is_explained) {
-                return body;
-            }
-            held.truncate(held.len() / 2);
-            whole = false;
-        }
-    }
-
-    /// Returns `None` if the changes do not fit into a call, even without their endings.
-    fn encode_changes(
-        &self,
-        (whole, changes): (bool, &[Change]),
-        is_explained: bool,
-    ) -> Option<Vec<u8>> {
-        let response = Response::Changed {
-            at: (self.epoch(), self.changes.last()),
-            whole,
-            changes: changes.to_vec(),
-        };
-        let ended = changes.iter().filter(|change| !change.is_held);
-        let ended = ended.map(|change| (&change.name, change.token));
-        let explained = is_explained.then(|| self.explain(&response, ended));
-        let mut bodies = explained.iter().chain([&response]).map(message::encode);
-        bodies.find(|body| body.len() <= limits::CALL_BYTES)
     }
 }

@@ -6,7 +6,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::endpoint::Endpoint;
+use super::endpoint::{Endpoint, Listing, ServiceUpdate};
+use super::index::{Extent, Index};
 use super::published::{Published, is_over};
 use crate::base::{LockTiming, Time, Timers, limits};
 use crate::features::feature::FeatureContext;
@@ -33,10 +34,7 @@ pub(super) struct Catalog {
     members: BTreeMap<Name, Entry>,
     /// Those that have retained endpoints.
     retaining: BTreeSet<Name>,
-    /// The number of endpoints of each known service.
-    counts: BTreeMap<String, usize>,
-    /// The services that changed since they were last polled. `None` if nobody polls.
-    changed: Option<BTreeSet<String>>,
+    services: Index,
     timers: Timers<Timer>,
 }
 
@@ -140,17 +138,24 @@ fn time_to_resume(cx: &FeatureContext<'_>) -> Duration {
 
 impl Catalog {
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
-        self.counts.keys().map(String::as_str)
+        self.services.names()
     }
 
     /// `None` if the service is unknown.
-    pub(super) fn endpoints(&self, service: &str) -> Option<Vec<Endpoint>> {
-        let count = *self.counts.get(service)?;
-        let all = self
-            .members
-            .values()
-            .flat_map(|entry| entry.endpoints(Some(service)));
-        Some(all.take(count).collect())
+    pub(super) fn listing(&self, service: &str, has_quorum: bool) -> Option<Listing> {
+        let members = self.services.members(service)?;
+        Some(Listing::new(self.endpoints(service, members), has_quorum))
+    }
+
+    fn endpoints<'a>(
+        &self,
+        service: &str,
+        members: impl Iterator<Item = &'a Name>,
+    ) -> Vec<Endpoint> {
+        let entries = members.filter_map(|name| self.members.get(name));
+        entries
+            .flat_map(|entry| entry.endpoints(Some(service)))
+            .collect()
     }
 
     pub(super) fn manifest(&self, name: &Name, hash: u64) -> Option<&Manifest> {
@@ -163,15 +168,19 @@ impl Catalog {
 
     /// The retained endpoints with their expiry, in the order of members and apps.
     pub(super) fn retained(&self) -> impl Iterator<Item = &(Endpoint, Time)> {
-        self.members
-            .values()
-            .flat_map(|entry| entry.retained.values())
+        let entries = self
+            .retaining
+            .iter()
+            .filter_map(|name| self.members.get(name));
+        entries.flat_map(|entry| entry.retained.values())
     }
 
     /// The services without endpoints, each with the time at which it is forgotten.
-    pub(super) fn unused(&self) -> impl Iterator<Item = (&String, Time)> {
-        let unused = self.counts.iter().filter(|(_, count)| **count == 0);
-        unused.filter_map(|(name, _)| Some((name, self.timers.due(&Timer::Unused(name.clone()))?)))
+    pub(super) fn unused(&self) -> impl Iterator<Item = (&str, Time)> {
+        let due = |name: &str| self.timers.due(&Timer::Unused(name.to_owned()));
+        self.services
+            .unused()
+            .filter_map(move |name| Some((name, due(name)?)))
     }
 
     /// Applies a member's entry in the table. Returns the hash of the manifest that is missing.
@@ -212,24 +221,49 @@ impl Catalog {
 
     /// Remembers a service that has no endpoints.
     pub(super) fn adopt_unused(&mut self, service: String, left: Duration, now: Time) {
-        if !self.counts.contains_key(&service) {
-            self.mark_changed(&service);
+        if self.services.members(&service).is_none() {
             self.remember(service, now + left.min(limits::SERVICE_KEPT));
         }
     }
 
     pub(super) fn track_changes(&mut self) {
-        self.changed = Some(self.counts.keys().cloned().collect());
+        self.services.track_changes();
     }
 
-    pub(super) fn mark_all_changed(&mut self) {
-        if let Some(changed) = &mut self.changed {
-            changed.extend(self.counts.keys().cloned());
+    /// Whether there is a quorum matters only to the endpoints of unreachable members.
+    pub(super) fn on_quorum_change(&mut self) {
+        let published = self
+            .members
+            .values()
+            .filter_map(|entry| entry.published.as_ref());
+        for published in published.filter(|of| of.is_unreachable || !of.is_admitted) {
+            published
+                .endpoints(None)
+                .for_each(|of| self.services.mark_changed(&of));
         }
     }
 
-    pub(super) fn poll_change(&mut self) -> Option<String> {
-        self.changed.as_mut()?.pop_first()
+    pub(super) fn poll_change(&mut self, has_quorum: bool) -> Option<String> {
+        Some(self.services.poll_change(has_quorum)?.0)
+    }
+
+    pub(super) fn poll_update(&mut self, has_quorum: bool) -> Option<ServiceUpdate> {
+        let (name, extent) = self.services.poll_change(has_quorum)?;
+        let (members, listing) = match extent {
+            Extent::Whole => (None, self.listing(&name, has_quorum)),
+            Extent::Members { names, is_stale } => {
+                let endpoints = self.endpoints(&name, names.iter());
+                (
+                    Some(names),
+                    Some(Listing::with_staleness(endpoints, has_quorum, is_stale)),
+                )
+            }
+        };
+        Some(ServiceUpdate {
+            name,
+            members,
+            listing,
+        })
     }
 
     pub(super) fn next_timer(&self) -> Option<Time> {
@@ -244,10 +278,7 @@ impl Catalog {
                 Timer::Retained(name) => self.change(&name, now, |entry| {
                     entry.retained.retain(|_, (_, until)| *until > now);
                 }),
-                Timer::Unused(service) => {
-                    self.counts.remove(&service);
-                    self.mark_changed(&service);
-                }
+                Timer::Unused(service) => self.services.forget(&service),
                 Timer::Unreachable(name) => unreachable.push(name),
             }
         }
@@ -256,7 +287,11 @@ impl Catalog {
 
     /// Changes one member's endpoints, and updates everything that depends on them.
     fn change(&mut self, name: &Name, now: Time, change: impl FnOnce(&mut Entry)) {
-        let mut entry = self.members.remove(name).unwrap_or_default();
+        let mut entry = self
+            .members
+            .get_mut(name)
+            .map(std::mem::take)
+            .unwrap_or_default();
         let before: Vec<Endpoint> = entry.endpoints(None).collect();
         change(&mut entry);
         let after: Vec<Endpoint> = entry.endpoints(None).collect();
@@ -278,47 +313,29 @@ impl Catalog {
         }
         if entry.published.is_some() || !entry.retained.is_empty() {
             self.members.insert(name.clone(), entry);
+        } else {
+            self.members.remove(name);
         }
         for added in after.iter().filter(|endpoint| !before.contains(endpoint)) {
-            let service = &added.service.name;
-            self.mark_changed(service);
-            match self.counts.get_mut(service) {
-                Some(count) if *count > 0 => *count += 1,
-                Some(_) | None => {
-                    self.timers.cancel(&Timer::Unused(service.clone()));
-                    self.counts.insert(service.clone(), 1);
-                }
+            if self.services.add(added) {
+                self.timers
+                    .cancel(&Timer::Unused(added.service.name.clone()));
             }
         }
         for removed in before.iter().filter(|endpoint| !after.contains(endpoint)) {
             let service = &removed.service.name;
-            self.mark_changed(service);
-            let count = self
-                .counts
-                .get_mut(service)
-                .expect("every endpoint is counted");
-            *count -= 1;
-            if *count == 0 {
-                self.counts.remove(service);
+            let has_another = after.iter().any(|of| of.service.name == *service);
+            if self.services.remove(removed, has_another) {
+                self.services.forget(service);
                 self.remember(service.clone(), now + limits::SERVICE_KEPT);
             }
         }
     }
 
     fn remember(&mut self, service: String, until: Time) {
-        if self.counts.len() < limits::SERVICES_KEPT {
-            self.timers.set(Timer::Unused(service.clone()), until);
-            self.counts.insert(service, 0);
-        }
-    }
-
-    fn mark_changed(&mut self, service: &str) {
-        if let Some(changed) = self
-            .changed
-            .as_mut()
-            .filter(|changed| !changed.contains(service))
-        {
-            changed.insert(service.to_owned());
+        if self.services.len() < limits::SERVICES_KEPT {
+            self.services.add_unused(&service);
+            self.timers.set(Timer::Unused(service), until);
         }
     }
 }

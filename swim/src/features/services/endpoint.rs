@@ -46,6 +46,18 @@ pub struct Listing {
     pub is_stale: bool,
 }
 
+/// A change of a service; see [`Node::poll_service_update`](crate::Node::poll_service_update).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ServiceUpdate {
+    /// The name of the service.
+    pub name: String,
+    /// The members whose endpoints are replaced, sorted. `None` stands for all.
+    pub members: Option<Vec<Name>>,
+    /// The present endpoints of those members. `None` if the service was forgotten.
+    pub listing: Option<Listing>,
+}
+
 /// How far this member's copy of the endpoints can be trusted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CatalogState {
@@ -81,6 +93,15 @@ impl Listing {
         let is_stale = !has_quorum
             && ready().next().is_some()
             && ready().all(|endpoint| endpoint.is_unreachable);
+        Listing::with_staleness(endpoints, has_quorum, is_stale)
+    }
+
+    /// The same for some endpoints of a service, none of which belongs to a lock.
+    pub(super) fn with_staleness(
+        mut endpoints: Vec<Endpoint>,
+        has_quorum: bool,
+        is_stale: bool,
+    ) -> Listing {
         for endpoint in &mut endpoints {
             let is_avoided = match has_quorum {
                 true => endpoint.is_agreed_unreachable,

@@ -4,7 +4,6 @@
 //! gossip backwards, and the owner of a manifest serves only a few members in any cluster.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::catalog::Catalog;
@@ -144,7 +143,7 @@ impl Fetches {
         ticket: Ticket,
         response: Option<Response>,
         now: Time,
-    ) -> Vec<(Name, Arc<Manifest>)> {
+    ) -> Vec<(Name, Manifest)> {
         let Some(batch) = self.requests.remove(&ticket) else {
             return Vec::new();
         };
@@ -172,7 +171,7 @@ impl Fetches {
                 .and_then(Manifest::decode)
                 .filter(|manifest| manifest.hash == hash)
             {
-                Some(manifest) => received.push((member, Arc::new(manifest))),
+                Some(manifest) => received.push((member, manifest)),
                 None if is_own_source => {
                     let delay = RETRY * 2_u32.pow(wanted.attempts.min(16));
                     wanted.due = Some(now + delay.min(RETRY_MAX));

@@ -7,8 +7,10 @@
 mod catalog;
 mod endpoint;
 mod fetch;
+mod index;
 mod message;
 mod published;
+mod sharing;
 mod startup;
 
 use std::sync::Arc;
@@ -20,7 +22,7 @@ use crate::features::feature::{Feature, FeatureContext, decode, encode};
 use crate::members::{MANIFESTS_SINCE, Manifest, Name};
 use crate::runtime::{Change, Deadline, Topic};
 use catalog::Catalog;
-pub use endpoint::{CatalogState, Endpoint, Listing};
+pub use endpoint::{CatalogState, Endpoint, Listing, ServiceUpdate};
 use fetch::Fetches;
 use message::{Request, Response};
 use startup::Startup;
@@ -29,6 +31,7 @@ use startup::Startup;
 pub(crate) struct Services {
     catalog: Catalog,
     fetches: Fetches,
+    definitions: sharing::Definitions,
     startup: Startup,
     /// This member's manifest, which outlives its instance.
     own: Option<Arc<Manifest>>,
@@ -50,12 +53,15 @@ impl Services {
     }
 
     pub(crate) fn listing(&self, service: &str) -> Option<Listing> {
-        let endpoints = self.catalog.endpoints(service)?;
-        Some(Listing::new(endpoints, self.startup.has_quorum()))
+        self.catalog.listing(service, self.startup.has_quorum())
     }
 
     pub(crate) fn poll_change(&mut self) -> Option<String> {
-        self.catalog.poll_change()
+        self.catalog.poll_change(self.startup.has_quorum())
+    }
+
+    pub(crate) fn poll_update(&mut self) -> Option<ServiceUpdate> {
+        self.catalog.poll_update(self.startup.has_quorum())
     }
 
     /// Brings the catalog up to date with a member's entry in the table.
@@ -75,7 +81,7 @@ impl Services {
         let had_quorum = self.startup.has_quorum();
         self.startup.advance(self.fetches.is_settled(), cx);
         if had_quorum != self.startup.has_quorum() {
-            self.catalog.mark_all_changed();
+            self.catalog.on_quorum_change();
         }
     }
 }
@@ -113,6 +119,7 @@ impl Feature for Services {
             self.startup.on_response(response, &mut self.catalog, cx);
         } else {
             for (name, manifest) in self.fetches.on_response(ticket, response, cx.now) {
+                let manifest = self.definitions.share(manifest);
                 self.refresh(&name, Some(manifest), cx);
             }
         }

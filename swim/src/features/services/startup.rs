@@ -210,7 +210,8 @@ impl Startup {
         let unused = catalog
             .unused()
             .take_while(|(service, _)| fits(service.len() + 8));
-        let unused = unused.map(|(service, until)| (service.clone(), millis(until.since(cx.now))));
+        let unused =
+            unused.map(|(service, until)| (service.to_owned(), millis(until.since(cx.now))));
         page.unused = unused.collect();
         // Until this node knows the new instance, it may not have retained the previous one's.
         let knows_sender = cx

@@ -43,8 +43,8 @@ impl Shards {
     }
 
     pub(super) fn drop_table(&mut self, cx: &mut LeaseContext<'_>) {
-        let watchers = self.table.take().map(|table| table.watchers.0);
-        for (offer, ..) in watchers.into_iter().flatten() {
+        let watchers = self.table.take().map(|table| table.watchers.into_offers());
+        for offer in watchers.into_iter().flatten() {
             cx.respond(
                 offer,
                 crate::features::feature::encode(&Response::NotLeading),

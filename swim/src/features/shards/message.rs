@@ -8,7 +8,7 @@ use super::{
 };
 use crate::base::bounded::at_most;
 use crate::base::{Token, limits};
-use crate::features::feature::encode;
+pub(super) use crate::features::leases::Room;
 use crate::features::leases::{Failure, Requester};
 use crate::history::Epoch;
 use crate::members::Name;
@@ -201,21 +201,4 @@ pub(super) struct Change {
     pub(super) owner: Option<ShardOwner>,
     #[serde(deserialize_with = "at_most::<{ SHARDS }, _, _>")]
     pub(super) shards: Vec<u32>,
-}
-
-/// The room that is left in the body of a call.
-pub(super) struct Room(usize);
-
-impl Room {
-    /// The room for the items of a message whose other parts take at most `head` bytes.
-    pub(super) fn after(head: usize) -> Room {
-        Room(limits::CALL_BYTES - head)
-    }
-
-    /// Takes the room for an item. Once one has not fitted, no other does.
-    pub(super) fn fits(&mut self, item: &impl Serialize) -> bool {
-        let left = self.0.checked_sub(encode(item).len());
-        self.0 = left.unwrap_or(0);
-        left.is_some()
-    }
 }

@@ -154,7 +154,7 @@ impl Shards {
 
     /// Answers the long polls that have not seen the last change.
     pub(super) fn notify_watchers(&mut self, cx: &mut LeaseContext<'_>) {
-        let Some(table) = self.table.as_mut().filter(|of| !of.watchers.0.is_empty()) else {
+        let Some(table) = self.table.as_mut().filter(|of| !of.watchers.is_empty()) else {
             return;
         };
         table.number_changes();

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::{Kind, Name, Statement, Table, kind, limits};
+use super::{Kind, Member, Name, Statement, Table, filled, kind, limits};
 
 impl Table {
     /// Whether the member is already in the table, or can be added.
@@ -33,6 +33,16 @@ impl Table {
     /// Whether any member is unreachable or has left.
     pub(crate) fn has_absent(&self) -> bool {
         self.index.len() > self.present.len() + 1
+    }
+
+    /// The members that are unreachable.
+    pub(crate) fn lost(&self) -> impl Iterator<Item = &Member> {
+        self.lost.iter().map(|id| filled(&self.slots, id))
+    }
+
+    /// The numbers of members that are unreachable, and that have left.
+    pub(crate) fn absent(&self) -> (usize, usize) {
+        (self.lost.len(), self.len() - self.counted())
     }
 
     pub(super) fn is_crowded(&self, at: IpAddr) -> bool {

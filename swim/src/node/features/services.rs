@@ -6,7 +6,7 @@ use crate::base::Time;
 use crate::features::leases::LeaseContext;
 use crate::features::ledgers::{LedgerHistory, Ledgers};
 use crate::features::locks::Locks;
-use crate::features::services::{CatalogState, Listing, Services};
+use crate::features::services::{CatalogState, Listing, ServiceUpdate, Services};
 use crate::features::shards::Shards;
 use crate::members::{AppHealth, Attachment, ServiceError};
 use crate::node::Node;
@@ -151,5 +151,25 @@ impl Node {
     #[must_use]
     pub fn poll_service_change(&mut self) -> Option<String> {
         self.features.get_mut::<Services>().poll_change()
+    }
+
+    /// The same with the endpoints that have changed, for a caller that keeps a copy. It takes from
+    /// the same queue, and its cost does not depend on the size of the service.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
+    /// use muster_swim::{Registration, Service};
+    ///
+    /// node.open_catalog(std::time::Duration::ZERO, now);
+    /// drain(&mut node);
+    /// node.attach_service("web-1", &Registration::new(Service::new("web", 8080)), None, now)?;
+    /// let update = node.poll_service_update().ok_or("no change")?;
+    /// assert_eq!(update.listing, node.service("web"));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    #[must_use]
+    pub fn poll_service_update(&mut self) -> Option<ServiceUpdate> {
+        self.features.get_mut::<Services>().poll_update()
     }
 }

@@ -8,7 +8,8 @@ use super::{claim, fullest_tags, ms, name, secs};
 use crate::base::{Config, limits};
 use crate::members::{Instance, NameHash, Status};
 use crate::runtime::ToDetection;
-use crate::wire::{Frame, Message, RelayTarget, Update};
+use crate::wire::{CallMessage, Frame, Message, Refusal, RelayTarget, Update};
+use crate::{CallOutcome, CallUpdate, NewCall, NotDone, Target};
 
 fn crowd(count: usize) -> Vec<Peer> {
     let named = |n: usize| {
@@ -62,6 +63,62 @@ fn streams_beyond_the_limit_are_refused() {
     assert_eq!(node.state("a"), "suspect");
     node.closed(streams[0], crate::StreamEnd::Closed);
     node.accept();
+}
+
+#[test]
+fn a_caller_beyond_the_limit_is_told_so() {
+    let mut node = TestNode::new();
+    let mut call_from = |at: usize| {
+        let (stream, cluster, from) = (node.accept(), name("test"), name(&format!("p{at}")));
+        node.read(
+            stream,
+            &Frame::Call(CallMessage::Hello {
+                cluster,
+                from,
+                instance: Instance(1),
+            }),
+        );
+        node.frames(stream)
+    };
+    assert!((0..limits::CALLERS).all(|at| !call_from(at).1));
+    assert_eq!(
+        call_from(limits::CALLERS),
+        (vec![Frame::Refuse(Refusal::Full)], true)
+    );
+    assert!(!call_from(0).1, "a caller may replace its stream");
+    assert_responsive(&mut node);
+}
+
+#[test]
+fn a_call_to_a_member_with_too_many_callers_is_not_done() {
+    let mut node = TestNode::new();
+    node.meet(&[&peer("a", 11)]);
+    node.discard_pending();
+    let call = NewCall {
+        target: Target::Member(name("a")),
+        topic: name("work"),
+        body: Vec::new(),
+        deadline: secs(60),
+        instance: None,
+        key: None,
+        redeliver: false,
+        answers: true,
+    };
+    node.call(|node, now| node.call(call, now)).unwrap();
+    let (stream, _) = node.connects()[0];
+    node.connected(stream);
+    node.read(stream, &Frame::Refuse(Refusal::Full));
+    let update = node.node.poll_call();
+    assert!(
+        matches!(
+            update,
+            Some(CallUpdate::Told {
+                outcome: CallOutcome::NotDone(NotDone::Full),
+                ..
+            })
+        ),
+        "{update:?}"
+    );
 }
 
 #[test]

@@ -175,6 +175,29 @@ fn a_joiner_does_not_keep_a_lost_member_alive() {
 }
 
 #[test]
+fn of_too_many_lost_members_every_node_keeps_those_that_were_started_first() {
+    let a = peer("a", 11);
+    let lost = |at: usize| Peer {
+        instance: crate::Instance(1000 + at as u64),
+        ..peer(Box::leak(format!("x{}", at * 7919 % 10_007).into_boxed_str()), 12)
+    };
+    let mut all: Vec<Peer> = (0..limits::DEAD + 20).map(lost).collect();
+    let kept = |all: &[Peer]| {
+        let mut node = TestNode::with(forgetful(secs(600)), identity("me", 1, 100));
+        for of in all {
+            node.wait_among(&[&a], ms(50));
+            receive_lost(&mut node, &a, of, 0);
+        }
+        node.wait_among(&[&a], secs(2));
+        let lost = node.node.members().filter(|of| of.state == crate::State::Unreachable);
+        lost.map(|of| of.instance.0).collect::<std::collections::BTreeSet<_>>()
+    };
+    assert!(kept(&all).into_iter().eq(1000..1000 + limits::DEAD as u64));
+    all.reverse();
+    assert!(kept(&all).into_iter().eq(1000..1000 + limits::DEAD as u64));
+}
+
+#[test]
 fn a_departed_member_is_remembered_for_a_day() {
     let (mut node, a, b, _) = with_a_lost_member();
     let gone = super::claim("b", b.instance, b.incarnation, Status::Left, "b");

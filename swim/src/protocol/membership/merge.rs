@@ -1,4 +1,4 @@
-//! Merges what peers say about members into the table, and forgets members that are long gone.
+//! Merges what peers say about members into the table.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -7,11 +7,9 @@ use std::time::Duration;
 use super::{Context, Membership, Timer, notify_catalog, notify_coordinator, spread};
 use crate::agreement::Input as ToReplica;
 use crate::base::{Lifecycle, limits};
-use crate::history::Verdict;
-use crate::members::ring::RingSet;
-use crate::members::{MemberId, Merge, Name, NameRef, Rank, Record, RecordRef, Statement, Status};
+use crate::members::{MemberId, Merge, Name, NameRef, Rank, RecordRef, Statement, Status};
 use crate::runtime::{
-    Change, Priority, ToDetection, ToGossip, ToParticipation, ToSync, UnreachableCause, inbound,
+    Change, Priority, ToDetection, ToParticipation, ToSync, UnreachableCause, inbound,
 };
 use crate::wire::{Datagram, Entry, Header, Update};
 
@@ -84,7 +82,6 @@ impl Membership {
             let name = held.record.name.clone();
             cx.stats.dropped.absurd += 1;
             self.timers.cancel(&Timer::Suspicion(name.clone()));
-            self.timers.cancel(&Timer::Forget(name.clone()));
             self.remove(&name, cx);
             cx.emit(ToSync::Pull(from));
         } else if is_newer && cx.config.parts.push_pull.is_none() {
@@ -113,22 +110,6 @@ impl Membership {
         }
     }
 
-    /// In a full table, a newcomer replaces the member that has been gone longest and is not in the
-    /// view.
-    pub(crate) fn make_room_for(&mut self, name: &Name, cx: &mut Context<'_>) {
-        let agreed = cx.agreed;
-        let is_in_view =
-            |record: &Record| agreed.succeeds_a_member(record.name.as_str(), record.instance);
-        if self.table.id(name.as_str()).is_none()
-            && let Some(gone) = self
-                .table
-                .eviction_candidate(|held| !is_in_view(&held.record))
-        {
-            self.timers.cancel(&Timer::Forget(gone.clone()));
-            self.forget(&gone, cx);
-        }
-    }
-
     /// Merges a statement about another member. If it is news, reports and spreads it.
     pub(super) fn merge(
         &mut self,
@@ -150,9 +131,6 @@ impl Membership {
         };
         match before.as_ref().map(|before| before.status) {
             None => {
-                if self.forgotten.remove(&name).is_some() {
-                    self.timers.cancel(&Timer::Forget(name.clone()));
-                }
                 if cx.local.lifecycle == Lifecycle::Joining {
                     cx.emit(ToParticipation::MemberAdded);
                 }
@@ -207,74 +185,6 @@ impl Membership {
         self.prune_unrecorded_apps(id);
     }
 
-    /// Spreads a leave message on behalf of a dead member. Its verdict stands, and it refutes the
-    /// message if it still runs.
-    pub(super) fn dismiss(&mut self, name: &Name, cx: &mut Context<'_>) {
-        let verdict = self
-            .info(name.as_str(), cx.agreed)
-            .and_then(|info| info.verdict);
-        let held = self
-            .table
-            .get(name.as_str())
-            .map(|member| &member.statement);
-        if let Some(held) = held.filter(|held| held.status == Status::Unreachable)
-            && verdict == Some(Verdict::Dead)
-        {
-            let (record, status) = (Arc::clone(&held.record), Status::Left);
-            self.merge(Statement { record, status }, None, cx);
-        }
-    }
-
-    /// A member has left the rings, on some of which this node had `watched` it.
-    pub(super) fn on_absent(
-        &mut self,
-        name: &Name,
-        watched: RingSet,
-        forget_after: Duration,
-        cx: &mut Context<'_>,
-    ) {
-        if !watched.is_empty() {
-            cx.emit(ToDetection::SuccessorLost(watched));
-        }
-        self.timers
-            .set(Timer::Forget(name.clone()), cx.now + forget_after);
-    }
-
-    /// Forgets a member. That it was unreachable is kept a while longer, because peers forget it at
-    /// other times and must not bring it back.
-    pub(super) fn forget(&mut self, name: &Name, cx: &mut Context<'_>) {
-        if self.forgotten.remove(name).is_some() {
-            return;
-        }
-        // A member of the view stays, however long nobody can decide about it. So does a later
-        // instance that came and went, or the older one would count again.
-        let held = self
-            .table
-            .get(name.as_str())
-            .map(|member| &member.statement.record);
-        if held.is_some_and(|held| cx.agreed.succeeds_a_member(name.as_str(), held.instance)) {
-            return self
-                .timers
-                .set(Timer::Forget(name.clone()), cx.now + cx.config.forget_after);
-        }
-        let removed = self.remove(name, cx);
-        if let Some(statement) = removed.filter(|held| held.status == Status::Unreachable)
-            && self.forgotten.len() < limits::MEMBERS
-        {
-            self.forgotten.insert(name.clone(), statement.rank());
-            self.timers
-                .set(Timer::Forget(name.clone()), cx.now + limits::TOMBSTONE);
-        }
-    }
-
-    fn remove(&mut self, name: &Name, cx: &mut Context<'_>) -> Option<Statement> {
-        cx.emit(ToGossip::Withdraw(self.table.id(name.as_str())?));
-        self.unrecorded.remove(name);
-        let removed = self.table.forget(name, cx.now)?;
-        notify_catalog(&removed.record, None, cx);
-        Some(removed)
-    }
-
     /// A record says that its member is alive.
     fn merge_record(
         &mut self,
@@ -289,6 +199,9 @@ impl Membership {
             return self.on_claim_about_me(rank, Some(record.addr), cx);
         }
         if self.is_implausible(rank, known, cx) {
+            return;
+        }
+        if known.is_none() && self.repeat_departure(record, rank, cx) {
             return;
         }
         let held = known.map(|id| &self.table.member(id).statement);
@@ -314,7 +227,12 @@ impl Membership {
         if let Some(keeper) = keeper.filter(|of| of.addr != record.addr) {
             return cx.emit(ToDetection::Probe(keeper.name.clone()));
         }
-        let status = cx.agreed.status_under_verdict(name, rank);
+        let has_ended = held.is_some_and(|held| held.record.instance == rank.instance)
+            && known.is_some_and(|id| self.table.member(id).end.is_some());
+        let status = match has_ended {
+            true => Status::Unreachable,
+            false => cx.agreed.status_under_verdict(name, rank),
+        };
         let record = self.records.of(record);
         notify_catalog(&record, Some(from), cx);
         self.merge(Statement { record, status }, None, cx);
@@ -341,8 +259,14 @@ impl Membership {
             // A member that we never met has nothing to retract.
             Status::Left if held.is_none() => {}
             _ if self.is_implausible(rank, known, cx) => {}
+            Status::Unreachable if held.is_none() && self.repeat_departure(record, rank, cx) => {}
             // Forgotten here, and soon at the peer.
-            Status::Unreachable if self.forgotten.get(name).is_some_and(|old| rank <= *old) => {}
+            Status::Unreachable
+                if held.is_none()
+                    && self
+                        .tombstones
+                        .covering(name, rank, cx.now)
+                        .is_some_and(|of| of.status == status) => {}
             Status::Unreachable if held.is_none() && lost_for >= cx.config.forget_after => {}
             Status::Unreachable if !held.is_some_and(Status::is_present) => {
                 let cause = UnreachableCause::Told { by: by.clone() };
@@ -357,19 +281,6 @@ impl Membership {
                 }
                 self.merge_claim(name, rank, (by.as_str(), &[]), cx);
             }
-        }
-    }
-
-    /// A member that has been unreachable for a while is forgotten that much earlier.
-    fn backdate(&mut self, name: &Name, rank: Rank, lost_for: Duration, cx: &Context<'_>) {
-        let held = self.table.get_mut(name.as_str());
-        if let Some(member) = held.filter(|held| held.statement.rank() == rank) {
-            member.lost_before(lost_for.saturating_sub(cx.now.since(member.since)));
-            let left = cx
-                .config
-                .forget_after
-                .saturating_sub(member.lost_for(cx.now));
-            self.timers.set(Timer::Forget(name.clone()), cx.now + left);
         }
     }
 

@@ -7,6 +7,7 @@ mod health_check;
 mod local;
 mod local_apps;
 mod merge;
+mod retention;
 mod suspicion;
 mod views;
 
@@ -16,10 +17,8 @@ use hashbrown::HashMap;
 
 use crate::agreement::{Input as ToReplica, NodeState, Replica, state_with_verdict};
 use crate::base::{Rng, Time, Timers};
-use crate::history::View;
-use crate::members::{
-    Apps, Instance, Member, Name, Rank, Record, Records, Statement, Status, Table,
-};
+use crate::history::{Verdict, View};
+use crate::members::{Apps, Instance, Member, Name, Record, Records, Statement, Status, Table};
 use crate::runtime::context::MembershipContext as Context;
 use crate::runtime::{Change, Deadline, EventKind, MemberInfo, Priority, ToGossip, ToMembership};
 pub use health_check::{CheckResult, Thresholds};
@@ -30,6 +29,8 @@ enum Timer {
     Suspicion(Name),
     /// An unreachable or departed member is forgotten.
     Forget(Name),
+    /// There may be too many absent members.
+    Trim,
     /// This member's last change has spread, so the leave message may replace it.
     Leave,
 }
@@ -41,8 +42,9 @@ pub(crate) struct Membership {
     me: Record,
     table: Table,
     records: Records,
-    /// Unreachable members that were forgotten, so that peers do not bring them back.
-    forgotten: HashMap<Name, Rank>,
+    tombstones: retention::Tombstones,
+    /// Whether a new round-trip time counts as a change of its member.
+    tracks_round_trips: bool,
     local_apps: local_apps::LocalApps,
     /// The apps of other members that are not in their records.
     unrecorded: HashMap<Name, (Instance, Apps)>,
@@ -64,7 +66,8 @@ impl Membership {
             me,
             table: Table::new(Statement { record, status }, rings, now),
             records: Records::default(),
-            forgotten: HashMap::new(),
+            tombstones: retention::Tombstones::default(),
+            tracks_round_trips: false,
             local_apps: local_apps::LocalApps::default(),
             unrecorded: HashMap::new(),
             published: None,
@@ -83,6 +86,15 @@ impl Membership {
         &self.table
     }
 
+    pub(crate) fn track_changes(&mut self, includes_round_trips: bool) {
+        self.tracks_round_trips = includes_round_trips;
+        self.table.track_changes();
+    }
+
+    pub(crate) fn poll_change(&mut self) -> Option<Name> {
+        self.table.poll_change()
+    }
+
     pub(crate) fn handle(&mut self, input: ToMembership, cx: &mut Context<'_>) {
         match input {
             ToMembership::Accuse {
@@ -93,6 +105,9 @@ impl Membership {
             ToMembership::RoundTrip(name, measured) => {
                 if let Some(member) = self.table.get_mut(name.as_str()) {
                     member.round_trip.sample(measured, cx.now);
+                }
+                if self.tracks_round_trips {
+                    self.table.note_change(&name);
                 }
             }
             ToMembership::LateAnswer(name, measured) => {
@@ -130,7 +145,7 @@ impl Membership {
     pub(crate) fn next_timer(&self) -> Option<Deadline> {
         Deadline::of(&self.timers, |timer| match timer {
             Timer::Suspicion(_) => "suspicion",
-            Timer::Forget(_) => "forget",
+            Timer::Forget(_) | Timer::Trim => "forget",
             Timer::Leave => "leave",
         })
     }
@@ -139,6 +154,7 @@ impl Membership {
         match self.timers.take_due(cx.now) {
             Some(Timer::Suspicion(name)) => self.on_suspicion_timeout(&name, cx),
             Some(Timer::Forget(name)) => self.forget(&name, cx),
+            Some(Timer::Trim) => self.trim(cx),
             Some(Timer::Leave) => self.leave(cx),
             None => {}
         }
@@ -155,7 +171,12 @@ impl Membership {
     }
 
     pub(crate) fn describe(&self, member: &Member, agreed: &Replica) -> MemberInfo {
-        with_verdict(self.belief(member), agreed)
+        let mut info = with_verdict(self.belief(member), agreed);
+        if let Some(end) = member.end.filter(|_| info.verdict.is_none()) {
+            (info.verdict, info.view) = (Some(Verdict::of_end(end)), end.view);
+            info.state = state_with_verdict(Verdict::of_end(end), (false, false), info.state);
+        }
+        info
     }
 
     pub(crate) fn own_info(&self, agreed: &Replica) -> MemberInfo {

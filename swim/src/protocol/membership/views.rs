@@ -58,6 +58,7 @@ impl Membership {
     /// A whole roster has replaced the previous one.
     pub(super) fn on_adopted(&mut self, adopted: Adopted, cx: &mut Context<'_>) {
         let apps = self.apps_before(&adopted.before);
+        self.note_all_verdicts(adopted.new_lineage, cx);
         let first_event = cx.events().len();
         if adopted.recovered {
             self.report_own(EventKind::QuorumRegained { recovered: true }, cx);
@@ -89,6 +90,7 @@ impl Membership {
         {
             self.supersede(last, cx);
         }
+        self.plan_trim(cx.now);
         cx.emit(ToReplica::FollowView);
         cx.emit(ToSync::ViewChanged);
     }
@@ -110,6 +112,10 @@ impl Membership {
         cut: Option<&Arc<Cut>>,
         cx: &mut Context<'_>,
     ) {
+        let is_marked = known.is_none_or(|id| self.table.member(id).end.is_some());
+        if is_marked || !matches!(transition, Transition::Up(..)) {
+            self.note_verdict(transition.name(), cx);
+        }
         let evidence = || cut.and_then(|cut| cut.evidence_of(transition.name()));
         match transition {
             Transition::Up(name, instance) => self.on_admitted(name, *instance, known, cx),

@@ -154,10 +154,6 @@ impl Transport {
         }
     }
 
-    pub(crate) fn count(&self, role: Role) -> usize {
-        self.open.values().filter(|open| open.role == role).count()
-    }
-
     /// Whether a stream is closed if it stays idle.
     pub(crate) fn can_time_out(&self, stream: StreamId) -> bool {
         self.timers.is_set(&Timer::Idle(stream))

@@ -33,7 +33,8 @@ impl Role {
             Role::LinkIn => &[Kind::Unlink, Kind::LinkEnd],
             Role::KeyOffer(_) => &[Kind::Keys, Kind::KeysHeld],
             Role::Version => &[Kind::Speaks],
-            Role::CallsOut | Role::CallsIn => &[Kind::Call],
+            Role::CallsOut => &[Kind::Call, Kind::Refuse],
+            Role::CallsIn => &[Kind::Call],
         };
         kinds.contains(&kind)
     }

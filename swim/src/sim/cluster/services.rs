@@ -14,6 +14,11 @@ impl Cluster {
         self.command(pid, |node, now| node.open_catalog(grace, now));
     }
 
+    /// The next change of a node's catalog.
+    pub fn poll_service_update(&mut self, pid: Pid) -> Option<crate::ServiceUpdate> {
+        self.process_mut(pid).node.poll_service_update()
+    }
+
     /// Attaches a service to a node.
     pub fn attach_service(
         &mut self,

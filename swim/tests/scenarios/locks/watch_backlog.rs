@@ -62,7 +62,9 @@ fn busy_locks_do_not_hide_the_moves_of_other_locks() {
 }
 
 #[test]
-fn after_too_many_locks_have_moved_a_watcher_gets_the_result() {
-    let changes = changes_after((0..600).map(|turn| format!("job-{turn}")));
-    assert_eq!(changes, [("kept".to_owned(), true)]);
+fn a_watcher_gets_the_moves_of_more_locks_than_fit_into_a_call() {
+    let names = || (0..600).map(|turn| format!("job-{turn:0100}"));
+    let moves = names().flat_map(|name| [(name.clone(), true), (name, false)]);
+    let expected: Vec<_> = moves.chain([("kept".to_owned(), true)]).collect();
+    assert!(changes_after(names()) == expected);
 }

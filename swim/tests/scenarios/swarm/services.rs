@@ -1,7 +1,9 @@
 //! Services under random faults.
 
-use muster_swim::sim::Dice;
-use muster_swim::{AppHealth, CatalogState, CheckResult, Ending};
+use std::collections::BTreeMap;
+
+use muster_swim::sim::{Cluster, Dice, Pid};
+use muster_swim::{AppHealth, CatalogState, CheckResult, Ending, Listing};
 
 use super::Swarm;
 use super::actions::running;
@@ -125,5 +127,40 @@ pub(super) fn check(swarm: &mut Swarm) {
             current.retain(|pid| cluster.node(*pid).catalog_state() != CatalogState::Complete);
         }
         assert_eq!(current, [], "all catalogs are complete");
+    }
+}
+
+/// Each node's services, as its agent builds them from the updates.
+#[derive(Default)]
+pub(super) struct Copies(BTreeMap<Pid, BTreeMap<String, Listing>>);
+
+impl Copies {
+    pub(super) fn follow(&mut self, cluster: &mut Cluster) {
+        for pid in cluster.up() {
+            while let Some(update) = cluster.poll_service_update(pid) {
+                let copy = self.0.entry(pid).or_default();
+                let old = copy.remove(&update.name).map(|of| of.endpoints);
+                let Some(mut listing) = update.listing else {
+                    continue;
+                };
+                let others = old.into_iter().flatten().filter(|of| {
+                    update
+                        .members
+                        .as_ref()
+                        .is_some_and(|changed| !changed.contains(&of.member))
+                });
+                listing.endpoints.extend(others);
+                listing
+                    .endpoints
+                    .sort_by_key(|of| (of.member.clone(), of.app.clone()));
+                copy.insert(update.name, listing);
+            }
+            if let Some(copy) = self.0.get(&pid) {
+                let node = cluster.node(pid);
+                let whole = |name: &str| Some((name.to_owned(), node.service(name)?));
+                let expected: BTreeMap<_, _> = node.service_names().filter_map(whole).collect();
+                assert_eq!(*copy, expected, "the copy of {pid:?}");
+            }
+        }
     }
 }

@@ -1,9 +1,11 @@
 //! Keeps the members in the shared catalog up to date, and confirms views for its readers.
 
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use muster_swim::{Name, Node};
+use muster_swim::{Agreement, Name, Node, View};
 use smol::channel::{Sender, bounded};
 
 use super::Services;
@@ -11,10 +13,6 @@ use crate::agent::command::Command;
 use crate::agent::handle::Handle;
 use crate::catalog::{MemberEntry, SharedCatalog, Snapshot};
 use crate::settings::Settings;
-
-/// How often all members are compared. No event says that one was forgotten, removed after its
-/// death, or made a voter.
-const REVIEW: Duration = Duration::from_secs(1);
 
 /// How many requests for a confirmation can wait. Further ones wait to be queued.
 const CONFIRMATIONS: usize = 1024;
@@ -24,8 +22,10 @@ pub(super) struct Members {
     /// Set if the catalog must have the members: how long their names resolve after they end.
     grace: Option<Duration>,
     /// Those that had an event since the shared catalog was updated.
-    noted: Vec<Name>,
-    reviewed: Option<Instant>,
+    noted: BTreeSet<Name>,
+    /// The voters of the view with which it was last updated.
+    view: View,
+    voters: Vec<Name>,
 }
 
 impl Members {
@@ -41,74 +41,74 @@ impl Members {
         self.grace = self.grace.and(Some(grace));
     }
 
-    /// The entries that must be replaced or removed.
-    fn changes(
-        &self,
-        snapshot: &Snapshot,
-        node: &Node,
-        is_review: bool,
-    ) -> Vec<(Name, Option<MemberEntry>)> {
-        let Some(grace) = self.grace else {
-            return Vec::new();
-        };
-        let changed = |member| {
-            let entry = snapshot.changed_member(&member, node, grace)?;
-            Some((member.name, Some(entry)))
-        };
-        if !is_review {
-            let noted = self
-                .noted
-                .iter()
-                .filter_map(|name| node.member(name.as_str()));
-            return noted.filter_map(changed).collect();
+    /// No event says that a member has become a voter. Returns the coordinator's address, which can
+    /// also become known without one.
+    fn follow(&mut self, agreement: Agreement) -> Option<SocketAddr> {
+        if std::mem::replace(&mut self.view, agreement.view) != agreement.view
+            || self.voters.is_empty()
+        {
+            let earlier = std::mem::replace(&mut self.voters, agreement.voters);
+            if earlier != self.voters {
+                self.noted
+                    .extend(earlier.into_iter().chain(self.voters.iter().cloned()));
+            }
         }
-        let forgotten = snapshot
-            .members
-            .keys()
-            .filter(|name| node.member(name.as_str()).is_none());
-        let forgotten = forgotten.map(|name| (name.clone(), None));
-        node.members()
-            .filter_map(changed)
-            .chain(forgotten)
-            .collect()
+        agreement.coordinator_addr
+    }
+
+    /// The entries that must be replaced or removed.
+    fn changes(&self, snapshot: &Snapshot, node: &Node) -> Vec<(Name, Option<MemberEntry>)> {
+        let change = |name: &Name| match (self.grace?, node.member(name.as_str())) {
+            (grace, Some(member)) => Some((
+                name.clone(),
+                Some(snapshot.changed_member(&member, node, grace)?),
+            )),
+            (_, None) => snapshot
+                .members
+                .contains_key(name)
+                .then(|| (name.clone(), None)),
+        };
+        self.noted.iter().filter_map(change).collect()
     }
 }
 
 impl Handle {
     /// Notes that a member may have changed.
     pub(in crate::agent) fn note_member(&self, name: &Name) {
-        self.feature::<Services>().members.noted.push(name.clone());
+        self.feature::<Services>()
+            .members
+            .noted
+            .insert(name.clone());
     }
 
     /// Updates the members, their lost endpoints and the coordinator in the shared catalog.
     pub(in crate::agent) fn publish_members(&self) {
-        let (members, now) = (&mut self.feature::<Services>().members, Instant::now());
-        let is_review = members.reviewed.is_none_or(|at| now >= at + REVIEW);
+        let members = &mut self.feature::<Services>().members;
+        members
+            .noted
+            .extend(std::iter::from_fn(|| self.change(Node::poll_member_change)));
+        if members.grace.is_none() && members.noted.is_empty() {
+            return;
+        }
         self.read(|node| {
+            let agreement = members.grace.map(|_| node.agreement(self.clock().now()));
+            let coordinator = agreement.and_then(|agreement| members.follow(agreement));
             let (catalog, snapshot) = (self.catalog(), self.catalog().snapshot());
-            let changes = members.changes(&snapshot, node, is_review);
-            let losers = snapshot
-                .losers()
-                .filter(|name| is_review || members.noted.contains(name));
-            let found: Vec<Name> = losers
-                .filter(|name| !node.is_missing(name.as_str()))
-                .cloned()
-                .collect();
-            // The coordinator's address can become known without an event.
-            let coordinator = members
-                .grace
-                .and_then(|_| node.agreement(self.clock().now()).coordinator_addr);
+            let changes = members.changes(&snapshot, node);
+            let is_found =
+                |name: &&Name| snapshot.has_lost(name) && !node.is_missing(name.as_str());
+            let found: Vec<&Name> = members.noted.iter().filter(is_found).collect();
             let is_current =
                 changes.is_empty() && found.is_empty() && coordinator == snapshot.coordinator;
             // Otherwise the update would copy it.
             drop(snapshot);
-            if is_review && members.grace.is_some() {
-                publish_round_trips(catalog, node);
+            if self.listeners().consul_http.is_some() {
+                publish_round_trips(&members.noted, catalog, node);
             }
             if !is_current {
                 catalog.update(|snapshot| {
                     snapshot.coordinator = coordinator;
-                    found.iter().for_each(|name| snapshot.drop_lost(name));
+                    found.into_iter().for_each(|name| snapshot.drop_lost(name));
                     for (name, entry) in changes {
                         snapshot.set_member(name, entry);
                     }
@@ -116,9 +116,6 @@ impl Handle {
             }
         });
         members.noted.clear();
-        if is_review {
-            members.reviewed = Some(now);
-        }
     }
 
     /// Lets another thread ask for the latest view. Each request is a channel for the answer:
@@ -144,10 +141,12 @@ impl Handle {
     }
 }
 
-fn publish_round_trips(catalog: &SharedCatalog, node: &Node) {
-    let measured = node
-        .members()
-        .filter_map(|member| Some((member.name, member.rtt?)));
-    let measured = Arc::new(measured.collect());
-    *catalog.round_trips() = measured;
+fn publish_round_trips(names: &BTreeSet<Name>, catalog: &SharedCatalog, node: &Node) {
+    for name in names {
+        let mut all = catalog.round_trips();
+        match node.member(name.as_str()).and_then(|member| member.rtt) {
+            Some(measured) => Arc::make_mut(&mut all).insert(name.clone(), measured),
+            None => Arc::make_mut(&mut all).remove(name),
+        };
+    }
 }

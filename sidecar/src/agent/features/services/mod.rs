@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use muster_swim::{AppError, CatalogState, Node, ServiceError, Time};
+use muster_swim::{AppError, CatalogState, Node, ServiceError, ServiceUpdate, Time};
 use smol::Task;
 use smol::channel::{Receiver, Sender, bounded};
 
@@ -79,21 +79,24 @@ struct Services {
 impl Feature for Services {
     /// Copies the node's changes to the shared catalog.
     fn deliver(&mut self, handle: &Handle) {
-        let changed = std::iter::from_fn(|| handle.change(Node::poll_service_change));
-        let changed: Vec<_> = changed
-            .map(|name| (handle.read(|node| node.service(&name)), name))
-            .collect();
-        let state = handle.read(Node::catalog_state);
-        if !changed.is_empty() || state != self.state {
+        let updates = std::iter::from_fn(|| handle.change(Node::poll_service_update));
+        let (updates, state): (Vec<_>, _) = (updates.collect(), handle.read(Node::catalog_state));
+        if !updates.is_empty() || state != self.state {
             self.state = state;
-            for listing in changed.iter().filter_map(|(listing, _)| listing.as_ref()) {
+            for listing in updates.iter().filter_map(|update| update.listing.as_ref()) {
                 handle.recorder().note_service(listing);
             }
             handle.catalog().update(|snapshot| {
                 snapshot.state = state;
-                for (listing, name) in changed {
-                    handle.read(|node| snapshot.keep_lost(&name, listing.as_ref(), node));
-                    snapshot.set_service(name, listing);
+                for ServiceUpdate {
+                    name,
+                    members,
+                    listing,
+                    ..
+                } in updates
+                {
+                    let vanished = snapshot.set_endpoints(&name, members.as_deref(), listing);
+                    handle.read(|node| snapshot.keep_lost(&name, vanished, node));
                 }
             });
         }
@@ -112,6 +115,7 @@ impl Handle {
         let drain_file = drain::File::new(drain_file);
         let drain = drain_file.read();
         self.change_soon(move |node, now| drain.apply(node, now));
+        self.change(|node| node.track_member_changes(settings.consul_http.is_some()));
         *self.feature() = Services {
             members: Members::new(settings),
             is_embedded,

@@ -21,8 +21,9 @@ const MAX_PPM: i64 = 10_000;
 /// The rate from which the check warns: twice the maximum correction of NTP.
 const WARN_PPM: i64 = 1_000;
 
-/// The recommended file limit: the maximum number of streams to members, and 128 local clients.
-const RECOMMENDED_FILES: u64 = limits::STREAMS as u64 + 128 + OTHER_FILES;
+/// The recommended file limit: the streams to members, and 128 local clients. The coordinator of a
+/// large cluster needs one more for each member.
+const RECOMMENDED_FILES: u64 = (limits::STREAMS - limits::CALLERS) as u64 + 128 + OTHER_FILES;
 
 /// Other descriptors: sockets, timers, the store, the log and streams that are closing.
 const OTHER_FILES: u64 = 64;
@@ -124,11 +125,13 @@ pub(super) fn descriptors(agent: Option<&Status>) -> Finding {
     let Some(limit) = of_agent else {
         // The agent raises its soft limit to the hard limit.
         let own = getrlimit(Resource::Nofile).maximum;
-        return judge_limit(own, None, "this user may open");
+        return judge_limit(own, None, 0, "this user may open");
     };
     let open = agent.and_then(|agent| fs::read_dir(format!("/proc/{}/fd", agent.pid)).ok());
     let open = open.map(|files| files.count() as u64);
-    judge_limit(limit, open, "the agent may open")
+    let members = agent.and_then(|agent| agent.members.get("alive").copied());
+    let callers = members.unwrap_or(0).min(limits::CALLERS as u64);
+    judge_limit(limit, open, callers / 1000 * 1000, "the agent may open")
 }
 
 /// The agent's limit, if its process is visible from here. `Some(None)` means unlimited.
@@ -150,23 +153,23 @@ fn limit_in(text: &str) -> Option<Option<u64>> {
     }
 }
 
-fn judge_limit(limit: Option<u64>, open: Option<u64>, subject: &str) -> Finding {
+fn judge_limit(limit: Option<u64>, open: Option<u64>, callers: u64, subject: &str) -> Finding {
+    let recommended = RECOMMENDED_FILES + callers;
     let Some(limit) = limit else {
         return Finding::ok("files", format!("{subject} any number of files"));
     };
     let used = open.map_or(String::new(), |open| format!(", {open} are open"));
     let found = format!(
-        "{subject} {limit} files{used}; {RECOMMENDED_FILES} are recommended, for connections to \
+        "{subject} {limit} files{used}; {recommended} are recommended, for connections to \
          other members and 128 local clients"
     );
-    let advice = format!(
-        "start the agent with a limit of {RECOMMENDED_FILES} or more (ulimit -Hn, LimitNOFILE=)"
-    );
+    let advice =
+        format!("start the agent with a limit of {recommended} or more (ulimit -Hn, LimitNOFILE=)");
     let is_nearly_used =
         open.is_some_and(|open| open.saturating_mul(10) >= limit.saturating_mul(9));
     match limit {
         limit if limit < MIN_FILES || is_nearly_used => Finding::fail("files", found, advice),
-        limit if limit < RECOMMENDED_FILES => Finding::warn("files", found, advice),
+        limit if limit < recommended => Finding::warn("files", found, advice),
         _ => Finding::ok("files", found),
     }
 }

@@ -89,6 +89,28 @@ impl Calls {
         cx.send_frame(stream, message);
     }
 
+    /// The member has too many callers. Calls that it may have received earlier wait for their
+    /// outcomes, and those for leases are repeated in datagrams.
+    pub(in crate::features::calls) fn on_callee_full(
+        &mut self,
+        stream: StreamId,
+        cx: &mut CallContext<'_>,
+    ) {
+        let name = self.caller.member_of_stream(stream);
+        let connection = name.and_then(|name| self.caller.connections.get(&name));
+        for number in connection.map(|of| of.numbers.clone()).unwrap_or_default() {
+            let is_unsent = self
+                .caller
+                .open
+                .get(&number)
+                .is_some_and(|of| of.sent_to.is_none());
+            if is_unsent && !self.urgent.repeats(number) {
+                self.finish(number, CallOutcome::NotDone(NotDone::Full), cx);
+            }
+        }
+        cx.streams().close(stream);
+    }
+
     /// Handles a closed stream, and schedules a retry if calls are pending.
     pub(in crate::features::calls) fn on_callee_closed(
         &mut self,

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::callee::CallerId;
+use super::callee::{CallerId, SILENT_CALLERS};
 use super::{CallContext, CallOutcome, Calls, NotDone, OfferId};
 use crate::base::{Time, limits};
 use crate::members::{Member, Name, NameHash};
@@ -40,6 +40,8 @@ pub(super) struct Urgent {
     serving: BTreeMap<OfferId, Serving>,
     /// The last change that arrived in datagrams, by caller and topic.
     changes: BTreeMap<(CallerId, Name), Change>,
+    /// When the old ones among those are next dropped.
+    next_sweep: Time,
 }
 
 #[derive(Debug)]
@@ -82,6 +84,10 @@ impl Path {
 impl Urgent {
     pub(super) fn poll_timeout(&self) -> Option<Time> {
         self.next.map(|(at, _)| at)
+    }
+
+    pub(super) fn repeats(&self, number: u64) -> bool {
+        self.open.values().any(|numbers| numbers.contains(&number))
     }
 
     /// Stops repeating a call that has an outcome.
@@ -266,7 +272,8 @@ impl Calls {
                 None => {}
             }
             let changes = &mut self.urgent.changes;
-            if changes.len() >= limits::CALLERS {
+            if changes.len() >= SILENT_CALLERS && cx.now >= self.urgent.next_sweep {
+                self.urgent.next_sweep = cx.now + limits::CALL_IDLE;
                 changes.retain(|_, change| cx.now.since(change.at) < limits::CALL_KEPT);
             }
             let key = (caller.clone(), topic.clone());

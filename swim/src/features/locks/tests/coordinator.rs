@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use super::{name, requester};
 use crate::agreement::LockLimits;
-use crate::base::{Config, LockTiming, Time};
+use crate::base::{Config, LockTiming, Time, limits};
 use crate::features::feature::fixture::Fixture;
 use crate::features::leases::{Leading, LeaseContext};
+use crate::features::locks::handover::Part;
 use crate::features::locks::message::{
-    Refusal, Request, Requester, Response, Stand, Value, Want, decode,
+    Refusal, Request, Requester, Response, Scope, Stand, Value, Want,
 };
+use crate::features::locks::pages::Form;
 use crate::features::locks::{Locks, LostCause, Token};
 use crate::history::Epoch;
 use crate::members::Instance;
@@ -247,20 +249,49 @@ fn a_lock_is_vacant_while_its_waiters_do_not_get_it() {
     }
 }
 
-/// With only some of the changes, a watcher would never learn of the others.
 #[test]
-fn changes_that_do_not_fit_into_a_call_are_replaced_by_the_held_locks() {
+fn a_watcher_gets_the_changes_in_pages_or_the_held_locks_if_it_is_too_far_behind() {
     let mut coordinator = Coordinator::new();
     let token = held(&coordinator.want(requester())).expect("it is free");
     let table = coordinator.locks.table.as_mut().expect("it leads");
-    let long = name(&"x".repeat(crate::base::limits::NAME_BYTES));
-    for turn in 0..254 {
-        table.note(&long, token, &long, turn % 2 == 0);
+    let long = |at: usize| name(&format!("{at:0128}"));
+    for at in 0..limits::LOCKS {
+        table.note(&long(at), token, &long(at), false);
     }
-    let response = decode(&table.watch_response(Some(0), false));
-    let Some(Response::Changed { whole, changes, .. }) = response else {
-        panic!("{response:?}");
-    };
-    assert!(whole);
-    assert_eq!(changes, table.all_held());
+    let (mut seen, mut names) = (1, Vec::new());
+    while seen < table.changes.last() {
+        let page = table.page_after(Some(seen));
+        assert!(table.encode_page(page.clone(), Form::Paged).len() <= limits::CALL_BYTES);
+        seen = page.at.1;
+        names.extend(page.changes.into_iter().map(|of| of.name));
+    }
+    assert!(names.into_iter().eq((0..limits::LOCKS).map(long)));
+
+    for at in 0..300 {
+        table.note(&long(at), token, &long(at), true);
+    }
+    let page = table.page_after(Some(1));
+    assert_eq!((page.scope, page.changes.len()), (Scope::AllHeld, 1));
+}
+
+#[test]
+fn a_handover_counts_only_with_all_its_parts() {
+    for (parts, is_free) in [
+        (&[0, 1, 2][..], true),
+        (&[0, 2], false),
+        (&[1, 2], false),
+        (&[0, 1], false),
+    ] {
+        let mut coordinator = Coordinator::new();
+        coordinator.former_until = coordinator.now + Duration::from_secs(60);
+        for index in parts {
+            let (locks, now) = (&mut coordinator.locks, coordinator.now);
+            locks.on_handover(EPOCH.previous(), (*index, 3), (Part::default(), 0), now);
+        }
+        assert_eq!(
+            coordinator.other_has_it(Duration::from_secs(1)),
+            is_free,
+            "{parts:?}"
+        );
+    }
 }

@@ -40,7 +40,11 @@ fn clock_rate_of_this_host_is_measured() {
 
 #[test]
 fn low_file_limit_warns_and_very_low_limit_fails() {
-    let of = |limit, open| judge_limit(limit, open, "the agent may open").grade;
+    let of = |limit, open| judge_limit(limit, open, 0, "the agent may open").grade;
+    assert_eq!(
+        judge_limit(Some(4096), None, 5000, "it may open").grade,
+        Grade::Warn
+    );
     assert_eq!(of(None, None), Grade::Ok);
     assert_eq!(of(Some(RECOMMENDED_FILES), Some(40)), Grade::Ok);
     assert_eq!(of(Some(RECOMMENDED_FILES - 1), Some(40)), Grade::Warn);
