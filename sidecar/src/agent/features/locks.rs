@@ -106,6 +106,7 @@ impl Feature for Locks {
                 LockUpdate::Changed(change) => publish(change, self.watchers, handle),
             }
         }
+        self.tenures.follow_watch(handle);
         while let Some((ticket, result)) = handle.change(Node::poll_succession) {
             if let Some(client) = self.successions.remove(&ticket) {
                 let _ = client.try_send(result);
@@ -132,11 +133,6 @@ impl Handle {
     pub(super) fn record_locks(&self, is_wanted: bool, now: Time) {
         let watchers = &mut self.feature::<Locks>().watchers;
         watchers.change(|of| of.has_history = is_wanted, &WATCH, (self, now));
-    }
-
-    /// On a voter, whether the lock has a holder.
-    pub(super) fn is_lock_held(&self, name: &str) -> bool {
-        self.feature::<Locks>().tenures.is_held(name)
     }
 
     /// Records that a local holder has failed. The coordinator may not be there to learn of it.

@@ -123,6 +123,7 @@ impl Feature for Shards {
             }
         }
         while let Some(change) = handle.change(Node::poll_shard_change) {
+            super::tenures::record_expired_shards(&change, handle);
             let event = handle.read(|node| shapes::shard_event(change, node, handle.clock()));
             let mut record = history::from_event(&event.event);
             (record.group, record.shards) = (Some(event.group.clone()), event.shards.clone());

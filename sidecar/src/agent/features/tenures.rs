@@ -1,28 +1,39 @@
-//! Records why the holder of a lock has ended, if it has not simply released it. Its own agent
+//! Records why the holder of a lock or of shards has ended, if it has not simply released it. Its own agent
 //! knows that best. The coordinator speaks for a holder whose agent is silent.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use muster_swim::{
-    Failure, Instance, LockChange, LockId, LockUpdate, LostCause, Name, State, Time, Token,
+    Failure, Instance, LockChange, LockId, LockUpdate, LostCause, MemberInfo, ShardCause, ShardChange, Name, Node, State, Time, Token,
 };
 
 use crate::agent::handle::Handle;
-use crate::agent::recorder::own_record;
+use crate::agent::recorder::{own_record, own_report};
 use crate::history::Record;
 use crate::shapes::rfc3339;
+
+/// A lease from before an agent's restart has expired after this time.
+const RESTARTED: Duration = Duration::from_secs(30);
+
+/// How long after the end of its lease a wrapper has closed its request.
+const EXIT: Duration = Duration::from_millis(500);
 
 #[derive(Default)]
 pub(super) struct Tenures {
     local: BTreeMap<LockId, Local>,
-    /// On a voter, the holders that it has seen acquire their locks.
+    /// While all locks are watched, their holders.
     holders: BTreeMap<Name, Holder>,
+    is_watching: bool,
 }
 
 struct Local {
     name: Name,
     /// While it is held, the token, and when the program must stop unless it is renewed.
     hold: Option<(Token, Time)>,
+    /// That time and the end of the lease, if a renewal has come in between. A wrapper has begun to
+    /// stop its command by then.
+    missed: Option<(Time, Time)>,
 }
 
 struct Holder {
@@ -33,16 +44,18 @@ struct Holder {
 
 impl Tenures {
     pub(super) fn open(&mut self, id: LockId, name: Name) {
-        self.local.insert(id, Local { name, hold: None });
+        self.local.insert(id, Local { name, hold: None, missed: None });
     }
 
     /// An agent that was paused learns of the loss only from the program's exit.
     pub(super) fn close(&mut self, id: LockId, handle: &Handle, now: Time) {
-        if let Some(local) = self
-            .local
-            .remove(&id)
-            .filter(|of| of.hold.is_some_and(|(_, due)| now >= due))
-        {
+        let Some(mut local) = self.local.remove(&id) else {
+            return;
+        };
+        if let Some(((_, due), (missed, _))) = local.hold.as_mut().zip(local.missed.filter(|(_, end)| now <= *end)) {
+            *due = missed;
+        }
+        if local.hold.is_some_and(|(_, due)| now >= due) {
             local.record_loss(LostCause::NotRenewed, handle);
         }
     }
@@ -55,12 +68,14 @@ impl Tenures {
                 until,
                 lease,
             } => {
-                let left = until
-                    .since(Time::ZERO)
-                    .saturating_sub(handle.read(|node| node.grace_of(*lease)));
-                self.local
-                    .entry(*lock)
-                    .and_modify(|of| of.hold = Some((*token, Time::ZERO + left)));
+                let grace = handle.read(|node| node.grace_of(*lease));
+                let due = Time::ZERO + until.since(Time::ZERO).saturating_sub(grace);
+                if let Some(local) = self.local.get_mut(lock)
+                    && let Some((_, earlier)) = local.hold.replace((*token, due))
+                    && earlier < handle.clock().now()
+                {
+                    local.missed = Some((earlier, earlier + grace + EXIT));
+                }
             }
             // An operator has ended the others.
             LockUpdate::Lost { lock, cause } => {
@@ -89,29 +104,22 @@ impl Tenures {
         }
     }
 
-    pub(super) fn is_held(&self, name: &str) -> bool {
-        Name::new(name).is_ok_and(|name| self.holders.contains_key(&name))
+    /// The initial state of the watch is not reported as changes.
+    pub(super) fn follow_watch(&mut self, handle: &Handle) {
+        handle.read(|node| {
+            let held = node.watched_locks();
+            if std::mem::replace(&mut self.is_watching, held.is_some()) != self.is_watching {
+                let holder = |held: LockChange| (held.name.clone(), Holder::of(&held, node));
+                self.holders = held.into_iter().flatten().map(holder).collect();
+            }
+        });
     }
 
     fn on_change(&mut self, change: &LockChange, handle: &Handle) {
-        let holder = |instance| Holder {
-            token: change.token,
-            member: change.member.clone(),
-            instance,
-        };
+        let holder = handle.read(|node| Holder::of(change, node));
         let ended = match change.is_held {
-            true => {
-                let instance = handle
-                    .read(|node| node.member(change.member.as_str()))
-                    .map(|of| of.instance);
-                self.holders.insert(change.name.clone(), holder(instance))
-            }
-            false => Some(
-                self.holders
-                    .remove(&change.name)
-                    .filter(|of| of.token == change.token)
-                    .unwrap_or(holder(None)),
-            ),
+            true => self.holders.insert(change.name.clone(), holder),
+            false => self.holders.remove(&change.name),
         };
         if let Some(ended) = ended.filter(|of| of.has_expired(&change.name, handle)) {
             let cause = LostCause::NotRenewed.as_str();
@@ -137,6 +145,14 @@ impl Local {
 }
 
 impl Holder {
+    fn of(change: &LockChange, node: &Node) -> Holder {
+        Holder {
+            token: change.token,
+            member: change.member.clone(),
+            instance: node.member(change.member.as_str()).map(|of| of.instance),
+        }
+    }
+
     /// Whether this member is the coordinator, and knows that the holder has not released its lock.
     fn has_expired(&self, name: &Name, handle: &Handle) -> bool {
         handle.read(|node| match node.lock_cause(name, self.token) {
@@ -147,7 +163,7 @@ impl Holder {
             None => {
                 node.agreement(handle.clock().now()).lease_left.is_some()
                     && node.member(self.member.as_str()).is_some_and(|member| {
-                        matches!(member.state, State::Dead | State::Unreachable)
+                        matches!(member.state, State::Dead | State::Unreachable | State::Left)
                             || self
                                 .instance
                                 .is_some_and(|instance| instance != member.instance)
@@ -167,4 +183,23 @@ fn record_of(
     (record.lock, record.token, record.cause) =
         (Some(lock.to_string()), Some(token.0), Some(cause.into()));
     record
+}
+
+/// Speaks for the owner of shards whose agent has stopped or restarted. One that is only cut off
+/// tells of the loss itself.
+pub(super) fn record_expired_shards(change: &ShardChange, handle: &Handle) {
+    let (member, now) = (&change.owner.member, handle.clock().now());
+    let is_untold = handle.read(|node| {
+        let is_new = |of: &MemberInfo| now.since(of.since) < RESTARTED && of.state == State::Alive;
+        let is_gone = |of: MemberInfo| of.state == State::Left || is_new(&of);
+        node.has_shard_expired(change)
+            && !node.has_retired(member.as_str())
+            && node.member(member.as_str()).is_some_and(is_gone)
+    });
+    if is_untold {
+        let mut record = own_report("shard-lost", member);
+        (record.group, record.shards) = (Some(change.group.to_string()), change.shards.clone());
+        record.cause = Some(ShardCause::NotRenewed.as_str().into());
+        handle.recorder().add(&record);
+    }
 }

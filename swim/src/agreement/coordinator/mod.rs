@@ -103,7 +103,7 @@ struct Term {
     admitted: BTreeMap<Name, Time>,
     prospects: Prospects,
     flapping: Flapping,
-    /// When each member stopped gracefully during this term.
+    /// When each voter stopped gracefully during this term.
     stopped: BTreeMap<Name, Time>,
     /// Since when the remaining voters have been too few for a quorum without the leaving ones.
     few_since: Option<Time>,

@@ -77,7 +77,9 @@ impl ActiveTerm<'_> {
             | Transition::Gone(name, _, Verdict::Left | Verdict::Up) => {
                 self.term.admitted.remove(name);
                 self.term.prospects.forget(name);
-                self.term.stopped.insert(name.clone(), cx.now);
+                if self.learner.roster().is_some_and(|of| of.is_voter(name.as_str())) {
+                    self.term.stopped.insert(name.clone(), cx.now);
+                }
                 self.term.arbitration.on_gone(name, cx.now);
             }
             Transition::Degraded(name, instance) => self.monitor_degraded(name, *instance, cx),

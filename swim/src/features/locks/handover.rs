@@ -116,6 +116,7 @@ impl Table {
         for name in last.locks.free {
             self.locks.entry(name).or_default().is_known = true;
         }
+        self.is_inherited = last.known_from <= now;
         let mut names = Vec::new();
         for held in last.locks.held {
             // If the holder has already reported, its own information is more accurate.

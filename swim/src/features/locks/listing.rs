@@ -19,8 +19,16 @@ const CHANGING_HANDS: Duration = Duration::from_secs(1);
 
 impl Locks {
     pub(crate) fn cause(&self, name: &Name, token: super::Token) -> Option<super::LostCause> {
-        let mut past = self.table.as_ref()?.past.get(name)?.iter();
-        past.find(|of| of.token == token).map(|of| of.cause)
+        let table = self.table.as_ref()?;
+        let past = table.past.get(name).into_iter().flatten().find(|of| of.token == token);
+        let was_released = table.is_inherited && table.tenure.is_earlier(token);
+        past.map(|of| of.cause).or(was_released.then_some(super::LostCause::Freed))
+    }
+
+    /// Whether a lock has a holder, or has had one a moment ago.
+    pub(crate) fn is_in_use(&self, name: &Name, now: Time) -> bool {
+        let table = self.table.as_ref();
+        table.is_some_and(|table| table.locks.get(name).is_some_and(Lock::is_held) || table.is_changing_hands(name, now))
     }
 
     /// The locks that have waiters and no holder, with the number of those waiters.
@@ -29,9 +37,7 @@ impl Locks {
             return Vec::new();
         };
         let vacant = table.locks.iter().filter_map(|(name, lock)| {
-            let is_held = lock.holder.as_ref().is_some_and(|of| !of.is_offered);
-            let last = || table.past.get(name).and_then(VecDeque::front);
-            if is_held || last().is_some_and(|last| now.since(last.until) < CHANGING_HANDS) {
+            if lock.is_held() || table.is_changing_hands(name, now) {
                 return None;
             }
             let count = lock
@@ -75,6 +81,10 @@ impl Locks {
 }
 
 impl Lock {
+    fn is_held(&self) -> bool {
+        self.holder.as_ref().is_some_and(|of| !of.is_offered)
+    }
+
     fn live_queue(&self, cx: &LeaseContext<'_>) -> impl Iterator<Item = &Waiter> {
         self.queue()
             .filter(|of| !of.is_silent(cx.now) && cx.can_serve(&of.requester.name))
@@ -87,6 +97,11 @@ impl Lock {
 }
 
 impl Table {
+    fn is_changing_hands(&self, name: &Name, now: Time) -> bool {
+        let last = self.past.get(name).and_then(VecDeque::front);
+        last.is_some_and(|last| now.since(last.until) < CHANGING_HANDS)
+    }
+
     fn describe(&self, name: &Name, lock: Option<&Lock>, cx: &LeaseContext<'_>) -> Listed {
         let holder = lock.and_then(|lock| lock.holder.as_ref());
         let holder = holder.filter(|holder| !holder.is_offered);

@@ -43,6 +43,8 @@ pub(super) struct Table {
     past_order: BTreeSet<(Time, Name)>,
     /// Whether the table is known to contain all held locks.
     pub(super) is_complete: bool,
+    /// Whether the previous coordinator has handed over all locks that were held.
+    pub(super) is_inherited: bool,
     pub(super) changes: ChangeLog,
     pub(super) watchers: PendingPolls<Form>,
 }
@@ -183,6 +185,7 @@ impl Table {
             past: BTreeMap::new(),
             past_order: BTreeSet::new(),
             is_complete: known_from == since,
+            is_inherited: false,
             changes: ChangeLog::default(),
             watchers: PendingPolls::default(),
         }

@@ -31,6 +31,17 @@ impl Locks {
         self.watching.is_wanted && !self.watching.known.is_current
     }
 
+    pub(crate) fn watched(&self) -> Option<impl Iterator<Item = LockChange>> {
+        let known = &self.watching.known;
+        let held = known.held.iter().map(|(name, (token, member))| LockChange {
+            name: name.clone(),
+            token: *token,
+            member: member.clone(),
+            is_held: true,
+        });
+        known.is_current.then_some(held)
+    }
+
     /// Starts or stops watching all locks.
     pub(crate) fn watch(&mut self, is_wanted: bool, cx: &mut LeaseContext<'_>) {
         if !is_wanted {

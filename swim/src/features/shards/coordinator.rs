@@ -26,6 +26,9 @@ const INHERITED_KEPT: Duration = Duration::from_secs(60);
 /// have all joined by then, so their shards move only once.
 const SPREAD_DELAY: Duration = Duration::from_secs(2);
 
+/// The watchers have seen a change after this time, even if they pause between their polls.
+const WATCHED: Duration = Duration::from_millis(300);
+
 /// The workers that have a new assignment, by member.
 type Changed = BTreeMap<Name, Vec<WorkerId>>;
 
@@ -75,6 +78,9 @@ impl Shards {
         (reports, failures): (&[Report], Vec<Failed>),
         cx: &mut LeaseContext<'_>,
     ) -> Option<Response> {
+        if !closed.is_empty() || reports.iter().any(|of| of.is_leaving) {
+            self.watched_by = cx.now + WATCHED;
+        }
         let table = self.active_table(cx)?;
         // A claim that was meant for an earlier term may have been overtaken by another grant.
         if Some(from.family) != cx.family || epoch < table.tenure.first_epoch {

@@ -68,6 +68,8 @@ pub(crate) struct Shards {
     /// The previous coordinator's reservations, each with the time when it arrived.
     inherited: Vec<(Time, Reservation)>,
     watching: Watching,
+    /// On the coordinator, when the watchers have seen the last departure of a worker.
+    watched_by: Time,
 
     queries: BTreeMap<ShardTicket, queries::Pending>,
     last_ticket: u64,
@@ -242,8 +244,9 @@ impl Feature for Shards {
     }
 
     /// A worker may not have closed its request, or the coordinator may not have acknowledged that.
-    fn drain_time(&self, _: Time) -> Duration {
-        match self.local.is_ready_to_stop() {
+    /// The next coordinator would take a departure that it has not seen for an expired lease.
+    fn drain_time(&self, now: Time) -> Duration {
+        match self.local.is_ready_to_stop() && now >= self.watched_by {
             true => Duration::ZERO,
             false => RELEASE_TIME,
         }

@@ -332,6 +332,16 @@ impl Node {
         self.features.get::<Locks>().cause(name, token)
     }
 
+    /// On the coordinator, whether a lock has a holder or is just changing hands.
+    pub fn is_lock_in_use(&self, name: &Name, now: Time) -> bool {
+        self.features.get::<Locks>().is_in_use(name, now)
+    }
+
+    /// The held locks as the [watch](Node::watch_locks) knows them, once it has its initial state.
+    pub fn watched_locks(&self) -> Option<impl Iterator<Item = crate::LockChange>> {
+        self.features.get::<Locks>().watched()
+    }
+
     /// [Drains](Node::set_draining) this member. Until that is undone, its locks also move to the
     /// waiters on other members, and its own waiters are passed over. A coordinator of a release
     /// before 0.4 ignores that.

@@ -214,6 +214,14 @@ impl Node {
             || self.features.get::<Shards>().is_starting_watch()
     }
 
+    /// On the coordinator, whether the owner that a change names has let its lease expire.
+    pub fn has_shard_expired(&self, change: &ShardChange) -> bool {
+        let first = change.shards.first().filter(|_| !change.is_owned);
+        let shards = self.features.get::<Shards>();
+        let cause = first.and_then(|shard| shards.cause(&change.group, *shard, change.owner.token));
+        cause.is_some_and(|cause| cause.is_none_or(|cause| cause == crate::ShardCause::NotRenewed))
+    }
+
     /// The next change of shard owners. See the example of [`Node::watch_shards`].
     #[must_use]
     pub fn poll_shard_change(&mut self) -> Option<ShardChange> {

@@ -45,7 +45,7 @@ def record_incidents(machine: Machine, since: float) -> None:
             "start": moment(incident["start"]),
             "end": moment(incident["end"]),
             "names": sorted({one[key] for one in records for key in ("lock", "group", "service") if key in one}),
-            "dead": [f"{one['member']}/{one['instance']}" for one in records if one["type"] == "member-dead"],
+            "dead": [f"{host_of(one['member'])}/{one['instance']}" for one in records if one["type"] == "member-dead"],
         }
 
     first = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(since + offset))

@@ -250,7 +250,8 @@ impl Handle {
             };
         }
         if record.lock.is_some() {
-            return match self.is_lock_held(name) {
+            let is_in_use = |name| self.read(|node| node.is_lock_in_use(&name, self.clock().now()));
+            return match muster_swim::Name::new(name).is_ok_and(is_in_use) {
                 true => Some("recovered"),
                 false => is_settled.then_some("withdrawn"),
             };
