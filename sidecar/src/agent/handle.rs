@@ -18,6 +18,7 @@ use smol::future::or;
 use smol::lock::Mutex;
 use smol::{LocalExecutor, Task};
 
+use super::blocking;
 use super::command::{Command, CommandError, Outcome, ReloadAnswer, ReloadError, Request};
 use super::recorder::Recorder;
 use super::storage::StoreMetrics;
@@ -28,6 +29,9 @@ use crate::clock::Clock;
 
 /// The capacity of the command queue. Senders wait while it is full.
 const COMMAND_QUEUE: usize = 64;
+
+/// How long after large work its response has usually been sent.
+const CLEANUP: Duration = Duration::from_secs(1);
 
 /// How far the loop may be behind its deadline before it counts as stuck.
 const STUCK_AFTER: Duration = Duration::from_secs(10);
@@ -48,8 +52,9 @@ struct Shared {
     node: RefCell<Node>,
     log: Rc<RefCell<EventLog>>,
     recorder: RefCell<Recorder>,
-    /// Held by the query of the history that is running.
-    history_turn: Mutex<()>,
+    /// Held during [`Handle::run_large`].
+    large_work: Mutex<()>,
+    cleanup: RefCell<Option<Task<()>>>,
     clock: Clock,
     requests: Sender<Request>,
     /// Unbounded, so that a destructor can always send.
@@ -112,7 +117,8 @@ impl Handle {
         let shared = Shared {
             catalog: Arc::new(SharedCatalog::new(node.identity().instance.0)),
             recorder: RefCell::new(Recorder::new(node.identity().instance)),
-            history_turn: Mutex::new(()),
+            large_work: Mutex::new(()),
+            cleanup: RefCell::default(),
             executor: RefCell::default(),
             listeners: Cell::default(),
             node: RefCell::new(node),
@@ -389,8 +395,19 @@ impl Handle {
         self.0.recorder.borrow_mut()
     }
 
-    pub(super) fn history_turn(&self) -> &Mutex<()> {
-        &self.0.history_turn
+    /// Runs work that needs megabytes on another thread, one at a time, and returns that memory to
+    /// the system afterwards.
+    pub(crate) async fn run_large<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let _turn = self.0.large_work.lock().await;
+        let result = blocking::run(work).await;
+        self.0.cleanup.replace(self.spawn(async {
+            smol::Timer::after(CLEANUP).await;
+            blocking::run(muster_peer::release_free_memory).await;
+        }));
+        result
     }
 
     /// The clock that the node runs on.

@@ -1,6 +1,5 @@
 //! Apps: the local programs that are attached to a member, their health, and how they ended.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -141,15 +140,58 @@ pub struct App {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Apps(Option<Arc<Placed>>);
+pub struct Apps {
+    recorded: List,
+    /// Those of the manifest. No name is in both lists.
+    unrecorded: List,
+}
 
-type Placed = BTreeMap<Arc<str>, (App, Place)>;
+/// Sorted by name. Every member stores the apps of all others, and a map would take twice the room.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct List(Arc<[(Arc<str>, App)]>);
 
-/// Where an app is published.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Place {
-    Record,
-    Manifest,
+impl List {
+    fn of(mut apps: Vec<(Arc<str>, App)>) -> List {
+        apps.sort_by(|one, other| one.0.cmp(&other.0));
+        if apps.is_empty() {
+            List::default()
+        } else {
+            List(apps.into())
+        }
+    }
+
+    fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &App)> {
+        self.0.iter().map(|(name, app)| (name, app))
+    }
+
+    fn get(&self, name: &str) -> Option<&App> {
+        let at = self.0.binary_search_by(|(known, _)| (**known).cmp(name));
+        Some(&self.0[at.ok()?].1)
+    }
+
+    fn with(&self, name: &str, app: App) -> List {
+        List::of(
+            self.0
+                .iter()
+                .filter(|of| *of.0 != *name)
+                .cloned()
+                .chain([(name.into(), app)])
+                .collect(),
+        )
+    }
+
+    fn except(&self, is_out: impl Fn(&str, &App) -> bool) -> List {
+        match self.iter().any(|(name, app)| is_out(name, app)) {
+            true => List::of(
+                self.0
+                    .iter()
+                    .filter(|(name, app)| !is_out(name, app))
+                    .cloned()
+                    .collect(),
+            ),
+            false => self.clone(),
+        }
+    }
 }
 
 /// Why a change to an app was refused. Nothing was changed.
@@ -263,13 +305,22 @@ impl App {
 impl Apps {
     /// The app with this name.
     pub fn get(&self, name: &str) -> Option<&App> {
-        self.0.as_ref()?.get(name).map(|(app, _)| app)
+        self.recorded
+            .get(name)
+            .or_else(|| self.unrecorded.get(name))
     }
 
     /// All apps, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &App)> {
-        let entries = self.0.iter().flat_map(|map| map.iter());
-        entries.map(|(name, (app, _))| (name, app))
+        let (mut one, mut other) = (
+            self.recorded.iter().peekable(),
+            self.unrecorded.iter().peekable(),
+        );
+        std::iter::from_fn(move || {
+            let is_first =
+                |(name, _): &(&Arc<str>, &App)| other.peek().is_none_or(|next| *name < next.0);
+            one.next_if(is_first).or_else(|| other.next())
+        })
     }
 
     /// The running apps, sorted by name.
@@ -279,17 +330,19 @@ impl Apps {
 
     /// The number of apps, including ended ones.
     pub fn len(&self) -> usize {
-        self.0.as_ref().map_or(0, |map| map.len())
+        self.recorded.0.len() + self.unrecorded.0.len()
     }
 
     /// Whether there are no apps.
     pub fn is_empty(&self) -> bool {
-        self.0.is_none()
+        self.len() == 0
     }
 
     /// Returns a copy with `name` set to `app` in the record, or an error if that exceeds a limit.
     pub(crate) fn with(&self, name: &str, app: App) -> Result<Apps, AppError> {
-        let apps = self.with_at(name, app, Place::Record)?;
+        check_name(name).and(check_note(app.note()))?;
+        let mut apps = self.without(name);
+        apps.recorded = apps.recorded.with(name, app);
         if apps.recorded().count() > limits::APPS {
             return Err(AppError::TooMany);
         }
@@ -301,67 +354,80 @@ impl Apps {
 
     /// Returns a copy with `name` set to `app` outside the record.
     pub(crate) fn with_unrecorded(&self, name: &str, app: App) -> Result<Apps, AppError> {
-        self.with_at(name, app, Place::Manifest)
-    }
-
-    fn with_at(&self, name: &str, app: App, place: Place) -> Result<Apps, AppError> {
-        check_name(name)?;
-        check_note(app.note())?;
-        let mut map = self.0.as_deref().cloned().unwrap_or_default();
-        map.insert(name.into(), (app, place));
-        Ok(Apps::of(map))
+        check_name(name).and(check_note(app.note()))?;
+        let mut apps = self.without(name);
+        apps.unrecorded = apps.unrecorded.with(name, app);
+        Ok(apps)
     }
 
     /// The apps of a manifest.
     pub(crate) fn unrecorded(apps: Vec<(Arc<str>, App)>) -> Apps {
-        Apps::of(
-            apps.into_iter()
-                .map(|(name, app)| (name, (app, Place::Manifest)))
-                .collect(),
-        )
-    }
-
-    fn of(map: BTreeMap<Arc<str>, (App, Place)>) -> Apps {
-        Apps((!map.is_empty()).then(|| Arc::new(map)))
+        Apps {
+            recorded: List::default(),
+            unrecorded: List::of(apps),
+        }
     }
 
     pub(crate) fn is_unrecorded(&self, name: &str) -> bool {
-        let entry = self.0.as_ref().and_then(|map| map.get(name));
-        entry.is_some_and(|(_, place)| *place == Place::Manifest)
+        self.unrecorded.get(name).is_some()
     }
 
     fn recorded(&self) -> impl Iterator<Item = (&Arc<str>, &App)> {
-        let entries = self.0.iter().flat_map(|map| map.iter());
-        entries.filter_map(|(name, (app, place))| (*place == Place::Record).then_some((name, app)))
+        self.recorded.iter()
     }
 
     /// The apps of a record together with those of a manifest. Of two with the same name, the later
     /// attachment counts.
-    pub(crate) fn merged(&self, unrecorded: &Apps) -> Apps {
-        let mut map = unrecorded.0.as_deref().cloned().unwrap_or_default();
-        for (name, app) in self.iter() {
-            if map
+    pub(crate) fn merged(&self, manifest: &Apps) -> Apps {
+        let is_older = |name: &str, app: &App| {
+            self.recorded
                 .get(name)
-                .is_none_or(|(other, _)| other.attachment <= app.attachment)
-            {
-                map.insert(Arc::clone(name), (app.clone(), Place::Record));
-            }
+                .is_some_and(|of| app.attachment <= of.attachment)
+        };
+        let unrecorded = manifest.unrecorded.except(is_older);
+        let recorded = match unrecorded
+            .iter()
+            .any(|(name, _)| self.recorded.get(name).is_some())
+        {
+            true => self
+                .recorded
+                .except(|name, _| unrecorded.get(name).is_some()),
+            false => self.recorded.clone(),
+        };
+        Apps {
+            recorded,
+            unrecorded,
         }
-        Apps::of(map)
     }
 
     /// The apps that are not in the record.
     pub(crate) fn only_unrecorded(&self) -> Apps {
-        let mut map = self.0.as_deref().cloned().unwrap_or_default();
-        map.retain(|_, (_, place)| *place == Place::Manifest);
-        Apps::of(map)
+        Apps {
+            recorded: List::default(),
+            unrecorded: self.unrecorded.clone(),
+        }
     }
 
     /// Returns a copy without `name`.
     pub(crate) fn without(&self, name: &str) -> Apps {
-        let mut map = self.0.as_deref().cloned().unwrap_or_default();
-        map.remove(name);
-        Apps::of(map)
+        Apps {
+            recorded: self.recorded.except(|of, _| of == name),
+            unrecorded: self.unrecorded.except(|of, _| of == name),
+        }
+    }
+
+    /// Whether a running app is failing.
+    pub(crate) fn has_failing(&self) -> bool {
+        let mut all = self.recorded.iter().chain(self.unrecorded.iter());
+        all.any(|(_, app)| {
+            matches!(
+                app.state,
+                AppState::Up {
+                    health: AppHealth::Failing,
+                    ..
+                }
+            )
+        })
     }
 
     /// An upper bound on the encoded size.
@@ -489,7 +555,11 @@ impl<'a> AppRef<'a> {
         let attachment = self.attachment;
         let state = match self.state {
             StateRef::Up { health, note } => {
-                let note = note.into();
+                let note = if note.is_empty() {
+                    Arc::default()
+                } else {
+                    note.into()
+                };
                 AppState::Up { health, note }
             }
             StateRef::Down(ending) => AppState::Down(ending),
@@ -517,8 +587,11 @@ impl AppsRef<'_> {
     }
 
     pub(crate) fn to_apps(&self) -> Apps {
-        let entry = |app: &AppRef<'_>| (app.name.into(), (app.to_app(), Place::Record));
-        Apps::of(self.0.iter().map(entry).collect())
+        let entry = |app: &AppRef<'_>| (app.name.into(), app.to_app());
+        Apps {
+            recorded: List::of(self.0.iter().map(entry).collect()),
+            unrecorded: List::default(),
+        }
     }
 }
 

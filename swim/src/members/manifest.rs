@@ -75,8 +75,9 @@ pub(crate) struct Summary(Box<str>);
 pub(crate) struct Manifest {
     pub(crate) contents: Contents,
     pub(crate) hash: u64,
-    /// As its member encoded it. A later release may append fields.
-    pub(crate) encoded: Vec<u8>,
+    /// As its member encoded it, if the contents alone give another encoding. A later release may
+    /// append fields.
+    original: Option<Vec<u8>>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -189,14 +190,25 @@ impl Summary {
     }
 }
 
+impl Contents {
+    fn encoded(&self) -> Vec<u8> {
+        postcard::to_allocvec(self).expect("a manifest serializes into memory")
+    }
+}
+
 impl Manifest {
     pub(crate) fn new(contents: Contents) -> Manifest {
-        let encoded = postcard::to_allocvec(&contents).expect("a manifest serializes into memory");
         Manifest {
+            hash: xxh3_64(&contents.encoded()),
             contents,
-            hash: xxh3_64(&encoded),
-            encoded,
+            original: None,
         }
+    }
+
+    pub(crate) fn encoded(&self) -> Vec<u8> {
+        self.original
+            .clone()
+            .unwrap_or_else(|| self.contents.encoded())
     }
 
     /// `None` if the manifest is malformed or exceeds a limit.
@@ -211,9 +223,9 @@ impl Manifest {
             && services().all(|service| service.check().is_ok())
             && services().map(Service::size).sum::<usize>() <= limits::SERVICES_BYTES;
         is_valid.then(|| Manifest {
-            contents,
             hash: xxh3_64(&encoded),
-            encoded,
+            original: (contents.encoded() != encoded).then_some(encoded),
+            contents,
         })
     }
 

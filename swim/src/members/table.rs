@@ -1,5 +1,6 @@
 //! The member table: this node's knowledge of every member, including itself.
 
+mod arrivals;
 mod capacity;
 mod changes;
 mod invariants;
@@ -115,6 +116,7 @@ pub(crate) struct Table {
     revision: u64,
     /// The members that have changed since they were last polled. `None` if nobody polls.
     changes: Option<BTreeSet<Name>>,
+    arrivals: arrivals::Arrivals,
 }
 
 impl Member {
@@ -168,6 +170,7 @@ impl Table {
             changed: now,
             revision: 0,
             changes: None,
+            arrivals: arrivals::Arrivals::default(),
         };
         table.insert(me, now);
         table

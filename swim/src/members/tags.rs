@@ -1,7 +1,6 @@
 //! Tags: the key-value pairs that a member publishes.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
@@ -34,12 +33,15 @@ const PROFILE_KEY: &str = "muster.protocol";
 /// ```
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Tags {
-    map: Option<Arc<BTreeMap<Box<str>, Box<str>>>>,
+    /// Sorted by key. For the usual few tags, a map would take several times the room.
+    map: Option<Arc<Box<[Tag]>>>,
     /// Only in a record. It counts against the limits, and is hidden from users.
     summary: Option<Arc<Summary>>,
     /// Only in a record, and hidden too. It is left out if the others leave no room.
     profile: Option<Arc<Profile>>,
 }
+
+type Tag = (Box<str>, Box<str>);
 
 /// Why a tag was refused. Nothing was changed.
 ///
@@ -81,10 +83,17 @@ impl Tags {
 
     fn with_map(&self, map: BTreeMap<Box<str>, Box<str>>) -> Tags {
         Tags {
-            map: (!map.is_empty()).then(|| Arc::new(map)),
+            map: (!map.is_empty()).then(|| Arc::new(map.into_iter().collect())),
             summary: self.summary.clone(),
             profile: None,
         }
+    }
+
+    fn to_map(&self) -> BTreeMap<Box<str>, Box<str>> {
+        self.map
+            .iter()
+            .flat_map(|tags| tags.iter().cloned())
+            .collect()
     }
 
     fn checked(self) -> Result<Tags, TagError> {
@@ -180,7 +189,7 @@ impl Tags {
 
     /// Returns a copy with `key` set to `value`; see the example of [`Tags::iter`].
     pub fn with(&self, key: &str, value: &str) -> Result<Tags, TagError> {
-        let mut map = self.map.as_deref().cloned().unwrap_or_default();
+        let mut map = self.to_map();
         map.insert(key.into(), value.into());
         self.with_map(map).checked()
     }
@@ -188,14 +197,16 @@ impl Tags {
     /// Returns a copy without `key`.
     #[must_use]
     pub fn without(&self, key: &str) -> Tags {
-        let mut map = self.map.as_deref().cloned().unwrap_or_default();
+        let mut map = self.to_map();
         map.remove(key);
         self.with_map(map)
     }
 
     /// The value of `key`.
     pub fn value(&self, key: &str) -> Option<&str> {
-        self.map.as_ref()?.get(key).map(AsRef::as_ref)
+        let tags = self.map.as_ref()?;
+        let at = tags.binary_search_by(|(known, _)| (**known).cmp(key));
+        Some(&tags[at.ok()?].1)
     }
 
     /// The keys and values, sorted by key.
@@ -209,9 +220,9 @@ impl Tags {
     /// # Ok::<(), TagError>(())
     /// ```
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        let map: Option<btree_map::Iter<'_, _, _>> = self.map.as_ref().map(|map| map.iter());
-        map.into_iter()
-            .flatten()
+        self.map
+            .iter()
+            .flat_map(|tags| tags.iter())
             .map(|(key, value)| (&**key, &**value))
     }
 
@@ -268,7 +279,7 @@ impl TagsRef<'_> {
             map.remove(PROFILE_KEY);
         }
         Tags {
-            map: (!map.is_empty()).then(|| Arc::new(map)),
+            map: (!map.is_empty()).then(|| Arc::new(map.into_iter().collect())),
             summary: summary.map(Arc::new),
             profile: profile.map(Arc::new),
         }

@@ -11,7 +11,8 @@ use crate::agreement::{
 use crate::base::{Config, Lifecycle, ProtocolSettings, Time};
 use crate::history::{OpenCase, Roster, RosterEntry};
 use crate::members::{
-    AppError, AppHealth, Apps, Attachment, Ending, Intent, Name, Profile, Status, TagError, Tags,
+    AppError, AppHealth, Apps, Attachment, Ending, Intent, Member, Name, Profile, Status, TagError,
+    Tags,
 };
 use crate::protocol::detection::ContactInfo;
 use crate::protocol::links::LinkInfo;
@@ -399,6 +400,36 @@ impl Node {
         let held = self.membership.table().get(name).map(|of| &of.statement);
         let left = held.filter(|held| held.status == Status::Left);
         left.and_then(|held| held.record.tags.profile()?.intent()) == Some(Intent::Retires)
+    }
+
+    /// The members whose state is not [`State::Alive`]. This is much faster than
+    /// [`Node::members`] in a large cluster, and so are the next two.
+    pub fn members_not_alive(&self) -> impl Iterator<Item = MemberInfo> {
+        let table = self.membership.table();
+        let degraded = self.standings().filter(|entry| entry.degraded);
+        let degraded = degraded.filter_map(|entry| table.get(entry.name.as_str()));
+        let is_alive =
+            |member: &&Member| member.statement.status == Status::Alive && member.end.is_none();
+        let all = table
+            .iter()
+            .filter(move |of| !is_alive(of))
+            .chain(degraded.filter(is_alive));
+        let all = all.map(|member| self.membership.describe(member, &self.replica));
+        all.filter(|member| member.state != State::Alive)
+    }
+
+    /// The members that may have a failing app.
+    pub fn members_with_failing_apps(&self) -> impl Iterator<Item = MemberInfo> {
+        let names = self.membership.with_failing_apps().into_iter();
+        names.filter_map(|name| self.member(name.as_str()))
+    }
+
+    /// The round-trip times of all members that have one.
+    pub fn round_trips(&self) -> impl Iterator<Item = Duration> {
+        self.membership
+            .table()
+            .iter()
+            .filter_map(|member| member.round_trip.reported())
     }
 
     /// Starts to report the members whose entries change, beginning with all of them.

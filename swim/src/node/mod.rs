@@ -310,6 +310,8 @@ impl Node {
 
     /// Asserts the invariants. This is slow, and meant for the simulator and tests.
     pub fn check_invariants(&self) {
+        let not_alive = self.members().filter(|of| of.state != crate::State::Alive);
+        assert_eq!(self.members_not_alive().count(), not_alive.count());
         let (shared, lifecycle) = (&self.shared, self.lifecycle());
         assert!(
             shared.outputs.effects.is_empty(),

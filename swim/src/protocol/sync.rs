@@ -305,6 +305,12 @@ impl TableSync {
         }
         let lasted = cx.now.since(*self.differs_since.get_or_insert(cx.now));
         let is_settled = cx.now.since(cx.members.changed()) > cx.config.gossip_interval * SETTLING;
+        // All tables differ in a rush, and gossip is cheaper until it ends.
+        let last_pull = self.last_pull.map_or(Time::ZERO, |(at, _)| at);
+        if cx.members.has_rush(cx.now) && lasted.min(cx.now.since(last_pull)) < cx.config.period * 2
+        {
+            return;
+        }
         let (history, view) = (cx.agreed.tag(), cx.agreed.view());
         let is_ahead =
             |peer: ViewHeader| !history.is_none() && peer.lineage == history && peer.view > view;

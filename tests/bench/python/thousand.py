@@ -7,7 +7,6 @@ the kernel's table of neighbours cannot hold a thousand hosts that all talk to e
 import argparse
 import json
 import os
-import re
 import selectors
 import socket
 import statistics
@@ -20,19 +19,10 @@ from testbed.network import GATEWAY, Host, Network
 from testbed.processes import output_of
 from testbed.report import Failure, duration, log, table
 from testbed.schedule import pause
+from testbed.usage import cpu_seconds, megabytes
 from testbed.wait import eventually
 
 VOTERS = 5
-
-
-def cpu_seconds(agent: Agent) -> float:
-    threads = Path(f"/proc/{agent.process.pid}/task").glob("*/schedstat")
-    return sum(int(thread.read_text().split()[0]) for thread in threads) / 1e9
-
-
-def megabytes(agent: Agent, field: str) -> float:
-    status = Path(f"/proc/{agent.process.pid}/status").read_text()
-    return int(re.findall(rf"{field}:\s*(\d+)", status)[0]) / 1024
 
 
 def local_address(number: int) -> str:
@@ -123,7 +113,8 @@ def measure(folder: Path, members: int, failures: int, settle: float) -> None:
     agents += [start(number, folder, places[number]) for number in range(VOTERS, members)]
     await_agreement(agents)
     rows = [["Time until every member has all others in its view", duration(time.monotonic() - began)]]
-    log(f"formed after {rows[0][1]}")
+    counts = {name: agents[-members // 2].samples(f"muster_{name}_total") for name in ("datagrams_sent", "pulls")}
+    log(f"formed after {rows[0][1]}, in {agents[0].api.get('/v1/status')['view']} views; one member: {counts}")
     coordinator = agents[int(agents[0].coordinator()[1:])]
     rows += [["The coordinator's CPU time until then", duration(cpu_seconds(coordinator))]]
 

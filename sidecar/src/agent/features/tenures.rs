@@ -1,11 +1,12 @@
-//! Records why the holder of a lock or of shards has ended, if it has not simply released it. Its own agent
-//! knows that best. The coordinator speaks for a holder whose agent is silent.
+//! Records why the holder of a lock or of shards has ended, if it has not simply released it. Its
+//! own agent knows that best. The coordinator speaks for a holder whose agent is silent.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use muster_swim::{
-    Failure, Instance, LockChange, LockId, LockUpdate, LostCause, MemberInfo, ShardCause, ShardChange, Name, Node, State, Time, Token,
+    Failure, Instance, LockChange, LockId, LockUpdate, LostCause, MemberInfo, Name, Node,
+    ShardCause, ShardChange, State, Time, Token,
 };
 
 use crate::agent::handle::Handle;
@@ -44,7 +45,14 @@ struct Holder {
 
 impl Tenures {
     pub(super) fn open(&mut self, id: LockId, name: Name) {
-        self.local.insert(id, Local { name, hold: None, missed: None });
+        self.local.insert(
+            id,
+            Local {
+                name,
+                hold: None,
+                missed: None,
+            },
+        );
     }
 
     /// An agent that was paused learns of the loss only from the program's exit.
@@ -52,7 +60,11 @@ impl Tenures {
         let Some(mut local) = self.local.remove(&id) else {
             return;
         };
-        if let Some(((_, due), (missed, _))) = local.hold.as_mut().zip(local.missed.filter(|(_, end)| now <= *end)) {
+        if let Some(((_, due), (missed, _))) = local
+            .hold
+            .as_mut()
+            .zip(local.missed.filter(|(_, end)| now <= *end))
+        {
             *due = missed;
         }
         if local.hold.is_some_and(|(_, due)| now >= due) {

@@ -108,12 +108,14 @@ impl Snapshot {
         let me = node.me();
         let agreement = node.agreement(now);
         let mut states: BTreeMap<_, _> = STATES.into_iter().map(|state| (state, 0)).collect();
-        let (mut round_trips, mut removed) = (Vec::new(), 0);
-        for member in node.members() {
+        let (mut alive, mut removed) = (node.remembered() as u64, 0);
+        for member in node.members_not_alive() {
+            alive -= 1;
             *states.entry(member.state.as_str()).or_default() += 1;
-            round_trips.extend(member.rtt);
             removed += u64::from(is_removed(&member, node));
         }
+        states.insert(muster_swim::State::Alive.as_str(), alive);
+        let mut round_trips: Vec<_> = node.round_trips().collect();
         round_trips.sort_unstable();
         let is_coordinator = agreement.lease_left.is_some();
         Snapshot {

@@ -45,7 +45,7 @@ pub(in crate::api) fn open_problems(
             &report,
             why_not_ready(node, clock.now()).as_deref(),
         ));
-        let troubled = node.members().filter(|of| {
+        let troubled = node.members_not_alive().filter(|of| {
             !matches!(of.state, State::Alive | State::Left) && !shapes::is_removed(of, node)
         });
         let troubled: Vec<_> = troubled.map(|of| handle.describe_as_known(&of)).collect();

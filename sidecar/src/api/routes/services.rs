@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hyper::{Response, StatusCode};
-use muster_client::shapes::{Service, Services};
+use muster_client::shapes::Service;
 use muster_swim::Endpoint;
 use serde::Serialize;
+use serde::Serializer;
 use smol::Timer;
 use smol::future::or;
 
@@ -91,7 +92,7 @@ impl Handler {
                 .expect("all map keys are strings")
         };
         let text = if size > INLINE_ENDPOINTS {
-            smol::unblock(render).await
+            self.handle.run_large(render).await
         } else {
             render()
         };
@@ -208,16 +209,17 @@ impl Selection {
         (self.is_all || endpoint.is_listed) && has_tags(endpoint, &self.tags)
     }
 
+    /// Each service or endpoint is converted only when it is written, which saves most memory.
     fn render(&self, snapshot: &Snapshot) -> serde_json::Result<Vec<u8>> {
         let entries = self.entries(snapshot);
         match &self.form {
             Form::One(name) => serde_json::to_vec(&self.service(name, entries, snapshot)),
             Form::All => {
-                let mut all = Services::default();
-                all.services
-                    .extend(entries.map(|entry| self.service(&entry.name, [entry], snapshot)));
-                all.cursor = snapshot.index.to_string();
-                serde_json::to_vec(&all)
+                let each = entries.map(|entry| self.service(&entry.name, [entry], snapshot));
+                let mut text = b"{\"services\":".to_vec();
+                serde_json::Serializer::new(&mut text).collect_seq(each)?;
+                text.extend(format!(",\"cursor\":\"{}\"}}", snapshot.index).bytes());
+                Ok(text)
             }
             Form::Prometheus => {
                 let endpoints = entries.flat_map(|entry| &entry.listing.endpoints);
@@ -225,7 +227,9 @@ impl Selection {
                     .chain(self.lost(snapshot))
                     .filter(|endpoint| self.selects(endpoint))
                     .map(target_group);
-                serde_json::to_vec(&groups.collect::<Vec<_>>())
+                let mut text = Vec::new();
+                serde_json::Serializer::new(&mut text).collect_seq(groups)?;
+                Ok(text)
             }
         }
     }

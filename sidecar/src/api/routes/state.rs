@@ -214,12 +214,15 @@ pub(super) fn status(
     let states = STATES.into_iter();
     let mut members: BTreeMap<shapes::Word, u64> = states.map(|state| (state.into(), 0)).collect();
     let mut removed = Vec::new();
-    for member in node.members() {
+    let mut alive = node.remembered() as u64;
+    for member in node.members_not_alive() {
+        alive -= 1;
         *members.entry(member.state.as_str().into()).or_default() += 1;
         if shapes::is_removed(&member, node) {
             removed.push(member.name.to_string());
         }
     }
+    members.insert(muster_swim::State::Alive.as_str().into(), alive);
     removed.sort_unstable();
     // While it waits for its app, the node is alone and has not contacted any other member.
     let lifecycle = match &waits_for {

@@ -15,6 +15,10 @@ const BATCH_WINDOW: Duration = Duration::from_millis(50);
 /// to all members.
 const BATCH_WINDOW_MAX: Duration = Duration::from_secs(1);
 
+/// The window in a rush, which grows with the number of members that handle each view.
+const RUSH_WINDOW_PER_MEMBER: Duration = Duration::from_millis(5);
+const RUSH_WINDOW_MAX: Duration = Duration::from_secs(3);
+
 /// How often absent members are reviewed.
 pub(super) const REVIEW_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -187,10 +191,20 @@ impl ActiveTerm<'_> {
             None => {
                 self.term.window = Some(Window {
                     first: cx.now,
-                    until: cx.now + BATCH_WINDOW,
+                    until: cx.now + first_window(cx),
                     fresh: 1,
                 });
             }
         }
+    }
+}
+
+fn first_window(cx: &RoleContext<'_>) -> Duration {
+    let members = u32::try_from(cx.members.present()).unwrap_or(u32::MAX);
+    match cx.members.has_rush(cx.now) {
+        true => RUSH_WINDOW_PER_MEMBER
+            .saturating_mul(members)
+            .min(RUSH_WINDOW_MAX),
+        false => BATCH_WINDOW,
     }
 }

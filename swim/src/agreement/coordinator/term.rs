@@ -77,7 +77,11 @@ impl ActiveTerm<'_> {
             | Transition::Gone(name, _, Verdict::Left | Verdict::Up) => {
                 self.term.admitted.remove(name);
                 self.term.prospects.forget(name);
-                if self.learner.roster().is_some_and(|of| of.is_voter(name.as_str())) {
+                if self
+                    .learner
+                    .roster()
+                    .is_some_and(|of| of.is_voter(name.as_str()))
+                {
                     self.term.stopped.insert(name.clone(), cx.now);
                 }
                 self.term.arbitration.on_gone(name, cx.now);

@@ -20,15 +20,23 @@ const CHANGING_HANDS: Duration = Duration::from_secs(1);
 impl Locks {
     pub(crate) fn cause(&self, name: &Name, token: super::Token) -> Option<super::LostCause> {
         let table = self.table.as_ref()?;
-        let past = table.past.get(name).into_iter().flatten().find(|of| of.token == token);
+        let past = table
+            .past
+            .get(name)
+            .into_iter()
+            .flatten()
+            .find(|of| of.token == token);
         let was_released = table.is_inherited && table.tenure.is_earlier(token);
-        past.map(|of| of.cause).or(was_released.then_some(super::LostCause::Freed))
+        past.map(|of| of.cause)
+            .or(was_released.then_some(super::LostCause::Freed))
     }
 
     /// Whether a lock has a holder, or has had one a moment ago.
     pub(crate) fn is_in_use(&self, name: &Name, now: Time) -> bool {
         let table = self.table.as_ref();
-        table.is_some_and(|table| table.locks.get(name).is_some_and(Lock::is_held) || table.is_changing_hands(name, now))
+        table.is_some_and(|table| {
+            table.locks.get(name).is_some_and(Lock::is_held) || table.is_changing_hands(name, now)
+        })
     }
 
     /// The locks that have waiters and no holder, with the number of those waiters.

@@ -196,10 +196,10 @@ pub(super) fn serve(wanted: &[(Name, u64)], catalog: &Catalog) -> Response {
     let manifests = wanted
         .iter()
         .map(|(member, hash)| catalog.manifest(member, *hash));
-    let encoded = manifests.map(|manifest| manifest.map_or(&[][..], |manifest| &manifest.encoded));
+    let encoded = manifests.map(|manifest| manifest.map(Manifest::encoded).unwrap_or_default());
     let fitting = encoded.take_while(|encoded| {
         bytes += encoded.len();
         bytes <= RESPONSE_BYTES
     });
-    Response::Manifests(fitting.map(<[u8]>::to_vec).collect())
+    Response::Manifests(fitting.collect())
 }

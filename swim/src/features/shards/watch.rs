@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use super::message::{Change, Request, Response, Room};
 use super::table::Table;
-use crate::base::Token;
 use super::{Purpose, ShardCause, ShardChange, ShardOwner, Shards, Timer};
+use crate::base::Token;
 use crate::features::calls::{CallOutcome, OfferId};
 use crate::features::feature::encode;
 use crate::features::leases::{LeaseContext, LongPoll, POLL_TIMEOUT, RETRY};
@@ -77,10 +77,19 @@ impl Shards {
         self.watching.is_wanted && !self.watching.known.is_current
     }
 
-    /// On the coordinator, why an earlier owner has lost a shard. `Some(None)` if it never reported.
-    pub(crate) fn cause(&self, group: &Name, shard: u32, token: Token) -> Option<Option<ShardCause>> {
+    /// On the coordinator, why an earlier owner has lost a shard. `Some(None)` if it never
+    /// reported.
+    pub(crate) fn cause(
+        &self,
+        group: &Name,
+        shard: u32,
+        token: Token,
+    ) -> Option<Option<ShardCause>> {
         let table = self.table.as_ref()?;
-        let slot = table.groups.get(group).and_then(|of| of.slots.get(shard as usize));
+        let slot = table
+            .groups
+            .get(group)
+            .and_then(|of| of.slots.get(shard as usize));
         let past = slot.and_then(|slot| slot.past.iter().find(|of| of.token == token));
         (past.is_some() || table.tenure.is_earlier(token)).then_some(past.map(|of| of.cause))
     }

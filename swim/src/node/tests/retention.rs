@@ -178,8 +178,11 @@ fn a_joiner_does_not_keep_a_lost_member_alive() {
 fn of_too_many_lost_members_every_node_keeps_those_that_were_started_first() {
     let a = peer("a", 11);
     let lost = |at: usize| Peer {
-        instance: crate::Instance(1000 + at as u64),
-        ..peer(Box::leak(format!("x{}", at * 7919 % 10_007).into_boxed_str()), 12)
+        instance: 1000 + at as u64,
+        ..peer(
+            Box::leak(format!("x{}", at * 7919 % 10_007).into_boxed_str()),
+            12,
+        )
     };
     let mut all: Vec<Peer> = (0..limits::DEAD + 20).map(lost).collect();
     let kept = |all: &[Peer]| {
@@ -189,8 +192,12 @@ fn of_too_many_lost_members_every_node_keeps_those_that_were_started_first() {
             receive_lost(&mut node, &a, of, 0);
         }
         node.wait_among(&[&a], secs(2));
-        let lost = node.node.members().filter(|of| of.state == crate::State::Unreachable);
-        lost.map(|of| of.instance.0).collect::<std::collections::BTreeSet<_>>()
+        let lost = node
+            .node
+            .members()
+            .filter(|of| of.state == crate::State::Unreachable);
+        lost.map(|of| of.instance.0)
+            .collect::<std::collections::BTreeSet<_>>()
     };
     assert!(kept(&all).into_iter().eq(1000..1000 + limits::DEAD as u64));
     all.reverse();

@@ -13,6 +13,10 @@ use crate::wire::{self, ClusterId, CoordinatorMessage, Header, Message, Update, 
 /// Messages to and from witnesses carry updates only while at most this many wait.
 const WITH_WITNESSES: usize = 4;
 
+/// About this many records fit into a datagram.
+const BATCH: usize = 12;
+const BATCH_WAIT: Duration = Duration::from_millis(500);
+
 /// The part of a node that spreads updates.
 #[derive(Debug)]
 pub(crate) struct Gossip {
@@ -20,6 +24,8 @@ pub(crate) struct Gossip {
     cluster: ClusterId,
     last_push: Time,
     next_push: Option<Time>,
+    /// Until then, the queue may have a fresh update that must not wait for a batch.
+    pressing_until: Time,
     /// Pushes that do not wait for the gossip interval.
     urgent_pushes: Allowance,
     /// Pushes of suspicions while there is a coordinator.
@@ -62,6 +68,7 @@ impl Gossip {
             cluster: ClusterId::of(cluster),
             last_push: Time::ZERO,
             next_push: None,
+            pressing_until: Time::ZERO,
             urgent_pushes: Allowance::new(limits::HURRIED_PUSHES, Duration::from_secs(1)),
             belief_pushes: Allowance::new(limits::PUSHED_BELIEFS, Duration::from_secs(30)),
         }
@@ -99,7 +106,12 @@ impl Gossip {
     /// random members.
     pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
         self.next_push = None;
-        if self.queue.fresher_than(eager_sends(cx.config)) == 0 {
+        let fresh = self.queue.fresher_than(eager_sends(cx.config));
+        if fresh == 0 {
+            return;
+        }
+        if let Some(at) = self.end_of_batch(fresh, cx) {
+            self.next_push = Some(at);
             return;
         }
         self.last_push = cx.now;
@@ -171,6 +183,14 @@ impl Gossip {
                 if is_crowd(fresh, cx.config) {
                     return;
                 }
+                if cx.members.has_rush(cx.now) {
+                    self.queue.put(id, urgency);
+                    let due = self
+                        .end_of_batch(fresh + 1, cx)
+                        .unwrap_or(self.next_turn(cx));
+                    self.next_push = Some(self.next_push.map_or(due, |at| at.min(due)));
+                    return;
+                }
                 true
             }
             // With a coordinator, suspicions are pushed only while they are few. The suspect and
@@ -195,12 +215,23 @@ impl Gossip {
     fn push_soon(&mut self, id: MemberId, urgency: Urgency, cx: &mut Context<'_>) {
         self.queue.put(id, urgency);
         let interval = cx.config.gossip_interval;
-        // Immediately after a quiet time, and otherwise in step, so that changes share a datagram.
-        self.next_push
-            .get_or_insert_with(|| match cx.config.parts.eager {
-                true => cx.now.max(self.last_push + interval),
-                false => cx.now + cx.rng.up_to(interval),
-            });
+        self.pressing_until = cx.now + interval * (cx.config.parts.pushes + 2);
+        let due = match (cx.config.parts.eager, self.next_push) {
+            (true, _) => self.next_turn(cx),
+            (false, due) => due.unwrap_or_else(|| cx.now + cx.rng.up_to(interval)),
+        };
+        self.next_push = Some(self.next_push.map_or(due, |at| at.min(due)));
+    }
+
+    /// Immediately after a quiet time, and otherwise in step, so that changes share a datagram.
+    fn next_turn(&self, cx: &Context<'_>) -> Time {
+        cx.now.max(self.last_push + cx.config.gossip_interval)
+    }
+
+    /// In a rush, until when new members wait for others to fill their datagram.
+    fn end_of_batch(&self, fresh: usize, cx: &Context<'_>) -> Option<Time> {
+        let waits = fresh < BATCH && cx.now >= self.pressing_until && cx.members.has_rush(cx.now);
+        Some(self.last_push + BATCH_WAIT).filter(|at| waits && *at > cx.now)
     }
 
     /// A record that changes too often waits for the interval all the same.

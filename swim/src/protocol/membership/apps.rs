@@ -202,6 +202,18 @@ impl Membership {
         }
     }
 
+    pub(crate) fn with_failing_apps(&self) -> std::collections::BTreeSet<&Name> {
+        let records = self.table.iter().map(|member| &member.statement.record);
+        let recorded = records
+            .filter(|of| of.apps.has_failing())
+            .map(|of| &of.name);
+        let unrecorded = self
+            .unrecorded
+            .iter()
+            .filter(|(_, (_, apps))| apps.has_failing());
+        recorded.chain(unrecorded.map(|(name, _)| name)).collect()
+    }
+
     pub(super) fn set_unrecorded_apps(
         &mut self,
         name: Name,

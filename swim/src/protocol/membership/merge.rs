@@ -13,6 +13,10 @@ use crate::runtime::{
 };
 use crate::wire::{Datagram, Entry, Header, Update};
 
+/// A part of a table with more unknown members than this, and than this node knows, shows that this
+/// node is the newcomer.
+const COPY: usize = 64;
+
 impl Membership {
     /// Merges the updates of a datagram.
     pub(crate) fn merge_updates(
@@ -105,9 +109,12 @@ impl Membership {
         let ids = self
             .table
             .ids(entries.iter().map(|entry| entry.record.name.as_str()));
+        let is_copy = ids.iter().filter(|id| id.is_none()).count() > COPY.max(self.table.len());
+        self.is_copying = is_copy && cx.config.parts.push_pull.is_none();
         for (entry, known) in entries.iter().zip(ids) {
             self.merge_entry(entry, known, by, cx);
         }
+        self.is_copying = false;
     }
 
     /// Merges a statement about another member. If it is news, reports and spreads it.
@@ -180,7 +187,12 @@ impl Membership {
             Some(before) if held.differs_only_in_status(before) => Priority::Belief,
             Some(_) => Priority::Normal,
         };
-        spread(&name, priority, cx);
+        if before.is_some() || !self.is_copying {
+            spread(&name, priority, cx);
+        }
+        if before.is_none() && !self.is_copying {
+            self.table.note_arrival(cx.now);
+        }
         self.report_change(id, before, cause, cx);
         self.prune_unrecorded_apps(id);
     }

@@ -45,6 +45,8 @@ pub(crate) struct Membership {
     tombstones: retention::Tombstones,
     /// Whether a new round-trip time counts as a change of its member.
     tracks_round_trips: bool,
+    /// Set while members are merged that all others know already.
+    is_copying: bool,
     local_apps: local_apps::LocalApps,
     /// The apps of other members that are not in their records.
     unrecorded: HashMap<Name, (Instance, Apps)>,
@@ -68,6 +70,7 @@ impl Membership {
             records: Records::default(),
             tombstones: retention::Tombstones::default(),
             tracks_round_trips: false,
+            is_copying: false,
             local_apps: local_apps::LocalApps::default(),
             unrecorded: HashMap::new(),
             published: None,

@@ -403,7 +403,10 @@ impl Handle {
             BTreeMap::<_, Vec<_>>::new(),
         );
         self.read(|node| {
-            for member in node.members().filter(|member| member.state == State::Alive) {
+            for member in node
+                .members_with_failing_apps()
+                .filter(|member| member.state == State::Alive)
+            {
                 for (name, app) in member.apps.running() {
                     let fails = match &app.state {
                         AppState::Up { health, note } => {

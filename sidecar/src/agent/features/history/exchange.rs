@@ -9,7 +9,6 @@ use std::time::{Duration, Instant, SystemTime};
 use muster_client::shapes::OpenProblem;
 use muster_swim::{Name, Node, OfferId, RecordsMessage, State, ViewPosition, limits};
 use serde::{Deserialize, Serialize};
-use smol::Task;
 use smol::channel::{Sender, bounded};
 
 use crate::agent::command::CommandError;
@@ -100,8 +99,6 @@ pub(super) struct Exchange {
     next_report: Option<Instant>,
     last_lookup: Option<Instant>,
     clock_changes: u64,
-    /// Releases the memory of the last query.
-    pub(super) cleanup: Option<Task<()>>,
 }
 
 #[derive(Default)]

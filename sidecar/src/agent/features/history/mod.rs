@@ -13,7 +13,6 @@ use muster_swim::{MemberInfo, Quorum, State};
 
 pub(crate) use self::conditions::DismissError;
 use self::exchange::{Exchange, Need};
-use crate::agent::blocking;
 use crate::agent::handle::Handle;
 use crate::history::{self, Millis, Query, Record, format_time};
 use crate::settings::Settings;
@@ -21,9 +20,6 @@ use crate::shapes::{self, Case, Evidence, Member};
 
 /// How long a stopping agent waits for the disk.
 const CLOSE: Duration = Duration::from_millis(500);
-
-/// How long after a query its response has usually been sent.
-const CLEANUP: Duration = Duration::from_secs(1);
 
 /// The most stored cases that are added to the evidence against a member.
 const CASES: usize = 16;
@@ -58,25 +54,21 @@ impl Handle {
 
     pub(crate) async fn history(&self, query: Query) -> History {
         self.exchange(Need::Records).await;
-        // One at a time, because each needs a thread and a multiple of the history's size.
-        let _turn = self.history_turn().lock().await;
         let (mut history, lines) = self.describe_history(&query);
         let down: BTreeSet<String> = self.read(|node| {
-            let down = node.members().filter(|member| match member.state {
-                State::Alive => false,
-                State::Dead => node.is_missing(member.name.as_str()),
-                State::Suspect | State::Degraded | State::Unreachable | State::Left => true,
-            });
+            let down = node
+                .members_not_alive()
+                .filter(|member| match member.state {
+                    State::Alive => false,
+                    State::Dead => node.is_missing(member.name.as_str()),
+                    State::Suspect | State::Degraded | State::Unreachable | State::Left => true,
+                });
             down.map(|member| member.name.to_string()).collect()
         });
         let now = history::millis_of(SystemTime::now());
         let has_quorum = self.has_quorum();
         let find = move || history::find_incidents(&lines, (&down, has_quorum), &query, now);
-        (history.incidents, history.truncated) = blocking::run(find).await;
-        self.feature::<Exchange>().cleanup = self.spawn(async {
-            smol::Timer::after(CLEANUP).await;
-            blocking::run(muster_peer::release_free_memory).await;
-        });
+        (history.incidents, history.truncated) = self.run_large(find).await;
         history
     }
 
