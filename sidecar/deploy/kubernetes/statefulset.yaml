@@ -130,7 +130,7 @@ spec:
           # The CPU request is the agent's share of a busy node. With less, it renews locks too late. Set no CPU limit.
           resources:
             limits:
-              memory: 64Mi
+              memory: 128Mi
             requests:
               cpu: 100m
               memory: 16Mi

@@ -26,6 +26,24 @@ fn a_pause_of_a_second_harms_nobody() {
 }
 
 #[test]
+fn members_that_are_all_paused_again_and_again_do_not_keep_each_other_busy() {
+    let (mut cluster, pids) = settled(1, 60);
+    let published = |cluster: &Cluster| -> u32 {
+        let own = pids.iter().map(|pid| cluster.node(*pid).me().incarnation);
+        own.map(|incarnation| incarnation.0).sum()
+    };
+    let before = published(&cluster);
+    for _ in 0..10 {
+        pids.iter().for_each(|pid| cluster.pause(*pid));
+        cluster.run_for(secs(2));
+        pids.iter().for_each(|pid| cluster.resume(*pid));
+        cluster.run_for(std::time::Duration::from_millis(100));
+    }
+    let refutations = published(&cluster) - before;
+    assert!((60..120).contains(&refutations), "{refutations}");
+}
+
+#[test]
 fn after_a_pause_of_a_minute_a_member_comes_back_with_one_clean_pair_of_events() {
     for seed in seeds(0..20) {
         let (mut cluster, pids) = settled(seed, 10);

@@ -62,13 +62,23 @@ impl Shards {
             return;
         };
         table.tenure.is_handed_over = true;
-        let mut room = Room::after(16);
-        let groups = table.groups.iter();
-        let all = groups.flat_map(|(name, group)| group.reservations(name, cx.now));
-        let reservations: Vec<Reservation> = all.take_while(|one| room.fits(one)).collect();
-        if !reservations.is_empty() {
+        let (groups, now) = (table.groups.iter(), cx.now);
+        let all = groups.flat_map(|(name, group)| group.reservations(name, now));
+        let mut all = all.peekable();
+        // A reservation has at most the shards of one group, so it fits into an empty message.
+        while all.peek().is_some() {
+            let mut room = Room::after(16);
+            let reservations = std::iter::from_fn(|| all.next_if(|one| room.fits(one))).collect();
             notify(successor, &Request::HandOver { reservations }, cx);
         }
+    }
+
+    /// Keeps one part of a handover. There are no more reservations than shards.
+    pub(super) fn inherit(&mut self, reservations: Vec<Reservation>, now: Time) {
+        self.inherited.retain(|(at, _)| now < *at + INHERITED_KEPT);
+        let part = reservations.into_iter().map(|of| (now, of));
+        self.inherited.extend(part);
+        self.inherited.truncate(limits::SHARDS);
     }
 
     pub(super) fn on_report(

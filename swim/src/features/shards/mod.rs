@@ -174,7 +174,7 @@ impl Feature for Shards {
                 Some(Response::Done)
             }
             Some(Request::HandOver { reservations }) => {
-                self.inherited = reservations.into_iter().map(|of| (cx.now, of)).collect();
+                self.inherit(reservations, cx.now);
                 Some(Response::Done)
             }
             Some(Request::Watch { .. }) | None => None,

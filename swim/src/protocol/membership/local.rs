@@ -19,6 +19,9 @@ use crate::wire::updates::Notice;
 /// A pause is long if this many of them add up to the stall timeout.
 const LONG_PAUSES: u32 = 6;
 
+/// Long pauses recur if less than this, for each member of the cluster, is between their ends.
+const RECURRING_PAUSES: Duration = Duration::from_millis(50);
+
 /// A new instance number exceeds the one that it supersedes by up to this many microseconds.
 const STEP_US: usize = 1_000_000;
 
@@ -96,6 +99,9 @@ impl Membership {
 
     /// Only a member may raise its own incarnation (SWIM, section 4.2).
     fn refute(&mut self, rank: Rank, cx: &mut Context<'_>) {
+        if rank.status != Status::Alive {
+            self.unnoticed_pause = None;
+        }
         if rank <= Rank::new(self.me.instance, self.me.incarnation, Status::Alive) {
             return;
         }
@@ -108,10 +114,19 @@ impl Membership {
 
     /// A member that was paused is probably suspected, but that news is behind all other datagrams
     /// of the pause. A starved process may not get to it before its stall timeout expires.
+    ///
+    /// All members process each refutation. If all are starved, nobody is suspected, and their
+    /// refutations would keep them starved. So it does not refute recurring pauses that nobody
+    /// notices.
     pub(super) fn refute_after_pause(&mut self, late: Duration, cx: &mut Context<'_>) {
         let is_long = late >= cx.config.stall_timeout / LONG_PAUSES;
         let is_member = cx.local.lifecycle == Lifecycle::Member && self.stays(cx);
-        if is_long && is_member && cx.config.parts.verdicts {
+        if !(is_long && is_member && cx.config.parts.verdicts) {
+            return;
+        }
+        let apart = RECURRING_PAUSES * self.table.present() as u32;
+        let previous = self.unnoticed_pause.replace(cx.now);
+        if previous.is_none_or(|at| cx.now.since(at) >= apart) {
             self.publish_urgently(cx);
         }
     }

@@ -52,6 +52,8 @@ pub(crate) struct Membership {
     unrecorded: HashMap<Name, (Instance, Apps)>,
     /// When this member last published a change that its leave message must not overtake.
     published: Option<Time>,
+    /// When its last long pause ended, unless it has heard of a suspicion since.
+    unnoticed_pause: Option<Time>,
     /// The last instance of this node that was in the view, until its removal is reported.
     admitted_as: Option<Instance>,
     /// Whether an instance of this process was removed, and no later one has been admitted.
@@ -74,6 +76,7 @@ impl Membership {
             local_apps: local_apps::LocalApps::default(),
             unrecorded: HashMap::new(),
             published: None,
+            unnoticed_pause: None,
             admitted_as: None,
             was_removed: false,
             is_replaced: false,
