@@ -1,7 +1,17 @@
 //! The Muster agent: the protocol of `muster_swim` on real sockets, with a local API and the
 //! `muster` command line.
 //!
-//! To run a member in your program, use [`Member::builder`]. With `default-features = false`, the
+//! ```
+//! let member = muster_sidecar::Member::builder()
+//!     .name("embedded")
+//!     .bind(([127, 0, 0, 1], 0))
+//!     .start()?;
+//! member.client().set_tag("role", "example")?;
+//! member.leave()?;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! [`Member::builder`] runs a member in your program. With `default-features = false`, the
 //! command line and the simulator are not compiled. The modules are the parts of the `muster`
 //! binary.
 //!

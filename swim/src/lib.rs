@@ -6,15 +6,6 @@
 //! that the node returns. The sidecar, the embedded agent and the simulator all drive it through
 //! the same calls.
 //!
-//! | To | Use |
-//! |---|---|
-//! | create a member | [`Node::new`], with [`Config`], [`Identity`] and [`PersistentState`] |
-//! | drive it | the `handle_*` and `poll_*` methods of [`Node`], and [`Action`] |
-//! | learn who has joined or failed | [`Event`], [`Node::members`], [`Agreement`] |
-//! | see two nodes find each other | `examples/two_nodes.rs` |
-//!
-//! Most other items are the arguments and results of locks, shards, calls, ledgers and services.
-//!
 //! A node without seeds forms a cluster by itself when its timers fire:
 //!
 //! ```
@@ -43,6 +34,15 @@
 //! assert_eq!(node.present(), 1);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+//!
+//! | To | Use |
+//! |---|---|
+//! | create a member | [`Node::new`], with [`Config`], [`Identity`] and [`PersistentState`] |
+//! | drive it | the `handle_*` and `poll_*` methods of [`Node`], and [`Action`] |
+//! | learn who has joined or failed | [`Event`], [`Node::members`], [`Agreement`] |
+//! | see two nodes find each other | `examples/two_nodes.rs` |
+//!
+//! Most other items are the arguments and results of locks, shards, calls, ledgers and services.
 
 #![cfg_attr(
     test,

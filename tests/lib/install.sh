@@ -143,7 +143,8 @@ need_conda() {
     if [ ! -x "$folder/bin/$1" ]; then
         command -v micromamba >/dev/null || die "micromamba is needed to install $1"
         echo "installing $1 $2 into $folder"
-        micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge "${3:-$1}=$2" || exit
+        # shellcheck disable=SC2086 # the last package may follow others
+        micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge ${3:-$1}=$2 || exit
     fi >&2
     echo "$folder/bin"
 }

@@ -2,12 +2,17 @@
 
 readonly CONTAINER_PACKAGES=(dockerd:docker.io docker:docker.io docker-compose:docker-compose)
 
+readonly ACTIONLINT_VERSION=1.7
+
 readonly RELEASE_STEPS=(
     "features:build the API documentation; lint the core without its features, and the fuzz targets"
     "determinism:check that a seed gives the same simulation with and without debug assertions"
     "valgrind:the C and C++ programs with libmuster as it is shipped: under valgrind, with clang, and linked statically"
     "wheel:build the wheels as the manual says, and run the Python tests with one of them"
-    "install:cargo install from a Git repository, and a dry run of cargo publish"
+    "install:cargo install from a Git repository, and a dry run of cargo publish, which builds the packaged crates"
+    "msrv:cargo test with the oldest supported Rust"
+    "arm64:an arm64 agent under QEMU, in a cluster with others"
+    "workflows:check the GitHub Actions workflows with actionlint"
     "container:the image, the compose file, and the packages in a clean Debian, on a private Docker daemon"
     "systemd:the Debian package and wrapped units under this machine's systemd, with reboots"
     "bench:run each benchmark once, and the experiments of the papers"
@@ -111,8 +116,36 @@ step_install() {
         sed -i "s|^cargo install|& --config profile.ffi.package.$crate.opt-level=0|" "$into.sh"
     done
     URL=file://$(make_repository) quick_release bash -e "$into.sh" && "$into/bin/muster" --version &&
-        cargo publish --workspace --dry-run --no-verify --allow-dirty --locked
+        cargo publish --workspace --dry-run --allow-dirty --locked
 }
+
+OLDEST_RUST=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+
+# Runs Cargo of that version, which also has the standard library for arm64. It uses the system's linker.
+oldest_cargo() {
+    local bin
+    bin=$(need_conda cargo "$OLDEST_RUST" "rust-std-aarch64-unknown-linux-gnu=$OLDEST_RUST rust") || return
+    env -u MUSTER_BIN -u RUSTUP_TOOLCHAIN RUSTC="$bin/rustc" RUSTDOC="$bin/rustdoc" CARGO_TARGET_DIR="$TARGET/oldest" \
+        "$bin/cargo" "$@"
+}
+
+step_msrv() { oldest_cargo --version && oldest_cargo test --locked --quiet --no-fail-fast; }
+
+needs_arm64() {
+    need_packages qemu-aarch64:qemu-user aarch64-linux-gnu-gcc:gcc-aarch64-linux-gnu \
+        /usr/aarch64-linux-gnu/lib/libc.so.6:libc6-dev-arm64-cross
+}
+
+step_arm64() {
+    local triple=aarch64-unknown-linux-gnu
+    CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc \
+        CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUSTFLAGS="-C target-feature=+crt-static" \
+        oldest_cargo build --locked --quiet --package muster-cluster --bin muster --target "$triple" &&
+        PYTHONPATH=tests/lib python3 -B tests/compat/arm64.py "$TARGET/oldest/$triple/debug/muster"
+}
+
+needs_workflows() { need_linked "$ACTIONLINT_VERSION" actionlint actionlint; }
+step_workflows() { actionlint .github/workflows/*.yml; }
 
 needs_container() { need_root && need_packages "${CONTAINER_PACKAGES[@]}" && need_static_busybox && need_deb && need_debian; }
 
@@ -147,9 +180,9 @@ needs_peers() { needs_cluster && need_packages serf:serf && need_slow_links; }
 step_peers() {
     export MUSTER_BUILT="$TARGET/debug"
     tests/bench/peers --quick && tests/bench/failover --smoke &&
-        tests/bench/outages --members 3 --outages 1 --failures 1 --systems muster &&
+        tests/bench/outages --members 3 --outages 1 --failures 1 --repetitions 1 --systems muster &&
         MUSTER_EARLIER=$MUSTER_BUILT/muster tests/bench/run --only "slow links" --smoke &&
-        tests/bench/thousand --members 10 --failures 1 --settle 3
+        MUSTER_EARLIER='' tests/bench/fleet --smoke && tests/bench/thousand --members 10 --failures 1 --settle 3
 }
 
 needs_upgrade() { needs_cluster; }

@@ -53,7 +53,7 @@ lint_dependencies() {
 }
 
 lint_python() {
-    "$MUSTER_PYTHON/ruff" check --no-cache &&
+    "$MUSTER_PYTHON/ruff" check --no-cache && env --chdir tests/docs python3 -B -m unittest --quiet benchmarks.test_tables &&
         "$MUSTER_PYTHON/mypy" --strict --cache-dir "$TARGET/mypy" tests/lib/testbed tests/lib/supervise.py &&
         (cd bindings/python && "$MUSTER_PYTHON/mypy" && "$MUSTER_PYTHON/pyright" --pythonpath "$MUSTER_PYTHON/python")
 }

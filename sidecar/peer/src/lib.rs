@@ -1,6 +1,17 @@
 //! Safe wrappers for Linux calls that no other crate offers: [`groups`] and [`unread`] for a UNIX
 //! socket's peer, [`SignalState`] for inherited signals, [`fork::ProcessLocal`] for close-on-fork
 //! descriptors, and [`boot_clock_offset`] for time namespaces.
+//!
+//! ```
+//! use std::io::{Read, Write};
+//!
+//! let (mut ours, mut theirs) = std::os::unix::net::UnixStream::pair()?;
+//! ours.write_all(b"x")?;
+//! assert!(muster_peer::unread(&ours)? > 0);
+//! theirs.read_exact(&mut [0])?;
+//! assert_eq!(muster_peer::unread(&ours)?, 0);
+//! # Ok::<(), std::io::Error>(())
+//! ```
 
 mod clock;
 pub mod fork;

@@ -30,10 +30,10 @@ class System:
 
 SYSTEMS = {
     "muster": System(Muster, [], [2, 1.9, 1.8, 1.5, 1]),
-    "muster-10s": System(Muster, ["--outage-tolerance=10s"], [10, 9.5, 9, 8]),
+    "muster-5s": System(Muster, ["--outage-tolerance=5s"], [5, 4.5, 4, 3]),
     "muster-fast": System(Muster, ["--preset=fast"], [0.1, 0.075, 0.05]),
-    "serf": System(Serf, [], [6, 5, 4, 3, 2, 1]),
-    "consul": System(Consul, [], [6, 5, 4, 3, 2, 1]),
+    "serf": System(Serf, [], [5, 4, 3, 2, 1]),
+    "consul": System(Consul, [], [5, 4, 3, 2, 1]),
 }
 
 # How long a cluster runs before the first fault, and the range of the time between two outages.
@@ -82,9 +82,10 @@ class Bench:
                     return False
         return True
 
-    def measure_tolerance(self, times: int) -> None:
-        tolerated = (seconds for seconds in SYSTEMS[self.name].outages if self.tolerates(seconds, times))
-        self.report("Tolerated", next(tolerated, 0))
+    def measure_tolerance(self, options: argparse.Namespace) -> None:
+        for _ in range(options.repetitions):
+            tolerated = (seconds for seconds in SYSTEMS[self.name].outages if self.tolerates(seconds, options.outages))
+            self.report("Tolerated", next(tolerated, 0))
 
     def measure_failure(self, of_coordinator: bool) -> None:
         with self.cluster() as cluster:
@@ -111,9 +112,21 @@ class Bench:
                 return not awaited
 
             eventually(is_over, "the effects of the failure", 60, 0.02)
+            if not of_coordinator:
+                self.measure_kill(cluster, observer, victim)
 
-    def measure_failures(self, times: int) -> None:
-        for _ in range(times):
+    def measure_kill(self, cluster: Cluster, observer: Host, switched_off: Host) -> None:
+        spared = [observer, switched_off, cluster.coordinator() if isinstance(cluster, Muster) else observer]
+        victim = [host for host in cluster.hosts if host not in spared][-1:]
+        for host in victim:
+            pause(random.uniform(*REST))
+            killed = time.monotonic()
+            host.processes[0].kill()
+            eventually(lambda: victim[0].name in cluster.logged(observer, cluster.dead), "the verdict", 60, 0.01)
+            self.report("Killed", time.monotonic() - killed)
+
+    def measure_failures(self, options: argparse.Namespace) -> None:
+        for _ in range(options.failures):
             self.measure_failure(of_coordinator=False)
             if SYSTEMS[self.name].kind is Muster:
                 self.measure_failure(of_coordinator=True)
@@ -121,20 +134,20 @@ class Bench:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="tests/bench/outages")
-    parser.add_argument("--members", type=int, default=10, choices=range(3, 26), metavar="3..25")
-    parser.add_argument("--outages", type=int, default=20, metavar="N")
+    parser.add_argument("--members", type=int, default=20, choices=range(3, 26), metavar="3..25")
+    parser.add_argument("--outages", type=int, default=10, metavar="N")
+    parser.add_argument("--repetitions", type=int, default=3, metavar="N")
     parser.add_argument("--failures", type=int, default=5, metavar="N")
     parser.add_argument("--systems", nargs="+", choices=SYSTEMS, default=list(SYSTEMS))
     options = parser.parse_args()
     folder = Path(tempfile.mkdtemp(prefix="muster-outages-"))
     Network(folder)
-    kinds = [(Bench.measure_tolerance, options.outages), (Bench.measure_failures, options.failures)]
-    tasks = [(measure, name, times) for measure, times in kinds for name in options.systems]
+    tasks = [(measure, name) for measure in (Bench.measure_tolerance, Bench.measure_failures) for name in options.systems]
     with ThreadPoolExecutor(len(tasks)) as pool:
         running = []
-        for at, (measure, name, times) in enumerate(tasks):
+        for at, (measure, name) in enumerate(tasks):
             first = 1 + at * options.members
-            running.append(pool.submit(measure, Bench(name, range(first, first + options.members), folder), times))
+            running.append(pool.submit(measure, Bench(name, range(first, first + options.members), folder), options))
             # Clusters that start together would delay each other's timers.
             pause(1.5)
         for task in running:

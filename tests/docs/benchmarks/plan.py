@@ -1,9 +1,12 @@
-"""What is measured, in order of importance. Everything together takes about 50 minutes on two idle cores."""
+"""What is measured, in order of importance. Everything together takes about an hour on two idle cores."""
 
 from dataclasses import dataclass
 
+# The least number of runs of each system in a comparison.
+REPETITIONS = 3
+
 # The examples that the measurements need. Each is linked with LTO, which is slow, so the list is minimal.
-EXAMPLES = ["peers", "failover", "foca-agent", "bench-calls", "bench-ledgers", "bench-locks", "bench-phases"]
+EXAMPLES = ["peers", "failover", "bench-calls", "bench-ledgers", "bench-locks", "bench-phases"]
 
 # `tests/bench/run` is not used, because it needs all benchmarks to be built.
 CALLS_SETUP = (
@@ -28,21 +31,21 @@ def staggered(*commands: str) -> list[str]:
 
 
 def measurements(smoke: bool) -> list[Measurement]:
-    """With `smoke`, clusters are small and nothing is repeated."""
+    """With `smoke`, clusters are small."""
 
     def full(value: int, reduced: int = 1) -> int:
         return reduced if smoke else value
 
-    def peers(rows: str, names: str, runs: int, parallel: int = 1, settle: int = 10, members: int = 60) -> str:
+    def peers(rows: str, names: str, parallel: int = 1, settle: int = 10, *, members: int) -> str:
         seconds = 15 if rows.startswith("loss") else 10
         return (
             f"tests/bench/peers --format samples --members {full(members, 5)} --rows {rows} --peers {names} "
-            f"--repetitions {full(runs)} --parallel {parallel} --settle {full(settle, 2)} --seconds {full(seconds, 3)}"
+            f"--repetitions {REPETITIONS} --parallel {parallel} --settle {full(settle, 2)} --seconds {full(seconds, 3)}"
         )
 
     def failover(systems: str, ends: str, kills: int = 0, locks: int = 0, stops: int = 0, calm: int = 3) -> str:
         counts = {"kills": kills, "locks": locks, "stops": stops, "calm": calm}
-        options = " ".join(f"--{name} {min(count, full(count))}" for name, count in counts.items())
+        options = " ".join(f"--{name} {min(count, full(count, REPETITIONS))}" for name, count in counts.items())
         return f"tests/bench/failover --format samples --members 0 --voters 3 {systems} --ends {ends} {options}"
 
     def simulate(label: str, scenario: str, members: int, seeds: int, more: str = "") -> str:
@@ -51,56 +54,19 @@ def measurements(smoke: bool) -> list[Measurement]:
 
     presets = ["--presets lan", "--presets fast"]
     etcd, zookeeper, consul = (f"--presets none --peers {name}" for name in ("etcd", "zookeeper", "consul"))
-    others = "consul,etcd,kinship,foca,serf"
     crash = "<(sed s/crash-host/crash/ sidecar/examples/scenarios/rack.toml)"
     return [
-        Measurement("outages", 400, [["tests/bench/outages" + " --members 3 --outages 1 --failures 1" * smoke]]),
+        Measurement("outages", 600, [["tests/bench/outages" + " --members 4 --outages 1 --failures 3" * smoke]]),
         Measurement("slow-links", 430, [["tests/bench/slow-links" + " --smoke" * smoke]]),
-        Measurement("cut", 115, [[peers("cut", "muster", 9, 9, 15)], [peers("cut", "muster-fast", 9, 3)]]),
-        Measurement(
-            "settled",
-            380,
-            [
-                [peers("cut", "muster", 18, 9, 60), peers("cut-kill", "zookeeper,serf-local", 2, 2)],
-                [peers("cut", "muster-fast", 11)],
-            ],
-        ),
-        Measurement(
-            "idle",
-            235,
-            [
-                [peers("quiet", "muster,muster-fast", 3)],
-                [peers("idle", "serf,kinship,foca,consul", 1)],
-            ],
-        ),
-        Measurement("peers", 170, [[peers("cut-kill", others, 2, 5), peers("cut", "serf-wan", 2, 2, 40)]]),
         Measurement(
             "failover",
-            130,
+            270,
             [
                 [failover("--presets lan", "killed", locks=7, stops=7, calm=1)],
                 [
                     *(failover(preset, end, kills=7, calm=10) for preset in presets for end in ("killed", "off")),
                     *(failover(preset, "off", locks=6, calm=7) for preset in 2 * presets),
                 ],
-            ],
-        ),
-        Measurement(
-            "calls",
-            70,
-            [
-                [f"{CALLS_SETUP} && $MUSTER_BUILT/examples/bench-calls {'--smoke ' * smoke}--only 'a call'"],
-                [f"$MUSTER_BUILT/examples/bench-ledgers {'--smoke' * smoke}"],
-                [f"$MUSTER_BUILT/examples/bench-locks {'--smoke' * smoke}"],
-            ],
-        ),
-        Measurement(
-            "faults", 135, [[peers("loss,stopped,incoming,outgoing", "serf,serf-local,muster,muster-fast", 1, 4, 6)]]
-        ),
-        Measurement(
-            "peer-failover",
-            135,
-            [
                 [failover(store, "killed", kills=5) for store in (etcd, zookeeper, consul)],
                 staggered(
                     failover(consul, "killed", locks=4, calm=1),
@@ -112,21 +78,22 @@ def measurements(smoke: bool) -> list[Measurement]:
                 ),
             ],
         ),
+        Measurement("idle", 600, [[peers("idle", "muster,serf", members=150)]]),
+        Measurement("faults", 150, [[peers("loss,stopped,incoming,outgoing", "serf,muster", 6, 6, members=30)]]),
         Measurement(
-            "periods",
-            140,
-            [
-                # Gossip about the joins lasts longer with these settings.
-                [peers("cut", "muster-wan,muster-period-10s", 5, 10, 30)],
-                [peers("cut", "muster-period-2s,muster-period-1s,muster-local", 4, 6)],
+            "calls",
+            180,
+            REPETITIONS
+            * [
+                [f"{CALLS_SETUP} && $MUSTER_BUILT/examples/bench-calls {'--smoke ' * smoke}--only 'a call'"],
+                [f"$MUSTER_BUILT/examples/bench-ledgers {'--smoke' * smoke}"],
+                [f"$MUSTER_BUILT/examples/bench-locks {'--smoke' * smoke}"],
             ],
         ),
-        Measurement(
-            "large", 150, [[peers("quiet", "muster", 3, members=150)], [peers("quiet", "serf", 1, members=150)]]
-        ),
-        Measurement("thousand", 340, [["tests/bench/thousand" + " --members 10 --failures 1 --settle 3" * smoke]]),
-        Measurement("services", 110, [[f"tests/system/services/run speed --repetitions {full(2)}"]]),
-        Measurement("shards", 150, [[f"tests/system/shards/run speed --repetitions {full(3)}"]]),
+        Measurement("fleet", 1200, [["MUSTER_EARLIER= tests/bench/fleet" + " --smoke" * smoke]]),
+        Measurement("thousand", 200, [["tests/bench/thousand" + " --members 10 --failures 1 --settle 3" * smoke]]),
+        Measurement("services", 170, [[f"tests/system/services/run speed --repetitions {REPETITIONS}"]]),
+        Measurement("shards", 150, [[f"tests/system/shards/run speed --repetitions {REPETITIONS}"]]),
         Measurement(
             "simulated",
             120,

@@ -28,13 +28,16 @@ class Results:
         """The output of `--format samples`."""
         return [line.split("\t") for line in self.text.splitlines() if "\t" in line]
 
+    def outputs(self, command: str) -> list[str]:
+        """The outputs of the commands that contain this text."""
+        sections = (section.partition("\n") for section in self.text.split("\n$ ")[1:])
+        found = [re.sub(r"^# exit status.*", "", text, flags=re.M).strip() for line, _, text in sections if command in line]
+        if not found:
+            raise LookupError(f"no output of {command}")
+        return found
+
     def output(self, command: str) -> str:
-        """The output of the first command that contains this text."""
-        for section in self.text.split("\n$ ")[1:]:
-            line, _, output = section.partition("\n")
-            if command in line:
-                return re.sub(r"^# exit status.*", "", output, flags=re.MULTILINE).strip()
-        raise LookupError(f"no output of {command}")
+        return self.outputs(command)[0]
 
 
 def machine() -> str:

@@ -1,0 +1,55 @@
+name: Release
+
+on:
+  push:
+    tags: ["v*"]
+  schedule:
+    # Advisories also appear for dependencies that have not changed.
+    - cron: "17 4 * * 1"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  advisories:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v4
+      - name: Check the Rust dependencies
+        run: |
+          cargo install --locked cargo-deny
+          cargo deny --locked check advisories
+      - name: Check the npm packages
+        working-directory: bindings/node
+        run: npm audit --omit=dev
+
+  files:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v4
+      - name: Install the tools
+        run: |
+          sudo apt-get update
+          sudo apt-get install --yes gcc-aarch64-linux-gnu
+          rustup target add aarch64-unknown-linux-gnu
+          cargo install --locked cargo-deb
+      - name: Build the archives and the Debian packages
+        run: sidecar/deploy/package
+      - name: Build the crates
+        run: |
+          cargo package --locked --package muster-peer --package muster-swim --package muster-client --package muster-cluster
+          cp target/package/*.crate target/dist
+      - name: Build the wheel
+        env:
+          MATURIN_PEP517_ARGS: --zig --compatibility manylinux2014
+        run: pip wheel --no-deps --wheel-dir target/dist ./bindings/python
+      - name: Build the npm package
+        working-directory: bindings/node
+        run: npm ci && npm pack --pack-destination ../../target/dist
+      - uses: actions/upload-artifact@v4
+        with:
+          name: muster
+          path: target/dist
+          if-no-files-found: error
