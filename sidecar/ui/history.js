@@ -32,7 +32,7 @@ export function failures(intervalMs) {
 }
 
 /**
- * The latest record about each endpoint, newest first.
+ * The latest start or end of each endpoint, newest first.
  * @param {Incident[]} incidents
  * @returns {{ service: string, record: HistoryRecord, incident: Incident }[]}
  */
@@ -42,7 +42,7 @@ export function endpointRecords(incidents) {
   for (const incident of incidents) {
     for (const record of incident.records) {
       const { service, member, app, type, time } = record;
-      if (service === undefined || type === "app-health") continue;
+      if (service === undefined || !["app-up", "app-down"].includes(type)) continue;
       const key = `${member}\n${app}`;
       const known = latest.get(key)?.record;
       if (!known || known.time <= time) latest.set(key, { service, record, incident });

@@ -78,8 +78,9 @@ export function refresh(prefix) {
   for (const [path, poll] of polls) poll.isOutdated ||= path.startsWith(prefix);
 }
 
-/** Drops the documents that no view has asked for since the last call. */
+/** Drops the documents that no view has asked for since the last call, if they can be reloaded. */
 export function dropUnused() {
+  if (cluster.connection !== "live") return;
   for (const [path, poll] of polls) {
     if (!poll.isUsed) {
       poll.request?.abort();

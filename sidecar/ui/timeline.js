@@ -50,7 +50,7 @@ export function timelineView({ params }) {
   if (start !== null) query.from = new Date(start).toISOString();
   if (end !== null) query.to = new Date(end).toISOString();
   const wanted = history({ ...query, routine: String(params.get("kind") !== "failures") });
-  // Without a connection, the page still has the failures that it loaded for the headline.
+  // Without a connection, the page may still have the failures that another view has loaded.
   const found = wanted.data || cluster.connection === "live" ? wanted : failures();
   const ends = [start && `From ${dayAndTime(start)}`, end && `until ${dayAndTime(end)}`];
   return [

@@ -51,7 +51,8 @@ class Proxy:
         self.listener = socket.socket(socket.AF_UNIX)
         self.listener.bind(self.socket)
         self.listener.listen()
-        threading.Thread(target=self.accept, daemon=True).start()
+        self.accepting = threading.Thread(target=self.accept, daemon=True)
+        self.accepting.start()
 
     def cut(self):
         """Ends all connections, and ends new ones until `is_open` is set again."""
@@ -64,8 +65,10 @@ class Proxy:
         return any(text.encode() in sent for sent in list(self.sent.values()))
 
     def close(self):
-        self.cut()
         shut_down(self.listener)
+        # It may be about to add a connection.
+        self.accepting.join()
+        self.cut()
         for each in [self.listener, *self.connections]:
             each.close()
 

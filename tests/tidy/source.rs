@@ -84,7 +84,12 @@ fn has_example(text: &str) -> bool {
 }
 
 /// The directories whose doc examples the `doctests` step of `tests/run` runs.
-const WITH_EXAMPLES: [&str; 2] = ["swim/src/", "bindings/rust/src/"];
+const WITH_EXAMPLES: [&str; 4] = [
+    "swim/src/",
+    "bindings/rust/src/",
+    "sidecar/src/",
+    "sidecar/peer/src/",
+];
 
 #[test]
 fn examples_in_comments_are_run() {

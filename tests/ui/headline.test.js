@@ -47,8 +47,7 @@ browserTest("the headline names a service without a healthy endpoint", async (se
 
 browserTest("the headline names a stuck lock, and shards that do not work", async (session) => {
   const { cluster, agent, page, main } = await open(session);
-  assert.equal(await agent.command("drain", "--locks"), 0);
-  agent.lock("scheduler");
+  agent.spawn("lock", "scheduler", "--eligible", "exec:false", "--", ...IDLE);
   for (const [group, signal] of Object.entries({ stopped: "SIGTERM", idle: "SIGKILL" })) {
     const worker = cluster.first.spawn("shard", group, "--count", "2", "--", ...IDLE);
     await until(`${group} to have an owner`, async () => {

@@ -53,7 +53,7 @@ browserTest("services, locks and shards show what the API returns", async (sessi
   const { token } = await first.get("/v1/locks/scheduler");
   await shows(page.getByRole("row"), new RegExp(`scheduler web-2 .* 1 ${token} web-2:9000`));
   await visit(page, "locks/scheduler");
-  await shows(section(page, "Waiters"), /Position Member App 1 web-1/);
+  await shows(section(page, "Waiters"), /Position Member App Priority Note 1 web-1/);
 
   await visit(page, "shards");
   const cells = page.getByRole("list", { name: "Shards of orders" }).getByRole("link");

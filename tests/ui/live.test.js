@@ -123,7 +123,7 @@ browserTest("a removed agent reports an unknown state until it is readmitted", a
     new MutationObserver(record).observe(document, { subtree: true, attributes: true });
   });
   await cluster.first.request("DELETE", "/v1/members/n4?force=true");
-  await shows(section(page, "Recent incidents"), /this agent, n4, was removed, back after/);
+  await shows(section(page, "Recent incidents"), /n4 .*removed by an operator, back after/);
   await assertLive(page);
   const texts = await page.evaluate(() => window.whileStale);
   const waiting = texts.filter((text) => text.includes("This agent is waiting for admission to"));

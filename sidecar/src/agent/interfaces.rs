@@ -79,7 +79,7 @@ pub(super) async fn watch(
     while works_since.elapsed() < PATIENCE {
         Timer::after(POLL_INTERVAL * 2).await;
         let (works, is_alone) = handle.read(|node| {
-            let has_quorum = node.agreement(handle.clock().now()).quorum == Quorum::Held;
+            let has_quorum = node.quorum(handle.clock().now()) == Quorum::Held;
             (
                 has_quorum && node.me().verdict == Some(Verdict::Up),
                 node.standings().nth(1).is_none(),

@@ -438,6 +438,24 @@ fn an_endpoint_without_its_lock_has_not_failed() {
 }
 
 #[test]
+fn a_shard_with_the_token_of_a_lost_lock_is_no_effect_of_that() {
+    let owned = |ms, member, token| {
+        let fields = json!({"group": "orders", "shards": [0], "token": token});
+        record(ms, "shard-owned", member, fields)
+    };
+    let store = store_of([
+        owned(0, "n1", 1),
+        owned(20_000, "n3", 2),
+        of_lock(30_000, "lock-lost", "n2", 1),
+        of_lock(33_000, "lock-held", "n3", 2),
+    ]);
+    let all = incidents(&store, with_routine());
+    let shards = all.iter().filter(|incident| incident.kind == "shards");
+    let causes: Vec<_> = shards.map(|incident| incident.cause.clone()).collect();
+    assert_eq!(causes, [None, None]);
+}
+
+#[test]
 fn an_outage_that_costs_a_lock_was_not_tolerated() {
     let store = store_of([
         record(

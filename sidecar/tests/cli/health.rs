@@ -90,7 +90,7 @@ fn the_watchdog_works_inside_a_unit_that_has_one_of_its_own() {
         }
     };
     let mut other = pair.leader(1, "");
-    let script = "echo $WATCHDOG_USEC ${WATCHDOG_PID-unset}; \
+    let script = "echo $WATCHDOG_USEC $((WATCHDOG_PID - $$)); \
         ./tool notify READY=1; ./tool notify STATUS=serving; \
         while [ ! -e hang ]; do ./tool notify WATCHDOG=1; done; exec sleep 600";
     let mut unit = Command::new("sh");
@@ -108,7 +108,7 @@ fn the_watchdog_works_inside_a_unit_that_has_one_of_its_own() {
     receives("READY=1");
     other.kill();
     receives("STATUS=serving");
-    prints(&unit, "3000000 unset");
+    prints(&unit, "3000000 0");
     // Longer than the command's watchdog.
     (0..40).for_each(|_| receives("WATCHDOG=1"));
     assert!(!unit.stderr.get().contains("giving up"));

@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use super::{Identity, Node};
 use crate::agreement::{
-    Agreement, AskError, CaseFile, Input as ToReplica, RecoverError, SaveTicket, Ticket,
+    Agreement, AskError, CaseFile, Input as ToReplica, Quorum, RecoverError, SaveTicket, Ticket,
     ViewPosition,
 };
 use crate::base::{Config, Lifecycle, ProtocolSettings, Time};
 use crate::history::{OpenCase, Roster, RosterEntry};
 use crate::members::{
-    AppError, AppHealth, Apps, Attachment, Ending, Intent, Member, Name, Profile, Status, TagError,
-    Tags,
+    AppError, AppHealth, Apps, Attachment, Ending, Intent, Name, Profile, Status, TagError, Tags,
 };
 use crate::protocol::detection::ContactInfo;
 use crate::protocol::links::LinkInfo;
@@ -405,17 +404,12 @@ impl Node {
     /// The members whose state is not [`State::Alive`]. This is much faster than
     /// [`Node::members`] in a large cluster, and so are the next two.
     pub fn members_not_alive(&self) -> impl Iterator<Item = MemberInfo> {
-        let table = self.membership.table();
-        let degraded = self.standings().filter(|entry| entry.degraded);
-        let degraded = degraded.filter_map(|entry| table.get(entry.name.as_str()));
-        let is_alive =
-            |member: &&Member| member.statement.status == Status::Alive && member.end.is_none();
-        let all = table
-            .iter()
-            .filter(move |of| !is_alive(of))
-            .chain(degraded.filter(is_alive));
-        let all = all.map(|member| self.membership.describe(member, &self.replica));
-        all.filter(|member| member.state != State::Alive)
+        let me = &self.membership.me().name;
+        let all = self.membership.table().iter().filter(move |member| {
+            let is_self = member.statement.record.name == *me;
+            self.replica.state_of(member, is_self).0 != State::Alive
+        });
+        all.map(|member| self.membership.describe(member, &self.replica))
     }
 
     /// The members that may have a failing app.
@@ -526,12 +520,20 @@ impl Node {
     /// let agreed = node.agreement(now);
     /// assert_eq!((agreed.quorum, agreed.role), (Quorum::Held, Role::Voter));
     /// assert_eq!(agreed.coordinator, Some(Name::new("anna")?));
+    /// assert_eq!(node.quorum(now), Quorum::Held);
     /// assert!(node.decides(now));
     /// assert_eq!(node.fault_tolerance(now), 0, "it is the only voter");
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn agreement(&self, now: Time) -> Agreement {
         self.replica.agreement(&self.around(now))
+    }
+
+    /// The `quorum` of [`Node::agreement`], without an allocation. See the example there.
+    pub fn quorum(&self, now: Time) -> Quorum {
+        let around = self.around(now);
+        self.replica
+            .reported_quorum(self.replica.voter().status(&around), &around)
     }
 
     /// How many more voters may fail before the quorum is lost. A voter that is suspected, stopped

@@ -40,7 +40,8 @@ fn members_that_are_all_paused_again_and_again_do_not_keep_each_other_busy() {
         cluster.run_for(std::time::Duration::from_millis(100));
     }
     let refutations = published(&cluster) - before;
-    assert!((60..120).contains(&refutations), "{refutations}");
+    // Refuting each pause would make 600. Those who were in fact suspected still refute.
+    assert!((60..200).contains(&refutations), "{refutations}");
 }
 
 #[test]

@@ -167,7 +167,7 @@ fn foreign_seeds_unresolved_seeds_and_a_missing_agent_are_reported() {
         "fail",
         "nowhere.muster.test:7946 does not resolve",
     );
-    wait_finding(&cluster, 3, "cluster", "warn", "quorum forming");
+    wait_finding(&cluster, 3, "cluster", "fail", "belongs to another cluster");
     wait_finding(&cluster, 1, "name", "warn", "messages from another cluster");
     cluster.host_mut(3).kill();
     wait_finding(&cluster, 3, "agent", "fail", "no agent answers");

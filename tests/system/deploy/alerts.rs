@@ -73,9 +73,12 @@ fn a_crashed_app_starts_the_alert_for_its_service_and_a_finished_one_does_not() 
     started.unwrap_or_else(|why| panic!("{why}\n{}", prometheus.log()));
 }
 
-/// For each alert, the series of a lasting fault: a constant, or a counter if the value is `+`.
+/// A metric, its labels, and a constant value, or `+` for a counter.
+type Series = (&'static str, &'static str, &'static str);
+
+/// For each alert, the series of a lasting fault.
 #[rustfmt::skip]
-const FAULTS: [(&str, &[(&str, &str, &str)]); 17] = [
+const FAULTS: [(&str, &[Series]); 17] = [
     ("QuorumLost", &[("quorum", r#"state="lost""#, "1")]),
     ("FaultToleranceReduced", &[
         ("fault_tolerance", "", "0"), ("voters", "", "3"), ("quorum", r#"state="held""#, "1"),

@@ -364,6 +364,8 @@ fn the_chart_offers_every_setting() {
     let templates = fs::read_to_string(chart().join("templates/_pod.tpl"));
     let mut offered = variables(&templates.expect("it can be read"));
     offered.remove("MUSTER_");
+    // It is a setting, which the chart also sets on the nodes that are not chosen as voters.
+    offered.remove("MUSTER_NON_VOTING");
     let values = fs::read_to_string(chart().join("values.yaml")).expect("it can be read");
     let reserved = values.split_once("# Reserved").expect("it lists them").1;
     let reserved = reserved

@@ -56,14 +56,18 @@ fn prometheus_scrapes_every_metric_of_the_page() {
     std::thread::spawn(move || std::io::copy(&mut worker, &mut std::io::sink()));
     let prometheus = Prometheus::start(&agents);
     // A histogram appears under suffixed names, and a single agent has no round trips to measure.
-    // The metrics that name a service or a lock have samples only while it has a problem.
+    // The metrics that name a service, a lock or a group have samples only while it has a problem.
     let expected: Vec<String> = documented()
         .into_iter()
         .filter(|name| !name.contains("_round_trip_"))
         .filter(|name| {
             !matches!(
                 &**name,
-                "muster_service_down" | "muster_lock_vacant_waiters"
+                "muster_service_down"
+                    | "muster_lock_vacant_waiters"
+                    | "muster_crash_loop"
+                    | "muster_shards_unowned"
+                    | "muster_shards_failing"
             )
         })
         .map(|name| match name.as_str() {

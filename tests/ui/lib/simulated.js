@@ -170,7 +170,8 @@ class Simulation {
       const rest = { severity: "warning", members: [], advice: "" };
       return count > 0 ? { type, id: type, count, summary, parts, ...rest } : [];
     });
-    return { headline: problems.map(({ summary }) => summary).join(", "), complete: true, problems };
+    const headline = problems.map(({ summary }) => summary).join(", ");
+    return { headline, complete: true, problems };
   }
 
   #ring() {

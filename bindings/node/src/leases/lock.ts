@@ -154,7 +154,10 @@ export class Lock implements AsyncDisposable {
   }
 
   #checkProgress(): void {
-    if (this.#isPaused) return this.progress();
+    if (this.#isPaused) {
+      this.progress();
+      return;
+    }
     const failure = this.#isWorking && !this.#stop.lost && this.#progress.check();
     if (!failure) return;
     const path = route`/v1/locks/${this.name}/failure` + query({ token: this.token });

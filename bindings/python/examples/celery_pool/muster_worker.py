@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import json
 import os
-import time
 from typing import Any, Callable, List, Optional, Tuple, TypeVar
 
 import broker

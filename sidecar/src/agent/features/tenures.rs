@@ -173,7 +173,7 @@ impl Holder {
             Some(cause) => cause == LostCause::NotRenewed,
             // It has not reported to this coordinator. If its agent still runs, that one tells.
             None => {
-                node.agreement(handle.clock().now()).lease_left.is_some()
+                node.decides(handle.clock().now())
                     && node.member(self.member.as_str()).is_some_and(|member| {
                         matches!(member.state, State::Dead | State::Unreachable | State::Left)
                             || self

@@ -284,7 +284,7 @@ fn awaits(node: &Node, now: Time) -> Option<String> {
     }
     let takes_part = matches!(node.lifecycle(), Lifecycle::Joining | Lifecycle::Member);
     let is_agreed = node.me().verdict == Some(Verdict::Up);
-    let waits = takes_part && !is_agreed && node.agreement(now).quorum == Quorum::Held;
+    let waits = takes_part && !is_agreed && node.quorum(now) == Quorum::Held;
     let taken_in = "for admission to the agreed view; a removed member is readmitted after 5 s, or \
                     up to 5 minutes after repeated removals";
     waits.then(|| taken_in.into())

@@ -43,7 +43,7 @@ impl Stage {
             return Stage::Complete;
         }
         // Without a quorum, nobody removes a member whose record will never arrive.
-        let has_only_peers = node.present() > 1 && node.agreement(now).quorum != Quorum::Held;
+        let has_only_peers = node.present() > 1 && node.quorum(now) != Quorum::Held;
         if node.lifecycle() != Lifecycle::Member || !(has_records || has_only_peers) {
             return Stage::Partial;
         }

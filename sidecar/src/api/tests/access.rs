@@ -24,7 +24,8 @@ const OTHER_APP: u32 = 40_003;
 const ADMIN: u32 = 40_004;
 
 /// What administers the agent or the cluster, or takes something from another program.
-const ADMINISTRATION: [&str; 18] = [
+const ADMINISTRATION: [&str; 19] = [
+    "DELETE /v1/problems/{id}",
     "DELETE /v1/members/{name}",
     "PUT /v1/tags/{key}",
     "DELETE /v1/tags/{key}",

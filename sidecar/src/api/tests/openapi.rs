@@ -178,6 +178,20 @@ fn try_services() {
         .await;
         get(path, "/v1/services").await;
         get(path, "/v1/sd/prometheus").await;
+        get(path, "/v1/problems").await;
+        ask(path, "DELETE", "/v1/problems/service-down%2Fweb", "", b"").await;
+        let mut checked = Connection::open(path).await;
+        let body = br#"{"port":81,"check":{"reported":true}}"#;
+        checked.ask("POST", "/v1/apps/db", json, body).await;
+        check_response("POST", "/v1/apps/db", &checked.read_head().await);
+        ask(
+            path,
+            "PUT",
+            "/v1/apps/db/check",
+            JSON,
+            br#"{"health":"passing"}"#,
+        )
+        .await;
     });
 }
 

@@ -36,8 +36,8 @@ struct Grouping<'a> {
     leases: BTreeMap<Lease<'a>, (&'a Timed, usize)>,
     /// For each incident of releases, how many of its leases have no next holder.
     unclaimed: BTreeMap<usize, usize>,
-    /// The incident of each holder of a lock that has failed, by its token.
-    failed: BTreeMap<Option<u64>, usize>,
+    /// The incident of each holder of a lock that has failed, by the lock and the token.
+    failed: BTreeMap<(&'a str, u64), usize>,
     /// The end of each condition, by its ID.
     resolved: BTreeMap<Option<u64>, &'a Timed>,
 }
@@ -65,6 +65,11 @@ pub(super) fn group<'a>(records: &'a [Timed], down: &BTreeSet<String>) -> Vec<Dr
 fn subject(record: &Timed) -> Option<&str> {
     let names = [&record.lock, &record.group, &record.app];
     names.into_iter().find_map(Option::as_deref)
+}
+
+/// Shards have tokens too, which may equal those of locks.
+fn holder(record: &Timed) -> Option<(&str, u64)> {
+    record.lock.as_deref().zip(record.token)
 }
 
 fn leases(record: &Timed) -> Vec<Lease<'_>> {
@@ -157,13 +162,8 @@ impl<'a> Grouping<'a> {
             true => draft.own.extend(&spell.failures[1..]),
             false => draft.related.extend(&spell.failures[1..]),
         }
-        self.failed.extend(
-            spell
-                .failures
-                .iter()
-                .filter(|of| of.token.is_some())
-                .map(|of| (of.token, at)),
-        );
+        let holders = spell.failures.iter().filter_map(|of| holder(of));
+        self.failed.extend(holders.map(|holder| (holder, at)));
         draft.spells.push(spell);
         let mut ends = draft.spells.iter().map(|spell| spell.end);
         draft.end = ends.try_fold(0, |latest: Millis, end| Some(latest.max(end?)));
@@ -249,11 +249,7 @@ impl<'a> Grouping<'a> {
             .filter_map(previous)
             .filter(is_recent)
             .collect();
-        let failure = previous.iter().find_map(|(before, _)| {
-            self.failed
-                .get(&before.token)
-                .filter(|_| before.lock == record.lock)
-        });
+        let failure = (previous.iter()).find_map(|(before, _)| self.failed.get(&holder(before)?));
         let failure = failure
             .copied()
             .filter(|at| self.all[*at].end >= Some(record.at));

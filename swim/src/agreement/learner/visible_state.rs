@@ -4,12 +4,17 @@ use super::Learner;
 use crate::agreement::{NodeState, VisibleState};
 use crate::base::State;
 use crate::history::{History, Impairment, Verdict};
-use crate::members::{Instance, MemberId};
+use crate::members::{Instance, Member, MemberId};
 
 impl Learner {
     /// Captures what clients see of a member, before a cut or a roster changes it.
     pub(crate) fn visible_state(&self, id: MemberId, cx: &NodeState<'_>) -> VisibleState {
         let member = cx.members.member(id);
+        let (state, verdict) = self.state_of(member, member.statement.record.name == cx.me.name);
+        VisibleState { id, state, verdict }
+    }
+
+    pub(crate) fn state_of(&self, member: &Member, is_self: bool) -> (State, Option<Verdict>) {
         let held = &member.statement.record;
         let (name, instance) = (held.name.as_str(), held.instance);
         let agreed = self
@@ -19,14 +24,11 @@ impl Learner {
                 .end
                 .map(|end| (Verdict::of_end(end), end.view, false)));
         let state = member.state();
-        let is_unreachable = held.name != cx.me.name && self.is_unreachable(name, instance);
-        VisibleState {
-            id,
-            state: agreed.map_or(state, |(verdict, _, degraded)| {
-                state_with_verdict(verdict, (degraded, is_unreachable), state)
-            }),
-            verdict: agreed.map(|(verdict, ..)| verdict),
-        }
+        let is_unreachable = !is_self && self.is_unreachable(name, instance);
+        let state = agreed.map_or(state, |(verdict, _, degraded)| {
+            state_with_verdict(verdict, (degraded, is_unreachable), state)
+        });
+        (state, agreed.map(|(verdict, ..)| verdict))
     }
 
     /// Why the view marks this instance as degraded, if it does and the reason is known.

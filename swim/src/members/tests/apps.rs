@@ -80,8 +80,8 @@ fn an_app_beyond_the_limits_is_refused_without_a_change() {
 }
 
 #[test]
-fn empty_apps_take_one_pointer_and_one_encoded_byte() {
-    assert_eq!(size_of::<Apps>(), size_of::<usize>());
+fn empty_apps_take_two_slices_and_one_encoded_byte() {
+    assert_eq!(size_of::<Apps>(), 2 * size_of::<&[u8]>());
     let bytes = |apps: &Apps| postcard::to_stdvec(apps).expect("it serializes").len();
     assert_eq!(bytes(&Apps::default()), 1);
     assert!(bytes(&fullest_apps()) <= limits::APPS_BYTES);

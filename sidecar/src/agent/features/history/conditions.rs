@@ -88,7 +88,7 @@ impl Handle {
         }
         let (now, instant) = (self.clock().now(), Instant::now());
         state.reviewed = Some(instant);
-        if self.read(|node| node.agreement(now).lease_left.is_none()) {
+        if self.read(|node| !node.decides(now)) {
             (state.leads_since, state.holding) = (None, BTreeMap::new());
             return;
         }
@@ -279,7 +279,7 @@ impl Handle {
 
     /// Answers a request that is not for records.
     pub(super) fn answer(&self, need: &Need) -> Answer {
-        let is_leading = self.read(|node| node.agreement(self.clock().now()).lease_left.is_some());
+        let is_leading = self.read(|node| node.decides(self.clock().now()));
         match need {
             Need::Records | Need::Receipt => Answer::Done,
             Need::Conditions | Need::Dismissal(_) if !is_leading => Answer::NotLeading,
@@ -356,7 +356,7 @@ impl Handle {
         if !self.has_quorum() {
             return Vec::new();
         }
-        if self.read(|node| node.agreement(now).lease_left.is_some()) {
+        if self.read(|node| node.decides(now)) {
             return self.own_conditions();
         }
         let (down, snapshot) = (

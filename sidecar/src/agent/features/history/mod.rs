@@ -49,7 +49,7 @@ impl Handle {
     }
 
     fn has_quorum(&self) -> bool {
-        self.read(|node| node.agreement(self.clock().now()).quorum) == Quorum::Held
+        self.read(|node| node.quorum(self.clock().now())) == Quorum::Held
     }
 
     pub(crate) async fn history(&self, query: Query) -> History {
