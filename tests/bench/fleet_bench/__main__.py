@@ -90,23 +90,25 @@ def figure(value: float) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="tests/bench/fleet")
-    parser.add_argument("--only", choices=[part.__name__ for part in PARTS])
+    parser.add_argument("--only", nargs="+", choices=[part.__name__ for part in PARTS])
     parser.add_argument("--repetitions", type=int, default=3)
-    parser.add_argument("--smoke", action="store_true", help="use a tenth of the sizes, once")
+    parser.add_argument("--small", action="store_true", help="a tenth of the members and departures, and shorter waits")
+    parser.add_argument("--smoke", action="store_true", help="like --small, once")
     options = parser.parse_args()
     output_of(*"ip link set lo up".split())
     releases = {"this release": os.environ["MUSTER_BIN"], "last release": os.environ["MUSTER_EARLIER"]}
     releases = {name: binary for name, binary in releases.items() if binary}
+    is_small = options.small or options.smoke
     repetitions = 1 if options.smoke else options.repetitions
     for part, (size, note) in PARTS.items():
-        if options.only not in (None, part.__name__):
+        if options.only and part.__name__ not in options.only:
             continue
-        size = size // 10 if options.smoke else size
+        size = size // 10 if is_small and part is not holders else size
         samples: dict[str, dict[tuple[str, int], list[float]]] = defaultdict(lambda: defaultdict(list))
         for count, (release, binary) in [(count, one) for count in (size, 10 * size) for one in releases.items()] * repetitions:
             log(f"{count} {part.__name__}, {release}")
             with tempfile.TemporaryDirectory(dir="/dev/shm") as folder:
-                fleet = Fleet(binary, Path(folder), 2 if options.smoke else 15)
+                fleet = Fleet(binary, Path(folder), 3 if is_small else 15)
                 with fleet.running():
                     for row, value in part(fleet, count):
                         samples[row][release, count].append(value)
@@ -116,7 +118,7 @@ def main() -> None:
             for row in rows:
                 small, large = (statistics.median(samples[row[0]][release, count]) for count in (size, 10 * size))
                 row += [figure(small), figure(large), f"{large / small:.1f}"]
-        table(f"By the number of {part.__name__}", f"{note} Figures are medians of {repetitions} runs.", header, rows)
+        table(f"By the number of {part.__name__}", f"{note} Repetitions: {repetitions}.", header, rows)
 
 
 main()

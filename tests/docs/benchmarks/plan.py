@@ -90,8 +90,10 @@ def measurements(smoke: bool) -> list[Measurement]:
                 [f"$MUSTER_BUILT/examples/bench-locks {'--smoke' * smoke}"],
             ],
         ),
-        Measurement("fleet", 1200, [["MUSTER_EARLIER= tests/bench/fleet" + " --smoke" * smoke]]),
-        Measurement("thousand", 200, [["tests/bench/thousand" + " --members 10 --failures 1 --settle 3" * smoke]]),
+        Measurement("fleet", 450, [["MUSTER_EARLIER= tests/bench/fleet --repetitions 1" + " --smoke" * smoke]]),
+        Measurement("fleet-earlier", 330, [["tests/bench/fleet --small --only members holders"]]),
+        Measurement("clients", 60, [["tests/bench/clients"]]),
+        Measurement("thousand", 240, [["tests/bench/thousand" + " --members 10 --failures 1 --settle 3" * smoke]]),
         Measurement("services", 170, [[f"tests/system/services/run speed --repetitions {REPETITIONS}"]]),
         Measurement("shards", 150, [[f"tests/system/shards/run speed --repetitions {REPETITIONS}"]]),
         Measurement(

@@ -221,6 +221,8 @@ TABLES: dict[str, tuple[Callable[[Results], str], str]] = {
     "calls": (calls, "calls"),
     "latency": (latency, "calls"),
     "fleet": (lambda results: report(results.output("tests/bench/fleet")), "fleet"),
+    "fleet-earlier": (lambda results: repeated_report("tests/bench/fleet", results), "fleet-earlier"),
+    "clients": (lambda results: report(results.output("tests/bench/clients")), "clients"),
     "thousand": (lambda results: report(results.output("tests/bench/thousand")), "thousand"),
     "services": (lambda results: repeated_report("tests/system/services/run", results), "services"),
     "shards": (shards, "shards"),
