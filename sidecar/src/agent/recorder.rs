@@ -135,10 +135,12 @@ impl Recorder {
         }
     }
 
-    /// Whether an app is within the time that it may take to pass its first check.
+    /// Whether an app is within the time that it may take to pass its first check. One that has
+    /// failed does not get that time again, as it would whenever its agent restarts.
     pub(super) fn is_starting(&self, member: &Name, app: &str, now: Time) -> bool {
         let since = self.starting.get(&(member.clone(), app.to_owned()));
         since.is_some_and(|since| now.since(*since) < Duration::from_millis(history::START))
+            && !self.store.troubles.has_app_failed(member.as_str(), app)
     }
 
     /// Returns whether the event is about an app that has not passed its first check.

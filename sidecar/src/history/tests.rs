@@ -456,6 +456,29 @@ fn a_shard_with_the_token_of_a_lost_lock_is_no_effect_of_that() {
 }
 
 #[test]
+fn a_service_stays_dismissed_until_it_has_served() {
+    let resolved = |ms, cause| {
+        let fields = json!({"service": "web", "cause": cause, "id": ms});
+        record(ms, "resolved", "n1", fields)
+    };
+    let down = record(9000, "service-down", "n1", json!({"service": "web"}));
+    let mut store = store_of([resolved(1000, "dismissed")]);
+    assert!(store.troubles.is_dismissed(&down, BASE + 9000));
+    store.add(&resolved(2000, "recovered"));
+    assert!(!store.troubles.is_dismissed(&down, BASE + 9000));
+}
+
+#[test]
+fn a_holder_that_has_lost_its_lock_counts_as_failed() {
+    let store = store_of([
+        of_lock(0, "lock-lost", "n2", 7),
+        of_lock(9, "lock-free", "n3", 8),
+    ]);
+    assert!(store.troubles.has_holder_failed("db", 7));
+    assert!(!store.troubles.has_holder_failed("db", 8));
+}
+
+#[test]
 fn an_outage_that_costs_a_lock_was_not_tolerated() {
     let store = store_of([
         record(

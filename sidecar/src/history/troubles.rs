@@ -20,8 +20,12 @@ pub(crate) struct Troubles {
     conditions: BTreeMap<u64, Record>,
     /// A condition's end can arrive before its start.
     resolved: BTreeSet<u64>,
-    /// When the conditions of each name were last dismissed.
+    /// When the conditions of each lock or group were last dismissed.
     dismissed: BTreeMap<String, Millis>,
+    /// For each service that was ever dismissed: the time of the last news, and if it still is.
+    retired: BTreeMap<String, (Millis, bool)>,
+    /// The token of each lock's last holder that has failed or lost it.
+    failed_holders: BTreeMap<u64, u64>,
     /// By the lock, the group, or the app and its member.
     streaks: BTreeMap<u64, Streak>,
     /// The members, apps and locks whose last news was bad.
@@ -50,16 +54,20 @@ impl Troubles {
         if record.kind == "resolved" {
             self.conditions.remove(&id);
             insert_within(&mut self.resolved, id);
-            if record.cause.as_deref() == Some("dismissed") && self.dismissed.len() < MOST {
-                let last = self
-                    .dismissed
-                    .entry(subject_of_condition(record).to_owned())
-                    .or_default();
-                *last = time.max(*last);
-            }
+            self.note_resolution(record, time);
             return true;
         }
         let subject = subject(record);
+        if let Some(token) = record.token
+            && record.lock.is_some()
+            && is_failure_of_work(record)
+        {
+            if self.failed_holders.len() >= MOST {
+                self.failed_holders.pop_first();
+            }
+            let last = self.failed_holders.entry(subject).or_default();
+            *last = token.max(*last);
+        }
         if is_failure_of_work(record)
             && !matches!(&*record.kind, "app-health" | "lock-lost" | "shard-lost")
         {
@@ -82,6 +90,21 @@ impl Troubles {
         match is_good {
             true => self.subjects.remove(&subject),
             false => self.subjects.contains(&subject) || is_of_absent,
+        }
+    }
+
+    fn note_resolution(&mut self, record: &Record, time: Millis) {
+        let is_dismissal = record.cause.as_deref() == Some("dismissed");
+        let name = subject_of_condition(record);
+        if record.service.is_none() {
+            if is_dismissal && self.dismissed.len() < MOST {
+                let last = self.dismissed.entry(name.to_owned()).or_default();
+                *last = time.max(*last);
+            }
+        } else if let Some(known) = self.retired.get_mut(name) {
+            *known = (time, is_dismissal).max(*known);
+        } else if is_dismissal && self.retired.len() < MOST {
+            self.retired.insert(name.to_owned(), (time, true));
         }
     }
 
@@ -123,8 +146,27 @@ impl Troubles {
         self.conditions.contains_key(&id)
     }
 
-    pub(crate) fn dismissed_at(&self, name: &str) -> Option<Millis> {
-        self.dismissed.get(name).copied()
+    /// Whether a condition that is known since `began` was dismissed. A new coordinator does not
+    /// know since when a service is down, so that stays dismissed until it has served.
+    pub(crate) fn is_dismissed(&self, condition: &Record, began: Millis) -> bool {
+        let name = subject_of_condition(condition);
+        match condition.service {
+            Some(_) => self
+                .retired
+                .get(name)
+                .is_some_and(|(_, is_still)| *is_still),
+            None => self.dismissed.get(name).is_some_and(|at| *at >= began),
+        }
+    }
+
+    pub(crate) fn dismissed_services(&self) -> impl Iterator<Item = &str> {
+        let all = self.retired.iter();
+        all.filter_map(|(name, (_, is_still))| is_still.then_some(name.as_str()))
+    }
+
+    /// Whether an app has failed, and has not served since.
+    pub(crate) fn has_app_failed(&self, member: &str, app: &str) -> bool {
+        self.subjects.contains(&record::hash(("app", app, member)))
     }
 
     /// The crash loops that had a failure since this time.
@@ -133,9 +175,9 @@ impl Troubles {
         streaks.filter(move |streak| streak.count >= CRASH_LOOP && streak.last_at >= since)
     }
 
-    /// The last failure of a lock's holder.
-    pub(crate) fn last_failure_of(&self, lock: &str) -> Option<&Record> {
-        Some(&self.streaks.get(&record::hash(("lock", lock)))?.last)
+    /// Whether this holder is the last one of its lock that has failed, or has lost it.
+    pub(crate) fn has_holder_failed(&self, lock: &str, token: u64) -> bool {
+        self.failed_holders.get(&record::hash(("lock", lock))) == Some(&token)
     }
 }
 

@@ -126,3 +126,22 @@ fn an_empty_result_names_the_range() {
     let range = "from 1970-01-01T00:01:00.000Z to 1970-01-01T00:02:00.000Z, in UTC";
     assert!(String::from_utf8_lossy(&said).contains(range));
 }
+
+#[test]
+fn a_failing_app_stays_a_problem_when_its_agent_restarts() {
+    let dir = TestDir::new();
+    let mut agent = Agent::start_with(&dir, "n1", &["--data-dir", &dir.join("n1")]);
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = format!("--port={}", listener.local_addr().unwrap().port());
+    let mut attach = agent.ask(&["attach", "--name=web", &port, "--check=tcp"]);
+    let _server = Running::start(attach.args(["--", "cat"]));
+    agent.wait_for_endpoints("web passing");
+    drop(listener);
+    let failing = r#"muster_problems{type="app-failing"} 1"#;
+    wait_for_metrics(&agent.socket, &[failing]);
+    agent.restart();
+    wait_for_metrics(&agent.socket, &[failing]);
+    let history = stdout(&mut agent.ask(&["history"]));
+    assert!(history.contains("web failed on n1"), "{history}");
+    assert!(!history.contains("then it"), "{history}");
+}

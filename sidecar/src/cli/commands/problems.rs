@@ -63,7 +63,7 @@ pub(crate) async fn run(client: &AsyncClient, args: &ProblemsArgs) -> Result<(),
     print_lines(&lines)?;
     if !open.complete {
         notice!(
-            "services, locks and shards were not checked: no coordinator of release 0.5 or later answers"
+            "services, locks and shards were not checked: no coordinator answers, or it is older than release 0.5"
         );
     }
     Ok(())

@@ -230,7 +230,7 @@ fn describe_spells(line: &mut Sentence, draft: &Draft<'_>) {
             line.app(app).text(how).members(&members).note(first);
             if let Some(end) = draft
                 .records()
-                .find(|of| of.kind == "app-down")
+                .find(|of| of.kind == "app-down" && is_own_end(of))
                 .filter(|_| spells.len() == 1)
             {
                 line.text("; then it").ending(end);
@@ -238,6 +238,14 @@ fn describe_spells(line: &mut Sentence, draft: &Draft<'_>) {
             line.outcome(spells, "recovered")
         }
     };
+}
+
+/// Whether the app itself has ended, and not only its agent.
+fn is_own_end(record: &Timed) -> bool {
+    matches!(
+        record.cause.as_deref(),
+        Some("exited" | "signalled" | "detached" | "lost")
+    )
 }
 
 fn describe_records(line: &mut Sentence, draft: &Draft<'_>) {

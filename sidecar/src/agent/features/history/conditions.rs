@@ -45,7 +45,9 @@ pub(crate) enum DismissError {
         "there is no problem {0:?} that can be dismissed; `muster problems` lists the IDs, and only those of services, locks and shards can"
     )]
     Unknown(String),
-    #[error("no coordinator of release 0.5 or later answers; see `muster status`, and try again")]
+    #[error(
+        "no coordinator answers, or it is older than release 0.5; see `muster status`, and try again"
+    )]
     NoCoordinator,
 }
 
@@ -129,26 +131,38 @@ impl Handle {
         }
         let open: Vec<Key> = open.iter().map(key).collect();
         let new = holding.into_iter().filter(|(key, _)| !open.contains(key));
-        for ((what, name), (since, mut record)) in new.take(MOST.saturating_sub(open.len())) {
+        for ((what, _), (since, mut record)) in new.take(MOST.saturating_sub(open.len())) {
             let (lasted, mut recorder) = (millis(since.elapsed()), self.recorder());
             let began = wall().saturating_sub(lasted);
-            let is_dismissed = recorder
-                .store
-                .troubles
-                .dismissed_at(&name)
-                .is_some_and(|at| at >= began);
-            if !is_dismissed
-                && lasted
-                    >= if what == "service-down" {
-                        DOWN
-                    } else {
-                        HANDOVER
-                    }
-            {
+            let least = if what == "service-down" {
+                DOWN
+            } else {
+                HANDOVER
+            };
+            if lasted >= least && !recorder.store.troubles.is_dismissed(&record, began) {
                 record.time = format_time(began);
                 recorder.add(&record);
             }
         }
+        self.end_dismissals();
+    }
+
+    /// Records that a dismissed service serves again, so that its next outage counts.
+    fn end_dismissals(&self) {
+        let (snapshot, recorder) = (self.catalog().snapshot(), self.recorder());
+        let dismissed = recorder.store.troubles.dismissed_services();
+        let serving = dismissed.filter(|name| snapshot.serves(name));
+        let serving: Vec<String> = serving.map(str::to_owned).collect();
+        drop(recorder);
+        for name in serving {
+            self.resolve(&self.service_down(&name), "recovered");
+        }
+    }
+
+    fn service_down(&self, name: &str) -> Record {
+        let mut record = own_report("service-down", &self.read(|node| node.identity().name));
+        record.service = Some(name.to_owned());
+        record
     }
 
     /// A record for each condition that holds now.
@@ -201,13 +215,8 @@ impl Handle {
             return Vec::new();
         }
         let is_starting = |of: &Endpoint| recorder.is_starting(&of.member, &of.app, now);
-        let has_failed = |lock: &str, token: u64| {
-            recorder
-                .store
-                .troubles
-                .last_failure_of(lock)
-                .is_some_and(|of| of.token == Some(token))
-        };
+        let has_failed =
+            |lock: &str, token: u64| recorder.store.troubles.has_holder_failed(lock, token);
         let outages = snapshot.outages(&is_starting, &has_failed).into_iter();
         let describe = |outage: Outage<'_>| {
             let endpoint = outage.endpoint;
@@ -264,6 +273,8 @@ impl Handle {
             .find(|group| group.name.as_str() == name)
         {
             Some(group) if stats.stopped_groups.contains(&group.name) => Some("withdrawn"),
+            // A new coordinator learns that a shard fails only when it has tried it.
+            Some(_) if record.kind == "shards-failing" => is_settled.then_some("recovered"),
             Some(group) => (group.owned > 0 || is_settled).then_some("recovered"),
             None => (is_settled && is_old).then_some("withdrawn"),
         }
@@ -326,9 +337,7 @@ impl Handle {
                 .named(name)
                 .any(|of| of.name == name)
         {
-            let mut record = own_report("service-down", &self.read(|node| node.identity().name));
-            record.service = Some(name.to_owned());
-            found.push(record);
+            found.push(self.service_down(name));
         }
         found
             .iter()

@@ -321,7 +321,7 @@ fn without_agent(socket: Option<&Path>, server: Server, config: Option<PathBuf>)
 fn buddies(rings: &Rings, round_trip: Duration) -> Vec<Finding> {
     let buddies = reach::buddies(rings);
     if buddies.is_empty() {
-        let found = "this member knows no other member, so there are no buddies to check";
+        let found = "this member reaches no other member, so there are no buddies to check";
         return vec![Finding::ok("buddies", found)];
     }
     let paths: Vec<path::Path> = thread::scope(|scope| {
