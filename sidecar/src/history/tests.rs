@@ -370,6 +370,20 @@ fn of_endpoint(seconds: Millis, member: &str, mut more: Value) -> Record {
 }
 
 #[test]
+fn a_failing_app_has_not_ended_when_its_agent_has_left() {
+    let failing = json!({"app": "web", "health": "failing", "note": "HTTP 500"});
+    let store = store_of([
+        record(0, "app-health", "n1", failing),
+        of_endpoint(9, "n1", json!({"cause": "member-left"})),
+    ]);
+    let found = summaries(&store, Query::default());
+    assert!(
+        found[0].ends_with("failed on n1: HTTP 500, not recovered"),
+        "{found:?}"
+    );
+}
+
+#[test]
 fn each_member_has_its_own_cause_and_its_own_end() {
     let serving = || json!({"health": "passing"});
     let store = store_of([

@@ -141,7 +141,4 @@ fn a_failing_app_stays_a_problem_when_its_agent_restarts() {
     wait_for_metrics(&agent.socket, &[failing]);
     agent.restart();
     wait_for_metrics(&agent.socket, &[failing]);
-    let history = stdout(&mut agent.ask(&["history"]));
-    assert!(history.contains("web failed on n1"), "{history}");
-    assert!(!history.contains("then it"), "{history}");
 }
