@@ -31,8 +31,15 @@ class Cluster(ABC):
     def logged(self, host: Host, pattern: str) -> set[str]:
         return set(re.findall(pattern, host.log("agent").read_text()))
 
-    def has_removed_any(self) -> bool:
-        return any(self.logged(host, self.dead) for host in self.hosts)
+    def count(self, host: Host, pattern: str) -> int:
+        return len(re.findall(pattern, host.log("agent").read_text()))
+
+    def deaths(self) -> int:
+        return sum(self.count(host, self.dead) for host in self.hosts)
+
+    def is_whole(self) -> bool:
+        """Whether every member that was declared dead has returned."""
+        return all(self.count(of, self.joined) - self.count(of, self.dead) >= len(self.hosts) for of in self.hosts)
 
 
 class Serf(Cluster):
@@ -75,6 +82,9 @@ class Muster(Cluster):
         self.agents[host] = Agent.on(host, self.key, self.hosts[:1], *flags, *self.flags, binary=self.binary)
         self.agents[host].spawn()
 
+    def is_whole(self) -> bool:
+        return all(agent.sees(len(self.hosts)) for agent in self.agents.values())
+
     def coordinator(self) -> Host:
         name = self.agents[self.hosts[0]].coordinator()
         return next(host for host in self.hosts if host.name == name)
@@ -83,6 +93,7 @@ class Muster(Cluster):
         return host.address in resolve(observer.address, "web.service.muster")
 
     def start_job(self, host: Host, lock: str) -> Process:
+        (host.folder / lock).unlink(missing_ok=True)
         job = ["sh", "-c", f"touch {host.folder}/{lock}; exec sleep infinity"]
         return host.start(lock, *self.agents[host].command("lock", lock, "--", *job))
 
