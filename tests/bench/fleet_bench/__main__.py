@@ -79,7 +79,7 @@ def holders(fleet: Fleet, count: int) -> Figures:
 
 PARTS = {
     members: (500, f"Each member has {ENDPOINTS} endpoints with a tag and metadata."),
-    departures: (2000, f"Members with new names join and leave, around {STAYING} that stay."),
+    departures: (400, f"Members with new names join and leave, around {STAYING} that stay."),
     holders: (15, f"Each member holds {LOCKS} locks."),
 }
 

@@ -14,6 +14,11 @@ CALLS_SETUP = (
     " && need_call_benchmarks >&2"
 )
 
+# The commands of a stage cannot install packages at the same time.
+FAILOVER_SETUP = (
+    "source tests/lib/install.sh && need_packages etcd:etcd-server /usr/share/zookeeper/bin/zkServer.sh:zookeeper >&2"
+)
+
 
 @dataclass
 class Measurement:
@@ -56,12 +61,13 @@ def measurements(smoke: bool) -> list[Measurement]:
     etcd, zookeeper, consul = (f"--presets none --peers {name}" for name in ("etcd", "zookeeper", "consul"))
     crash = "<(sed s/crash-host/crash/ sidecar/examples/scenarios/rack.toml)"
     return [
-        Measurement("outages", 600, [["tests/bench/outages" + " --members 4 --outages 1 --failures 3" * smoke]]),
+        Measurement("outages", 450, [["tests/bench/outages" + " --members 4 --outages 1 --failures 3" * smoke]]),
         Measurement("slow-links", 430, [["tests/bench/slow-links" + " --smoke" * smoke]]),
         Measurement(
             "failover",
             270,
             [
+                [FAILOVER_SETUP],
                 [failover("--presets lan", "killed", locks=7, stops=7, calm=1)],
                 [
                     *(failover(preset, end, kills=7, calm=10) for preset in presets for end in ("killed", "off")),
@@ -78,7 +84,7 @@ def measurements(smoke: bool) -> list[Measurement]:
                 ),
             ],
         ),
-        Measurement("idle", 600, [[peers("idle", "muster,serf", members=150)]]),
+        Measurement("idle", 400, [[peers("idle", "muster,serf", members=150)]]),
         Measurement("faults", 150, [[peers("loss,stopped,incoming,outgoing", "serf,muster", 6, 6, members=30)]]),
         Measurement(
             "calls",
