@@ -17,8 +17,8 @@ from functools import partial
 from pathlib import Path
 
 from testbed.faults import cut_off
-from testbed.network import Host, Network
-from testbed.processes import Process
+from testbed.network import GATEWAY, Host, Network
+from testbed.processes import Process, output_of
 from testbed.report import log
 from testbed.schedule import pause
 from testbed.wait import eventually
@@ -46,7 +46,7 @@ SYSTEMS = {
 SETTLE = 10
 REST = (2, 4)
 
-# The most hosts on the switch.
+# The most hosts in the subnet.
 HOSTS = 250
 
 
@@ -136,11 +136,15 @@ Task = tuple[str, Callable[[Bench], None]]
 def side_by_side(tasks: Sequence[Task], members: int, folder: Path) -> None:
     """Starts a cluster of the named system for each task, and then runs all tasks."""
     hosts: list[Host] = []
+    # A shared switch would flood all clusters with the packets for each absent host.
+    switches = [f"switch{at}" for at in range(len(tasks))]
     try:
         benches, folder = [], Path(tempfile.mkdtemp(dir=folder))
-        for name, _ in tasks:
+        for switch, (name, _) in zip(switches, tasks):
+            output_of("ip", "link", "add", "name", switch, "up", "type", "bridge")
             for _ in range(members):
-                hosts.append(Host(len(hosts) + 1, folder))
+                hosts.append(Host(len(hosts) + 1, folder, switch))
+                output_of("ip", "route", "add", hosts[-1].address, "dev", switch, "src", GATEWAY)
             benches.append(Bench(name, hosts[-members:]))
         with ThreadPoolExecutor(len(tasks)) as pool:
             for running in [pool.submit(task, bench) for (_, task), bench in zip(tasks, benches)]:
@@ -150,6 +154,8 @@ def side_by_side(tasks: Sequence[Task], members: int, folder: Path) -> None:
             host.switch_off()
         for host in hosts:
             host.remove()
+    for switch in switches:
+        output_of("ip", "link", "delete", "dev", switch)
 
 
 def main() -> None:

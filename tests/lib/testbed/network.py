@@ -18,7 +18,8 @@ GATEWAY = f"{SUBNET}.254"
 
 
 class Host:
-    def __init__(self, number: int, folder: Path) -> None:
+    def __init__(self, number: int, folder: Path, switch: str = "switch") -> None:
+        self.switch = switch
         self.name, self.address = f"h{number}", f"{SUBNET}.{number}"
         #: The interface that attaches it to the switch.
         self.port = self.name
@@ -62,7 +63,7 @@ class Host:
         return path
 
     def connect(self) -> None:
-        output_of("ip", "link", "set", "dev", self.port, "master", "switch", "up")
+        output_of("ip", "link", "set", "dev", self.port, "master", self.switch, "up")
 
     def disconnect(self) -> None:
         output_of("ip", "link", "set", "dev", self.port, "nomaster")
