@@ -43,9 +43,14 @@ def take(inbox: muster.Inbox) -> muster.Call:
     return call
 
 
-def open_files() -> int:
+def open_files() -> set[tuple[str, str]]:
+    """A count would also change when a thread of an earlier test closes its connection."""
     gc.collect()
-    return len(os.listdir("/proc/self/fd"))
+    found = set()
+    for number in os.listdir("/proc/self/fd"):
+        with contextlib.suppress(FileNotFoundError):
+            found.add((number, os.readlink(f"/proc/self/fd/{number}")))
+    return found
 
 
 def outcome(called: muster.Called) -> Any:
@@ -302,7 +307,7 @@ def test_cancelling_a_task_cancels_its_call_and_loses_no_incoming_call(sidecar: 
             before = open_files()
             with pytest.raises(asyncio.TimeoutError):
                 await asyncio.wait_for(client.call("n1", "kill", b"2", deadline=30), 0.1)
-            assert open_files() == before
+            assert open_files() - before == set()
             inbox.close()
             assert [one async for one in inbox] == []
             assert [outcome(one) async for one in asked] == [(Outcome.UNKNOWN, "consumer-gone")]
