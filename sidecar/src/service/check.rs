@@ -146,12 +146,12 @@ impl Check {
             prefix: "check.",
         };
         if let Some(unknown) = map.keys().find(|key| !FIELDS.contains(&key.as_str())) {
-            let text = format_args!("is unknown; a check has {}", FIELDS.join(", "));
+            let text = format!("is unknown; a check has {}", FIELDS.join(", "));
             return Err(fields.error(&unknown.escape_debug().to_string(), text));
         }
         for (field, instead) in [("exec", "http or tcp"), ("ca_file", "ca")] {
             if fields.get(field).is_some() && origin == Origin::Api {
-                let text = format_args!("is allowed only in configuration files; use {instead}");
+                let text = format!("is allowed only in configuration files; use {instead}");
                 return Err(fields.error(field, text));
             }
         }
