@@ -46,6 +46,8 @@ pub(crate) struct Recorder {
     services: BTreeMap<String, (String, Option<String>)>,
     /// The apps that have not passed their first check, with the time of their start.
     starting: BTreeMap<(Name, String), Time>,
+    /// The IDs of the open conditions whose service has served since they were last reviewed.
+    pub(super) served: BTreeSet<Option<u64>>,
     me: String,
     /// The wall-clock time of the boot. It changes when the clock is set.
     boot: i64,
@@ -69,6 +71,7 @@ impl Recorder {
             troubled: BTreeSet::new(),
             services: BTreeMap::new(),
             starting: BTreeMap::new(),
+            served: BTreeSet::new(),
             me: String::new(),
             boot: time_of_boot(),
             clock_changes: 0,
@@ -117,6 +120,11 @@ impl Recorder {
     }
 
     pub(super) fn note_service(&mut self, listing: &Listing) {
+        if let Some(listed) = listing.endpoints.iter().find(|of| of.is_listed) {
+            let open = self.store.troubles.conditions();
+            let own = open.filter(|of| of.service.as_ref() == Some(&listed.service.name));
+            self.served.extend(own.map(|of| of.id));
+        }
         for endpoint in &listing.endpoints {
             let (name, lock) = (
                 &endpoint.service.name,

@@ -90,6 +90,7 @@ impl Handle {
         }
         let (now, instant) = (self.clock().now(), Instant::now());
         state.reviewed = Some(instant);
+        let served = std::mem::take(&mut self.recorder().served);
         if self.read(|node| !node.decides(now)) {
             (state.leads_since, state.holding) = (None, BTreeMap::new());
             return;
@@ -125,7 +126,8 @@ impl Handle {
             .iter()
             .filter(|record| !holding.contains_key(&key(record)))
         {
-            if let Some(cause) = self.resolution(record, is_settled) {
+            let has_served = served.contains(&record.id).then_some("recovered");
+            if let Some(cause) = has_served.or_else(|| self.resolution(record, is_settled)) {
                 self.resolve(record, cause);
             }
         }
