@@ -1,5 +1,6 @@
 """Runs an arm64 agent under QEMU in an encrypted cluster with two native ones: arm64.py BINARY"""
 
+import os
 import shlex
 import subprocess
 import sys
@@ -12,8 +13,9 @@ from testbed.wait import eventually
 
 
 def token(agent: Agent) -> int:
-    """Acquires and releases a lock with the agent's own binary."""
-    return int(output_of(*agent.command("lock", "job", "--", "sh", "-c", "echo $MUSTER_TOKEN")))
+    """Acquires and releases a lock. The wrapper is native, because it cannot supervise a command under QEMU."""
+    arguments = agent.command("lock", "job", "--", "sh", "-c", "echo $MUSTER_TOKEN")[1:]
+    return int(output_of(os.environ["MUSTER_BIN"], *arguments))
 
 
 def main(binary: Path) -> None:
