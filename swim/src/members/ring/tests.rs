@@ -89,7 +89,8 @@ proptest! {
                 let rings = rings_of(here, &members);
                 let next = rings.successor(ring).expect("there is another member");
                 let back = rings_of(next.as_str(), &members);
-                prop_assert_eq!(back.predecessor(ring), Some(&name(here)));
+                let expected = name(here);
+                prop_assert_eq!(back.predecessor(ring), Some(&expected));
             }
         }
     }
