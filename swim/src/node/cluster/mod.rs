@@ -1,0 +1,9 @@
+//! The public methods about this member, the other members, and what they agreed.
+
+mod agreed;
+mod joining;
+mod keys;
+mod members;
+mod this_member;
+
+pub use members::RingPlace;
