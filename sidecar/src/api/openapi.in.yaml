@@ -915,7 +915,7 @@ paths:
           description: >-
             Resume a lock after a restart of the agent: the last `secret` of its `held` lines. Requires `until`. The
             first line is `held` with the same token, or `lost`.
-          schema: { type: string, pattern: '^[A-Za-z0-9_.-]+$' }
+          schema: { type: string, pattern: '^[A-Za-z0-9_-]+$' }
         until:
           description: 'With `resume`: the `until` of the last `held` line.'
           schema: { type: number, format: double }

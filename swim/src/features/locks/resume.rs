@@ -37,8 +37,8 @@ pub struct LockSecret {
     lock: Name,
     /// The published value may have changed, and the coordinator may be the one that restarts.
     value: Value,
-    /// The same goes for a pause. Its times count from the end of the lease, and its text follows a
-    /// dot, so that the secret of a lock without one stays valid for earlier releases.
+    /// The same goes for a pause. Its times count from the end of the lease. It is encoded only if
+    /// there is one, so that the secret of any other lock stays valid for earlier releases.
     #[serde(skip)]
     pause: Option<Pause>,
 }
@@ -50,8 +50,10 @@ pub struct InvalidLockSecret;
 
 impl fmt::Display for LockSecret {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&format_secret(self))?;
-        (self.pause.iter()).try_for_each(|pause| write!(formatter, ".{}", format_secret(pause)))
+        formatter.write_str(&match &self.pause {
+            Some(pause) => format_secret(&(self, pause)),
+            None => format_secret(self),
+        })
     }
 }
 
@@ -65,10 +67,10 @@ impl FromStr for LockSecret {
     type Err = InvalidLockSecret;
 
     fn from_str(text: &str) -> Result<LockSecret, InvalidLockSecret> {
-        let Some((secret, pause)) = text.split_once('.') else {
-            return parse_secret(text).ok_or(InvalidLockSecret);
-        };
-        let both = parse_secret::<LockSecret>(secret).zip(parse_secret::<Pause>(pause));
+        if let Some(secret) = parse_secret(text) {
+            return Ok(secret);
+        }
+        let both = parse_secret::<(LockSecret, Pause)>(text);
         let both = both.filter(|(secret, pause)| secret.lock == pause.name);
         let (secret, pause) = both.ok_or(InvalidLockSecret)?;
         let pause = Some(pause);
@@ -147,6 +149,38 @@ impl Locks {
         let foreign = wanted.filter(|(_, wanted)| wanted.resumes_in().is_some_and(is_foreign));
         for id in foreign.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.lose(id, Some(LostCause::Unknown), cx);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Clients that were generated from an earlier API description accept no other characters.
+    #[test]
+    fn a_secret_is_base64url_with_and_without_a_pause() {
+        let lock = Name::new("db").expect("a valid name");
+        let pause = Pause {
+            name: lock.clone(),
+            version: Token(7),
+            left_ms: 1000,
+            kept_ms: 2000,
+        };
+        for pause in [None, Some(pause)] {
+            let secret = LockSecret {
+                request: RESUMABLE,
+                token: Token(5),
+                family: 1,
+                member: lock.clone(),
+                lock: lock.clone(),
+                value: Value(Default::default()),
+                pause,
+            };
+            let text = secret.to_string();
+            let is_valid = |of: char| of.is_ascii_alphanumeric() || "-_".contains(of);
+            assert!(text.chars().all(is_valid), "{text}");
+            assert_eq!(text.parse(), Ok(secret));
         }
     }
 }
