@@ -231,11 +231,9 @@ impl Recorder {
             let file = files
                 .find(|file| file.removed == is_death && file.instance == event.member.instance);
             record.evidence = file.map(|file| Box::new(shapes::case(file, clock)));
-            let mut testimonies = record.evidence.iter().flat_map(|case| &case.testimonies);
-            record.silence = testimonies
-                .by_ref()
-                .filter_map(|of| of.silence.clone())
-                .last();
+            let testimonies = record.evidence.iter().flat_map(|case| &case.testimonies);
+            let silences = testimonies.filter_map(|of| of.silence.clone());
+            record.silence = history::prevailing_silence(silences);
         }
         self.add(&record);
     }

@@ -51,6 +51,13 @@ pub(crate) fn from_event(event: &Event) -> Record {
     record
 }
 
+/// Chooses what describes a failure from the results of its probes, oldest first. Only a member
+/// whose link was closed reports a refusal, and all others take the same answer for a host that is
+/// cut off. So one refusal shows that the host was up.
+pub(crate) fn prevailing_silence<T: AsRef<str>>(all: impl Iterator<Item = T>) -> Option<T> {
+    all.max_by_key(|silence| silence.as_ref() == "refused")
+}
+
 /// The types of the records with which the coordinator opens a condition.
 pub(crate) const CONDITIONS: [&str; 4] = [
     "service-down",

@@ -92,6 +92,23 @@ fn a_takeover_is_an_effect_of_the_holders_death() {
 }
 
 #[test]
+fn a_crash_that_only_one_buddy_saw_is_not_a_host_that_was_cut_off() {
+    let probed = |ms, kind, member, silence| {
+        record(ms, kind, member, json!({"instance": 1, "silence": silence}))
+    };
+    let store = store_of([
+        probed(0, "member-suspect", "n1", "refused"),
+        probed(0, "member-suspect", "n2", "refused"),
+        probed(60, "member-dead", "n1", "refused"),
+        probed(2000, "member-dead", "n2", "cut-off"),
+    ]);
+    assert_eq!(
+        summaries(&store, Query::default()),
+        ["n1 and n2 declared dead after 2.0 s (agent crashed)"]
+    );
+}
+
+#[test]
 fn a_deploy_and_a_graceful_stop_are_routine() {
     let draining = json!({"app": "web", "health": "failing", "note": "draining"});
     let store = store_of([

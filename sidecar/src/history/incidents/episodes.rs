@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Timed;
 use crate::history::Millis;
-use crate::history::record::is_agreed;
+use crate::history::record::{is_agreed, prevailing_silence};
 
 /// A period from the first suspicion of a member, or its departure, until it is back.
 #[derive(Debug)]
@@ -42,9 +42,7 @@ impl<'a> Episode<'a> {
 
     /// How the probes of its member have failed.
     pub(super) fn how(&self) -> Option<&'a str> {
-        self.records()
-            .filter_map(|of| of.record.silence.as_deref())
-            .last()
+        prevailing_silence(self.records().filter_map(|of| of.record.silence.as_deref()))
     }
 
     /// When the voters first agreed about it. Without that, it is only what one agent believed.
