@@ -85,6 +85,19 @@ fn the_crashes_of_a_leader_on_a_non_voter_are_recorded_with_their_signal() {
 }
 
 #[test]
+fn a_killed_wrapper_is_a_failure_of_its_holder() {
+    let pair = Pair::new();
+    let leader = pair.leader(1, "");
+    let standby = pair.standby(0, "");
+    signal(leader.pid(), Signal::KILL);
+    prints(&standby, "runs");
+    pair.shows(
+        "history",
+        "the holder of lock db failed on n2: `muster lock` was killed, held again",
+    );
+}
+
+#[test]
 fn a_failed_shard_of_a_non_voter_reaches_the_voter() {
     let pair = Pair::new();
     let _worker = pair.wrap(1, "shard g --count 1", "exit 3");

@@ -22,7 +22,7 @@ use crate::cli::support::switchover::STOP_TIMEOUT;
 use crate::cli::support::unit;
 use crate::cli::wrapper::health::Subject;
 use crate::cli::wrapper::supervisor::{
-    End, Lease, Outcome, Process, Role, SharedLease, Signals, Supervised,
+    End, Holder, Lease, Outcome, Process, REPORT_TIMEOUT, Role, SharedLease, Signals, Supervised,
 };
 use crate::clock::since_boot;
 
@@ -31,9 +31,6 @@ const LOST: u8 = 123;
 
 /// Longer than the timeout of any move, which ends with a revocation.
 const MOVE_LIMIT: Duration = Duration::from_secs(2 * 3600);
-
-/// How long reporting a failure may delay the release.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why the wrapper has stopped its command.
 #[derive(Default)]
@@ -80,6 +77,11 @@ pub(super) async fn hold(
     lock.lines.get_mut().on_reconnect(lease.connection_keeper());
     let role = Role::Locked {
         lease: &lease,
+        holder: Holder {
+            socket: client.socket().into(),
+            lock: args.name.clone(),
+            token,
+        },
         keep_daemons: args.keep_daemons,
     };
     unit::set_status(&format!("holding {name}"));

@@ -18,6 +18,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use smol::Async;
 
+use super::holder::Holder;
 use super::lease::Lease;
 use super::program::End;
 use crate::cli::support::descendants::Process;
@@ -41,6 +42,7 @@ pub(super) struct Start {
     pub(super) policy: Policy,
     pub(super) stop_signal: i32,
     pub(super) lease: Option<Lease>,
+    pub(super) holder: Option<Holder>,
 }
 
 /// A [`Role`](super::Role) without its descriptors.

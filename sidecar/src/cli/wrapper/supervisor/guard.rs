@@ -21,6 +21,7 @@ use rustix::time::{
 };
 
 use super::channel::{self, Order, Policy, Received, Receiver, Report, Start};
+use super::holder::Holder;
 use super::lease::Lease;
 use super::program::End;
 use super::signals::{SignalLog, forwarded};
@@ -85,6 +86,7 @@ pub(super) fn run() -> io::Result<()> {
         policy: start.policy,
         stop_signal: forwarded(start.stop_signal).unwrap_or(Signal::TERM),
         lease: start.lease,
+        holder: start.holder,
         orders: Some(orders),
         resource,
         signals,
@@ -169,6 +171,8 @@ struct Guard {
     /// What the command gets in place of TERM. The comments below call both TERM.
     stop_signal: Signal,
     lease: Option<Lease>,
+    /// `None` if the death of the wrapper is not why the command has ended.
+    holder: Option<Holder>,
     /// `None` once the wrapper is gone.
     orders: Option<Receiver>,
     /// The descriptor that the policy names.
@@ -318,6 +322,9 @@ impl Guard {
                 Received::Nothing => return,
                 Received::Closed => {
                     self.orders = None;
+                    if self.is_aborted || self.end.is_some() {
+                        self.holder = None;
+                    }
                     if self.lease.is_some() {
                         self.abort();
                     }
@@ -534,6 +541,7 @@ impl Guard {
         match (self.policy, self.resource.take()) {
             // The wrapper releases the lock if it is still there.
             (Policy::Locked { .. }, Some(connection)) if self.orders.is_none() => {
+                self.holder.iter().for_each(Holder::report_killed_wrapper);
                 let _ = shutdown(connection, Shutdown::Both);
             }
             (Policy::Job, Some(output)) => self.drain(File::from(output)),

@@ -18,6 +18,7 @@
 mod channel;
 mod children;
 mod guard;
+mod holder;
 mod init;
 mod launcher;
 mod lease;
@@ -42,6 +43,7 @@ use smol::future::{or, pending};
 use self::channel::{AsyncChannel, Order, Policy, Report, Start};
 use self::children::Helper;
 pub(crate) use self::descendants::Process;
+pub(crate) use self::holder::{Holder, REPORT_TIMEOUT};
 pub(crate) use self::init::{Termination, run_as_init};
 pub(crate) use self::lease::Lease;
 pub(crate) use self::open_files::raise_file_limit;
@@ -83,6 +85,7 @@ pub(crate) enum Role<'a> {
     /// It runs under a lock, and none of its processes may outlive that.
     Locked {
         lease: &'a SharedLease,
+        holder: Holder,
         /// Processes that are left when the command exits keep running.
         keep_daemons: bool,
     },
@@ -153,10 +156,15 @@ impl Supervised {
     ) -> io::Result<io::Result<Option<Supervised>>> {
         let (stdin, stdout) = (io::stdin(), io::stdout());
         let null;
+        let holder = match &role {
+            Role::Locked { holder, .. } => Some(holder.clone()),
+            Role::Shard { .. } | Role::Attached | Role::Job { .. } => None,
+        };
         let (policy, lease, mut descriptors) = match role {
             Role::Locked {
                 lease,
                 keep_daemons,
+                ..
             } => (
                 Policy::Locked { keep_daemons },
                 Some(lease),
@@ -210,6 +218,7 @@ impl Supervised {
             policy,
             stop_signal: program.stop_signal.as_raw(),
             lease: lease.map(SharedLease::get),
+            holder,
         };
         channel::send(&stream, &start, &descriptors)?;
         let channel = AsyncChannel::new(stream)?;
