@@ -130,6 +130,9 @@ def planned_stops(one: Disturbance) -> Iterator[Allowance]:
     hangs = one.kind == "hang" and not one.facts.get("is_paused")
     if hangs or (one.kind == "drain" and one.facts["has_standby"]):
         yield Allowance({Effect.LEADER_JOB}, one.hosts, one.first, one.back)
+    # docs/wrapped-commands.md: a killed wrapper takes its command with it.
+    if one.kind == "crash" and one.facts.get("is_wrapper"):
+        yield Allowance({Effect.LEADER_JOB}, one.hosts, one.first, one.last)
     if one.kind == "drain":
         yield Allowance({Effect.SHARD_JOB}, one.hosts, one.first, one.back)
     if one.kind == "move":

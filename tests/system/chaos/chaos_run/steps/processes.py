@@ -4,6 +4,7 @@ import contextlib
 import os
 import signal
 import time
+from pathlib import Path
 
 from testbed.wait import eventually
 
@@ -82,10 +83,16 @@ def sabotage(hangs: bool) -> Action:
     return run
 
 
+def parent_of(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
+
+
 def crash_leader(scene: Scene, victims: Victims) -> None:
+    """Kills the command or its wrapper, which is the parent of the guard."""
     writes = [one for one in scene.history.since(time.monotonic() - 1, "write") if one["resource"] == "leader lock"]
-    with scene.disturbing("crash", victims, has_failed=True):
-        os.kill(writes[-1]["holder"], signal.SIGKILL)
+    command, is_wrapper = writes[-1]["holder"], scene.dice.random() < 0.5
+    with scene.disturbing("crash", victims, has_failed=True, is_wrapper=is_wrapper):
+        os.kill(parent_of(parent_of(command)) if is_wrapper else command, signal.SIGKILL)
         scene.hold(1)
 
 
