@@ -129,13 +129,13 @@ impl Node {
     }
 
     /// The number of known members, including this node. See the example of
-    /// [`CaseFile`].
+    /// [`CaseFile`](crate::CaseFile).
     pub fn remembered(&self) -> usize {
         self.membership.table().len()
     }
 
     /// The number of members that are alive or suspected, including this node. See the example of
-    /// [`CaseFile`].
+    /// [`CaseFile`](crate::CaseFile).
     pub fn present(&self) -> usize {
         self.membership.table().present()
     }
@@ -147,7 +147,7 @@ impl Node {
     }
 
     /// The known accusers of a member that is suspected, or became `unreachable` through a
-    /// suspicion. The first accuser comes first. See the example of [`CaseFile`].
+    /// suspicion. The first accuser comes first. See the example of [`CaseFile`](crate::CaseFile).
     pub fn accusers(&self, name: &str) -> Vec<Name> {
         let suspicion = self
             .membership
