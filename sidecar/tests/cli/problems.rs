@@ -114,6 +114,18 @@ fn a_failed_shard_of_a_non_voter_reaches_the_voter() {
 }
 
 #[test]
+fn a_holder_that_reads_a_renewal_too_late_has_lost_its_lock() {
+    let pair = Pair::new();
+    let script = "trap 'echo stopping' TERM; echo runs; while :; do sleep 0.05; done 2>&-";
+    let leader = pair.wrap(1, "lock db", script);
+    prints(&leader, "runs");
+    signal(leader.pid(), Signal::STOP);
+    prints(&leader, "stopping");
+    signal(leader.pid(), Signal::CONT);
+    pair.shows("history", "lock db was lost on n2");
+}
+
+#[test]
 fn a_suspended_holder_is_recorded_as_having_lost_its_lock() {
     let pair = Pair::new();
     let (leader, standby): (Running, _) = (pair.leader(1, ""), pair.standby(0, ""));

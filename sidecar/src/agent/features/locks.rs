@@ -135,6 +135,13 @@ impl Handle {
         watchers.change(|of| of.has_history = is_wanted, &WATCH, (self, now));
     }
 
+    /// Records that a holder has read its last line, so that its lease may be renewed.
+    pub(crate) fn note_lock_read(&self, id: LockId) {
+        self.change(|node| node.note_lock_read(id));
+        let now = self.clock().now();
+        self.feature::<Locks>().tenures.note_read(id, now);
+    }
+
     /// Records that a local holder has failed. The coordinator may not be there to learn of it.
     pub(crate) fn record_failed_holder(&self, token: Token, failure: &Failure) {
         self.feature::<Locks>().tenures.fail(token, failure, self);

@@ -20,6 +20,9 @@ const RESTARTED: Duration = Duration::from_secs(30);
 /// How long after the end of its lease a wrapper has closed its request.
 const EXIT: Duration = Duration::from_millis(500);
 
+/// How long a wrapper may take to pass a renewal on to its guard.
+const RELAY: Duration = Duration::from_millis(100);
+
 #[derive(Default)]
 pub(super) struct Tenures {
     local: BTreeMap<LockId, Local>,
@@ -30,11 +33,20 @@ pub(super) struct Tenures {
 
 struct Local {
     name: Name,
-    /// While it is held, the token, and when the program must stop unless it is renewed.
-    hold: Option<(Token, Time)>,
-    /// That time and the end of the lease, if a renewal has come in between. A wrapper has begun to
-    /// stop its command by then.
-    missed: Option<(Time, Time)>,
+    /// While it is held, the token, and the deadline in the last line that the program has read.
+    hold: Option<(Token, Deadline)>,
+    /// The deadline in a line that it has not read yet.
+    offered: Option<Deadline>,
+    /// A deadline whose renewal was read too late. A wrapper has begun to stop its command by then.
+    missed: Option<Deadline>,
+}
+
+#[derive(Clone, Copy)]
+struct Deadline {
+    /// When the program must stop.
+    due: Time,
+    /// The end of the lease.
+    until: Time,
 }
 
 struct Holder {
@@ -50,6 +62,7 @@ impl Tenures {
             Local {
                 name,
                 hold: None,
+                offered: None,
                 missed: None,
             },
         );
@@ -60,15 +73,24 @@ impl Tenures {
         let Some(mut local) = self.local.remove(&id) else {
             return;
         };
-        if let Some(((_, due), (missed, _))) = local
-            .hold
-            .as_mut()
-            .zip(local.missed.filter(|(_, end)| now <= *end))
-        {
-            *due = missed;
+        let missed = local.missed.filter(|missed| now <= missed.until + EXIT);
+        if let Some((_, deadline)) = &mut local.hold {
+            *deadline = missed.unwrap_or(*deadline);
+            if now >= deadline.due {
+                local.record_loss(LostCause::NotRenewed, handle);
+            }
         }
-        if local.hold.is_some_and(|(_, due)| now >= due) {
-            local.record_loss(LostCause::NotRenewed, handle);
+    }
+
+    /// The program has read its last line.
+    pub(super) fn note_read(&mut self, id: LockId, now: Time) {
+        if let Some(local) = self.local.get_mut(&id)
+            && let Some(((_, known), offered)) = local.hold.as_mut().zip(local.offered.take())
+        {
+            let earlier = std::mem::replace(known, offered);
+            if earlier.due < now + RELAY {
+                local.missed = Some(earlier);
+            }
         }
     }
 
@@ -82,11 +104,11 @@ impl Tenures {
             } => {
                 let grace = handle.read(|node| node.grace_of(*lease));
                 let due = Time::ZERO + until.since(Time::ZERO).saturating_sub(grace);
-                if let Some(local) = self.local.get_mut(lock)
-                    && let Some((_, earlier)) = local.hold.replace((*token, due))
-                    && earlier < handle.clock().now()
-                {
-                    local.missed = Some((earlier, earlier + grace + EXIT));
+                let deadline = Deadline { due, until: *until };
+                match self.local.get_mut(lock) {
+                    Some(local) if local.hold.is_some() => local.offered = Some(deadline),
+                    Some(local) => local.hold = Some((*token, deadline)),
+                    None => {}
                 }
             }
             // An operator has ended the others.
@@ -147,7 +169,7 @@ impl Tenures {
 
 impl Local {
     fn record_loss(&self, cause: LostCause, handle: &Handle) {
-        if let Some((token, due)) = self.hold {
+        if let Some((token, Deadline { due, .. })) = self.hold {
             let me = handle.read(|node| node.identity().name);
             let mut record = record_of("lock-lost", (&self.name, token), &me, cause.as_str());
             record.time = rfc3339(handle.clock().wall(due.min(handle.clock().now())));

@@ -50,10 +50,7 @@ impl LockBody {
         loop {
             match ready!(self.stream.poll_step(context)) {
                 Step::Update(news) => return Poll::Ready(self.handle_update(&news)),
-                Step::Read => {
-                    let id = self.locking.id();
-                    self.handle.change(|node| node.note_lock_read(id));
-                }
+                Step::Read => self.handle.note_lock_read(self.locking.id()),
                 Step::KeepAlive if self.is_waiting && self.stream.has_unread() => {
                     let id = self.locking.id();
                     self.handle.change(|node| node.set_waiter_stalled(id, true));

@@ -78,7 +78,8 @@ impl Node {
     pub fn has_retired(&self, name: &str) -> bool {
         let held = self.membership.table().get(name).map(|of| &of.statement);
         let left = held.filter(|held| held.status == Status::Left);
-        left.and_then(|held| held.record.tags.profile()?.intent()) == Some(Intent::Retires)
+        left.and_then(|held| self.replica.profile_of(&held.record)?.intent())
+            == Some(Intent::Retires)
     }
 
     /// The members whose state is not [`State::Alive`]. This is much faster than

@@ -13,8 +13,8 @@ from .cluster import Cluster
 from .history import host_of
 from .machine import Machine
 
-# The problems that last for a minute or two after their last failure.
-FADING = ("crash-loop", "shards-failing")
+# The problems that last for a few minutes after their last failure or contact.
+FADING = ("crash-loop", "shards-failing", "conflict")
 
 
 def ask(machine: Machine, path: str) -> dict[str, Any]:
@@ -63,9 +63,14 @@ def record_problems(machine: Machine) -> None:
 def lasting_problem(cluster: Cluster) -> str | None:
     """Each start of a host's programs has a shard group of its own, which the operator retires with them."""
     machine, in_use = cluster.machines[-1], {f"own-{one.port}" for one in cluster.machines}
-    for problem in ask(machine, "/v1/problems").get("problems", []):
+    # docs/cluster.md, "Voters": the slot of a dead voter stays reserved unless there is a spare member.
+    lacks_spare = len(cluster.eligible()) < len(machine.status().get("voters", []))
+    problems = ask(machine, "/v1/problems").get("problems", [])
+    if lacks_spare and not any(problem["type"] == "fault-tolerance" for problem in problems):
+        return f"{machine.name} does not list its reduced fault tolerance"
+    for problem in problems:
         if problem["type"] == "shards-unowned" and problem["name"].startswith("own-") and problem["name"] not in in_use:
             machine.agent.api.request("DELETE", f"/v1/problems/{quote(problem['id'], safe='')}")
-        elif problem["type"] not in FADING:
+        elif problem["type"] not in FADING and not (lacks_spare and problem["type"] == "fault-tolerance"):
             return f"{machine.name} lists a problem: {problem['summary']}"
     return None

@@ -86,7 +86,9 @@ def invented(period: Period) -> Iterator[str]:
             causes += [one for one in stops if one.first <= start <= one.horizon]
         elif incident["type"] in ABSENCES:
             kinds = next((kinds for phrase, kinds in PHRASES.items() if phrase in summary), None)
-            causes = [one for one in causes if not kinds or one.kind in kinds or one.affected(kinds)]
+            # docs/design.md, "Watching": an address that accepts connections and does not answer is stalled.
+            reused = [one for one in causes if "(agent stalled)" in summary and one.facts.get("is_reused")]
+            causes = [one for one in causes if not kinds or one.kind in kinds or one.affected(kinds) or one in reused]
             affected = {host for one in causes for host in one.affected()}
             causes = causes if affected >= set(incident["hosts"]) else without_quorum
             if len(period.faults) == 1 and causes == period.faults and not without_quorum:

@@ -94,7 +94,7 @@ def is_convicted_soon(scene: Scene, since: float) -> bool:
 def reuse_dead_address(scene: Scene, victims: Victims) -> None:
     """Probes make the two meet. After the verdict, the address is contacted only at random, so a join does that."""
     (victim,), originals, began = victims, everyone(scene), time.monotonic()
-    with scene.disturbing("power-off", victims):
+    with scene.disturbing("power-off", victims, is_reused=True):
         victim.power_off()
         with second_cluster(scene, originals, address_of=victim) as twins:
             coexist(scene, twins, joins=is_convicted_soon(scene, began))
