@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use muster_swim::sim::{Cluster, Pid};
+use muster_swim::sim::{Cluster, Launch, Pid};
 use muster_swim::{
     CallId, CallOutcome, CallUpdate, ConsumerId, Name, NewCall, NotDone, Offer, Target, Unknown,
 };
@@ -418,6 +418,27 @@ fn a_readmitted_member_is_called_as_its_new_instance() {
     let outcome = one(&mut cluster, pids[0], call);
     let full = CallOutcome::NotDone(NotDone::OtherLife);
     assert_ne!(outcome, Some(full), "the callee is the requested instance");
+}
+
+#[test]
+fn a_call_does_not_reach_another_member_that_has_taken_the_address() {
+    let (mut cluster, pids) = agreed(3, 5);
+    let (addr, first) = (
+        cluster.launched(pids[1]).addr,
+        cluster.launched(pids[0]).addr,
+    );
+    let wanted = to(&cluster, pids[1], b"");
+    cluster.crash_host(pids[1]);
+    let heir = cluster.launch(Launch::new("heir", addr).seed(first));
+    cluster.attend(heir, &topic(), 1);
+    let call = cluster.call(pids[0], wanted).expect("the target is known");
+    cluster.run_for(secs(6));
+    assert_eq!(offered(&mut cluster, heir).len(), 0);
+    let outcome = one(&mut cluster, pids[0], call);
+    assert!(
+        matches!(outcome, Some(CallOutcome::NotDone(_))),
+        "{outcome:?}"
+    );
 }
 
 #[test]

@@ -323,6 +323,9 @@ impl Calls {
         cx: &mut CallContext<'_>,
     ) {
         match message {
+            CallMessage::Welcome { instance, .. } if self.is_stranger(name, instance, cx) => {
+                self.abandon_stream(name, cx);
+            }
             CallMessage::Welcome { last, .. } if last >= self.caller.next_unsent(name) => {
                 cx.emit(ToParticipation::Cloned);
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Stage, Timer};
 use crate::base::{Role, StreamEnd, StreamId, Time, limits};
 use crate::features::calls::{CallContext, CallOutcome, Calls, NotDone};
-use crate::members::{Name, Status};
+use crate::members::{Instance, Name, Status};
 use crate::wire::CallMessage;
 
 /// The delay before a broken connection is reopened. It doubles with each failure.
@@ -87,6 +87,29 @@ impl Calls {
             instance: self.session(cx),
         };
         cx.send_frame(stream, message);
+    }
+
+    /// Whether the process that answers a greeting is not known to be that member. Another member
+    /// may have taken its address. If it has only restarted, its new record will arrive.
+    pub(super) fn is_stranger(
+        &self,
+        name: &Name,
+        instance: Instance,
+        cx: &CallContext<'_>,
+    ) -> bool {
+        let connection = self.caller.connections.get(name);
+        connection.is_some_and(|of| matches!(of.stage, Stage::Opening(_)))
+            && cx.record(name).is_none_or(|of| of.instance != instance)
+    }
+
+    /// Closes a member's stream, and connects again later.
+    pub(super) fn abandon_stream(&mut self, name: &Name, cx: &mut CallContext<'_>) {
+        let connection = self.caller.connections.get(name);
+        if let Some(stream) = connection.and_then(|of| of.stage.stream()) {
+            self.retry_connection(name, cx.now);
+            cx.streams().close(stream);
+            self.open_connections(cx);
+        }
     }
 
     /// The member has too many callers. Calls that it may have received earlier wait for their
