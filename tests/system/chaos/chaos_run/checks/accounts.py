@@ -80,9 +80,11 @@ def invented(period: Period) -> Iterator[str]:
         without_quorum = [one for one in without_quorum if one.kind in {*NOT_VOTING, "slow"}]
         if incident["type"] == "quorum-lost":
             causes = [one for one in without_quorum if one.first - SLACK <= start <= one.horizon]
-        elif incident["type"] in VACANCIES:
+        elif incident["type"] in {*VACANCIES, "lock-lost"}:
             # docs/locks.md, "Behavior during failures": a lease that nobody can release must expire.
             stops = [one for one in period.operations if one.kind in ("stop", "leave")]
+            if incident["type"] == "lock-lost":
+                stops = [one for one in stops if one.kind == "stop" and one.hosts.intersection(incident["hosts"])]
             causes += [one for one in stops if one.first <= start <= one.horizon]
         elif incident["type"] in ABSENCES:
             kinds = next((kinds for phrase, kinds in PHRASES.items() if phrase in summary), None)
@@ -122,6 +124,9 @@ def omitted(period: Period) -> Iterator[str]:
     dead = {one["subject"] for one in having("event", period.history) if one["type"] == "member-dead"}
     for subject in dead & {harm.detail for harm in period.harms}:
         told = [one for one in period.incidents if subject in one["dead"]]
+        if not told and host_of(subject) == period.account["host"]:
+            # An agent that restarts knows of its own crash without the verdict.
+            told = [one for one in period.incidents if one["type"] == "restarted" and one["hosts"] == [host_of(subject)]][:1]
         if len(told) != 1 or host_of(subject) not in told[0]["hosts"]:
             yield f"the death of {subject} is told by {[one['summary'] for one in told]}"
     for job in having("terminated", period.history):
