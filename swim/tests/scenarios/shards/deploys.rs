@@ -107,6 +107,24 @@ fn a_grace_period_survives_a_graceful_change_of_coordinator() {
 }
 
 #[test]
+fn more_grace_periods_than_fit_into_a_message_survive_a_handover() {
+    const WORKERS: usize = 600;
+    let mut world = World::new(1, 0, WORKERS as u32);
+    for number in 0..WORKERS {
+        let mut new = worker(GROUP, world.count);
+        (new.name, new.grace) = (Some(name(&format!("{number:0128}"))), secs(30));
+        world.start_with(number % 3, new);
+    }
+    world.settle(5_000);
+    (1..WORKERS).for_each(|number| world.kill(number));
+    world.run(500);
+    world.cluster.leave(world.pids[6]);
+    world.run(10_000);
+    assert_eq!(world.loads()[0], 1);
+    world.finish();
+}
+
+#[test]
 fn a_rolling_deploy_without_grace_moves_no_shard_again_and_again() {
     let mut world = World::new(1, 10, 100);
     let mut moves: BTreeMap<u32, Vec<u64>> = BTreeMap::new();
