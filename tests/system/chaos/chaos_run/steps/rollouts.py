@@ -81,8 +81,12 @@ def downgrade(scene: Scene, victims: Victims) -> None:
 
     def install(binary: str) -> None:
         for victim in victims:
-            if victim.binary == deployment.earlier and victim.status().get("coordinator") == victim.settings.name:
-                # docs/upgrading.md, "Downgrade".
+            # docs/upgrading.md, "Downgrade".
+            is_steered = victim.settings.priority or victim.settings.stop_timeout
+            if binary == deployment.earlier and is_steered and victim is scene.leader():
+                continue
+            is_mixed = any(one.binary == deployment.earlier for one in scene.cluster.machines)
+            if is_mixed and victim.status().get("coordinator") == victim.settings.name:
                 pause(scene.cluster.timing().longest_lock_lease)
             victim.binary = binary
             scene.restart(victim)
