@@ -59,10 +59,12 @@ def ctrl_c(
 
     with ThreadPoolExecutor(1) as pool:
         pressing = pool.submit(press)
-        with pytest.raises(KeyboardInterrupt) as interrupted:
-            yield interrupted
-        ended.set()
-        pressing.result()
+        try:
+            with pytest.raises(KeyboardInterrupt) as interrupted:
+                yield interrupted
+            ended.set()
+        finally:
+            pressing.result()
 
 
 class Interrupt(Exception):

@@ -222,7 +222,7 @@ def test_ctrl_c_ends_a_wait(sidecar: Any, monkeypatch: Any, has_poll: bool) -> N
     with sidecar.client().watch(types=["app-up"]) as events:
         eventually(lambda: events.wait(0.01) is None and events.is_connected and events.cursor)
         with ctrl_c(sidecar):
-            events.wait(LONG)
+            assert events.wait(LONG) is None
 
 
 @pytest.mark.parametrize(
