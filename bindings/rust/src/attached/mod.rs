@@ -259,7 +259,7 @@ impl Attached {
         })
     }
 
-    /// The number of the latest attachment, which [`Ended`](crate::shapes::Ended) names. It can
+    /// The number of the latest attachment, which [`Ended`] names. It can
     /// change when the agent restarts. 0 in a forked child.
     pub fn attachment(&self) -> u64 {
         let attachment = self.shared.read(|status| status.attachment);
