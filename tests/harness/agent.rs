@@ -74,6 +74,11 @@ impl Agent {
     pub fn restart(&mut self) {
         self.running.signal(Signal::TERM);
         assert!(self.running.wait().success(), "{}", self.running.log());
+        self.start_again();
+    }
+
+    /// Starts the agent that has exited with the same settings, and waits until it is ready.
+    pub fn start_again(&mut self) {
         self.running = Running::spawn(&mut self.command);
         self.wait_until_ready();
     }

@@ -45,6 +45,7 @@ impl Publisher {
         }
         handle.publish_members();
         handle.review_conditions();
+        handle.review_leases();
     }
 
     /// Whether an event about this member is new: the member is live, or this agent has seen this

@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use muster_swim::{AppHealth, AppState, EventKind, Instance, Listing, Name, Node, Time};
+use muster_swim::{AppHealth, AppState, EventKind, Instance, Listing, LostCause, Name, Node, Time};
 
 use crate::clock::{Clock, since_boot};
-use crate::history::{self, Coverage, HistoryFile, Limits, Line, Millis, Page, Record, Store};
+use crate::history::{
+    self, Coverage, HeldLeases, HistoryFile, Lease, Limits, Line, Millis, Page, Record, Store,
+};
 use crate::shapes::{self, Event};
 
 /// For this long after it has found a member, an agent learns of things that happened earlier.
@@ -34,6 +36,7 @@ const BLIND: usize = 32;
 #[derive(Debug)]
 pub(crate) struct Recorder {
     pub(super) store: Store,
+    pub(super) leases: HeldLeases,
     /// `None` without a data directory.
     file: Option<HistoryFile>,
     /// This agent's first instance. Smaller ones were started before it.
@@ -65,6 +68,7 @@ impl Recorder {
     pub(super) fn new(origin: Instance) -> Recorder {
         Recorder {
             store: Store::new(Limits::DEFAULT),
+            leases: HeldLeases::default(),
             file: None,
             origin,
             admitted: None,
@@ -90,6 +94,8 @@ impl Recorder {
             let warn = |error: &_| tracing::warn!(dir = %dir_name, %error, consequence, "history-not-stored");
             HistoryFile::open(dir, &mut self.store).inspect_err(warn).ok()
         });
+        let leases = dir.and_then(HistoryFile::read_leases);
+        self.leases = HeldLeases::inherit(leases.as_deref(), self.store.last_start(), both_times());
         let mut record = own_record("agent-started", me);
         record.since = self.store.last_time().map(history::format_time);
         if self.store.has_crashed() {
@@ -108,6 +114,36 @@ impl Recorder {
     pub(super) fn stop(&mut self, me: &Name) -> Option<impl Future<Output = ()> + use<>> {
         self.add(&own_record("agent-stopped", me));
         Some(self.file.take()?.finish(&self.store))
+    }
+
+    /// Records the loss of a lease on this host.
+    pub(super) fn add_loss(&mut self, lease: Lease, cause: &'static str) {
+        let mut record = own_record("lock-lost", &self.me);
+        if lease.worker.is_some() {
+            (record.kind, record.id) = ("shard-lost".into(), Some(new_id()));
+            (record.group, record.shards) = (Some(lease.name), lease.shards);
+            record.tokens = lease.tokens;
+        } else {
+            (record.lock, record.token) = (Some(lease.name), lease.tokens.first().copied());
+        }
+        let (now, wall) = both_times();
+        record.time = history::format_time(wall.saturating_sub(now.saturating_sub(lease.due)));
+        record.cause = Some(cause.into());
+        self.add(&record);
+    }
+
+    /// Records the losses of inherited leases, and returns whether their file is to be written.
+    pub(super) fn review_leases(&mut self) -> bool {
+        for lease in self.leases.take_expired(self.last_turn) {
+            self.add_loss(lease, LostCause::NotRenewed.as_str());
+        }
+        self.file.is_some() && self.leases.is_due(self.last_turn)
+    }
+
+    pub(super) fn write_leases(&mut self, held: impl Iterator<Item = Lease>) {
+        if let Some(file) = &self.file {
+            file.write_leases(self.leases.snapshot(held, both_times()));
+        }
     }
 
     /// When this member was first admitted. Until then, it replays or fetches earlier decisions.
@@ -387,6 +423,11 @@ fn new_id() -> u64 {
 
 fn uptime() -> Millis {
     Millis::try_from(since_boot().as_millis()).unwrap_or(Millis::MAX)
+}
+
+/// The time since the boot, and the wall-clock time.
+fn both_times() -> (Millis, Millis) {
+    (uptime(), history::millis_of(SystemTime::now()))
 }
 
 fn time_of_boot() -> i64 {

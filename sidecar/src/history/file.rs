@@ -20,6 +20,9 @@ use super::{Line, Store};
 pub(super) const FILE: &str = "history.log";
 const NEW_FILE: &str = "history.log.new";
 
+/// One line in the same form, from [`HeldLeases`](super::HeldLeases).
+const LEASES: &str = "leases.log";
+
 /// A longer line is damage.
 const LINE_BYTES: u64 = 256 * 1024;
 
@@ -35,6 +38,7 @@ const PURGE: Duration = Duration::from_secs(3600);
 enum Job {
     Append(Line),
     Rewrite(Vec<Line>),
+    Leases(Line),
 }
 
 #[derive(Debug)]
@@ -80,6 +84,18 @@ impl HistoryFile {
             appended: 0,
             has_expired: false,
         })
+    }
+
+    /// The last line that was passed to [`HistoryFile::write_leases`].
+    pub(crate) fn read_leases(dir: &Path) -> Option<String> {
+        let mut line = Vec::new();
+        let file = File::open(dir.join(LEASES)).ok()?.take(2 * LINE_BYTES);
+        BufReader::new(file).read_until(b'\n', &mut line).ok()?;
+        checked(&line).map(str::to_owned)
+    }
+
+    pub(crate) fn write_leases(&self, line: Line) {
+        self.send(Job::Leases(line));
     }
 
     pub(crate) fn is_current(&self) -> bool {
@@ -150,6 +166,11 @@ fn write_all(dir: &Path, queue: &mpsc::Receiver<Job>, is_behind: &AtomicBool) {
     for job in queue {
         let result = match job {
             Job::Append(line) => append(dir, &line),
+            Job::Leases(line) => {
+                // An outdated file would turn released leases into lost ones.
+                let _ = overwrite_leases(dir, &line).or_else(|_| fs::remove_file(dir.join(LEASES)));
+                Ok(())
+            }
             Job::Rewrite(lines) => rewrite(dir, &lines).map(|()| {
                 is_behind.store(false, Ordering::Relaxed);
                 is_failing = false;
@@ -173,6 +194,13 @@ fn format(line: &str) -> String {
 fn append(dir: &Path, line: &str) -> io::Result<()> {
     let mut file = OpenOptions::new().append(true).open(dir.join(FILE))?;
     file.write_all(format(line).as_bytes())
+}
+
+/// ext4 flushes a file that is truncated to nothing or replaced, so this one is written in place.
+fn overwrite_leases(dir: &Path, line: &str) -> io::Result<()> {
+    let mut options = OpenOptions::new();
+    let options = options.write(true).create(true).truncate(false).mode(0o600);
+    (options.open(dir.join(LEASES))?).write_all(format(line).as_bytes())
 }
 
 fn rewrite(dir: &Path, lines: &[Line]) -> io::Result<()> {

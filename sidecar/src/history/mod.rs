@@ -1,11 +1,12 @@
 //! The history that survives restarts (design: History).
 //!
 //! `record` says what is kept of an event, `store` keeps the records in memory within their limits,
-//! and `file` mirrors them on disk. `troubles` follows what has not ended. `incidents` is the only
-//! definition of an incident.
+//! and `file` mirrors them on disk. `troubles` follows what has not ended, and `held` the leases that
+//! may be lost with this agent. `incidents` is the only definition of an incident.
 
 mod coverage;
 mod file;
+mod held;
 mod incidents;
 mod record;
 mod sentence;
@@ -14,6 +15,7 @@ mod troubles;
 
 pub(crate) use coverage::Coverage;
 pub(crate) use file::HistoryFile;
+pub(crate) use held::{HeldLeases, Lease};
 pub(crate) use incidents::{Query, find_incidents};
 pub(crate) use record::{
     Millis, Record, START, format_time, from_event, is_crash, is_standby_note, millis_of,
@@ -21,7 +23,7 @@ pub(crate) use record::{
 };
 pub(crate) use sentence::{Sentence, duration};
 pub(crate) use store::{Limits, Line, Page, Store};
-pub(crate) use troubles::{REPEAT, Streak};
+pub(crate) use troubles::{REPEAT, Retired, Streak};
 
 #[cfg(test)]
 mod tests;

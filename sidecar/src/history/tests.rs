@@ -419,6 +419,65 @@ fn each_member_has_its_own_cause_and_its_own_end() {
 }
 
 #[test]
+fn shards_that_their_agent_and_the_coordinator_report_as_lost_are_one_incident() {
+    let lost = |ms, shards: &[u32], tokens: &[u64], cause| {
+        let more =
+            json!({"id": ms, "group": "g", "shards": shards, "tokens": tokens, "cause": cause});
+        record(ms, "shard-lost", "n2", more)
+    };
+    let store = store_of([
+        lost(1000, &[0, 1], &[5, 6], "not-read"),
+        lost(2000, &[0], &[5], "not-renewed"),
+        lost(2001, &[1], &[6], "not-renewed"),
+        lost(4000, &[0], &[7], "not-renewed"),
+    ]);
+    let expected = [
+        "2 shards of g lost on n2: the program did not read its renewals",
+        "shard 0 of g lost on n2: the lease was not renewed",
+    ];
+    assert_eq!(summaries(&store, Query::default()), expected);
+}
+
+#[test]
+fn a_quorum_is_lost_only_if_the_coordinator_has_lost_it_too() {
+    let types = |more: &[Record]| {
+        let paused = [
+            record(0, "coordinator-changed", "n1", json!({"epoch": 1})),
+            of_member(10_000, "quorum-lost", "n3", 1),
+            of_member(10_009, "quorum-regained", "n3", 1),
+        ];
+        let store = store_of(paused.into_iter().chain(more.iter().cloned()));
+        let found = incidents(&store, Query::default()).into_iter();
+        found.map(|of| of.what.to_string()).collect::<Vec<_>>()
+    };
+    assert_eq!(types(&[]), [""; 0]);
+    let shared = [
+        of_member(9_000, "quorum-lost", "n1", 1),
+        of_member(10_005, "quorum-regained", "n1", 1),
+    ];
+    assert_eq!(types(&shared), ["quorum-lost"]);
+    let election = record(10_009, "coordinator-changed", "n2", json!({"epoch": 2}));
+    assert!(types(&[election]).contains(&"quorum-lost".to_owned()));
+}
+
+#[test]
+fn a_group_without_workers_stays_dismissed_until_it_has_one() {
+    let of_group = |ms, kind, cause| {
+        record(
+            ms,
+            kind,
+            "n1",
+            json!({"id": ms, "group": "g", "cause": cause}),
+        )
+    };
+    let again = of_group(9000, "shards-unowned", "no-worker");
+    let mut store = store_of([of_group(1000, "resolved", "dismissed")]);
+    assert!(store.troubles.is_dismissed(&again, BASE + 9000));
+    store.add(&of_group(5000, "resolved", "recovered"));
+    assert!(!store.troubles.is_dismissed(&again, BASE + 9000));
+}
+
+#[test]
 fn what_an_isolated_member_believed_is_part_of_its_own_incident() {
     let by = |observer: &str| json!({"instance": 1, "by": observer});
     let store = store_of([

@@ -22,14 +22,29 @@ pub(crate) struct Troubles {
     resolved: BTreeSet<u64>,
     /// When the conditions of each lock or group were last dismissed.
     dismissed: BTreeMap<String, Millis>,
-    /// For each service that was ever dismissed: the time of the last news, and if it still is.
-    retired: BTreeMap<String, (Millis, bool)>,
+    /// For each service or group that was ever dismissed: the time of the last news, and if it
+    /// still is.
+    retired: BTreeMap<Retired, (Millis, bool)>,
     /// The token of each lock's last holder that has failed or lost it.
     failed_holders: BTreeMap<u64, u64>,
     /// By the lock, the group, or the app and its member.
     streaks: BTreeMap<u64, Streak>,
     /// The members, apps and locks whose last news was bad.
     subjects: BTreeSet<u64>,
+}
+
+/// What stays dismissed until it is in use again.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Retired {
+    Service(String),
+    Group(String),
+}
+
+impl Retired {
+    fn of(record: &Record) -> Option<Retired> {
+        let service = record.service.clone().map(Retired::Service);
+        service.or_else(|| record.group.clone().map(Retired::Group))
+    }
 }
 
 /// Repeated failures.
@@ -96,15 +111,17 @@ impl Troubles {
     fn note_resolution(&mut self, record: &Record, time: Millis) {
         let is_dismissal = record.cause.as_deref() == Some("dismissed");
         let name = subject_of_condition(record);
-        if record.service.is_none() {
-            if is_dismissal && self.dismissed.len() < MOST {
-                let last = self.dismissed.entry(name.to_owned()).or_default();
-                *last = time.max(*last);
-            }
-        } else if let Some(known) = self.retired.get_mut(name) {
+        if record.service.is_none() && is_dismissal && self.dismissed.len() < MOST {
+            let last = self.dismissed.entry(name.to_owned()).or_default();
+            *last = time.max(*last);
+        }
+        let Some(subject) = Retired::of(record) else {
+            return;
+        };
+        if let Some(known) = self.retired.get_mut(&subject) {
             *known = (time, is_dismissal).max(*known);
         } else if is_dismissal && self.retired.len() < MOST {
-            self.retired.insert(name.to_owned(), (time, true));
+            self.retired.insert(subject, (time, true));
         }
     }
 
@@ -147,21 +164,20 @@ impl Troubles {
     }
 
     /// Whether a condition that is known since `began` was dismissed. A new coordinator does not
-    /// know since when a service is down, so that stays dismissed until it has served.
+    /// know since when a service is down or a group has no worker, so those stay dismissed until
+    /// they are in use again.
     pub(crate) fn is_dismissed(&self, condition: &Record, began: Millis) -> bool {
-        let name = subject_of_condition(condition);
-        match condition.service {
-            Some(_) => self
-                .retired
-                .get(name)
-                .is_some_and(|(_, is_still)| *is_still),
-            None => self.dismissed.get(name).is_some_and(|at| *at >= began),
+        if condition.service.is_some() || condition.cause.as_deref() == Some("no-worker") {
+            let known = Retired::of(condition).and_then(|of| self.retired.get(&of));
+            return known.is_some_and(|(_, is_still)| *is_still);
         }
+        let last = self.dismissed.get(subject_of_condition(condition));
+        last.is_some_and(|at| *at >= began)
     }
 
-    pub(crate) fn dismissed_services(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn retired(&self) -> impl Iterator<Item = &Retired> {
         let all = self.retired.iter();
-        all.filter_map(|(name, (_, is_still))| is_still.then_some(name.as_str()))
+        all.filter_map(|(subject, (_, is_still))| is_still.then_some(subject))
     }
 
     /// Whether an app has failed, and has not served since.

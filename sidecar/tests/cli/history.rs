@@ -4,8 +4,10 @@ use std::fs;
 
 use muster_client::shapes::History;
 use muster_client::{Client, WantedLock};
-use muster_tests::{Agent, TestDir, output, signal, stdout, wait_for, wait_for_metrics};
+use muster_tests::{Agent, Running, TestDir, output, signal, stdout, wait_for, wait_for_metrics};
 use rustix::process::Signal;
+
+use crate::pair::{SERVER, prints};
 
 fn client(agent: &Agent) -> Client {
     Client::at(&agent.socket)
@@ -129,6 +131,41 @@ fn moves_of_a_lock_are_recorded_unwatched_and_are_not_events() {
         explained.contains(&format!("{began}  lock-held")),
         "{explained}"
     );
+}
+
+#[test]
+fn a_restarted_agent_records_only_the_leases_that_have_expired_without_it() {
+    let dir = TestDir::new();
+    let mut agent = start(&dir, "n1", None, &[]);
+    let wrap = |words: &[&str]| {
+        let mut command = agent.ask(words);
+        command.env("TMPDIR", dir.path());
+        let wrapper = Running::start(command.args(["--", "sh", "-c", SERVER]));
+        prints(&wrapper, "runs");
+        wrapper
+    };
+    let (lock, worker) = (wrap(&["lock", "db"]), wrap(&["shard", "g", "--count=1"]));
+    let mut done = wrap(&["lock", "done"]);
+    let file = || fs::read_to_string(dir.path().join("n1/leases.log")).unwrap_or_default();
+    let lists = |count: usize| {
+        let listed = || Some(file().lines().next()?.matches("tokens").count());
+        wait_for("the leases", file, || listed().filter(|of| *of == count));
+    };
+    lists(3);
+    agent.restart();
+    done.signal(Signal::TERM);
+    done.wait();
+    lists(2);
+    agent.running.kill();
+    for wrapper in [&lock, &worker] {
+        prints(wrapper, "stops");
+    }
+    agent.start_again();
+    wait_for_incident(&agent, "lock db was lost on n1: the lease was not renewed");
+    wait_for_incident(&agent, "shard 0 of g lost on n1: the lease was not renewed");
+    let mut incidents = history(&agent).incidents;
+    incidents.retain(|of| of.what.ends_with("-lost"));
+    assert_eq!(incidents.len(), 2, "{incidents:?}");
 }
 
 #[test]

@@ -192,7 +192,8 @@ pub struct HistoryRecord {
     /// The shards.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shards: Vec<u32>,
-    /// For `shard-failed`: the fencing token of each of the shards.
+    /// For `shard-failed`: the fencing token of each of the shards. For `shard-lost`: up to 64
+    /// distinct ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tokens: Vec<u64>,
     /// The fencing token.

@@ -30,7 +30,7 @@ pub(super) struct Locks {
     successions: Pending<LockSuccession>,
     deferrals: Pending<Option<Deferral>>,
     watchers: Watchers,
-    tenures: Tenures,
+    pub(super) tenures: Tenures,
 }
 
 /// The clients that wait for one kind of answer.
@@ -227,6 +227,7 @@ impl Handle {
     ) -> Result<Locking, CommandError> {
         self.check_running()?;
         let name = lock.name.clone();
+        let resumes_until = resumption.as_ref().and_then(Resumption::until);
         let id = self.change(|node| match resumption {
             None => node.lock_with(lock, options, None, now),
             Some(Resumption::Later) => {
@@ -245,7 +246,12 @@ impl Handle {
             }
         });
         let id = id.map_err(CommandError::Lock)?;
-        Ok(self.feature::<Locks>().follow(id, name, self))
+        let mut locks = self.feature::<Locks>();
+        let locking = locks.follow(id, name, self);
+        if let Some(until) = resumes_until {
+            locks.tenures.resume(id, until, self);
+        }
+        Ok(locking)
     }
 }
 

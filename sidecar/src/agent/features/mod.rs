@@ -35,6 +35,15 @@ pub(crate) enum Resumption<S> {
     Now { secret: S, until: Time },
 }
 
+impl<S> Resumption<S> {
+    fn until(&self) -> Option<Time> {
+        match self {
+            Resumption::Later => None,
+            Resumption::Now { until, .. } => Some(*until),
+        }
+    }
+}
+
 impl Request {
     /// Executes the command of a feature, and returns any other request.
     pub(crate) fn offer_to_features(self, handle: &Handle, now: Time) -> Option<Request> {

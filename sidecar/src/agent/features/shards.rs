@@ -1,6 +1,6 @@
 //! Runs shard workers, and queries and watches shards, for local clients.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use muster_swim::{
@@ -10,12 +10,18 @@ use muster_swim::{
 use smol::channel::{Receiver, Sender, bounded, unbounded};
 
 use super::Resumption;
+use super::tenures::Deadline;
 use super::watchers::{Watch, Watchers};
 use crate::agent::command::{CommandError, Watching};
 use crate::agent::handle::{Feature, Handle};
 use crate::agent::trigger::Trigger;
 use crate::agent::{recorder, report};
-use crate::{history, shapes};
+use crate::clock::Clock;
+use crate::history::{self, Lease};
+use crate::shapes;
+
+/// The most tokens in the record of a loss.
+const TOKENS: usize = 64;
 
 const WATCH: Watch = Watch {
     enable: Node::watch_shards,
@@ -45,7 +51,7 @@ pub(crate) struct Worker {
 
 /// The clients that are workers, or that query or watch shards.
 #[derive(Default)]
-struct Shards {
+pub(super) struct Shards {
     clients: BTreeMap<WorkerId, Client>,
     queries: BTreeMap<ShardTicket, Sender<Result<ShardAnswer>>>,
     watchers: Watchers,
@@ -58,32 +64,44 @@ struct Client {
     /// The shards that it has not released.
     owned: BTreeMap<u32, Token>,
     group: String,
-    /// When it must stop its work, unless its lease is renewed. `None` once it has ended.
-    due: Option<Time>,
+    name: String,
+    /// `None` once it has ended.
+    deadline: Option<Deadline>,
 }
 
 impl Client {
+    fn lease(&self, clock: &Clock) -> Option<Lease> {
+        let deadline = self.deadline.filter(|_| !self.owned.is_empty())?;
+        let tokens: BTreeSet<u64> = self.owned.values().map(|token| token.0).collect();
+        let tokens = tokens.into_iter().take(TOKENS).collect();
+        Some(Lease {
+            worker: Some(self.name.clone()),
+            shards: self.owned.keys().copied().collect(),
+            ..deadline.lease(&self.group, tokens, clock)
+        })
+    }
+
     /// Records the loss of its shards, unless they were given up on purpose.
     fn end(&mut self, cause: ShardCause, handle: &Handle) {
         let is_fault = !matches!(
             cause,
             ShardCause::Left | ShardCause::Leaving | ShardCause::Drained
         );
-        if let Some(due) = self
-            .due
-            .take()
-            .filter(|_| is_fault && !self.owned.is_empty())
-        {
-            let mut record =
-                recorder::own_report("shard-lost", &handle.read(|node| node.identity().name));
-            record.time = shapes::rfc3339(handle.clock().wall(due.min(handle.clock().now())));
-            (record.group, record.shards) = (
-                Some(self.group.clone()),
-                self.owned.keys().copied().collect(),
-            );
-            record.cause = Some(cause.as_str().into());
-            handle.recorder().add(&record);
+        if let Some(lease) = self.lease(handle.clock()) {
+            let mut recorder = handle.recorder();
+            (lease.tokens.iter()).for_each(|token| recorder.leases.note_end(*token));
+            if is_fault {
+                recorder.add_loss(lease, cause.as_str());
+            }
         }
+        self.deadline = None;
+    }
+}
+
+impl Shards {
+    pub(super) fn leases(&self, clock: &Clock) -> Vec<Lease> {
+        let clients = self.clients.values();
+        clients.filter_map(|client| client.lease(clock)).collect()
     }
 }
 
@@ -107,8 +125,7 @@ impl Feature for Shards {
                 } = &update
                 {
                     client.owned.extend(acquired.iter().copied());
-                    let grace = handle.read(|node| node.grace_of(*lease));
-                    client.due = Some(Time::ZERO + until.since(Time::ZERO).saturating_sub(grace));
+                    client.deadline = Some(Deadline::renewed(*until, *lease, handle));
                 } else if let WorkerUpdate::Lost(cause) = update {
                     client.end(cause, handle);
                 } else if update == WorkerUpdate::Left {
@@ -146,6 +163,7 @@ impl Handle {
         new.is_resumable = resumption.is_some();
         self.run_shard_job(move |handle, now| {
             handle.check_running()?;
+            let resumes_until = resumption.as_ref().and_then(Resumption::until);
             let id = match resumption {
                 Some(Resumption::Now { secret, until }) => {
                     handle.change(|node| node.resume_worker(new, (&secret, until), &owned, now))
@@ -157,43 +175,50 @@ impl Handle {
                     handle.change(|node| node.join_group(new, u64::from_le_bytes(nonce), now))
                 }
             };
-            Ok(handle.register_worker(id?, owned))
+            Ok(handle.register_worker(id?, owned, resumes_until))
         })
         .await
     }
 
-    fn register_worker(&self, id: WorkerId, owned: Vec<(u32, Token)>) -> Worker {
+    fn register_worker(
+        &self,
+        id: WorkerId,
+        owned: Vec<(u32, Token)>,
+        resumes_until: Option<Time>,
+    ) -> Worker {
         let (sender, updates) = unbounded();
+        let (group, name) = self.read(|node| {
+            let names = node.worker_names(id);
+            names.map_or_else(Default::default, |of| (of.0.to_string(), of.1.to_string()))
+        });
+        let deadline = resumes_until.and_then(|until| {
+            let earlier = self.recorder().leases.resume(&group, Some(&name))?;
+            Some(Deadline::resumed(until, &earlier))
+        });
         let client = Client {
             updates: sender,
             sent: 0,
             owned: owned.into_iter().collect(),
-            group: self
-                .read(|node| node.worker_names(id).map(|(group, _)| group.to_string()))
-                .unwrap_or_default(),
-            due: None,
+            group,
+            name: name.clone(),
+            deadline,
         };
         self.feature::<Shards>().clients.insert(id, client);
-        let name = self.read(|node| node.worker_names(id).map(|(_, name)| name.to_string()));
         Worker {
             _trigger: self.on_drop(move |handle, now| {
                 let client = handle.feature::<Shards>().clients.remove(&id);
-                // A worker outlasts the stop of its agent.
-                if let Some(mut client) = client.filter(|_| handle.check_running().is_ok()) {
-                    let has_expired = client.due.is_some_and(|due| now >= due);
-                    client.end(
-                        if has_expired {
-                            ShardCause::NotRenewed
-                        } else {
-                            ShardCause::Closed
-                        },
-                        handle,
-                    );
+                if let Some(mut client) = client {
+                    let cause = match client.deadline {
+                        _ if handle.check_running().is_err() => ShardCause::Leaving,
+                        Some(deadline) if now >= deadline.due => ShardCause::NotRenewed,
+                        Some(_) | None => ShardCause::Closed,
+                    };
+                    client.end(cause, handle);
                 }
                 handle.change(|node| node.close_worker(id, now));
             }),
             id,
-            name: name.unwrap_or_default(),
+            name,
             updates,
         }
     }
@@ -263,6 +288,7 @@ impl Handle {
             for (shard, token) in released {
                 if client.owned.get(shard) == Some(token) {
                     client.owned.remove(shard);
+                    self.recorder().leases.note_end(token.0);
                 }
             }
         }

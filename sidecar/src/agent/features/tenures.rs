@@ -1,5 +1,6 @@
 //! Records why the holder of a lock or of shards has ended, if it has not simply released it. Its
-//! own agent knows that best. The coordinator speaks for a holder whose agent is silent.
+//! own agent knows that best, or that agent's next instance. The coordinator speaks for a holder
+//! whose agent is silent.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,10 +10,12 @@ use muster_swim::{
     ShardCause, ShardChange, State, Time, Token,
 };
 
+use super::locks::Locks;
+use super::shards::Shards;
 use crate::agent::handle::Handle;
 use crate::agent::recorder::{own_record, own_report};
-use crate::history::Record;
-use crate::shapes::rfc3339;
+use crate::clock::Clock;
+use crate::history::{Lease, Millis, Record};
 
 /// A lease from before an agent's restart has expired after this time.
 const RESTARTED: Duration = Duration::from_secs(30);
@@ -42,11 +45,55 @@ struct Local {
 }
 
 #[derive(Clone, Copy)]
-struct Deadline {
+pub(super) struct Deadline {
     /// When the program must stop.
-    due: Time,
+    pub(super) due: Time,
     /// The end of the lease.
     until: Time,
+}
+
+impl Deadline {
+    fn new(until: Time, grace: Duration) -> Deadline {
+        let due = Time::ZERO + until.since(Time::ZERO).saturating_sub(grace);
+        Deadline { due, until }
+    }
+
+    /// That of a grant or a renewal.
+    pub(super) fn renewed(until: Time, lease: Duration, handle: &Handle) -> Deadline {
+        handle.recorder().leases.note_renewal();
+        Deadline::new(until, handle.read(|node| node.grace_of(lease)))
+    }
+
+    pub(super) fn resumed(until: Time, earlier: &Lease) -> Deadline {
+        let grace = earlier.until.saturating_sub(earlier.due);
+        Deadline::new(until, Duration::from_millis(grace))
+    }
+
+    /// The lease of a lock with this deadline.
+    pub(super) fn lease(self, name: &str, tokens: Vec<u64>, clock: &Clock) -> Lease {
+        let millis = |time| Millis::try_from(clock.boot_time(time).as_millis());
+        Lease {
+            name: name.to_owned(),
+            worker: None,
+            shards: Vec::new(),
+            tokens,
+            due: millis(self.due).unwrap_or(Millis::MAX),
+            until: millis(self.until).unwrap_or(Millis::MAX),
+        }
+    }
+}
+
+impl Handle {
+    /// Call this after the features have delivered.
+    pub(in crate::agent) fn review_leases(&self) {
+        if self.recorder().review_leases() {
+            let workers = self.feature::<Shards>().leases(self.clock());
+            let locks = self.feature::<Locks>();
+            let local = locks.tenures.local.values();
+            let held = local.filter_map(|of| of.lease(self.clock()));
+            self.recorder().write_leases(held.chain(workers));
+        }
+    }
 }
 
 struct Holder {
@@ -68,9 +115,27 @@ impl Tenures {
         );
     }
 
+    /// The program has held the lock under this agent's previous instance.
+    pub(super) fn resume(&mut self, id: LockId, until: Time, handle: &Handle) {
+        if let Some(local) = self.local.get_mut(&id)
+            && let Some(lease) = handle.recorder().leases.resume(local.name.as_str(), None)
+        {
+            let deadline = Deadline::resumed(until, &lease);
+            local.hold = lease.tokens.first().map(|token| (Token(*token), deadline));
+        }
+    }
+
+    fn remove(&mut self, id: LockId, handle: &Handle) -> Option<Local> {
+        let local = self.local.remove(&id)?;
+        if let Some((token, _)) = local.hold {
+            handle.recorder().leases.note_end(token.0);
+        }
+        Some(local)
+    }
+
     /// An agent that was paused learns of the loss only from the program's exit.
     pub(super) fn close(&mut self, id: LockId, handle: &Handle, now: Time) {
-        let Some(mut local) = self.local.remove(&id) else {
+        let Some(mut local) = self.remove(id, handle) else {
             return;
         };
         let missed = local.missed.filter(|missed| now <= missed.until + EXIT);
@@ -102,9 +167,7 @@ impl Tenures {
                 until,
                 lease,
             } => {
-                let grace = handle.read(|node| node.grace_of(*lease));
-                let due = Time::ZERO + until.since(Time::ZERO).saturating_sub(grace);
-                let deadline = Deadline { due, until: *until };
+                let deadline = Deadline::renewed(*until, *lease, handle);
                 match self.local.get_mut(lock) {
                     Some(local) if local.hold.is_some() => local.offered = Some(deadline),
                     Some(local) => local.hold = Some((*token, deadline)),
@@ -114,7 +177,7 @@ impl Tenures {
             // An operator has ended the others.
             LockUpdate::Lost { lock, cause } => {
                 let is_fault = !matches!(cause, LostCause::Taken | LostCause::Leaving);
-                if let Some(local) = self.local.remove(lock).filter(|_| is_fault) {
+                if let Some(local) = self.remove(*lock, handle).filter(|_| is_fault) {
                     local.record_loss(*cause, handle);
                 }
             }
@@ -168,12 +231,14 @@ impl Tenures {
 }
 
 impl Local {
+    fn lease(&self, clock: &Clock) -> Option<Lease> {
+        let (token, deadline) = self.hold?;
+        Some(deadline.lease(self.name.as_str(), vec![token.0], clock))
+    }
+
     fn record_loss(&self, cause: LostCause, handle: &Handle) {
-        if let Some((token, Deadline { due, .. })) = self.hold {
-            let me = handle.read(|node| node.identity().name);
-            let mut record = record_of("lock-lost", (&self.name, token), &me, cause.as_str());
-            record.time = rfc3339(handle.clock().wall(due.min(handle.clock().now())));
-            handle.recorder().add(&record);
+        if let Some(lease) = self.lease(handle.clock()) {
+            handle.recorder().add_loss(lease, cause.as_str());
         }
     }
 }
@@ -197,7 +262,7 @@ impl Holder {
             None => {
                 node.decides(handle.clock().now())
                     && node.member(self.member.as_str()).is_some_and(|member| {
-                        matches!(member.state, State::Dead | State::Unreachable | State::Left)
+                        is_absent(&member)
                             || self
                                 .instance
                                 .is_some_and(|instance| instance != member.instance)
@@ -205,6 +270,10 @@ impl Holder {
             }
         })
     }
+}
+
+fn is_absent(member: &MemberInfo) -> bool {
+    matches!(member.state, State::Dead | State::Unreachable | State::Left)
 }
 
 fn record_of(
@@ -219,13 +288,12 @@ fn record_of(
     record
 }
 
-/// Speaks for the owner of shards whose agent has stopped or restarted. One that is only cut off
-/// tells of the loss itself.
+/// Speaks for the owner of shards whose agent is gone, or has restarted.
 pub(super) fn record_expired_shards(change: &ShardChange, handle: &Handle) {
     let (member, now) = (&change.owner.member, handle.clock().now());
     let is_untold = handle.read(|node| {
         let is_new = |of: &MemberInfo| now.since(of.since) < RESTARTED && of.state == State::Alive;
-        let is_gone = |of: MemberInfo| of.state == State::Left || is_new(&of);
+        let is_gone = |of: MemberInfo| is_absent(&of) || is_new(&of);
         node.has_shard_expired(change)
             && !node.has_retired(member.as_str())
             && node.member(member.as_str()).is_some_and(is_gone)
@@ -233,6 +301,7 @@ pub(super) fn record_expired_shards(change: &ShardChange, handle: &Handle) {
     if is_untold {
         let mut record = own_report("shard-lost", member);
         (record.group, record.shards) = (Some(change.group.to_string()), change.shards.clone());
+        record.tokens = vec![change.owner.token.0];
         record.cause = Some(ShardCause::NotRenewed.as_str().into());
         handle.recorder().add(&record);
     }

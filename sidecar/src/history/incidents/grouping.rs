@@ -38,6 +38,8 @@ struct Grouping<'a> {
     unclaimed: BTreeMap<usize, usize>,
     /// The incident of each holder of a lock that has failed, by the lock and the token.
     failed: BTreeMap<(&'a str, u64), usize>,
+    /// The same for lost shards, by the group and the token.
+    lost: BTreeMap<(Option<&'a str>, u64), usize>,
     /// The end of each condition, by its ID.
     resolved: BTreeMap<Option<u64>, &'a Timed>,
 }
@@ -198,7 +200,7 @@ impl<'a> Grouping<'a> {
             "app-down" => drop(self.place(of_app("app-down"), record, Some(PAUSE))),
             "app-health" => drop(self.place(of_app("app-health"), record, Some(PAUSE))),
             "shard-failed" => drop(self.place(of_work("shard-failed"), record, Some(REPEAT))),
-            "shard-lost" => drop(self.place(of_work("shard-lost"), record, None)),
+            "shard-lost" => self.add_lost_shards(of_work("shard-lost"), record),
             "lock-free" => self.release(key("lock-free"), record, None),
             "shard-free" => self.release(key("shard-free"), record, Some(PAUSE)),
             "coordinator-changed" => self.acquire(key("coordinator"), record, None),
@@ -210,6 +212,21 @@ impl<'a> Grouping<'a> {
                 }
             }
         }
+    }
+
+    /// The owner's agent and the coordinator may both have recorded it.
+    fn add_lost_shards(&mut self, key: Key<'a>, record: &'a Timed) {
+        let grants = record.tokens.iter().map(|token| (subject(record), *token));
+        let has_member = |at: &&usize| self.all[**at].first().member == record.member;
+        let known = (grants.clone()).find_map(|of| self.lost.get(&of).filter(has_member));
+        let at = match known.copied() {
+            Some(at) => {
+                self.all[at].own.push(record);
+                at
+            }
+            None => self.place(key, record, None),
+        };
+        self.lost.extend(grants.map(|grant| (grant, at)));
     }
 
     /// Two coordinators in a row may both open the same condition.

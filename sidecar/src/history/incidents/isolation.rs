@@ -41,13 +41,21 @@ pub(super) fn attribute<'a>(
         }
     }
     let mut shared: Option<usize> = None;
-    for loss in losses(records, has_quorum) {
+    let losses = losses(records, has_quorum);
+    for loss in &losses {
         let (member, end) = (&*loss.start.member, loss.end.unwrap_or(Millis::MAX));
-        if let Some(at) = own_incident(all, &loss) {
+        let is_own = loss.start.kind == "quorum-lost" && has_kept_quorum(loss, &losses, records);
+        let suspicion = || own_suspicion(all, loss).filter(|_| is_own);
+        if let Some(at) = own_incident(all, loss).or_else(suspicion) {
             all[at]
                 .related
                 .extend([loss.start].into_iter().chain(loss.regained));
-            blind.push((member, loss.start.at.saturating_sub(PAUSE), end, at));
+            if !all[at].is_belief() {
+                blind.push((member, loss.start.at.saturating_sub(PAUSE), end, at));
+            }
+            continue;
+        }
+        if is_own {
             continue;
         }
         let what = if loss.start.kind == "quorum-lost" {
@@ -151,6 +159,35 @@ fn losses(records: &[Timed], has_quorum: bool) -> Vec<Loss<'_>> {
         all[at].end = Some(records.iter().find(is_decision).map_or(start, |of| of.at));
     }
     all
+}
+
+/// Whether one other member has been the coordinator throughout, and has lost no quorum itself.
+fn has_kept_quorum(loss: &Loss<'_>, losses: &[Loss<'_>], records: &[Timed]) -> bool {
+    let (start, Some(end)) = (loss.start, loss.regained) else {
+        return false;
+    };
+    let earlier = &records[..records.partition_point(|of| of.at <= end.at + RETURN)];
+    let change = earlier.iter().rfind(|of| of.kind == "coordinator-changed");
+    change.is_some_and(|change| {
+        let is_shared = |other: &Loss<'_>| {
+            other.start.member == change.member
+                && other.start.at <= end.at + PAUSE
+                && other.end.is_none_or(|at| at + RETURN >= start.at)
+        };
+        change.at + RETURN <= start.at && !losses.iter().any(is_shared)
+    })
+}
+
+/// The incident in which others have suspected the member during its loss.
+fn own_suspicion(all: &[Draft<'_>], loss: &Loss<'_>) -> Option<usize> {
+    let start = loss.start;
+    all.iter().position(|draft| {
+        draft.episodes.iter().any(|of| {
+            of.first.member == start.member
+                && of.first.at <= start.at
+                && of.end.is_none_or(|back| back + RETURN >= start.at)
+        })
+    })
 }
 
 /// The incident of the member, if the voters have decided without it during its loss.

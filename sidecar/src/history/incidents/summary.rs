@@ -332,7 +332,7 @@ fn describe_records(line: &mut Sentence, draft: &Draft<'_>) {
             .shards(draft)
             .text(" lost on ")
             .members(&members)
-            .loss(last),
+            .loss(first),
         _ => (line.text("the work on ").shards(draft).failure(last))
             .text(if count > 1 { &often } else { "" })
             .text(" on ")

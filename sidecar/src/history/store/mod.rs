@@ -333,6 +333,10 @@ impl Store {
         newest.map(|entry| entry.time).max()
     }
 
+    pub(crate) fn last_start(&self) -> Option<Millis> {
+        self.downtimes.last_key_value().map(|(start, _)| *start)
+    }
+
     /// When this agent was running and has kept the decisions.
     pub(crate) fn coverage(&self) -> Coverage {
         // Without the record of the first start, the horizon of earlier runs is unknown.

@@ -147,6 +147,8 @@ class Machine:
 
     def power_off(self) -> None:
         self.host.disconnect()
+        # The agent must not see its programs end.
+        self.agent.process.send_signal(signal.SIGSTOP)
         self.kill_programs()
         self.stop_agent(signal.SIGKILL)
 

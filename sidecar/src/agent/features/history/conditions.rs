@@ -1,6 +1,7 @@
 //! The conditions of services, locks and shards. The coordinator opens and resolves them with
 //! records, so they outlast its term and any restart. Other agents ask it.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -11,7 +12,9 @@ use super::exchange::{Answer, Need};
 use crate::agent::handle::{Feature, Handle};
 use crate::agent::recorder::{own_record, own_report};
 use crate::catalog::Outage;
-use crate::history::{self, Millis, Record, format_time, parse_time, subject_of_condition};
+use crate::history::{
+    self, Millis, Record, Retired, format_time, parse_time, subject_of_condition,
+};
 use crate::{problems, shapes};
 
 /// How often the coordinator looks.
@@ -149,15 +152,24 @@ impl Handle {
         self.end_dismissals();
     }
 
-    /// Records that a dismissed service serves again, so that its next outage counts.
+    /// Records that a dismissed service or group is in use again, so that its next outage counts.
     fn end_dismissals(&self) {
-        let (snapshot, recorder) = (self.catalog().snapshot(), self.recorder());
-        let dismissed = recorder.store.troubles.dismissed_services();
-        let serving = dismissed.filter(|name| snapshot.serves(name));
-        let serving: Vec<String> = serving.map(str::to_owned).collect();
-        drop(recorder);
-        for name in serving {
-            self.resolve(&self.service_down(&name), "recovered");
+        let retired: Vec<Retired> = self.recorder().store.troubles.retired().cloned().collect();
+        let groups = LazyCell::new(|| self.read(Node::shard_stats).groups);
+        for subject in retired {
+            let mut record = own_report("resolved", &self.read(|node| node.identity().name));
+            let is_in_use = match subject {
+                Retired::Service(name) => {
+                    (self.catalog().snapshot()).serves(record.service.insert(name))
+                }
+                Retired::Group(name) => {
+                    let name = record.group.insert(name);
+                    (groups.iter()).any(|of| of.workers > 0 && of.name.as_str() == name)
+                }
+            };
+            if is_in_use {
+                self.resolve(&record, "recovered");
+            }
         }
     }
 
