@@ -157,6 +157,7 @@ pub(super) fn class(record: &Record) -> Class {
         Some("member") if record.kind == "member-dead" => Class::Decisions,
         Some("coordinator" | "quorum" | "self" | "agent" | "clock") => Class::Decisions,
         Some("app" | "service") => Class::Apps,
+        Some("resolved") if record.instance.is_some() => Class::Decisions,
         Some("resolved") if record.service.is_some() => Class::Apps,
         Some("lock" | "shard" | "shards" | "resolved") => Class::Leases,
         _ => Class::Members,

@@ -159,6 +159,10 @@ impl Troubles {
         self.conditions.values()
     }
 
+    pub(super) fn is_resolved(&self, id: u64) -> bool {
+        self.resolved.contains(&id)
+    }
+
     pub(super) fn is_open(&self, id: u64) -> bool {
         self.conditions.contains_key(&id)
     }

@@ -90,6 +90,25 @@ fn a_death_and_its_evidence_survive_a_restart_and_reach_a_later_member() {
 }
 
 #[test]
+fn a_death_ends_with_the_removal_of_its_member() {
+    let dir = TestDir::new();
+    let one_voter = ["--voters", "1"];
+    let mut first = start(&dir, "n1", None, &one_voter);
+    let _second = start(&dir, "n2", Some(&first), &one_voter);
+    start(&dir, "n3", Some(&first), &one_voter).running.kill();
+    wait_for_incident(&first, "n3 declared dead");
+    stdout(&mut first.ask(&["remove", "n3"]));
+    wait_for_incident(&first, ", removed after");
+    let end = |agent: &Agent| {
+        let mut incidents = history(agent).incidents.into_iter();
+        incidents.find(|of| of.what == "dead").unwrap().end
+    };
+    let removed = end(&first);
+    first.restart();
+    assert!(removed.is_some() && end(&first) == removed);
+}
+
+#[test]
 fn a_member_that_finds_no_record_of_a_death_says_so() {
     let dir = TestDir::new();
     let one_voter = ["--voters", "1"];

@@ -143,6 +143,16 @@ CASES = {
         ([*DIED, terminated(13)], [account(death(), lost_lock(cause="x"))], [account(death())]),
         ([*DIED, terminated(13)], [account(death(), lost_lock(cause="x"))], [account(death(), lost_lock())]),
         (CRASHED, [account(incident("lock-failed", 10, 11, "h2", names=["leader"]))], [account()]),
+        (
+            [fault("outage", 1, "h2"), fault("outage", 1, "h3") | {"began": 14, "t": 15}],
+            [account(incident("outage", 10, 15, "h2", "h3", starts={"h2": 10, "h3": 14}))],
+            [account(incident("outage", 10, 15, "h2", "h3", starts={"h2": 10, "h3": 10}))],
+        ),
+        (
+            [account(incident("app-down", 12, 13, "h2", summary="ended by SIGKILL"))],
+            [fault("move", 3, holder="h2", timeout=3, lingers=True)],
+            [fault("move", 3, holder="h2", timeout=3, lingers=False)],
+        ),
         ([fault("leave", 1, "h2")], [account()], [account(incident("outage", 10, 11, "h2"))]),
     ],
     "live lists are current": [

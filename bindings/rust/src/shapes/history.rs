@@ -156,7 +156,8 @@ pub struct HistoryRecord {
     /// The member's incarnation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incarnation: Option<u32>,
-    /// Identifies a record that only one agent makes. `resolved` has that of its condition.
+    /// Identifies a record that only one agent makes. `resolved` has that of its condition, or the
+    /// instance of a dead member that was removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<u64>,
     /// For a suspicion: the agent that has recorded it.

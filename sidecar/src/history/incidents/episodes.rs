@@ -86,6 +86,16 @@ impl<'a> Episode<'a> {
             matches!(state, "dead" | "left") || record.cause.as_deref() == Some("superseded");
     }
 
+    fn is_removed_by(&self, record: &Timed) -> bool {
+        record.kind == "resolved" && record.instance == self.first.instance
+    }
+
+    /// The time until an operator has removed its dead member.
+    pub(super) fn time_to_removal(&self) -> Option<Millis> {
+        let removal = self.later.iter().find(|of| self.is_removed_by(of))?;
+        Some(removal.at.saturating_sub(self.first.at))
+    }
+
     fn is_ended_by(&self, record: &Timed) -> bool {
         match &*record.kind {
             "member-up" => record.instance > self.first.instance,
@@ -125,6 +135,10 @@ pub(super) fn find<'a>(records: &'a [Timed], down: &BTreeSet<String>) -> Vec<Epi
             (None, Some(episode)) if episode.end.is_none() && episode.is_ended_by(record) => {
                 (episode.end, episode.is_back) = (Some(record.at), true);
                 episode.is_over |= record.kind == "member-up";
+                episode.later.push(record);
+            }
+            (None, Some(episode)) if episode.end.is_none() && episode.is_removed_by(record) => {
+                episode.end = Some(record.at);
                 episode.later.push(record);
             }
             (None, _) => {

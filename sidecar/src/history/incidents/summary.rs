@@ -129,11 +129,20 @@ fn describe_episodes(line: &mut Sentence, draft: &Draft<'_>) {
         state if draft.end.is_none() => format!(" {state}, no verdict yet"),
         state => format!(" {state}, outcome unknown"),
     });
-    let lengths: Vec<_> = episodes.iter().filter_map(Episode::length).collect();
-    if let Some(longest) = lengths.iter().max() {
-        let some = (lengths.len() < episodes.len()).then(|| format!("{} ", lengths.len()));
-        let (some, longest) = (some.unwrap_or_default(), duration(*longest));
-        line.text(format!(", {some}back after {longest}"));
+    let mut ending = |word: &str, lengths: Vec<_>| {
+        if let Some(longest) = lengths.iter().max() {
+            let some = (lengths.len() < episodes.len()).then(|| format!("{} ", lengths.len()));
+            let (some, longest) = (some.unwrap_or_default(), duration(*longest));
+            line.text(format!(", {some}{word} after {longest}"));
+        }
+    };
+    ending(
+        "back",
+        episodes.iter().filter_map(Episode::length).collect(),
+    );
+    if draft.what == "dead" {
+        let removals = episodes.iter().filter_map(Episode::time_to_removal);
+        ending("removed", removals.collect());
     }
 }
 

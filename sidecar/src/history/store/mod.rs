@@ -353,6 +353,12 @@ impl Store {
         (*of == Some(instance)).then_some(*time)
     }
 
+    /// The dead instances whose members have not returned, and were not removed.
+    pub(crate) fn open_deaths(&self) -> impl Iterator<Item = (&str, u64)> {
+        let all = (self.dead.iter()).filter_map(|(name, (of, _))| Some((name.as_str(), (*of)?)));
+        all.filter(|(_, instance)| !self.troubles.is_resolved(*instance))
+    }
+
     /// All lines, oldest first.
     pub(crate) fn lines(&self) -> Vec<Line> {
         let mut all: Vec<&Entry> = self.classes.iter().flatten().collect();

@@ -43,6 +43,7 @@ def record_incidents(machine: Machine, since: float) -> None:
             **{key: incident.get(key) for key in ("id", "type", "summary", "cause", "failure")},
             "hosts": [host_of(member) for member in incident["members"]],
             "start": moment(incident["start"]),
+            "starts": {host_of(one["member"]): moment(one["from"]) for one in reversed(incident["periods"])},
             "end": moment(incident["end"]),
             "names": sorted({one[key] for one in records for key in ("lock", "group", "service") if key in one}),
             "dead": [f"{host_of(one['member'])}/{one['instance']}" for one in records if one["type"] == "member-dead"],

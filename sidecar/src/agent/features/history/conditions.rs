@@ -150,6 +150,7 @@ impl Handle {
             }
         }
         self.end_dismissals();
+        self.end_deaths();
     }
 
     /// Records that a dismissed service or group is in use again, so that its next outage counts.
@@ -170,6 +171,27 @@ impl Handle {
             if is_in_use {
                 self.resolve(&record, "recovered");
             }
+        }
+    }
+
+    /// Records that an operator has removed a dead member, which is no event.
+    fn end_deaths(&self) {
+        let mut recorder = self.recorder();
+        let is_removed = |(name, instance): &(&str, u64)| {
+            self.read(|node| {
+                let member = node.member(name).filter(|of| of.instance.0 == *instance);
+                member.is_some_and(|of| shapes::is_removed(&of, node))
+            })
+        };
+        let removal = |(name, instance)| {
+            let mut record = own_record("resolved", name);
+            (record.id, record.instance) = (Some(instance), Some(instance));
+            record.cause = Some("removed".into());
+            record
+        };
+        let deaths = recorder.store.open_deaths();
+        for record in deaths.filter(is_removed).map(removal).collect::<Vec<_>>() {
+            recorder.add(&record);
         }
     }
 

@@ -86,13 +86,12 @@ def invented(period: Period) -> Iterator[str]:
             if incident["type"] == "lock-lost":
                 stops = [one for one in stops if one.kind == "stop" and one.hosts.intersection(incident["hosts"])]
             causes += [one for one in stops if one.first <= start <= one.horizon]
+        elif incident["type"] == "app-down" and "SIGKILL" in summary:
+            moves = [one for one in period.operations if one.facts.get("lingers") and one.facts["holder"] in incident["hosts"]]
+            causes += [one for one in moves if one.first <= start <= one.last]
         elif incident["type"] in ABSENCES:
-            kinds = next((kinds for phrase, kinds in PHRASES.items() if phrase in summary), None)
-            # docs/design.md, "Watching": an address that accepts connections and does not answer is stalled.
-            reused = [one for one in causes if "(agent stalled)" in summary and one.facts.get("is_reused")]
-            causes = [one for one in causes if not kinds or one.kind in kinds or one.affected(kinds) or one in reused]
-            affected = {host for one in causes for host in one.affected()}
-            causes = causes if affected >= set(incident["hosts"]) else without_quorum
+            each = [causes_of_absence(incident, host, period) for host in incident["hosts"]]
+            causes = each[0] if all(each) else without_quorum
             if len(period.faults) == 1 and causes == period.faults and not without_quorum:
                 yield from mistimed(incident, causes[0])
         if not causes:
@@ -103,6 +102,16 @@ def invented(period: Period) -> Iterator[str]:
             jobs = [one for one in period.harms if one.effect is Effect.LOCK_JOB and one.host in incident["hosts"]]
             if any(start <= one.first <= end + SLACK for one in jobs):
                 yield f"a job was terminated, but: {summary}"
+
+
+def causes_of_absence(incident: Entry, host: str, period: Period) -> list[Disturbance]:
+    """An incident combines the members that fail within a few seconds, and has a start for each."""
+    start, summary = incident.get("starts", {}).get(host, incident["start"]), incident["summary"]
+    kinds = next((kinds for phrase, kinds in PHRASES.items() if phrase in summary), None)
+    causes = [one for one in period.faults if one.first - SLACK <= start <= one.steady and host in one.affected()]
+    # docs/design.md, "Watching": an address that accepts connections and does not answer is stalled.
+    reused = [one for one in causes if "(agent stalled)" in summary and one.facts.get("is_reused")]
+    return [one for one in causes if not kinds or one.affected(kinds) or one in reused]
 
 
 def is_for_good(incident: Entry, period: Period) -> bool:

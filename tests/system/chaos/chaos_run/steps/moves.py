@@ -57,7 +57,7 @@ def move(scene: Scene, victims: Victims) -> None:
     eventually(is_waiting, f"a waiter on {target.name}", RECOVERY, 0.2)
     if lingers:
         holder.sabotage.lingers.touch()
-    with scene.disturbing("move", [], holder=holder.name, timeout=MOVE_TIMEOUT):
+    with scene.disturbing("move", [], holder=holder.name, timeout=MOVE_TIMEOUT, lingers=lingers):
         options = ["--move=leader", f"--to={target.settings.name}", f"--timeout={MOVE_TIMEOUT}s"]
         command = target.host.start("move", *target.agent.command("locks", *options))
         eventually(lambda: hosts_with("terminated"), f"the move to stop the leader on {holder.name}", interval=0.1)

@@ -29,9 +29,11 @@ def identity(side: Side) -> Entry:
 
 def join_by_mistake(scene: Scene, twins: Side) -> None:
     sides: list[Side] = [scene.cluster.healthy(), twins]
-    source, target = (scene.dice.choice(side) for side in scene.dice.sample(sides, 2))
+    sources, targets = scene.dice.sample(sides, 2)
+    source, target = scene.dice.choice(sources), scene.dice.choice(targets)
     log(f"  {source.host.name} joins {target.host.name}")
-    other, errors = identity([target]), []
+    # It names the member that it has met last, which may have contacted it meanwhile.
+    other, errors = identity(targets), []
     try:
         output_of(*source.agent.command("join", target.host.address))
     except Failure as failure:
