@@ -439,6 +439,26 @@ fn shards_that_their_agent_and_the_coordinator_report_as_lost_are_one_incident()
 }
 
 #[test]
+fn a_lock_is_lost_in_the_silence_of_its_member_and_not_in_an_earlier_outage() {
+    let agreed = json!({"instance": 1, "cause": "verdict"});
+    let store = store_of([
+        record(1000, "member-unreachable", "n2", agreed),
+        of_member(1800, "member-reachable", "n2", 1),
+        of_member(6000, "member-suspect", "n2", 1),
+        of_lock(7500, "lock-lost", "n2", 1),
+        of_member(10_000, "member-reachable", "n2", 1),
+    ]);
+    let expected = [
+        "n2 had an outage that was tolerated, of about 800 ms",
+        "n2 suspected, back after 4.0 s",
+        "lock db was lost on n2: the lease was not renewed",
+    ];
+    assert_eq!(summaries(&store, Query::default()), expected);
+    let found = incidents(&store, Query::default());
+    assert_eq!(found[2].cause.as_ref(), Some(&found[1].id));
+}
+
+#[test]
 fn a_quorum_is_lost_only_if_the_coordinator_has_lost_it_too() {
     let types = |more: &[Record]| {
         let paused = [

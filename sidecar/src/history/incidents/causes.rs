@@ -20,6 +20,8 @@ enum Subject<'a> {
     Quorum,
     /// A member that was absent, and that has ended or left if the flag is set.
     Member(&'a str, bool),
+    /// A member that was suspected, without a decision of the voters.
+    Suspect(&'a str),
     App(&'a str, &'a str),
     Lock(&'a str),
     Group(&'a str),
@@ -75,11 +77,7 @@ pub(super) fn link(all: &mut [Draft<'_>]) {
 impl<'a> Index<'a> {
     fn of(all: &[Draft<'a>]) -> Index<'a> {
         let mut index: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for (at, draft) in all
-            .iter()
-            .enumerate()
-            .filter(|(_, draft)| !draft.is_merged && !draft.is_belief())
-        {
+        for (at, draft) in all.iter().enumerate().filter(|(_, draft)| !draft.is_merged) {
             let mut add = |subject, from, to: Option<Millis>| {
                 index
                     .entry(subject)
@@ -94,11 +92,11 @@ impl<'a> Index<'a> {
                     .unwrap_or(Millis::MAX)
                     .min(last + 10 * TAKEOVER);
                 let member = &*episode.first.record.member;
-                add(
-                    Subject::Member(member, false),
-                    episode.first.at,
-                    Some(until),
-                );
+                let subject = match draft.is_belief() {
+                    true => Subject::Suspect(member),
+                    false => Subject::Member(member, false),
+                };
+                add(subject, episode.first.at, Some(until));
                 if matches!(draft.what, "dead" | "removed" | "restarted" | "left") {
                     add(
                         Subject::Member(member, true),
@@ -153,6 +151,7 @@ impl<'a> Index<'a> {
         let (span, moment) = ((first.at, draft.last().at), (first.at, first.at));
         let quorum = |lag| self.during(Subject::Quorum, moment, lag);
         let member = |lag| self.during(Subject::Member(&first.member, false), moment, lag);
+        let suspect = || self.during(Subject::Suspect(&first.member), moment, 0);
         let lock = |name: &Option<String>| {
             self.during(
                 Subject::Lock(name.as_deref()?),
@@ -176,11 +175,12 @@ impl<'a> Index<'a> {
                 0,
             ),
             "lock-lost" | "shard-lost" if first.cause.as_deref() == Some("not-read") => {
-                member(HEAD_START)
+                member(HEAD_START).or_else(suspect)
             }
             "lock-lost" | "shard-lost" => member(HEAD_START)
                 .or_else(|| quorum(EXPIRY))
-                .or_else(|| member(EXPIRY)),
+                .or_else(suspect)
+                .or_else(|| self.during(Subject::Member(&first.member, true), moment, EXPIRY)),
             "app-down" | "app-health" if first.is_failure => lock(&first.under_lock)
                 .or_else(|| member(0).filter(|_| first.cause.as_deref() == Some("lost"))),
             "service-down" => (first.app.as_deref())

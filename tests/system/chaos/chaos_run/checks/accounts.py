@@ -134,6 +134,10 @@ def omitted(period: Period) -> Iterator[str]:
     for subject in dead & {harm.detail for harm in period.harms}:
         told = [one for one in period.incidents if subject in one["dead"]]
         if not told and host_of(subject) == period.account["host"]:
+            ends = {one.kind for one in period.faults + period.operations if host_of(subject) in one.hosts} & AGENT_DOWN
+            if ends == {"stop"}:
+                # Its leave message has reached nobody, but it knows that it has stopped gracefully.
+                continue
             # An agent that restarts knows of its own crash without the verdict.
             told = [one for one in period.incidents if one["type"] == "restarted" and one["hosts"] == [host_of(subject)]][:1]
         if len(told) != 1 or host_of(subject) not in told[0]["hosts"]:
