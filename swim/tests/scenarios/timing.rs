@@ -321,3 +321,33 @@ fn a_coordinator_does_not_go_before_its_lock_table_has_arrived() {
         }
     }
 }
+
+/// Requests in datagrams overtake a stream that is late, and must not make the table obsolete.
+#[test]
+fn a_lock_table_arrives_although_the_stream_to_the_successor_hangs() {
+    let (mut cluster, pids) = agreed(1, 3);
+    let leader = coordinator(&cluster).expect("there is one");
+    set_tolerance(&mut cluster, &pids, 30);
+    let others: Vec<Pid> = pids.into_iter().filter(|pid| *pid != leader).collect();
+    // The offer of a lock opens the coordinator's stream to the waiter.
+    let mut holder = (leader, cluster.lock(leader, lock_of(Pid(1))));
+    for pid in others.iter().copied().chain([leader]) {
+        let waiter = (pid, cluster.lock(pid, lock_of(Pid(1))));
+        cluster.run_for(ms(200));
+        cluster.unlock(holder.0, holder.1.expect("it is valid"));
+        cluster.run_for(ms(200));
+        cluster.take_lock_news(pid);
+        holder = waiter;
+    }
+    cluster.unlock(holder.0, holder.1.expect("it is valid"));
+    cluster.run_for(ms(200));
+    cluster.drop_streams(leader);
+    cluster.leave(leader);
+    must(&mut cluster, secs(10), "a successor decides", |cluster| {
+        coordinator(cluster).is_some_and(|pid| pid != leader)
+    });
+    let since = cluster.now();
+    acquire(&mut cluster, others[0]);
+    let waited = cluster.now().since(since);
+    assert!(waited < secs(1), "{waited:?}");
+}

@@ -3,13 +3,15 @@
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
+use serde::Serialize;
+
 use super::{DRIFT_DIVISOR, RESPONSE_TIMEOUT, Requester};
 use crate::agreement::{Input as ToReplica, LockLimits};
 use crate::base::{CallOutcome, LockTiming, NotDone, Time, limits};
-use crate::features::feature::FeatureContext;
+use crate::features::feature::{FeatureContext, encode};
 use crate::history::{Epoch, Verdict};
 use crate::members::{Instance, Name, Profile};
-use crate::runtime::Recheck;
+use crate::runtime::{Recheck, Urgency};
 
 pub(crate) struct LeaseContext<'a> {
     feature: FeatureContext<'a>,
@@ -192,6 +194,13 @@ impl LeaseContext<'_> {
         );
         let leader = self.leader.as_ref().filter(|_| is_old);
         leader.map(|(name, ..)| name.clone())
+    }
+
+    /// Sends a part of a table to the next coordinator. As an ordinary request, it would be refused
+    /// if a change of this member's own leases overtook it.
+    pub(crate) fn hand_over(&mut self, successor: &Name, request: &impl Serialize) {
+        let change = (encode(request), Urgency::Change);
+        self.request_urgently(successor, change, RESPONSE_TIMEOUT);
     }
 }
 

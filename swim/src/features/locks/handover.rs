@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
+use super::Locks;
 use super::message::{Held, ITEMS, Request, Terms, Value};
 use super::table::{Holder, Lock, Table, Waiter};
-use super::{Locks, Purpose, RESPONSE_TIMEOUT};
 use crate::base::{Time, limits};
 use crate::features::leases::{DRIFT_DIVISOR, LeaseContext, Room, millis};
 use crate::history::Epoch;
@@ -72,13 +72,7 @@ impl Locks {
                     wait_ms,
                 },
             };
-            self.call(
-                Purpose::Notification,
-                successor,
-                &request,
-                RESPONSE_TIMEOUT,
-                cx,
-            );
+            cx.hand_over(successor, &request);
         }
     }
 

@@ -69,7 +69,7 @@ impl Shards {
         while all.peek().is_some() {
             let mut room = Room::after(16);
             let reservations = std::iter::from_fn(|| all.next_if(|one| room.fits(one))).collect();
-            notify(successor, &Request::HandOver { reservations }, cx);
+            cx.hand_over(successor, &Request::HandOver { reservations });
         }
     }
 
