@@ -62,6 +62,9 @@ def form(twins: list[Twin], history: Reader) -> None:
 @contextlib.contextmanager
 def second_cluster(scene: Scene, originals: Victims, address_of: Machine | None = None) -> Iterator[list[Twin]]:
     """It forms on a network of its own, because an agent without a cluster joins any whose seeds name its address."""
+    # A member that waits for its readmission is absent, and two absent names would make the second cluster merge.
+    for machine in scene.cluster.healthy():
+        scene.await_ready(machine)
     folder = Path(tempfile.mkdtemp(prefix="second-", dir=scene.history.path.parent))
     history, hosts = Reader(folder / "history"), [Host(number, folder) for number in HOST_NUMBERS]
     with contextlib.ExitStack() as cleanup:
