@@ -153,6 +153,8 @@ CASES = {
             [fault("move", 3, holder="h2", timeout=3, lingers=True)],
             [fault("move", 3, holder="h2", timeout=3, lingers=False)],
         ),
+        ([fault("stop", 0.2, "h1", began=3)], [account(incident("shards-unowned", 6, 10))], [account(incident("lock-vacant", 6, 10))]),
+        ([fault("stop", 0.2, "h1", began=3)], [account(incident("shards-unowned", 6, 10))], [account(incident("shards-unowned", 6, 30))]),
         ([fault("leave", 1, "h2")], [account()], [account(incident("outage", 10, 11, "h2"))]),
     ],
     "live lists are current": [

@@ -40,6 +40,8 @@ class Period:
     account: Entry
     faults: list[Disturbance]
     operations: list[Disturbance]
+    # The disturbances of earlier periods that have changed the coordinator.
+    elections: list[Disturbance]
     harms: list[Harm]
     history: list[Entry]
 
@@ -66,7 +68,8 @@ def periods(history: list[Entry]) -> Iterator[Period]:
         own = [one for one in every if one.last >= since and one.first <= t]
         faults, operations = [one for one in own if is_fault(one)], [one for one in own if not is_fault(one)]
         entries = [entry for entry in history if since <= entry["t"] <= t]
-        yield Period(account, faults, operations, [one for one in found if since <= one.first <= t], entries)
+        elections = [one for one in every if one.last < since and one.facts.get("coordinator") in one.hosts]
+        yield Period(account, faults, operations, elections, [one for one in found if since <= one.first <= t], entries)
 
 
 def invented(period: Period) -> Iterator[str]:
@@ -86,6 +89,8 @@ def invented(period: Period) -> Iterator[str]:
             if incident["type"] == "lock-lost":
                 stops = [one for one in stops if one.kind == "stop" and one.hosts.intersection(incident["hosts"])]
             causes += [one for one in stops if one.first <= start <= one.horizon]
+            if incident["type"] in VACANCIES:
+                causes += [one for one in period.elections if awaits_leases(incident, one)]
         elif incident["type"] == "app-down" and "SIGKILL" in summary:
             moves = [one for one in period.operations if one.facts.get("lingers") and one.facts["holder"] in incident["hosts"]]
             causes += [one for one in moves if one.first <= start <= one.last]
@@ -102,6 +107,13 @@ def invented(period: Period) -> Iterator[str]:
             jobs = [one for one in period.harms if one.effect is Effect.LOCK_JOB and one.host in incident["hosts"]]
             if any(start <= one.first <= end + SLACK for one in jobs):
                 yield f"a job was terminated, but: {summary}"
+
+
+def awaits_leases(vacancy: Entry, election: Disturbance) -> bool:
+    """docs/design.md, "Locks" and "Shards": a new coordinator waits for unknown leases, except for handed-over locks."""
+    is_unknown = vacancy["type"] == "shards-unowned" or is_fault(election)
+    known = election.last + election.highest.lease + election.highest.longest_lock_lease
+    return is_unknown and vacancy["end"] is not None and vacancy["end"] <= known + SLACK
 
 
 def causes_of_absence(incident: Entry, host: str, period: Period) -> list[Disturbance]:
