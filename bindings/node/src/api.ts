@@ -631,7 +631,10 @@ export interface HistoryRecord {
   group?: string;
   /** The app's health. */
   health?: string;
-  /** Identifies a record that only one agent makes. `resolved` has that of its condition. */
+  /**
+   * Identifies a record that only one agent makes. `resolved` has that of its condition, or the
+   * instance of a dead member that was removed.
+   */
   id?: bigint;
   /** The member's incarnation. */
   incarnation?: number;
@@ -660,7 +663,10 @@ export interface HistoryRecord {
   status?: number;
   /** The fencing token. */
   token?: bigint;
-  /** For `shard-failed`: the fencing token of each of the shards. */
+  /**
+   * For `shard-failed`: the fencing token of each of the shards. For `shard-lost`: up to 64
+   * distinct ones.
+   */
   tokens?: Array<number>;
   /** For `member-unreachable` and `member-dead`: the `outage_tolerance` at that time. */
   tolerance_ms?: number;
