@@ -20,9 +20,13 @@ class Period:
 
 def period_of(members: list[Entry], first: float, last: float) -> Period:
     timings = [Timing(*member["timing"]) for member in members]
-    # The previous release applies its own settings.
-    lowest = combine(min if any(member["is_earlier"] for member in members) else max, timings)
-    return Period(lowest, combine(max, timings), first, last)
+    lowest = highest = combine(max, timings)
+    if any(member["is_earlier"] for member in members):
+        # docs/upgrading.md: the previous release limits the leases by its own settings, and the grace is a part of them.
+        lowest = combine(min, timings)
+        excess = highest.termination_grace - lowest.termination_grace
+        lowest = lowest._replace(outage_tolerance=max(0, lowest.outage_tolerance - excess))
+    return Period(lowest, highest, first, last)
 
 
 def periods(history: list[Entry]) -> list[Period]:
