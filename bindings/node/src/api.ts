@@ -656,7 +656,7 @@ export interface HistoryRecord {
   silence?: string;
   /**
    * The time of the first of those `repeats`. For `agent-started`: the time of the last record of
-   * the agent's previous run.
+   * the agent's previous run. For `quorum-lost`: the start of a pause of the agent.
    */
   since?: string;
   /** The app's exit status. */

@@ -27,6 +27,9 @@ const CORRECTION: Millis = 3_600_000;
 /// If the loop has not run for this long, the agent has missed events.
 const PAUSE: Millis = 2000;
 
+/// A quorum that is lost this soon after a pause was lost with it.
+const WAKING: Millis = 500;
+
 /// A member may be cut off for this many periods, and the tolerance, before it notices.
 const UNNOTICED_PERIODS: u32 = 4;
 
@@ -60,6 +63,8 @@ pub(crate) struct Recorder {
     /// start, and of the last turn of the loop.
     clock_set: Millis,
     last_turn: Millis,
+    /// When the loop was last paused, and when it continued.
+    pause: Option<(Millis, Millis)>,
     /// The periods without a quorum, or in which the agent was paused.
     blind: VecDeque<(Millis, Millis)>,
 }
@@ -81,6 +86,7 @@ impl Recorder {
             clock_changes: 0,
             clock_set: uptime(),
             last_turn: uptime(),
+            pause: None,
             blind: VecDeque::new(),
         }
     }
@@ -248,6 +254,11 @@ impl Recorder {
         if record.kind.starts_with("quorum-") {
             record.id = Some(new_id());
         }
+        if matches!(event.kind, EventKind::QuorumLost) {
+            let pause = self.pause.filter(|(_, end)| self.last_turn - end < WAKING);
+            let wall = |time: Millis| history::format_time(time.saturating_add_signed(self.boot));
+            record.since = pause.map(|(start, _)| wall(start));
+        }
         if matches!(
             event.kind,
             EventKind::Unreachable { .. } | EventKind::Dead { .. }
@@ -330,6 +341,9 @@ impl Recorder {
         self.follow_clock();
         let now = uptime();
         let last = std::mem::replace(&mut self.last_turn, now);
+        if now - last >= PAUSE {
+            self.pause = Some((last, now));
+        }
         if self.admitted.is_some() && !(has_quorum && now - last < PAUSE) {
             self.note_blind(last, now);
         }

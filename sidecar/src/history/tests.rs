@@ -459,6 +459,20 @@ fn a_lock_is_lost_in_the_silence_of_its_member_and_not_in_an_earlier_outage() {
 }
 
 #[test]
+fn a_quorum_that_paused_agents_have_lost_begins_with_their_pause() {
+    let paused = json!({"instance": 1, "since": format_time(BASE + 1000)});
+    let store = store_of([
+        of_lock(3500, "lock-lost", "n1", 1),
+        record(21_000, "quorum-lost", "n1", paused),
+        of_member(21_010, "quorum-regained", "n1", 1),
+    ]);
+    let found = incidents(&store, Query::default());
+    let expected = "quorum lost, as seen by n1, regained after 20 s";
+    assert_eq!(found[0].summary, expected);
+    assert_eq!(found[1].cause.as_ref(), Some(&found[0].id));
+}
+
+#[test]
 fn a_quorum_is_lost_only_if_the_coordinator_has_lost_it_too() {
     let types = |more: &[Record]| {
         let paused = [

@@ -231,7 +231,7 @@ pub struct HistoryRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeats: Option<u64>,
     /// The time of the first of those `repeats`. For `agent-started`: the time of the last record
-    /// of the agent's previous run.
+    /// of the agent's previous run. For `quorum-lost`: the start of a pause of the agent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
 }

@@ -116,7 +116,11 @@ impl<'a> Index<'a> {
             let first = draft.first();
             match draft.what {
                 // It is noticed a lease after it has begun.
-                "quorum-lost" => add(Subject::Quorum, first.at.saturating_sub(PAUSE), draft.end),
+                "quorum-lost" => add(
+                    Subject::Quorum,
+                    first.began().saturating_sub(PAUSE),
+                    draft.end,
+                ),
                 "shard-failed" | "shard-lost" => add(
                     Subject::Group(first.record.group.as_deref().unwrap_or_default()),
                     first.began(),

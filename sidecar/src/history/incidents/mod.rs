@@ -61,9 +61,10 @@ impl Timed {
         self.repeats.unwrap_or_default().saturating_add(1)
     }
 
-    /// The time of the first of those.
+    /// The time of the first of those, or of the pause that has hidden a lost quorum.
     fn began(&self) -> Millis {
-        let since = self.repeats.and(self.since.as_deref());
+        let is_late = self.repeats.is_some() || self.kind == "quorum-lost";
+        let since = self.since.as_deref().filter(|_| is_late);
         since.and_then(parse_time).unwrap_or(self.at).min(self.at)
     }
 }

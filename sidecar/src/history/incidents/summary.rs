@@ -264,7 +264,7 @@ fn describe_records(line: &mut Sentence, draft: &Draft<'_>) {
         let time = draft
             .end
             .filter(|_| !draft.related.is_empty())
-            .map(|end| duration(end.saturating_sub(first.at)));
+            .map(|end| duration(end.saturating_sub(first.began())));
         time.map_or(String::new(), |time| format!(", {words} after {time}"))
     };
     let resolution = || match draft.related.last().and_then(|end| end.cause.as_deref()) {
