@@ -608,7 +608,8 @@ export interface HistoryRecord {
   time: string;
   /**
    * The type of an event or of a condition, or `lock-failed`, `lock-lost`, `shard-failed`,
-   * `shard-lost`, `resolved`, `agent-started`, `agent-stopped`, `agent-crashed` or `clock-set`.
+   * `shard-lost`, `resolved`, `member-retired`, `agent-started`, `agent-stopped`, `agent-crashed`
+   * or `clock-set`.
    */
   type: string;
   /** The member's name. */

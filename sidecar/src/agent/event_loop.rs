@@ -431,7 +431,7 @@ impl EventLoop {
                     Lifecycle::Joining | Lifecycle::Member | Lifecycle::Removed => {
                         report::leaving(signal.as_str(), None, self.log.is_some());
                         if self.at_start.leave_on_terminate {
-                            return self.handle.change(|node| node.retire(now));
+                            return self.handle.retire(now);
                         }
                         let grace = self.current.restart_grace;
                         self.handle.change(|node| node.reserve_ledgers(grace, now));

@@ -123,6 +123,7 @@ pub(super) fn is_reported(record: &Record) -> bool {
                 | "shard-failed"
                 | "shard-lost"
                 | "agent-crashed"
+                | "member-retired"
                 | "resolved"
         )
 }
@@ -207,6 +208,8 @@ pub(super) fn identity(record: &Record) -> (u64, bool) {
         record.instance,
         record.epoch,
         is_agreed(record),
+        // What an isolated member has believed must not displace what the others saw.
+        &record.by,
     );
     (hash((who, of_app, of_lease)), is_unique)
 }

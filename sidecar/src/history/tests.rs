@@ -473,6 +473,31 @@ fn a_quorum_that_paused_agents_have_lost_begins_with_their_pause() {
 }
 
 #[test]
+fn a_late_suspicion_of_a_paused_member_does_not_hide_that_of_a_voter() {
+    let of = |ms, kind, by: Option<&str>| {
+        record(
+            ms,
+            kind,
+            "n4",
+            json!({"instance": 1, "incarnation": 1, "by": by}),
+        )
+    };
+    let mut paused = store_of([of(16_000, "member-suspect", Some("n6"))]);
+    let voter = store_of([
+        of(0, "member-suspect", Some("n2")),
+        of(6000, "member-dead", None),
+    ]);
+    let lines = voter.lines();
+    let page = Page {
+        lines: lines.iter().map(|line| &**line).collect(),
+        ..Page::default()
+    };
+    paused.import(&page, 0);
+    let found = incidents(&paused, Query::default());
+    assert_eq!(found[0].start, format_time(BASE));
+}
+
+#[test]
 fn a_quorum_is_lost_only_if_the_coordinator_has_lost_it_too() {
     let types = |more: &[Record]| {
         let paused = [

@@ -1,6 +1,6 @@
 //! What the stored records say has gone wrong and has not ended, without reading them again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::record::{self, is_condition, is_failure_of_work, is_serving, subject_of_condition};
 use super::{Millis, Record};
@@ -14,6 +14,9 @@ pub(crate) const CRASH_LOOP: u64 = 3;
 /// The most entries of each table.
 const MOST: usize = 16_384;
 
+/// A retirement matters only until its member's leases have expired.
+const RETIREMENTS: usize = 1024;
+
 #[derive(Debug, Default)]
 pub(crate) struct Troubles {
     /// The open conditions, by ID.
@@ -25,6 +28,8 @@ pub(crate) struct Troubles {
     /// For each service or group that was ever dismissed: the time of the last news, and if it
     /// still is.
     retired: BTreeMap<Retired, (Millis, bool)>,
+    /// The instance of each member that has left permanently, by the hash of its name.
+    retirements: VecDeque<(u64, u64)>,
     /// The token of each lock's last holder that has failed or lost it.
     failed_holders: BTreeMap<u64, u64>,
     /// By the lock, the group, or the app and its member.
@@ -73,6 +78,10 @@ impl Troubles {
             return true;
         }
         let subject = subject(record);
+        if let Some(instance) = record.instance.filter(|_| record.kind == "member-retired") {
+            self.retirements.truncate(RETIREMENTS - 1);
+            self.retirements.push_front((subject, instance));
+        }
         if let Some(token) = record.token
             && record.lock.is_some()
             && is_failure_of_work(record)
@@ -182,6 +191,13 @@ impl Troubles {
     pub(crate) fn retired(&self) -> impl Iterator<Item = &Retired> {
         let all = self.retired.iter();
         all.filter_map(|(subject, (_, is_still))| is_still.then_some(subject))
+    }
+
+    /// The last instance of this member that has left permanently.
+    pub(crate) fn retirement(&self, member: &str) -> Option<u64> {
+        let subject = subject_of_member(member);
+        let own = self.retirements.iter().filter(|(of, _)| *of == subject);
+        own.map(|(_, instance)| *instance).max()
     }
 
     /// Whether an app has failed, and has not served since.

@@ -155,7 +155,7 @@ fn moves_of_a_lock_are_recorded_unwatched_and_are_not_events() {
 #[test]
 fn a_restarted_agent_records_only_the_leases_that_have_expired_without_it() {
     let dir = TestDir::new();
-    let mut agent = start(&dir, "n1", None, &[]);
+    let mut agent = start(&dir, "n1", None, &["--outage-tolerance=8s"]);
     let wrap = |words: &[&str]| {
         let mut command = agent.ask(words);
         command.env("TMPDIR", dir.path());
@@ -185,6 +185,23 @@ fn a_restarted_agent_records_only_the_leases_that_have_expired_without_it() {
     let mut incidents = history(&agent).incidents;
     incidents.retain(|of| of.what.ends_with("-lost"));
     assert_eq!(incidents.len(), 2, "{incidents:?}");
+}
+
+#[test]
+fn a_lock_whose_program_outlasts_the_leave_of_its_member_is_not_lost() {
+    let dir = TestDir::new();
+    let timing = ["--termination-grace=3s", "--outage-tolerance=5s"];
+    let voter = start(&dir, "n1", None, &timing);
+    let other = start(&dir, "n2", Some(&voter), &timing);
+    let script = "trap '' TERM; echo runs; while :; do sleep 0.05; done";
+    let mut lock = other.ask(&["lock", "db"]);
+    lock.args(["--", "sh", "-c", script]);
+    let holder = Running::start(lock.env("TMPDIR", dir.path()));
+    prints(&holder, "runs");
+    wait_for_incident(&voter, "lock db acquired by n2");
+    stdout(&mut other.ask(&["leave"]));
+    wait_for_incident(&voter, "lock db no longer held by n2");
+    assert_eq!(stdout(&mut voter.ask(&["history"])), "No incidents.\n");
 }
 
 #[test]

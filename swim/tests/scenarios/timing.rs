@@ -81,12 +81,9 @@ fn a_member_with_full_tags_raises_the_value_until_it_leaves() {
     }
     set_tolerance(&mut cluster, &pids[3..], 10);
     assert_tolerance(&cluster, 10);
-    let name = cluster.node(pids[3]).identity().name;
     cluster.retire(pids[3]);
     cluster.run_for(secs(2));
     assert_tolerance(&cluster, 2);
-    let coordinator = coordinator(&cluster).expect("there is one");
-    assert!(cluster.node(coordinator).has_retired(name.as_str()));
 }
 
 #[test]

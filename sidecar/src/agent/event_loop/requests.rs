@@ -86,7 +86,7 @@ impl EventLoop {
     fn leave(&mut self, answer: Answer, now: Time) {
         report::leaving("command", None, self.log.is_some());
         self.leaving.push(answer);
-        self.handle.change(|node| node.retire(now));
+        self.handle.retire(now);
     }
 }
 

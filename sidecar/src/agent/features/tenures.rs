@@ -84,6 +84,15 @@ impl Deadline {
 }
 
 impl Handle {
+    /// Leaves permanently. That ends all leases, so one that a slow program lets expire is no loss.
+    pub(in crate::agent) fn retire(&self, now: Time) {
+        let me = self.read(Node::me);
+        let mut record = own_report("member-retired", &me.name);
+        record.instance = Some(me.instance.0);
+        self.recorder().add(&record);
+        self.change(|node| node.retire(now));
+    }
+
     /// Call this after the features have delivered.
     pub(in crate::agent) fn review_leases(&self) {
         if self.recorder().review_leases() {
@@ -256,7 +265,7 @@ impl Holder {
     fn has_expired(&self, name: &Name, handle: &Handle) -> bool {
         handle.read(|node| match node.lock_cause(name, self.token) {
             // An operator has ended it, and its program has taken long to stop.
-            _ if node.has_retired(self.member.as_str()) => false,
+            _ if has_retired(&self.member, node, handle) => false,
             Some(cause) => cause == LostCause::NotRenewed,
             // It has not reported to this coordinator. If its agent still runs, that one tells.
             None => {
@@ -270,6 +279,13 @@ impl Holder {
             }
         })
     }
+}
+
+fn has_retired(name: &Name, node: &Node, handle: &Handle) -> bool {
+    let retired = handle.recorder().store.troubles.retirement(name.as_str());
+    retired.is_some_and(|instance| {
+        (node.member(name.as_str())).is_none_or(|of| of.instance.0 == instance)
+    })
 }
 
 fn is_absent(member: &MemberInfo) -> bool {
@@ -295,7 +311,7 @@ pub(super) fn record_expired_shards(change: &ShardChange, handle: &Handle) {
         let is_new = |of: &MemberInfo| now.since(of.since) < RESTARTED && of.state == State::Alive;
         let is_gone = |of: MemberInfo| is_absent(&of) || is_new(&of);
         node.has_shard_expired(change)
-            && !node.has_retired(member.as_str())
+            && !has_retired(member, node, handle)
             && node.member(member.as_str()).is_some_and(is_gone)
     });
     if is_untold {

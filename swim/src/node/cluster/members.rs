@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::members::{Intent, Name, Status};
+use crate::members::{Name, Status};
 use crate::node::Node;
 use crate::protocol::detection::ContactInfo;
 use crate::protocol::links::LinkInfo;
@@ -65,21 +65,6 @@ impl Node {
             let state = self.membership.describe(member, &self.replica).state;
             matches!(state, State::Unreachable | State::Dead)
         })
-    }
-
-    /// Whether a member has [left permanently](Node::retire). One that was only stopped has not.
-    ///
-    /// ```
-    /// # use muster_swim::doctest::*;
-    /// # let (node, _) = founder()?;
-    /// assert!(!node.has_retired("anna"));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn has_retired(&self, name: &str) -> bool {
-        let held = self.membership.table().get(name).map(|of| &of.statement);
-        let left = held.filter(|held| held.status == Status::Left);
-        left.and_then(|held| self.replica.profile_of(&held.record)?.intent())
-            == Some(Intent::Retires)
     }
 
     /// The members whose state is not [`State::Alive`]. This is much faster than
