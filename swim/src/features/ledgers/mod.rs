@@ -396,6 +396,8 @@ pub(crate) struct Ledgers {
     ended: BTreeMap<Name, (Instance, Time)>,
     /// When this member last learned that an instance ended.
     last_end: Time,
+    /// How many have ended. Those of one cut have the same time.
+    ends: u64,
     /// This member is leaving: it accepts no more copies, and hands over those that it holds.
     is_leaving: bool,
     timers: Timers<Timer>,
@@ -553,7 +555,7 @@ impl Ledgers {
             self.ended
                 .retain(|_, (_, heard)| cx.now.since(*heard) < FENCING_DELAY);
             self.ended.insert(name.clone(), (instance, cx.now));
-            self.last_end = cx.now;
+            (self.last_end, self.ends) = (cx.now, self.ends + 1);
             self.avoided.remove(name);
             self.close_instance(name, instance, cx.now);
         }

@@ -40,8 +40,8 @@ pub(super) struct Search {
     /// The entries received, by ledger and by sender.
     found: BTreeMap<LedgerId, BTreeMap<Holder, Entry>>,
     scope: Scope,
-    /// When the current round of requests began.
-    began: Time,
+    /// How many instances had ended when the current round of requests began.
+    ended_before: u64,
     /// The search pauses until then, because the writer may still acknowledge a write, or because
     /// the ledger is reserved.
     paused_until: Option<Time>,
@@ -132,7 +132,7 @@ impl Ledgers {
             asked: BTreeMap::new(),
             found: BTreeMap::new(),
             scope,
-            began: cx.now,
+            ended_before: 0,
             paused_until: None,
             wanted: Wanted::Unhindered,
             step: Step::Asking,
@@ -204,7 +204,7 @@ impl Ledgers {
                         return Next::Wait;
                     }
                     if search.asked.is_empty() {
-                        search.began = cx.now;
+                        search.ended_before = self.ends;
                         if matches!(search.task, Task::List) {
                             search.until = cx.now + LIST_TIMEOUT;
                         }
@@ -213,7 +213,10 @@ impl Ledgers {
                     if !have_all_answered && !search.can_finish_early(cx) {
                         return Next::Wait;
                     }
-                    if let Some(next) = search.decide(&self.ended, cx) {
+                    // An instance ended during the listing, so earlier answers may omit its ledgers.
+                    if matches!(search.task, Task::List) && search.ended_before != self.ends {
+                        search.restart();
+                    } else if let Some(next) = search.decide(&self.ended, cx) {
                         return next;
                     }
                 }
@@ -457,12 +460,6 @@ impl Search {
     /// moved to another step, or must ask more members.
     fn decide(&mut self, ended: &Ended, cx: &FeatureContext<'_>) -> Option<Next> {
         let Some(pick) = self.pick().cloned() else {
-            // An instance ended during the listing, so earlier answers may omit its ledgers.
-            let mut heard = ended.values().map(|(_, heard)| *heard);
-            if heard.any(|heard| heard > self.began) {
-                self.restart();
-                return None;
-            }
             return Some(Next::Done(Ok(self.all_orphans(Vec::new(), cx))));
         };
         if self.waits_for_reservation(&pick, cx) {

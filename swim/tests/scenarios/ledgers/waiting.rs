@@ -125,3 +125,48 @@ fn requests_fail_without_a_quorum() {
     let took = cluster.now().since(since);
     assert!(took < secs(12), "{took:?}");
 }
+
+/// A taker deletes a ledger that is listed without copies.
+#[test]
+fn a_listing_during_two_verdicts_never_takes_a_ledger_for_lost() {
+    let mut listed = 0;
+    for seed in seeds(0..20) {
+        let (mut cluster, pids) = agreed(seed, 8);
+        write(&mut cluster, pids[7], new(b"jobs", 2)).expect("all members are up");
+        let holders = holders(&mut cluster, &pids, pids[7]);
+        let failing = [holders[0], pids[7]];
+        cluster.set_silent(&failing, true);
+        let host = cluster.host(holders[1]);
+        cluster.network().lose(host, 0.3, 0.0);
+        let mut lists = Vec::new();
+        for _ in 0..10 {
+            let takers = pids.iter().filter(|pid| !failing.contains(pid));
+            lists.extend(takers.map(|pid| (*pid, cluster.list_ledgers(*pid))));
+            cluster.run_for(ms(500));
+        }
+        for (pid, ticket) in lists {
+            if let Ok(LedgerAnswer::Found { ledgers, .. }) = answer(&mut cluster, pid, ticket) {
+                assert!(ledgers.iter().all(|of| of.copies > 0), "seed {seed}");
+                listed += ledgers.len();
+            }
+        }
+    }
+    assert!(listed > 0);
+}
+
+#[test]
+fn a_ledger_whose_only_holder_is_silent_is_not_listed_as_lost() {
+    let (mut cluster, pids) = agreed(1, 8);
+    write(&mut cluster, pids[7], new(b"jobs", 1)).expect("all members are up");
+    let holder = holders(&mut cluster, &pids, pids[7])[0];
+    cluster.crash(pids[7]);
+    cluster.run_for(secs(1));
+    cluster.pause(holder);
+    let taker = pids[usize::from(holder == pids[0])];
+    let list = cluster.list_ledgers(taker);
+    let found = answer(&mut cluster, taker, list);
+    assert!(
+        matches!(&found, Ok(LedgerAnswer::Found { ledgers, silent }) if ledgers.is_empty() && silent.len() == 1),
+        "{found:?}"
+    );
+}

@@ -110,17 +110,16 @@ impl Search {
                 Some(former_writer) => former_writer.holders.len() + 1,
                 None => holding.count(),
             };
-            Some(LedgerInfo {
+            // Without copies it counts as lost, but a silent member may have one.
+            (count > 0 || silent.is_empty()).then(|| LedgerInfo {
                 id: id.clone(),
                 version: newest.map_or(0, |entry| entry.version),
                 bytes: newest.map_or(0, |entry| entry.bytes as usize),
                 copies: count,
             })
         });
-        LedgerAnswer::Found {
-            ledgers: left.collect(),
-            silent,
-        }
+        let ledgers = left.collect();
+        LedgerAnswer::Found { ledgers, silent }
     }
 }
 
