@@ -185,7 +185,9 @@ def unlisted(period: Period) -> Iterator[str]:
         problems, host, began = answer["problems"], answer["host"], answer["began"]
         down = {one for fault in period.faults if fault.first <= began <= fault.last for one in fault.hosts}
         seen = [one for one in events if one["host"] == host and one["t"] <= began]
-        deaths = {host_of(one["subject"]): one["type"] for one in seen if one["type"] in ("member-dead", "member-up")}
+        # A new instance is reachable before it is admitted.
+        changes = [one for one in seen if one["type"] in ("member-dead", "member-reachable", "member-up")]
+        deaths = {host_of(one["subject"]): one["type"] for one in changes}
         for dead in down.intersection(name for name, last in deaths.items() if last == "member-dead"):
             if not any(dead in hosts for hosts in problems.values()):
                 yield f"{dead} is dead, but {host} lists {list(problems)}"
