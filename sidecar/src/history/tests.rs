@@ -498,6 +498,26 @@ fn a_late_suspicion_of_a_paused_member_does_not_hide_that_of_a_voter() {
 }
 
 #[test]
+fn a_leader_whose_end_is_reported_after_its_successor_serves_is_replaced() {
+    let of = |ms, kind, member, mut more: Value| {
+        (more["app"], more["service"], more["under_lock"]) =
+            ("db".into(), "db".into(), "db".into());
+        record(ms, kind, member, more)
+    };
+    let store = store_of([
+        of(0, "app-up", "n1", json!({"health": "passing"})),
+        of(5000, "app-up", "n2", json!({"health": "passing"})),
+        of(7000, "app-down", "n1", json!({"cause": "lost"})),
+        of(300_000, "app-down", "n2", json!({"cause": "lost"})),
+    ]);
+    let expected = [
+        "service db vanished without an exit status on n1, replaced",
+        "service db vanished without an exit status on n2, not recovered",
+    ];
+    assert_eq!(summaries(&store, Query::default()), expected);
+}
+
+#[test]
 fn a_quorum_is_lost_only_if_the_coordinator_has_lost_it_too() {
     let types = |more: &[Record]| {
         let paused = [

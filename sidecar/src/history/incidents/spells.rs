@@ -95,6 +95,8 @@ fn of_apps(records: &[Timed]) -> Vec<Vec<Spell<'_>>> {
     let mut open: BTreeMap<(&str, &str), Spell<'_>> = BTreeMap::new();
     // The apps that are older than some failure, and so replace nothing.
     let mut known = BTreeSet::new();
+    // For each service under a lock, the app that serves it.
+    let mut leaders = BTreeMap::new();
     for record in records {
         let mut ended = Vec::new();
         let of_service = |spell: &&Spell<'_>| {
@@ -137,6 +139,15 @@ fn of_apps(records: &[Timed]) -> Vec<Vec<Spell<'_>>> {
                     );
                 }
                 None => {}
+            }
+            // An agent that was paused or cut off reports the end of a leader after its replacement.
+            if let Some(service) = record.under_lock.as_ref().and(record.service.as_deref()) {
+                match leaders.get(service) {
+                    _ if is_serving(record) => drop(leaders.insert(service, key)),
+                    Some(leader) if *leader == key => drop(leaders.remove(service)),
+                    Some(_) => ended.push((key, Outcome::Replaced)),
+                    None => {}
+                }
             }
             known.extend((is_serving(record) || record.is_failure).then_some(key));
         } else if record.kind == "resolved" && record.cause.as_deref() == Some("dismissed") {

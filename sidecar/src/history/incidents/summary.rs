@@ -74,11 +74,11 @@ impl Sentence {
                 .zip(words(outcome))
             {
                 let some = (own.len() < spells.len()).then(|| format!("{} ", own.len()));
-                self.text(format!(
-                    ", {}{words} after {}",
-                    some.unwrap_or_default(),
-                    duration(longest)
-                ));
+                self.text(format!(", {}{words}", some.unwrap_or_default()));
+                // A failure that was reported only after its end has no length.
+                if longest > 0 {
+                    self.text(format!(" after {}", duration(longest)));
+                }
             }
         }
         let lasting = spells

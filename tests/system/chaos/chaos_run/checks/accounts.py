@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from ..history import Entry, having, host_of
 from .allowances import RESUMPTION
 from .base import Violation
-from .disturbances import AGENT_DOWN, HOST_DOWN, NOT_VOTING, Disturbance, Kind, disturbances
+from .disturbances import AGENT_DOWN, HOST_DOWN, NOT_VOTING, SILENT, Disturbance, Kind, disturbances
 from .harms import Effect, Harm, harms
 
 # What an operator does. A stop becomes a fault when it exceeds the tolerance.
@@ -145,11 +145,11 @@ def omitted(period: Period) -> Iterator[str]:
     dead = {one["subject"] for one in having("event", period.history) if one["type"] == "member-dead"}
     for subject in dead & {harm.detail for harm in period.harms}:
         told = [one for one in period.incidents if subject in one["dead"]]
+        kinds = {one.kind for one in period.faults + period.operations if host_of(subject) in one.hosts}
+        if not told and kinds & SILENT == {"stop"}:
+            # A graceful stop is no incident, even if the next instance has arrived before the voters agreed on the leave.
+            continue
         if not told and host_of(subject) == period.account["host"]:
-            ends = {one.kind for one in period.faults + period.operations if host_of(subject) in one.hosts} & AGENT_DOWN
-            if ends == {"stop"}:
-                # Its leave message has reached nobody, but it knows that it has stopped gracefully.
-                continue
             # An agent that restarts knows of its own crash without the verdict.
             told = [one for one in period.incidents if one["type"] == "restarted" and one["hosts"] == [host_of(subject)]][:1]
         if len(told) != 1 or host_of(subject) not in told[0]["hosts"]:
