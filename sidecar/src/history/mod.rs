@@ -1,8 +1,8 @@
 //! The history that survives restarts (design: History).
 //!
 //! `record` says what is kept of an event, `store` keeps the records in memory within their limits,
-//! and `file` mirrors them on disk. `troubles` follows what has not ended, and `held` the leases that
-//! may be lost with this agent. `incidents` is the only definition of an incident.
+//! and `file` mirrors them on disk. `troubles` follows what has not ended, and `held` the leases
+//! that may be lost with this agent. `incidents` is the only definition of an incident.
 
 mod coverage;
 mod file;

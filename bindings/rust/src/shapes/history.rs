@@ -142,7 +142,8 @@ pub struct HistoryRecord {
     #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub time: String,
     /// The type of an event or of a condition, or `lock-failed`, `lock-lost`, `shard-failed`,
-    /// `shard-lost`, `resolved`, `member-retired`, `agent-started`, `agent-stopped`, `agent-crashed` or `clock-set`.
+    /// `shard-lost`, `resolved`, `member-retired`, `agent-started`, `agent-stopped`,
+    /// `agent-crashed` or `clock-set`.
     #[serde(rename = "type")]
     pub kind: Word,
     /// The member's name.

@@ -140,7 +140,7 @@ fn of_apps(records: &[Timed]) -> Vec<Vec<Spell<'_>>> {
                 }
                 None => {}
             }
-            // An agent that was paused or cut off reports the end of a leader after its replacement.
+            // A paused or isolated agent reports the end of a leader after its replacement.
             if let Some(service) = record.under_lock.as_ref().and(record.service.as_deref()) {
                 match leaders.get(service) {
                     _ if is_serving(record) => drop(leaders.insert(service, key)),

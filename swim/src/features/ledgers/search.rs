@@ -213,7 +213,7 @@ impl Ledgers {
                     if !have_all_answered && !search.can_finish_early(cx) {
                         return Next::Wait;
                     }
-                    // An instance ended during the listing, so earlier answers may omit its ledgers.
+                    // Earlier answers may omit the ledgers of an instance that has ended since.
                     if matches!(search.task, Task::List) && search.ended_before != self.ends {
                         search.restart();
                     } else if let Some(next) = search.decide(&self.ended, cx) {

@@ -165,8 +165,6 @@ fn a_ledger_whose_only_holder_is_silent_is_not_listed_as_lost() {
     let taker = pids[usize::from(holder == pids[0])];
     let list = cluster.list_ledgers(taker);
     let found = answer(&mut cluster, taker, list);
-    assert!(
-        matches!(&found, Ok(LedgerAnswer::Found { ledgers, silent }) if ledgers.is_empty() && silent.len() == 1),
-        "{found:?}"
-    );
+    let (ledgers, silent) = (Vec::new(), vec![cluster.launched(holder).name.clone()]);
+    assert_eq!(found, Ok(LedgerAnswer::Found { ledgers, silent }));
 }
