@@ -110,16 +110,17 @@ fn held(response: &Response) -> Option<Token> {
 #[test]
 fn a_shorter_lease_does_not_shorten_a_granted_one() {
     let mut coordinator = Coordinator::new();
-    coordinator.lease = Config::lan().lease;
-    let long = longest_lock_lease(coordinator.lease);
-    let token = held(&coordinator.want(requester())).expect("it is free");
-    coordinator.lease = Duration::from_millis(800);
-    let short = longest_lock_lease(coordinator.lease);
+    let leases = [Config::lan().lease, coordinator.lease];
+    let [long, short] = leases.map(longest_lock_lease);
     assert!(short < long);
-    let from = requester();
-    let tokens = vec![token];
-    let renewed = coordinator.ask(Request::Renew { from, tokens });
-    assert!(matches!(renewed, Response::Renewed { lost, .. } if lost.is_empty()));
+    // The coordinator looks at the lock when this first, short lease would end.
+    let token = held(&coordinator.want(requester())).expect("it is free");
+    for lease in leases {
+        coordinator.lease = lease;
+        let (from, tokens) = (requester(), vec![token]);
+        let renewed = coordinator.ask(Request::Renew { from, tokens });
+        assert!(matches!(renewed, Response::Renewed { lost, .. } if lost.is_empty()));
+    }
     assert!(!coordinator.other_has_it(short), "the long one lasts on");
     assert!(coordinator.other_has_it(long - short));
 }
