@@ -13,7 +13,7 @@ import { card, joined, nameLink, nameList, serviceLink, text, time } from "./wid
 
 /** @typedef {{ incident: Incident, effects: Incident[] }} Line */
 
-const MAX_EFFECTS = 4;
+const MAX_EFFECTS = 6;
 const RECENT = 5;
 
 /** The icons of the types of failure that are no mere warning. */
@@ -95,7 +95,7 @@ export function incidentList(lines) {
       witnesses(incident),
       lostServices(incident),
       ...effects.slice(0, MAX_EFFECTS).map(sentence),
-      effects.length > MAX_EFFECTS && `${number(effects.length - MAX_EFFECTS)} more changes`,
+      effects.length > MAX_EFFECTS && `${number(effects.length - MAX_EFFECTS)} more`,
     ].filter(Boolean);
     const zoom = { href: zoomHref(line), "aria-label": `Zoom to ${dayAndTime(start)}` };
     return h(

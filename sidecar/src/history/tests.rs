@@ -430,10 +430,11 @@ fn shards_that_their_agent_and_the_coordinator_report_as_lost_are_one_incident()
         lost(2000, &[0], &[5], "not-renewed"),
         lost(2001, &[1], &[6], "not-renewed"),
         lost(4000, &[0], &[7], "not-renewed"),
+        lost(4001, &[1], &[8], "not-renewed"),
     ]);
     let expected = [
         "2 shards of g lost on n2: the program did not read its renewals",
-        "shard 0 of g lost on n2: the lease was not renewed",
+        "2 shards of g lost on n2: the lease was not renewed",
     ];
     assert_eq!(summaries(&store, Query::default()), expected);
 }

@@ -86,6 +86,11 @@ impl<'a> Episode<'a> {
             matches!(state, "dead" | "left") || record.cause.as_deref() == Some("superseded");
     }
 
+    /// An operator may remove a live member, which then rejoins.
+    fn may_return(&self) -> bool {
+        self.end.is_none() || !self.is_back && self.outcome() == "removed"
+    }
+
     fn is_removed_by(&self, record: &Timed) -> bool {
         record.kind == "resolved" && record.instance == self.first.instance
     }
@@ -132,7 +137,7 @@ pub(super) fn find<'a>(records: &'a [Timed], down: &BTreeSet<String>) -> Vec<Epi
         let episode = latest.get(&*record.member).map(|at| &mut episodes[*at]);
         match (state_after(record), episode) {
             (None, Some(episode)) if ends_with_member(record) => episode.later.push(record),
-            (None, Some(episode)) if episode.end.is_none() && episode.is_ended_by(record) => {
+            (None, Some(episode)) if episode.may_return() && episode.is_ended_by(record) => {
                 (episode.end, episode.is_back) = (Some(record.at), true);
                 episode.is_over |= record.kind == "member-up";
                 episode.later.push(record);

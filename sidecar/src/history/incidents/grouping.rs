@@ -14,6 +14,9 @@ pub(super) const PAUSE: Millis = 5000;
 /// The same for the acquisitions of a lock.
 const BUSY_LOCK: Millis = 1000;
 
+/// The same for the shards that a worker has lost.
+const ONE_EXPIRY: Millis = 500;
+
 /// Such an incident of several members lasts at most this long.
 const LONGEST: Millis = 60_000;
 
@@ -200,7 +203,7 @@ impl<'a> Grouping<'a> {
             "app-down" => drop(self.place(of_app("app-down"), record, Some(PAUSE))),
             "app-health" => drop(self.place(of_app("app-health"), record, Some(PAUSE))),
             "shard-failed" => drop(self.place(of_work("shard-failed"), record, Some(REPEAT))),
-            "shard-lost" => self.add_lost_shards(of_work("shard-lost"), record),
+            "shard-lost" => self.add_lost_shards(record),
             "lock-free" => self.release(key("lock-free"), record, None),
             "shard-free" => self.release(key("shard-free"), record, Some(PAUSE)),
             "coordinator-changed" => self.acquire(key("coordinator"), record, None),
@@ -214,8 +217,10 @@ impl<'a> Grouping<'a> {
         }
     }
 
-    /// The owner's agent and the coordinator may both have recorded it.
-    fn add_lost_shards(&mut self, key: Key<'a>, record: &'a Timed) {
+    /// The owner's agent and the coordinator may both have recorded it, the latter for each grant.
+    fn add_lost_shards(&mut self, record: &'a Timed) {
+        let how = [Some(&*record.member), record.record.cause.as_deref(), None];
+        let key = ("shard-lost", subject(record), how, None);
         let grants = record.tokens.iter().map(|token| (subject(record), *token));
         let has_member = |at: &&usize| self.all[**at].first().member == record.member;
         let known = (grants.clone()).find_map(|of| self.lost.get(&of).filter(has_member));
@@ -224,7 +229,7 @@ impl<'a> Grouping<'a> {
                 self.all[at].own.push(record);
                 at
             }
-            None => self.place(key, record, None),
+            None => self.place(key, record, Some(ONE_EXPIRY)),
         };
         self.lost.extend(grants.map(|grant| (grant, at)));
     }
