@@ -12,11 +12,11 @@ def shows(reader, entries):
 
 
 def test_lists_follow_a_join_and_a_death(cluster, drive):
-    [n1] = cluster(1, SHORT_TIMEOUTS)
+    [n1] = cluster(1, SHORT_TIMEOUTS, "--restart-grace=1s")
     members, service = drive(n1, "live-members"), drive(n1, "live-service web")
     assert members.expect("list") == ["n1"]
     assert service.expect("list") == []
-    [n2] = cluster(1, SHORT_TIMEOUTS)
+    [n2] = cluster(1, SHORT_TIMEOUTS, "--restart-grace=1s")
     drive(n2, "attach web 8080")
     shows(members, "n1 n2")
     shows(service, "n2:8080")
@@ -26,6 +26,12 @@ def test_lists_follow_a_join_and_a_death(cluster, drive):
     for reader in members, service:
         reader.ask("stop", "stopped")
     n1.await_subscribers(0)
+
+
+def test_the_first_list_of_a_new_cluster_may_take_longer_than_a_request(cluster, drive):
+    # An empty list is refused for the grace, whose default equals the timeout of a request.
+    [n1] = cluster(1, "--restart-grace=12s")
+    assert drive(n1, "live-service web").expect("list") == []
 
 
 def test_lists_are_never_partial_over_a_restart_of_the_agent(cluster, drive):

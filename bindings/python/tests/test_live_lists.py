@@ -15,7 +15,7 @@ from testbed.wait import eventually
 
 def test_a_filtered_list_is_updated_without_a_wait_and_outlives_its_agent(sidecar: Sidecar) -> None:
     client = sidecar.client()
-    with client.live_service("web", tag="v2", timeout=40) as web:
+    with client.live_service("web", tag="v2") as web:
         assert web.current == () and not web.is_stale and not web.wait(0)
         with ctrl_c(sidecar):
             web.wait(LONG)
@@ -40,7 +40,7 @@ def test_opening_reports_why_there_is_no_list(sidecar: Sidecar) -> None:
 def test_one_task_waits_until_the_client_is_closed(sidecar: Sidecar) -> None:
     async def main() -> None:
         client = aio.Client(sidecar.socket)
-        async with client.live_service("web", timeout=40) as web:
+        async with client.live_service("web") as web:
             waiting = asyncio.create_task(web.wait())
             await asyncio.sleep(0)
             with pytest.raises(muster.WrongUse, match="another"):

@@ -511,7 +511,7 @@ class Client(Closing):
         all: bool = False,
         key: Optional[str] = None,
         near: bool = False,
-        timeout: Optional[float] = TIMEOUT,
+        timeout: Optional[float] = LONG_TIMEOUT,
     ) -> LiveList[model.Endpoint]:
         """Returns a live list of the endpoints that ``service`` returns. Waits up to ``timeout``
         seconds until it is complete."""

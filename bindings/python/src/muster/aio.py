@@ -389,7 +389,7 @@ class Client:
         all: bool = False,
         key: Optional[str] = None,
         near: bool = False,
-        timeout: Optional[float] = TIMEOUT,
+        timeout: Optional[float] = LONG_TIMEOUT,
     ) -> AsyncContextManager[LiveList[model.Endpoint]]:
         """Keeps a live list of a service's endpoints during the ``async with`` block. See
         ``muster.Client.live_service``."""

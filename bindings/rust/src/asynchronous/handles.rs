@@ -5,6 +5,7 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use async_io::Timer;
 use event_listener::EventListener;
@@ -44,7 +45,7 @@ impl AsyncClient {
 
     /// See [`Client::live_members`](crate::Client::live_members).
     pub async fn live_members(&self) -> Result<AsyncLiveList<Member>, Error> {
-        self.await_first(self.0.start_live_members()?).await
+        Self::await_first(self.0.start_live_members()?, self.timeout()).await
     }
 
     /// See [`Client::live_service`](crate::Client::live_service).
@@ -53,14 +54,15 @@ impl AsyncClient {
         name: &str,
         parameters: &[(&str, &str)],
     ) -> Result<AsyncLiveList<Endpoint>, Error> {
-        (self.await_first(self.0.start_live_service(name, parameters)?)).await
+        let list = self.0.start_live_service(name, parameters)?;
+        Self::await_first(list, self.0.long_poll_timeout()).await
     }
 
-    async fn await_first<T>(&self, list: LiveList<T>) -> Result<AsyncLiveList<T>, Error>
+    async fn await_first<T>(list: LiveList<T>, timeout: Duration) -> Result<AsyncLiveList<T>, Error>
     where
         T: Clone + PartialEq + Send + Sync + 'static,
     {
-        let (mut late, mut listener) = (Timer::after(self.timeout()), None);
+        let (mut late, mut listener) = (Timer::after(timeout), None);
         let first = poll_fn(
             |cx| match list.state.poll(&mut listener, cx, || list.take_change()) {
                 Poll::Pending => (Pin::new(&mut late).poll(cx)).map(|_| Err(list.why_incomplete())),

@@ -23,13 +23,14 @@ impl Client {
     }
 
     /// The listed endpoints of a service. `parameters` are those of [`service`](Client::service).
-    /// It waits up to the client's timeout for the first complete list.
+    /// It waits for the first complete list, up to 20 seconds longer than the client's timeout: a
+    /// cluster that has just formed refuses an empty list for `restart_grace`.
     pub fn live_service(
         &self,
         name: &str,
         parameters: &[(&str, &str)],
     ) -> Result<LiveList<Endpoint>, Error> {
-        (self.start_live_service(name, parameters)?).await_first(self.timeout())
+        (self.start_live_service(name, parameters)?).await_first(self.long_poll_timeout())
     }
 
     /// Like [`live_members`](Client::live_members), but returns immediately. The list is empty and

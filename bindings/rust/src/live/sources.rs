@@ -27,6 +27,12 @@ const LONG_POLL: Duration = Duration::from_secs(20);
 /// Only an error ends the updates.
 pub(super) type Ended = Result<Infallible, Error>;
 
+impl Client {
+    pub(crate) fn long_poll_timeout(&self) -> Duration {
+        self.timeout().saturating_add(LONG_POLL)
+    }
+}
+
 pub(super) fn follow_members(client: &Client, list: &Monitor<State<Member>>, stop: &Stop) -> Ended {
     let mut events = Stream::connect(client.socket().to_owned(), Some(NO_EVENT), &[])?;
     loop {
@@ -92,7 +98,7 @@ impl ServiceQuery {
             .iter()
             .map(|[key, value]| (&**key, &**value));
         let (parameters, socket) = (Vec::from_iter(parameters), self.client.socket());
-        let timeout = self.client.timeout().saturating_add(LONG_POLL);
+        let timeout = self.client.long_poll_timeout();
         let mut cursor = NO_INDEX.to_owned();
         loop {
             let poll = operations::service_since(&self.name, &parameters, &cursor, LONG_POLL);
