@@ -85,7 +85,7 @@ impl Service {
     }
 
     /// The lock that the endpoint belongs to, and its token. It is listed only while a program on
-    /// its member holds that lock, and no endpoint of the service has a later token for it.
+    /// its member holds that lock, and no endpoint of the service holds it with a later token.
     pub fn lock(&self) -> Option<(&str, Token)> {
         let token = self.meta.get(Service::TOKEN_KEY)?.parse().ok()?;
         Some((self.meta.get(Service::LOCK_KEY)?, Token(token)))

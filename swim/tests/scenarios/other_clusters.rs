@@ -137,7 +137,9 @@ fn hosts_that_have_been_restarted_do_not_count_as_former_members_of_their_namesa
 #[test]
 fn a_cluster_of_two_does_not_merge_while_one_member_is_down() {
     let (mut cluster, pids) = agreed(1, 2);
-    let (own, theirs) = (lineage(&cluster, pids[0]), staging(&mut cluster));
+    let own = lineage(&cluster, pids[0]);
+    // Not `staging`, whose names alone would prevent a merge.
+    let theirs = [10, 11, 12].map(|at| cluster.launch(Launch::numbered(at).seed(address(10))));
     cluster.leave(pids[1]);
     cluster.run_for(secs(5));
     cluster.join(theirs[1], &[address(0)]);

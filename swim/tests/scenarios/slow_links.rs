@@ -1,10 +1,11 @@
 //! The coordinator on slow links (design: Slow links). `swarm/delays.rs` checks the promises.
 
-use muster_swim::sim::{Latency, Pid};
+use muster_swim::sim::{Latency, Launch, Pid};
 use muster_swim::{LockAnswer, ProtocolSettings};
 
 use crate::jobs::{Jobs, lock_of};
 use crate::support::*;
+use crate::verdicts::agreed;
 
 #[test]
 fn a_coordinator_is_replaced_only_if_the_others_are_much_faster() {
@@ -59,4 +60,17 @@ fn a_slow_waiter_is_listed_until_it_has_the_lock() {
     };
     assert_eq!((&locks[0].holder, locks[0].waiting), (&None, 1));
     assert!(jobs.granted.contains_key(&(slow, awaited)));
+}
+
+#[test]
+fn members_that_arrive_during_a_slow_commit_wait_for_it() {
+    let (mut cluster, pids) = agreed(1, 3);
+    cluster.delay(&pids, ms(100), ms(100));
+    for at in 3..20 {
+        cluster.launch(Launch::numbered(at).seed(Launch::numbered(0).addr));
+        cluster.run_for(ms(70));
+    }
+    must(&mut cluster, secs(20), "all are admitted", |cluster| {
+        cluster.node(pids[0]).standings().count() == 20
+    });
 }

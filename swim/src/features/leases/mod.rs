@@ -117,3 +117,24 @@ pub(crate) fn format_secret(secret: &impl Serialize) -> String {
 pub(crate) fn parse_secret<T: DeserializeOwned>(text: &str) -> Option<T> {
     decode(&Base64UrlUnpadded::decode_vec(text).ok()?)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shorter_lease_is_reported_with_the_expiry_that_the_holder_has() {
+        let lease = |asked_ms, length_ms| Lease {
+            asked: Time::ZERO + Duration::from_millis(asked_ms),
+            length: Duration::from_millis(length_ms),
+        };
+        let long = lease(0, 3_000);
+        let after_long = |next: Lease| next.following(long.until(), long.length);
+        assert!(after_long(lease(50, 2_900)).is_none());
+        let short = after_long(lease(50, 750)).expect("its grace is shorter");
+        assert_eq!(
+            (short.until(), short.length.as_millis()),
+            (long.until(), 750)
+        );
+    }
+}

@@ -84,10 +84,11 @@ impl Pauses {
         names.filter_map(|name| self.get(name, now)).collect()
     }
 
-    /// Keeps the later version. At the limit, the oldest pause that has ended makes room.
-    pub(super) fn merge(&mut self, pause: Pause, at: Time) {
+    /// Keeps the later version. Returns whether that is this one. At the limit, the oldest pause
+    /// that has ended makes room.
+    fn merge(&mut self, pause: Pause, at: Time) -> bool {
         if (self.all.get(&pause.name)).is_some_and(|known| known.version >= pause.version) {
-            return;
+            return false;
         }
         let after = |ms: u32| at + Duration::from_millis(ms.into()).min(limits::LOCK_PAUSE);
         let entry = Entry {
@@ -103,6 +104,7 @@ impl Pauses {
                 self.all.remove(&name);
             }
         }
+        true
     }
 
     /// Adds a pause that the coordinator may not know.
@@ -173,7 +175,10 @@ impl Locks {
 
     pub(super) fn merge_pauses(&mut self, all: Vec<Pause>, now: Time) {
         for pause in all {
-            self.pauses.merge(pause, now);
+            let name = pause.name.clone();
+            if self.pauses.merge(pause, now) {
+                self.refresh_secrets(&name);
+            }
         }
     }
 
@@ -219,7 +224,7 @@ impl Locks {
             left_ms: for_ms,
             kept_ms: before.map_or(0, |of| of.kept_ms).max(for_ms),
         };
-        self.pauses.merge(pause.clone(), cx.now);
+        self.merge_pauses(vec![pause.clone()], cx.now);
         members.extend(cx.agreed.voter_names().cloned());
         for member in members {
             self.notify_of_pauses(&member, vec![pause.clone()], cx);

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::message::{Pause, Value};
 use super::request::{Hold, LocalRequest, Stage};
-use super::{LockError, LockId, LockOptions, Locks, LostCause, NewLock, Timer, Token};
+use super::{LockError, LockId, LockOptions, LockUpdate, Locks, LostCause, NewLock, Timer, Token};
 use crate::base::Time;
 use crate::features::leases::{LeaseContext, format_secret, parse_secret};
 use crate::members::Name;
@@ -98,6 +98,25 @@ impl Locks {
             value: Value(wanted.value.clone()),
             pause: (self.pauses.get(&wanted.name, hold.until)).filter(|of| of.left_ms > 0),
         })
+    }
+
+    /// Repeats the lease to a holder whose secret has changed, because this member may be killed
+    /// before the next renewal.
+    pub(super) fn refresh_secrets(&mut self, name: &Name) {
+        for (id, wanted) in &self.local.wanted {
+            if let Stage::Held(hold) = &wanted.stage
+                && wanted.is_resumable
+                && wanted.name == *name
+                && hold.resumes_in.is_none()
+            {
+                self.news.push_back(LockUpdate::Held {
+                    lock: *id,
+                    token: hold.token,
+                    until: hold.until,
+                    lease: hold.length,
+                });
+            }
+        }
     }
 
     /// A program that held a lock through an earlier process of this member wants to keep it.

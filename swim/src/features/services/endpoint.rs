@@ -118,15 +118,18 @@ impl Listing {
 }
 
 /// A later token proves that the lock has passed on, whatever its former holder last published.
+/// One that is not held proves nothing: it may be from a cluster that has merged into this one.
 fn mark_former_holders(endpoints: &mut [Endpoint]) {
     let mut latest: BTreeMap<String, Token> = BTreeMap::new();
-    for (lock, token) in endpoints.iter().filter_map(|of| of.service.lock()) {
+    let holders = (endpoints.iter()).filter(|of| of.state != EndpointState::NotHolder);
+    for (lock, token) in holders.filter_map(|of| of.service.lock()) {
         let known = latest.entry(lock.to_owned()).or_insert(token);
         *known = token.max(*known);
     }
     for endpoint in endpoints {
-        let lock = endpoint.service.lock();
-        if lock.is_some_and(|(lock, token)| token < latest[lock]) {
+        if let Some((lock, token)) = endpoint.service.lock()
+            && latest.get(lock).is_some_and(|known| token < *known)
+        {
             endpoint.state = EndpointState::NotHolder;
         }
     }

@@ -214,3 +214,25 @@ impl Worker {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_assignment_that_crossed_a_release_does_not_return_the_shard() {
+        let group = Name::new("orders").expect("a name");
+        let mut worker = Worker::new(NewWorker::new(group, 1), WorkerId(1));
+        let granted = |token| Owned {
+            shard: 0,
+            token: Token(token),
+            is_revoked: false,
+            age_seconds: 0,
+        };
+        assert_eq!(worker.acquire(&[granted(7)], Time::ZERO), [(0, Token(7))]);
+        worker.version = Token(7);
+        worker.release(&[(0, Token(7))]).expect("it owns the shard");
+        assert_eq!(worker.acquire(&[granted(7)], Time::ZERO), []);
+        assert_eq!(worker.acquire(&[granted(8)], Time::ZERO), [(0, Token(8))]);
+    }
+}

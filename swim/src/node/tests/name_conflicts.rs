@@ -11,6 +11,7 @@ use crate::base::{Config, limits};
 use crate::history::{Change, Cut};
 use crate::members::{Incarnation, Instance, Status};
 use crate::node::{Lifecycle, Stop, StreamEnd};
+use crate::runtime::ToMembership;
 use crate::wire::{Message, Update};
 
 /// A node that has learned of a newer instance of its name, that instance, and the number of the
@@ -189,6 +190,18 @@ fn a_newer_instance_that_left_is_superseded() {
     assert!(node.node.identity().instance > Instance(700));
     assert_eq!(node.node.me().incarnation, Incarnation(0));
     assert_eq!(node.state("me"), "alive");
+}
+
+/// A process that took the name meanwhile started later, and must keep the higher number.
+#[test]
+fn a_node_supersedes_its_own_instance_by_at_most_a_millisecond() {
+    let mut node = TestNode::new();
+    for _ in 0..10 {
+        let before = node.node.identity().instance;
+        node.send(ToMembership::Supersede(before));
+        let step = node.node.identity().instance.0 - before.0;
+        assert!((1..=1_000).contains(&step), "{step}");
+    }
 }
 
 /// The node has not left, so it refutes the message and keeps its instance.

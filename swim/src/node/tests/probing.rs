@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use super::harness::{TestNode, address};
 use super::peers::{Peer, peer, pinged, stream_ack};
+use super::suspicion::claimed;
 use super::{ms, name, secs};
 use crate::base::{Config, limits};
 use crate::history::Finding;
-use crate::members::{Instance, NameHash};
+use crate::members::{Instance, NameHash, Status};
 use crate::node::{Action, StreamEnd, StreamId};
 use crate::runtime::ToDetection;
 use crate::wire::{CoordinatorMessage, Frame, Message, Refusal, RelayTarget};
@@ -231,6 +232,28 @@ fn an_ack_through_a_relay_clears_the_target_but_measures_nothing() {
     assert_eq!(node.node.stats().probes_answered, 1);
     assert!(node.actions().contains(&Action::Close { stream }));
     assert_eq!(node.node.member("a").and_then(|member| member.rtt), None);
+}
+
+/// A relayed ping does not carry the suspicion, so the suspect would not refute it.
+#[test]
+fn a_suspect_that_answers_through_a_relay_is_pinged_again() {
+    for is_suspect in [false, true] {
+        let (mut node, peers) = among_five();
+        let (seq, _) = unanswered(&mut node, &peers[0]);
+        let relay = node.sent().into_iter().find_map(|sent| {
+            let asked = matches!(sent.message, Message::PingRequest { seq: of, .. } if of == seq);
+            peers.iter().find(|peer| asked && peer.addr == sent.to)
+        });
+        let relay = relay.expect("somebody was asked");
+        if is_suspect {
+            let suspicion = claimed(&peers[0], Status::Suspect, relay.name);
+            node.receive(relay, Message::Gossip, &[suspicion]);
+            node.sent();
+        }
+        node.receive(relay, Message::Ack { seq }, &[]);
+        let sent = node.messages_to(peers[0].addr);
+        assert_eq!(sent.iter().any(|one| pinged(one).is_some()), is_suspect);
+    }
 }
 
 /// A requester may ask for any timeout. The relay caps it at that of a member in the worst health.

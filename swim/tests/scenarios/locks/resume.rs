@@ -103,6 +103,27 @@ fn a_lock_survives_a_restart_of_any_agent_and_nobody_else_gets_it() {
 }
 
 #[test]
+fn a_pause_and_its_end_survive_an_immediate_crash_of_the_only_agent() {
+    let (mut cluster, pids) = agreed(1, 1);
+    let (mut pid, mut holder) = (pids[0], acquire(&mut cluster, pids[0]));
+    for (time, is_paused) in [(secs(60), true), (secs(0), false)] {
+        cluster.pause_lock(pid, super::leads(), time);
+        // The program gets a secret only with a notification.
+        if next_news(&mut cluster, pid, holder.id, 3).is_some() {
+            holder.secret = cluster.node(pid).lock_secret(holder.id).expect("held");
+        }
+        cluster.crash(pid);
+        pid = cluster.restart(pid);
+        let Some(LockUpdate::Held { lock, until, .. }) = resume(&mut cluster, pid, &holder) else {
+            panic!("the lock is lost");
+        };
+        (holder.id, holder.until) = (lock, cluster.world_time(pid, until));
+        let paused = cluster.node(pid).paused_locks(cluster.clock(pid));
+        assert_eq!(!paused.is_empty(), is_paused);
+    }
+}
+
+#[test]
 fn only_the_holder_resumes_and_only_a_lock_that_it_still_has() {
     let (mut cluster, pids) = agreed(1, 3);
     let at = follower(&cluster, &pids);

@@ -255,7 +255,20 @@ fn a_holder_is_retained_while_its_agent_could_resume_and_no_longer() {
 #[test]
 fn a_later_token_unlists_a_holder_whose_own_news_has_not_arrived() {
     let mut race = Race::serving();
+    race.cluster.pause(race.pids[0]);
+    let token = until_held(&mut race.cluster, race.pids[1], race.ids[1], 5_000);
+    let token = token.expect("the lease expires");
+    assert_eq!(listed(&race.cluster, race.pids[3]), "n1");
+    race.publish(1, token);
+    race.run(500);
+    assert_eq!(listed(&race.cluster, race.pids[3]), "n2");
+}
+
+/// A member that has merged may still have an endpoint with a token of its former cluster.
+#[test]
+fn a_later_token_that_is_not_held_unlists_nobody() {
+    let mut race = Race::serving();
     race.publish(1, Token(race.token.0 + 1));
     race.run(500);
-    assert!(all_list(&race.cluster, ""));
+    assert!(all_list(&race.cluster, "n1"));
 }
