@@ -65,7 +65,7 @@ fn a_slow_waiter_is_listed_until_it_has_the_lock() {
 #[test]
 fn members_that_arrive_during_a_slow_commit_wait_for_it() {
     let (mut cluster, pids) = agreed(1, 3);
-    cluster.delay(&pids, ms(100), ms(100));
+    cluster.delay(&pids[1..], ms(100), ms(100));
     for at in 3..20 {
         cluster.launch(Launch::numbered(at).seed(Launch::numbered(0).addr));
         cluster.run_for(ms(70));

@@ -7,7 +7,7 @@ use muster_swim::{Lifecycle, LockUpdate, ProtocolSettings, Time, limits};
 
 use crate::jobs::{Jobs, lock_of};
 use crate::support::*;
-use crate::verdicts::{agree, agreed, agreed_with, coordinator};
+use crate::verdicts::{agree, agreed, agreed_with, agreed_with_three_voters, coordinator};
 
 fn set_tolerance(cluster: &mut Cluster, pids: &[Pid], seconds: u64) {
     let settings = ProtocolSettings::default().with_outage_tolerance(secs(seconds));
@@ -248,7 +248,10 @@ fn a_handover_right_after_a_downgrade_does_not_wait() {
 
 #[test]
 fn a_coordinator_whose_handover_must_wait_keeps_renewing() {
-    let mut jobs = Jobs::new(1, 3, &ProtocolSettings::default());
+    // A job on the coordinator itself would delay its leave in any case.
+    let (mut cluster, pids) = agreed_with_three_voters(1, 4);
+    cluster.run_for(ProtocolSettings::default().lock_lease());
+    let mut jobs = Jobs::on(cluster, vec![pids[3]]);
     let first = jobs.coordinator();
     jobs.may_fail(first);
     jobs.cluster.leave(first);
