@@ -114,13 +114,14 @@ impl HeldLeases {
         held: impl Iterator<Item = Lease>,
         (now, wall): (Millis, Millis),
     ) -> Line {
-        let mut count = 0;
+        let mut room = MOST;
         let fits = |lease: &Lease| {
-            count += lease.shards.len().max(1);
-            count <= MOST
+            let left = room.checked_sub(lease.shards.len().max(1));
+            room = left.unwrap_or(room);
+            left.is_some()
         };
         let all = self.inherited.iter().cloned().chain(held);
-        let leases: Vec<Lease> = all.take_while(fits).collect();
+        let leases: Vec<Lease> = all.filter(fits).collect();
         let tokens = leases.iter().flat_map(|of| &of.tokens).copied().collect();
         (self.listed, self.written, self.next) = (tokens, now, None);
         let snapshot = Snapshot {
@@ -182,6 +183,17 @@ mod tests {
         assert_eq!(expired(Some(BOOT), at(20_000)), 1);
         assert_eq!(expired(Some(BOOT), (20_000, BOOT + 80_000)), 0);
         assert_eq!(expired(Some(BOOT + 15_000), at(20_000)), 0);
+    }
+
+    #[test]
+    fn a_worker_that_does_not_fit_displaces_no_other_lease() {
+        let worker = Lease {
+            shards: (0..2000).collect(),
+            ..lock(1)
+        };
+        let file = HeldLeases::default().snapshot([worker, lock(2)].into_iter(), at(10_000));
+        let mut next = HeldLeases::inherit(Some(&file), None, at(11_000));
+        assert_eq!(next.take_expired(Millis::MAX), [lock(2)]);
     }
 
     #[test]

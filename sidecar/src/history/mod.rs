@@ -23,7 +23,7 @@ pub(crate) use record::{
 };
 pub(crate) use sentence::{Sentence, duration};
 pub(crate) use store::{Limits, Line, Page, Store};
-pub(crate) use troubles::{REPEAT, Retired, Streak};
+pub(crate) use troubles::{Dormant, REPEAT, Streak};
 
 #[cfg(test)]
 mod tests;

@@ -27,7 +27,7 @@ pub(crate) struct Troubles {
     dismissed: BTreeMap<String, Millis>,
     /// For each service or group that was ever dismissed: the time of the last news, and if it
     /// still is.
-    retired: BTreeMap<Retired, (Millis, bool)>,
+    dormant: BTreeMap<Dormant, (Millis, bool)>,
     /// The instance of each member that has left permanently, by the hash of its name.
     retirements: VecDeque<(u64, u64)>,
     /// The token of each lock's last holder that has failed or lost it.
@@ -40,15 +40,15 @@ pub(crate) struct Troubles {
 
 /// What stays dismissed until it is in use again.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Retired {
+pub(crate) enum Dormant {
     Service(String),
     Group(String),
 }
 
-impl Retired {
-    fn of(record: &Record) -> Option<Retired> {
-        let service = record.service.clone().map(Retired::Service);
-        service.or_else(|| record.group.clone().map(Retired::Group))
+impl Dormant {
+    fn of(record: &Record) -> Option<Dormant> {
+        let service = record.service.clone().map(Dormant::Service);
+        service.or_else(|| record.group.clone().map(Dormant::Group))
     }
 }
 
@@ -124,13 +124,13 @@ impl Troubles {
             let last = self.dismissed.entry(name.to_owned()).or_default();
             *last = time.max(*last);
         }
-        let Some(subject) = Retired::of(record) else {
+        let Some(subject) = Dormant::of(record) else {
             return;
         };
-        if let Some(known) = self.retired.get_mut(&subject) {
+        if let Some(known) = self.dormant.get_mut(&subject) {
             *known = (time, is_dismissal).max(*known);
-        } else if is_dismissal && self.retired.len() < MOST {
-            self.retired.insert(subject, (time, true));
+        } else if is_dismissal && self.dormant.len() < MOST {
+            self.dormant.insert(subject, (time, true));
         }
     }
 
@@ -181,15 +181,15 @@ impl Troubles {
     /// they are in use again.
     pub(crate) fn is_dismissed(&self, condition: &Record, began: Millis) -> bool {
         if condition.service.is_some() || condition.cause.as_deref() == Some("no-worker") {
-            let known = Retired::of(condition).and_then(|of| self.retired.get(&of));
+            let known = Dormant::of(condition).and_then(|of| self.dormant.get(&of));
             return known.is_some_and(|(_, is_still)| *is_still);
         }
         let last = self.dismissed.get(subject_of_condition(condition));
         last.is_some_and(|at| *at >= began)
     }
 
-    pub(crate) fn retired(&self) -> impl Iterator<Item = &Retired> {
-        let all = self.retired.iter();
+    pub(crate) fn dormant(&self) -> impl Iterator<Item = &Dormant> {
+        let all = self.dormant.iter();
         all.filter_map(|(subject, (_, is_still))| is_still.then_some(subject))
     }
 

@@ -13,7 +13,7 @@ use crate::agent::handle::{Feature, Handle};
 use crate::agent::recorder::{own_record, own_report};
 use crate::catalog::Outage;
 use crate::history::{
-    self, Millis, Record, Retired, format_time, parse_time, subject_of_condition,
+    self, Dormant, Millis, Record, format_time, parse_time, subject_of_condition,
 };
 use crate::{problems, shapes};
 
@@ -155,15 +155,15 @@ impl Handle {
 
     /// Records that a dismissed service or group is in use again, so that its next outage counts.
     fn end_dismissals(&self) {
-        let retired: Vec<Retired> = self.recorder().store.troubles.retired().cloned().collect();
+        let dormant: Vec<Dormant> = self.recorder().store.troubles.dormant().cloned().collect();
         let groups = LazyCell::new(|| self.read(Node::shard_stats).groups);
-        for subject in retired {
+        for subject in dormant {
             let mut record = own_report("resolved", &self.read(|node| node.identity().name));
             let is_in_use = match subject {
-                Retired::Service(name) => {
+                Dormant::Service(name) => {
                     (self.catalog().snapshot()).serves(record.service.insert(name))
                 }
-                Retired::Group(name) => {
+                Dormant::Group(name) => {
                     let name = record.group.insert(name);
                     (groups.iter()).any(|of| of.workers > 0 && of.name.as_str() == name)
                 }
