@@ -1,11 +1,13 @@
-"""Apps and their ledgers while the agent restarts."""
+"""Apps, their ledgers and locks while the agent restarts."""
 
 import asyncio
 import os
+import time
 from typing import Any, List, Optional, Tuple
 
 import pytest
 from support import Sidecar
+from testbed.schedule import pause
 from testbed.wait import eventually
 
 import muster
@@ -53,6 +55,25 @@ def test_an_app_keeps_its_health_and_its_ledger_over_two_restarts(
         assert orphans(taker) == []
     assert client.request("GET", "/v1/apps")["apps"]["web"]["ended"] == "detached"
     assert orphans(taker) == [b"job 2"]
+
+
+def test_a_lock_keeps_its_age_over_a_rolling_restart(trio: List[Sidecar]) -> None:
+    def since() -> Optional[float]:
+        try:
+            [info] = trio[0].client().locks()
+        except (muster.Refused, ValueError):
+            return None
+        return info.since and info.since.timestamp()
+
+    with trio[0].client().lock("db") as lock:
+        pause(2)
+        first_restart = time.time()
+        for sidecar in trio:
+            sidecar.stop()
+            sidecar.start()
+            eventually(lambda: all(one.verdict == "up" for one in sidecar.client().members()))
+            assert eventually(since) < first_restart
+        assert lock.is_held
 
 
 def test_a_write_right_after_a_restart_belongs_to_the_app(trio: List[Sidecar]) -> None:

@@ -27,6 +27,8 @@ pub(crate) struct Lease {
     pub(crate) worker: Option<String>,
     pub(crate) shards: Vec<u32>,
     pub(crate) tokens: Vec<u64>,
+    /// When a lock was granted.
+    pub(crate) since: Option<Millis>,
     /// When its program must stop.
     pub(crate) due: Millis,
     pub(crate) until: Millis,
@@ -73,6 +75,12 @@ impl HeldLeases {
             started: now,
             ..HeldLeases::default()
         }
+    }
+
+    /// When an inherited lock was granted.
+    pub(crate) fn granted(&self, name: &str) -> Option<Millis> {
+        let is_it = |of: &&Lease| of.name == name && of.worker.is_none();
+        self.inherited.iter().find(is_it)?.since
     }
 
     /// A program has resumed an inherited lease, which is returned.
@@ -150,6 +158,7 @@ mod tests {
             worker: None,
             shards: Vec::new(),
             tokens: vec![token],
+            since: Some(9_000),
             due: 13_000,
             until: 14_000,
         }

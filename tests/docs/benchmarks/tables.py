@@ -137,7 +137,7 @@ def report(output: str) -> str:
 def repeated_report(command: str, results: Results) -> str:
     """The tables of a command that repeats its runs itself, and says how often."""
     text = report(results.output(command))
-    counts = re.findall(r"Repetitions: (\d+)|(\d+) repetitions|\| (?:Muster|Serf) \| (\d+) \|", text)
+    counts = re.findall(r"Repetitions: (\d+)|(\d+) (?:repetitions|rounds)|\| (?:Muster|Serf) \| (\d+) \|", text)
     require_repetitions(min((int("".join(count)) for count in counts), default=1), command)
     return text
 
@@ -222,7 +222,7 @@ TABLES: dict[str, tuple[Callable[[Results], str], str]] = {
     "latency": (latency, "calls"),
     "fleet": (lambda results: report(results.output("tests/bench/fleet")), "fleet"),
     "fleet-earlier": (lambda results: repeated_report("tests/bench/fleet", results), "fleet-earlier"),
-    "clients": (lambda results: report(results.output("tests/bench/clients")), "clients"),
+    "clients": (lambda results: repeated_report("tests/bench/clients", results), "clients"),
     "thousand": (lambda results: report(results.output("tests/bench/thousand")), "thousand"),
     "services": (lambda results: repeated_report("tests/system/services/run", results), "services"),
     "shards": (shards, "shards"),

@@ -228,6 +228,7 @@ impl Handle {
         self.check_running()?;
         let name = lock.name.clone();
         let resumes_until = resumption.as_ref().and_then(Resumption::until);
+        let age = resumes_until.map(|_| self.inherited_age(&name, now));
         let id = self.change(|node| match resumption {
             None => node.lock_with(lock, options, None, now),
             Some(Resumption::Later) => {
@@ -242,6 +243,7 @@ impl Handle {
                 )
             }
             Some(Resumption::Now { secret, until }) => {
+                let secret = secret.with_age(age.unwrap_or_default());
                 node.resume_lock_with(lock, options, (secret, until), now)
             }
         });

@@ -38,6 +38,8 @@ struct Local {
     name: Name,
     /// While it is held, the token, and the deadline in the last line that the program has read.
     hold: Option<(Token, Deadline)>,
+    /// When it was granted, counted from the boot.
+    since: Option<Millis>,
     /// The deadline in a line that it has not read yet.
     offered: Option<Deadline>,
     /// A deadline whose renewal was read too late. A wrapper has begun to stop its command by then.
@@ -71,19 +73,30 @@ impl Deadline {
 
     /// The lease of a lock with this deadline.
     pub(super) fn lease(self, name: &str, tokens: Vec<u64>, clock: &Clock) -> Lease {
-        let millis = |time| Millis::try_from(clock.boot_time(time).as_millis());
         Lease {
             name: name.to_owned(),
             worker: None,
             shards: Vec::new(),
             tokens,
-            due: millis(self.due).unwrap_or(Millis::MAX),
-            until: millis(self.until).unwrap_or(Millis::MAX),
+            since: None,
+            due: uptime(self.due, clock),
+            until: uptime(self.until, clock),
         }
     }
 }
 
+fn uptime(time: Time, clock: &Clock) -> Millis {
+    Millis::try_from(clock.boot_time(time).as_millis()).unwrap_or(Millis::MAX)
+}
+
 impl Handle {
+    /// How long a lock from before this agent's restart has been held, or zero if that is unknown.
+    pub(super) fn inherited_age(&self, name: &Name, now: Time) -> Duration {
+        let since = self.recorder().leases.granted(name.as_str());
+        let age = since.map(|since| uptime(now, self.clock()).saturating_sub(since));
+        Duration::from_millis(age.unwrap_or(0))
+    }
+
     /// Leaves permanently. That ends all leases, so one that a slow program lets expire is no loss.
     pub(in crate::agent) fn retire(&self, now: Time) {
         let me = self.read(Node::me);
@@ -118,6 +131,7 @@ impl Tenures {
             Local {
                 name,
                 hold: None,
+                since: None,
                 offered: None,
                 missed: None,
             },
@@ -131,6 +145,7 @@ impl Tenures {
         {
             let deadline = Deadline::resumed(until, &lease);
             local.hold = lease.tokens.first().map(|token| (Token(*token), deadline));
+            local.since = lease.since;
         }
     }
 
@@ -179,7 +194,10 @@ impl Tenures {
                 let deadline = Deadline::renewed(*until, *lease, handle);
                 match self.local.get_mut(lock) {
                     Some(local) if local.hold.is_some() => local.offered = Some(deadline),
-                    Some(local) => local.hold = Some((*token, deadline)),
+                    Some(local) => {
+                        local.hold = Some((*token, deadline));
+                        local.since = Some(uptime(handle.clock().now(), handle.clock()));
+                    }
                     None => {}
                 }
             }
@@ -242,7 +260,10 @@ impl Tenures {
 impl Local {
     fn lease(&self, clock: &Clock) -> Option<Lease> {
         let (token, deadline) = self.hold?;
-        Some(deadline.lease(self.name.as_str(), vec![token.0], clock))
+        Some(Lease {
+            since: self.since,
+            ..deadline.lease(self.name.as_str(), vec![token.0], clock)
+        })
     }
 
     fn record_loss(&self, cause: LostCause, handle: &Handle) {

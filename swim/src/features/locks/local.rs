@@ -375,7 +375,10 @@ impl Locks {
     fn want_of(&self, id: LockId, cx: &LeaseContext<'_>) -> Want {
         let wanted = &self.local.wanted[&id];
         let (held, left) = match &wanted.stage {
-            Stage::Held(hold) => (cx.now.since(hold.since), hold.until.since(cx.now)),
+            Stage::Held(hold) => (
+                hold.before.saturating_add(cx.now.since(hold.since)),
+                hold.until.since(cx.now),
+            ),
             Stage::Waits { .. } | Stage::Offered(_) | Stage::Lost => Default::default(),
         };
         Want {
@@ -632,14 +635,14 @@ impl Locks {
         let Some(wanted) = self.local.wanted.get_mut(&id) else {
             return;
         };
-        let (since, lease) = match &wanted.stage {
+        let (since, before, lease) = match &wanted.stage {
             Stage::Lost => return,
-            Stage::Held(hold) if hold.resumes_in.is_some() => (hold.since, lease),
+            Stage::Held(hold) if hold.resumes_in.is_some() => (hold.since, hold.before, lease),
             Stage::Held(hold) => match lease.following(hold.until, hold.length) {
-                Some(lease) => (hold.since, lease),
+                Some(lease) => (hold.since, hold.before, lease),
                 None => return,
             },
-            Stage::Waits { .. } | Stage::Offered(_) => (cx.now, lease),
+            Stage::Waits { .. } | Stage::Offered(_) => (cx.now, Duration::ZERO, lease),
         };
         if !matches!(&wanted.stage, Stage::Held(hold) if hold.resumes_in.is_none()) {
             cx.emit(ToMembership::Holds(token, true));
@@ -648,6 +651,7 @@ impl Locks {
         wanted.stage = Stage::Held(Hold {
             token,
             since,
+            before,
             until,
             length: lease.length,
             is_read: false,

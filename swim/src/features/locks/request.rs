@@ -64,6 +64,8 @@ pub(super) enum Stage {
 pub(super) struct Hold {
     pub(super) token: Token,
     pub(super) since: Time,
+    /// How long it had been held at `since`, through earlier processes of this member.
+    pub(super) before: Duration,
     pub(super) until: Time,
     /// The length of the lease that the program was last sent.
     pub(super) length: Duration,

@@ -41,6 +41,17 @@ pub struct LockSecret {
     /// there is one, so that the secret of any other lock stays valid for earlier releases.
     #[serde(skip)]
     pause: Option<Pause>,
+    #[serde(skip)]
+    age: Duration,
+}
+
+impl LockSecret {
+    /// Adds how long the lock has been held, which is not part of the text form. Without it, a new
+    /// coordinator counts from the resumption.
+    #[must_use]
+    pub fn with_age(self, age: Duration) -> LockSecret {
+        LockSecret { age, ..self }
+    }
 }
 
 /// The error for a string that is not a valid [`LockSecret`]; see its example.
@@ -97,6 +108,7 @@ impl Locks {
             lock: wanted.name.clone(),
             value: Value(wanted.value.clone()),
             pause: (self.pauses.get(&wanted.name, hold.until)).filter(|of| of.left_ms > 0),
+            age: Duration::ZERO,
         })
     }
 
@@ -144,6 +156,7 @@ impl Locks {
         let hold = Hold {
             token: secret.token,
             since: cx.now,
+            before: secret.age,
             until,
             length: Duration::ZERO,
             is_read: true,
@@ -195,6 +208,7 @@ mod tests {
                 lock: lock.clone(),
                 value: Value(Default::default()),
                 pause,
+                age: Duration::ZERO,
             };
             let text = secret.to_string();
             let is_valid = |of: char| of.is_ascii_alphanumeric() || "-_".contains(of);

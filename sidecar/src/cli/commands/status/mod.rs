@@ -28,10 +28,10 @@ failure to standard error.";
 pub(crate) struct StatusArgs {
     #[command(flatten)]
     output: OutputArgs,
-    /// Readiness check: print nothing, and exit with 0 if this member is ready (GET /readyz)
+    /// Readiness check: exit with 0 and no output if this member is ready (GET /readyz)
     #[arg(long, conflicts_with = "output")]
     quiet: bool,
-    /// Liveness check: print nothing, and exit with 0 if the agent is working (GET /healthz)
+    /// Liveness check: exit with 0 and no output if the agent is working (GET /healthz)
     #[arg(long, conflicts_with_all = ["output", "quiet"])]
     alive: bool,
 }
