@@ -210,6 +210,28 @@ fn endpoints_go_with_the_verdict_on_their_host_and_with_a_permanent_leave() {
 }
 
 #[test]
+fn a_member_that_returns_from_an_outage_starts_no_grace_period_for_what_it_has_missed() {
+    for seed in seeds(0..16) {
+        let (mut cluster, pids) = serving(seed, 7);
+        let set_away = [Cluster::set_frozen, Cluster::set_silent][seed as usize % 2];
+        let stop = [Cluster::retire, Cluster::leave][seed as usize / 2 % 2];
+        set_away(&mut cluster, &pids[6..], true);
+        // Before or after the verdict on the member that is away.
+        cluster.run_for(secs(seed / 4 % 2 * 8));
+        stop(&mut cluster, pids[1]);
+        cluster.run_for(GRACE + secs(10));
+        set_away(&mut cluster, &pids[6..], false);
+        must(&mut cluster, secs(20), "it is readmitted", |cluster| {
+            let me = cluster.node(pids[6]).identity();
+            let known = cluster.node(pids[0]).member(me.name.as_str());
+            known.is_some_and(|of| of.instance == me.instance && of.state == State::Alive)
+        });
+        cluster.run_for(secs(1));
+        assert_eq!(listed(&cluster, pids[6]), "n2", "seed {seed}");
+    }
+}
+
+#[test]
 fn endpoints_outlive_their_agent_for_the_grace_period_only() {
     for seed in seeds(0..6) {
         let (mut cluster, pids) = serving(seed, 7);

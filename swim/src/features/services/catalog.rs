@@ -29,6 +29,9 @@ enum Timer {
 /// The interval of [`Timer::Unreachable`].
 const RECHECK: Duration = Duration::from_secs(1);
 
+/// How long a member that has learned of its removal takes to learn of the views since.
+const CATCH_UP: Duration = Duration::from_secs(2);
+
 #[derive(Debug, Default)]
 pub(super) struct Catalog {
     members: BTreeMap<Name, Entry>,
@@ -36,6 +39,8 @@ pub(super) struct Catalog {
     retaining: BTreeSet<Name>,
     services: Index,
     timers: Timers<Timer>,
+    /// Until then, the end of an instance may be old news, so nothing is retained.
+    behind_until: Time,
 }
 
 /// The endpoints of one member.
@@ -82,6 +87,7 @@ impl Entry {
         &mut self,
         name: &Name,
         mut offered: Option<Arc<Manifest>>,
+        is_late: bool,
         cx: &mut FeatureContext<'_>,
     ) {
         let held = cx
@@ -100,6 +106,7 @@ impl Entry {
             } else {
                 self.retained.retain(|app, _| !known.supersedes(app));
                 match known.grace(was_avoided, cx) {
+                    Some(_) if is_late => self.retained.clear(),
                     Some(Duration::ZERO) => self.retained.clear(),
                     Some(grace) => known.endpoints(None).for_each(|endpoint| {
                         let limit = endpoint.service.lock().map(|_| time_to_resume(cx));
@@ -190,8 +197,22 @@ impl Catalog {
         offered: Option<Arc<Manifest>>,
         cx: &mut FeatureContext<'_>,
     ) -> Option<u64> {
-        self.change(name, cx.now, |entry| entry.follow_table(name, offered, cx));
+        let is_late = cx.now < self.behind_until && *name != cx.me.name;
+        self.change(name, cx.now, |entry| {
+            entry.follow_table(name, offered, is_late, cx)
+        });
         self.members.get(name)?.published.as_ref()?.missing()
+    }
+
+    /// This member is back from an outage. It cannot tell how long ago others have stopped, nor
+    /// whether they have left permanently.
+    pub(super) fn on_return(&mut self, cx: &FeatureContext<'_>) {
+        self.behind_until = cx.now + CATCH_UP;
+        for name in self.retaining.clone() {
+            if name != cx.me.name {
+                self.change(&name, cx.now, |entry| entry.retained.clear());
+            }
+        }
     }
 
     /// Drops the retained endpoints of the members that had this address before `by`.

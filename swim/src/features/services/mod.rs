@@ -142,6 +142,7 @@ impl Feature for Services {
             }
             Change::AddressTaken { addr, by } => self.catalog.vacate(*addr, by.as_ref(), cx),
             Change::Coordinator | Change::Quorum => self.advance_startup(cx),
+            Change::NewInstance if cx.me.returns > 0 => self.catalog.on_return(cx),
             Change::MemberUp
             | Change::MemberGone(..)
             | Change::Resigned(_)
