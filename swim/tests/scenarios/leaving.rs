@@ -126,6 +126,28 @@ fn a_member_that_left_may_come_back() {
     }
 }
 
+/// The others forget the removed member when they restart, so only the agreed state has the news.
+#[test]
+fn a_removal_also_counts_for_a_member_that_has_slept_through_it() {
+    let (mut cluster, pids) = agreed(1, 7);
+    cluster.set_frozen(&pids[6..], true);
+    cluster.crash_host(pids[5]);
+    cluster.remove(pids[0], "n5", true);
+    cluster.run_for(secs(10));
+    for pid in &pids[..5] {
+        cluster.leave(*pid);
+        cluster.run_for(secs(1));
+        cluster.restart(*pid);
+        cluster.run_for(secs(2));
+    }
+    cluster.set_frozen(&pids[6..], false);
+    cluster.run_for(secs(30));
+    assert_eq!(cluster.state(pids[6], pids[5]), Some(State::Dead));
+    for pid in cluster.up() {
+        assert!(!cluster.node(pid).is_missing("n5"), "{pid:?}");
+    }
+}
+
 #[test]
 fn a_dead_member_is_missing_everywhere_until_an_operator_removes_it() {
     for seed in seeds(0..10) {

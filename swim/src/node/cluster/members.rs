@@ -61,9 +61,16 @@ impl Node {
     pub fn is_missing(&self, name: &str) -> bool {
         let member = self.membership.table().get(name);
         let member = member.filter(|member| member.statement.status != Status::Left);
+        // The gossip about a removal is lost when those that know it restart.
+        let is_dismissed = |instance| {
+            self.replica.roster().is_some_and(|roster| {
+                let removal = roster.removal(name);
+                removal.is_some_and(|of| of.instance >= instance && roster.is_dismissed(of))
+            })
+        };
         member.is_some_and(|member| {
-            let state = self.membership.describe(member, &self.replica).state;
-            matches!(state, State::Unreachable | State::Dead)
+            let info = self.membership.describe(member, &self.replica);
+            matches!(info.state, State::Unreachable | State::Dead) && !is_dismissed(info.instance)
         })
     }
 
