@@ -138,7 +138,7 @@ needs_arm64() {
 
 step_arm64() {
     local triple=aarch64-unknown-linux-gnu
-    CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc \
+    CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc CC_aarch64_unknown_linux_gnu=aarch64-linux-gnu-gcc \
         CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUSTFLAGS="-C target-feature=+crt-static" \
         oldest_cargo build --locked --quiet --package muster-cluster --bin muster --target "$triple" &&
         PYTHONPATH=tests/lib python3 -B tests/compat/arm64.py "$TARGET/oldest/$triple/debug/muster"
