@@ -63,9 +63,10 @@ def test_a_lock_keeps_its_age_over_a_rolling_restart(trio: List[Sidecar]) -> Non
             [info] = trio[0].client().locks()
         except (muster.Refused, ValueError):
             return None
-        return info.since and info.since.timestamp()
+        # A handover passes on neither the value nor the age. Both come with the holder's report.
+        return info.since.timestamp() if info.value else None
 
-    with trio[0].client().lock("db") as lock:
+    with trio[0].client().lock("db", value="n1") as lock:
         pause(2)
         first_restart = time.time()
         for sidecar in trio:
