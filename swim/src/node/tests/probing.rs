@@ -38,6 +38,15 @@ fn unanswered(node: &mut TestNode, target: &Peer) -> (u32, StreamId) {
     (seq, stream)
 }
 
+/// Takes the datagrams, and returns a peer that was asked to relay this round's ping.
+fn relay_of<'a>(seq: u32, node: &mut TestNode, peers: &'a [Peer]) -> &'a Peer {
+    let relay = node.sent().into_iter().find_map(|sent| {
+        let asked = matches!(sent.message, Message::PingRequest { seq: of, .. } if of == seq);
+        peers.iter().find(|peer| asked && peer.addr == sent.to)
+    });
+    relay.expect("somebody was asked")
+}
+
 /// A node with five peers, none of which answers.
 fn among_five() -> (TestNode, [Peer; 5]) {
     let peers = [
@@ -221,11 +230,7 @@ fn another_instance_on_the_stream_has_replaced_the_target() {
 fn an_ack_through_a_relay_clears_the_target_but_measures_nothing() {
     let (mut node, peers) = among_five();
     let (seq, stream) = unanswered(&mut node, &peers[0]);
-    let relay = node.sent().into_iter().find_map(|sent| {
-        let asked = matches!(sent.message, Message::PingRequest { seq: of, .. } if of == seq);
-        peers.iter().find(|peer| asked && peer.addr == sent.to)
-    });
-    let relay = relay.expect("somebody was asked");
+    let relay = relay_of(seq, &mut node, &peers);
     // The nack comes first, because the target's answer may be late.
     node.receive(relay, Message::Nack { seq }, &[]);
     node.receive(relay, Message::Ack { seq }, &[]);
@@ -240,11 +245,7 @@ fn a_suspect_that_answers_through_a_relay_is_pinged_again() {
     for is_suspect in [false, true] {
         let (mut node, peers) = among_five();
         let (seq, _) = unanswered(&mut node, &peers[0]);
-        let relay = node.sent().into_iter().find_map(|sent| {
-            let asked = matches!(sent.message, Message::PingRequest { seq: of, .. } if of == seq);
-            peers.iter().find(|peer| asked && peer.addr == sent.to)
-        });
-        let relay = relay.expect("somebody was asked");
+        let relay = relay_of(seq, &mut node, &peers);
         if is_suspect {
             let suspicion = claimed(&peers[0], Status::Suspect, relay.name);
             node.receive(relay, Message::Gossip, &[suspicion]);
