@@ -204,7 +204,7 @@ impl Catalog {
         self.members.get(name)?.published.as_ref()?.missing()
     }
 
-    /// This member is back from an outage. It cannot tell how long ago others have stopped, nor
+    /// This member is back from an outage. It does not know how long ago others have stopped, nor
     /// whether they have left permanently.
     pub(super) fn on_return(&mut self, cx: &FeatureContext<'_>) {
         self.behind_until = cx.now + CATCH_UP;
