@@ -120,6 +120,20 @@ impl Databases {
         }
     }
 
+    /// Waits until the replica's check has read the primary's present position. Until then, its
+    /// eligibility is the result of an earlier check, and can still change in either direction.
+    fn await_check(&self, replica: usize, primary: usize) {
+        let present = self.sql(primary, "SELECT pg_current_wal_flush_lsn()");
+        let present = present.expect("the primary answers");
+        self.cluster.wait(TIMEOUT, "the next check", |_| {
+            let known = attempt(&mut self.shell(replica, "cat $PGDATA/primary-position"))?;
+            let query = format!("SELECT '{}'::pg_lsn >= '{present}'", known.trim());
+            (self.sql(primary, &query)? == "t")
+                .then_some(())
+                .ok_or(known)
+        });
+    }
+
     fn await_waiter(&self, line: &str) {
         self.cluster.wait(TIMEOUT, line, |cluster| {
             let text = cluster.host(HOSTS).muster(&["explain", "--lock", "db"])?;
@@ -172,6 +186,7 @@ fn a_switchover_and_a_failover_choose_a_current_replica_and_keep_the_writes() {
     let receiver = receiver.take();
     stdout(&mut db.shell(3, &format!("kill -STOP {receiver}")));
     db.sql(2, "INSERT INTO t VALUES (2)").unwrap();
+    db.await_check(3, 2);
     db.await_waiter("it is behind the primary");
     assert!(
         db.cluster
@@ -179,6 +194,16 @@ fn a_switchover_and_a_failover_choose_a_current_replica_and_keep_the_writes() {
             .muster(&["locks", "--move", "db"])
             .is_err()
     );
+    // The hung receiver still reports `streaming`, which must not count as contact with a primary
+    // that accepts no query.
+    let edit_access = |edit: &str| {
+        let script = format!("sed -i '{edit}' $PGDATA/pg_hba.conf; pg_ctl reload");
+        stdout(&mut db.shell(2, &script));
+    };
+    let replica = Network::ipv4(3, false);
+    edit_access(&format!("1i host all all {replica}/32 reject"));
+    db.await_waiter("it has not reached a primary");
+    edit_access("1d");
     stdout(&mut db.shell(3, &format!("kill -CONT {receiver}")));
     db.await_waiter("1. n3, priority 7\n");
 
