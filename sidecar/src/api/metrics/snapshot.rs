@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use muster_client::shapes::OpenProblem;
 use muster_client::shapes::SHARD_EVENT_TYPES;
-use muster_swim::{Agreement, App, LinkState, Node, ShardStats, Stats, Time};
+use muster_swim::{Agreement, App, LinkState, MemberInfo, Node, ShardStats, Stats, Time};
 
 use super::process;
 use crate::agent::StoreMetrics;
@@ -81,7 +81,11 @@ impl Snapshot {
         let kinds = kinds.chain(SHARD_EVENT_TYPES);
         let events = kinds.map(|kind| (kind, log.published(kind))).collect();
         let listeners = ListenerName::ALL.map(|name| (name, shared.listeners.traffic(name).into()));
-        let problems = open_problems(&shared.handle, Some(shared.handle.known_conditions()));
+        let not_alive: Vec<_> = shared
+            .handle
+            .read(|node| node.members_not_alive().collect());
+        let conditions = shared.handle.known_conditions();
+        let problems = open_problems(&shared.handle, &not_alive, Some(conditions));
         let ready = shared.handle.waits_for().is_none();
         shared.handle.read(|node| Snapshot {
             is_ready: ready && why_not_ready(node, now).is_none(),
@@ -99,20 +103,20 @@ impl Snapshot {
             resident_bytes: process::resident_bytes(),
             open_descriptors: process::open_descriptors(),
             max_descriptors: process::max_descriptors(),
-            ..Snapshot::of_node(node, now)
+            ..Snapshot::of_node(node, &not_alive, now)
         })
     }
 
     /// Fills in the values that come from the node.
-    fn of_node(node: &Node, now: Time) -> Snapshot {
+    fn of_node(node: &Node, not_alive: &[MemberInfo], now: Time) -> Snapshot {
         let me = node.me();
         let agreement = node.agreement(now);
         let mut states: BTreeMap<_, _> = STATES.into_iter().map(|state| (state, 0)).collect();
         let (mut alive, mut removed) = (node.remembered() as u64, 0);
-        for member in node.members_not_alive() {
+        for member in not_alive {
             alive -= 1;
             *states.entry(member.state.as_str()).or_default() += 1;
-            removed += u64::from(is_removed(&member, node));
+            removed += u64::from(is_removed(member, node));
         }
         states.insert(muster_swim::State::Alive.as_str(), alive);
         let mut round_trips: Vec<_> = node.round_trips().collect();

@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use hyper::{Response, StatusCode};
 use muster_client::shapes::{OpenProblem, OpenProblems};
-use muster_swim::{State, Time};
+use muster_swim::{MemberInfo, State, Time};
 
 use super::handler::{Handler, Result, empty, json};
 use super::state::status;
@@ -17,7 +17,9 @@ use crate::{history, problems, shapes};
 impl Handler {
     pub(super) async fn problems(&self) -> Result<Response<ResponseBody>> {
         let conditions = self.handle.conditions().await;
-        json(StatusCode::OK, &open_problems(&self.handle, conditions))
+        let not_alive: Vec<_> = self.handle.read(|node| node.members_not_alive().collect());
+        let problems = open_problems(&self.handle, &not_alive, conditions);
+        json(StatusCode::OK, &problems)
     }
 
     pub(super) async fn dismiss(&self, id: &str) -> Result<Response<ResponseBody>> {
@@ -35,20 +37,28 @@ impl Handler {
 /// Adds this agent's problems to the coordinator's.
 pub(in crate::api) fn open_problems(
     handle: &Handle,
+    not_alive: &[MemberInfo],
     conditions: Option<Vec<OpenProblem>>,
 ) -> OpenProblems {
     let (clock, is_complete) = (handle.clock(), conditions.is_some());
     let mut all = conditions.unwrap_or_default();
     let has_quorum = handle.read(|node| {
-        let report = status(node, clock, Time::ZERO, handle.waits_for(), handle.paths());
+        let report = status(
+            node,
+            not_alive,
+            clock,
+            Time::ZERO,
+            handle.waits_for(),
+            handle.paths(),
+        );
         all.extend(problems::of_agent(
             &report,
             why_not_ready(node, clock.now()).as_deref(),
         ));
-        let troubled = node.members_not_alive().filter(|of| {
+        let troubled = not_alive.iter().filter(|of| {
             !matches!(of.state, State::Alive | State::Left) && !shapes::is_removed(of, node)
         });
-        let troubled: Vec<_> = troubled.map(|of| handle.describe_as_known(&of)).collect();
+        let troubled: Vec<_> = troubled.map(|of| handle.describe_as_known(of)).collect();
         all.extend(problems::of_members(
             &troubled,
             history::millis_of(SystemTime::now()),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hyper::header::{CACHE_CONTROL, HeaderMap, HeaderValue};
 use hyper::{Response, StatusCode};
-use muster_swim::{Lifecycle, Node, Quorum, Time, Verdict};
+use muster_swim::{Lifecycle, MemberInfo, Node, Quorum, Time, Verdict};
 
 use super::filter::Filter;
 use super::handler::{Handler, Result, json, unknown_parameter, whole, with_type};
@@ -57,7 +57,10 @@ impl Handler {
             code,
             &self.handle.read(|node| {
                 let waits_for = self.handle.waits_for();
-                let mut report = status(node, clock, self.started, waits_for, self.handle.paths());
+                let not_alive: Vec<_> = node.members_not_alive().collect();
+                let paths = self.handle.paths();
+                let mut report = status(node, &not_alive, clock, self.started, waits_for, paths);
+                super::timing::describe(&mut report, node, clock.now());
                 let listeners = self.handle.listeners();
                 report.sessions = Some(self.sessions.count() as u64);
                 report.access = class.map(|class| class.as_str().to_owned());
@@ -202,8 +205,10 @@ pub(super) fn no_such_member(name: &str) -> Problem {
     Problem::new(Kind::NoSuchMember, detail)
 }
 
+/// The status without the timing. That and `not_alive` each take a pass over all members.
 pub(super) fn status(
     node: &Node,
+    not_alive: &[MemberInfo],
     clock: &Clock,
     started: muster_swim::Time,
     waits_for: Option<String>,
@@ -215,10 +220,10 @@ pub(super) fn status(
     let mut members: BTreeMap<shapes::Word, u64> = states.map(|state| (state.into(), 0)).collect();
     let mut removed = Vec::new();
     let mut alive = node.remembered() as u64;
-    for member in node.members_not_alive() {
+    for member in not_alive {
         alive -= 1;
         *members.entry(member.state.as_str().into()).or_default() += 1;
-        if shapes::is_removed(&member, node) {
+        if shapes::is_removed(member, node) {
             removed.push(member.name.to_string());
         }
     }
@@ -273,7 +278,6 @@ pub(super) fn status(
     report.keys_kept_for = awaited.iter().map(ToString::to_string).collect();
     report.draining = node.is_draining();
     report.draining_locks = node.is_draining_locks();
-    super::timing::describe(&mut report, node, clock.now());
     report
 }
 
