@@ -1,9 +1,12 @@
-"""What is measured, in order of importance. Everything together takes about an hour on two idle cores."""
+"""What is measured, in order of importance. Everything together takes about 75 minutes on two idle cores."""
 
 from dataclasses import dataclass
 
 # The least number of runs of each system in a comparison.
 REPETITIONS = 3
+
+# The other systems of the failover benchmark have three servers.
+FAILOVER_SIZE = "--members 0 --voters 3"
 
 # The examples that the measurements need. Each is linked with LTO, which is slow, so the list is minimal.
 EXAMPLES = ["peers", "failover", "bench-calls", "bench-ledgers", "bench-locks", "bench-phases"]
@@ -51,7 +54,7 @@ def measurements(smoke: bool) -> list[Measurement]:
     def failover(systems: str, ends: str, kills: int = 0, locks: int = 0, stops: int = 0, calm: int = 3) -> str:
         counts = {"kills": kills, "locks": locks, "stops": stops, "calm": calm}
         options = " ".join(f"--{name} {min(count, full(count, REPETITIONS))}" for name, count in counts.items())
-        return f"tests/bench/failover --format samples --members 0 --voters 3 {systems} --ends {ends} {options}"
+        return f"tests/bench/failover --format samples {FAILOVER_SIZE} {systems} --ends {ends} {options}"
 
     def simulate(label: str, scenario: str, members: int, seeds: int, more: str = "") -> str:
         command = f"muster simulate {scenario} -n {members} --formed --seeds {seeds} {more}".strip()
@@ -96,7 +99,7 @@ def measurements(smoke: bool) -> list[Measurement]:
                 [f"$MUSTER_BUILT/examples/bench-locks {'--smoke' * smoke}"],
             ],
         ),
-        Measurement("fleet", 450, [["MUSTER_EARLIER= tests/bench/fleet --repetitions 1" + " --smoke" * smoke]]),
+        Measurement("fleet", 1350, [["MUSTER_EARLIER= tests/bench/fleet" + " --smoke" * smoke]]),
         Measurement("fleet-earlier", 330, [["tests/bench/fleet --small --only members holders"]]),
         Measurement("clients", 60, [["tests/bench/clients"]]),
         Measurement("thousand", 240, [["tests/bench/thousand" + " --members 10 --failures 1 --settle 3" * smoke]]),

@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from statistics import mean, median
 
-from .plan import REPETITIONS
+from .plan import FAILOVER_SIZE, REPETITIONS
 from .results import Results
 
 # The names in the benchmarks, and on the page.
@@ -116,6 +116,9 @@ def faults(results: Results) -> str:
 
 
 def failover_table(role: str, results: Results) -> str:
+    for command in re.findall(r"^\$ .*(tests/bench/failover .*)", results.text, re.MULTILINE):
+        if f" {FAILOVER_SIZE} " not in command:
+            raise ValueError(f"a comparison needs one size, and `{command}` lacks `{FAILOVER_SIZE}`")
     found: dict[tuple[str, str], list[float]] = {}
     for kind, system, failure, seconds in results.records():
         if kind == role:
@@ -220,7 +223,7 @@ TABLES: dict[str, tuple[Callable[[Results], str], str]] = {
     "locks": (lambda results: failover_table("lock holder", results), "failover"),
     "calls": (calls, "calls"),
     "latency": (latency, "calls"),
-    "fleet": (lambda results: report(results.output("tests/bench/fleet")), "fleet"),
+    "fleet": (lambda results: repeated_report("tests/bench/fleet", results), "fleet"),
     "fleet-earlier": (lambda results: repeated_report("tests/bench/fleet", results), "fleet-earlier"),
     "clients": (lambda results: repeated_report("tests/bench/clients", results), "clients"),
     "thousand": (lambda results: report(results.output("tests/bench/thousand")), "thousand"),

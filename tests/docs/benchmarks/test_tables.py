@@ -22,6 +22,17 @@ class Comparisons(unittest.TestCase):
         with self.assertRaisesRegex(ValueError, "one size"):
             summary(measured(*ours, *[("serf", 10)] * 3))
 
+    def test_a_comparison_of_failovers_needs_one_size(self):
+        def run(system, size):
+            return f"\n$ tests/bench/failover {size} --ends off\n" + f"lock holder\t{system}\thost off\t4\n" * 3
+
+        locks, _ = tables.TABLES["locks"]
+        ours = run("Muster", "--members 0 --voters 3")
+        self.assertIn("| etcd | | 4.00 s |", locks(Results(ours + run("etcd", "--members 0 --voters 3"))))
+        for size in "--members 20 --voters 3", "--members 0 --voters 5", "--members 0 --voters 3,5", "":
+            with self.assertRaisesRegex(ValueError, "one size"):
+                locks(Results(ours + run("etcd", size)))
+
     def test_a_report_must_state_three_repetitions(self):
         def report(note):
             return Results(f"\n$ run\n{note}\n| a |\n|---|\n")
