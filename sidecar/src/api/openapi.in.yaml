@@ -892,6 +892,11 @@ paths:
             The maximum time to wait for the lock, such as `30s`. With `0s`, a request for a lock that is held fails
             immediately and names the holder.
           schema: *duration
+        answer_timeout:
+          description: >-
+            How long after `timeout` the request still waits for the coordinator's first answer, if that is above 1 s.
+            Up to 1h. A request that gives up earlier may have been granted, and others refused because of it.
+          schema: *duration
         value:
           description: A value that the holder publishes, typically its address. Up to 256 bytes.
           schema: { type: string, maxLength: 256 }

@@ -8,6 +8,7 @@ mod addresses;
 mod apps;
 mod coordinator;
 mod crash;
+mod cron;
 mod curl;
 mod doctor;
 mod floating_ip;

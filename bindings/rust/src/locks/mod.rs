@@ -63,6 +63,7 @@ pub struct WantedLock<'a> {
     priority: i32,
     ineligible: Option<String>,
     stop_timeout: Option<Duration>,
+    answer_timeout: Option<Duration>,
 }
 
 impl<'a> WantedLock<'a> {
@@ -77,6 +78,7 @@ impl<'a> WantedLock<'a> {
             priority: 0,
             ineligible: None,
             stop_timeout: None,
+            answer_timeout: None,
         }
     }
 
@@ -132,6 +134,14 @@ impl<'a> WantedLock<'a> {
         self
     }
 
+    /// Lets a request of [`Client::lock_lines`] wait this long after its timeout for the
+    /// coordinator's first answer, instead of a second. The client's own timeout must be longer.
+    #[must_use]
+    pub fn with_answer_timeout(mut self, timeout: Duration) -> WantedLock<'a> {
+        self.answer_timeout = Some(timeout);
+        self
+    }
+
     fn to_static(&self) -> WantedLock<'static> {
         WantedLock {
             name: self.name.to_string().into(),
@@ -142,6 +152,7 @@ impl<'a> WantedLock<'a> {
             priority: self.priority,
             ineligible: self.ineligible.clone(),
             stop_timeout: self.stop_timeout,
+            answer_timeout: self.answer_timeout,
         }
     }
 
@@ -159,6 +170,8 @@ impl<'a> WantedLock<'a> {
         parameters.extend((self.priority != 0).then_some(("priority", &*priority)));
         parameters.extend(self.ineligible.as_deref().map(|why| ("ineligible", why)));
         parameters.extend(stop.as_deref().map(|time| ("stop_timeout", time)));
+        let answer = self.answer_timeout.map(written);
+        parameters.extend(answer.as_deref().map(|time| ("answer_timeout", time)));
         let path = format!("/v1/locks/{}", percent_encoded(&self.name));
         Request::new("POST", target(&path, &query(&parameters)))
     }

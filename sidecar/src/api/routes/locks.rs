@@ -21,6 +21,9 @@ use crate::api::problem::{Kind, Problem};
 use crate::api::request::query::{name, number};
 use crate::shapes;
 
+/// The highest `answer_timeout`.
+const LONGEST_ANSWER: Duration = Duration::from_secs(3600);
+
 impl Handler {
     /// Requests a lock, and streams one line for each change of state. An immediate refusal is
     /// reported as an HTTP error instead.
@@ -48,18 +51,23 @@ impl Handler {
                         Some(duration(key, value, (Duration::ZERO, LONGEST_STOP))?)
                 }
                 "timeout" => lock.timeout = Some(timeout(value)?),
+                "answer_timeout" => {
+                    options.answer_timeout = duration(key, value, (Duration::ZERO, LONGEST_ANSWER))?
+                }
                 "value" => lock.value.clone_from(value),
                 "app" => lock.app = Some(name("app", value)?),
                 "resume" => resume.secret = Some(value.as_str()),
                 "until" => resume.until = Some(value.as_str()),
                 _ => {
-                    let known =
-                        "timeout, value, app, priority, ineligible, stop_timeout, resume, until";
+                    let known = "timeout, answer_timeout, value, app, priority, ineligible, \
+                                 stop_timeout, resume, until";
                     return Err(unknown_parameter(key, known));
                 }
             }
         }
         let (has_priority, is_ineligible) = (options.priority != 0, options.ineligible.is_some());
+        let may_wait = !options.answer_timeout.is_zero();
+        let _waiting = may_wait.then(|| self.start_waiting()).transpose()?;
         let resumption = self.resumption(&resume, &head.headers, client.clock)?;
         let locking = self
             .handle

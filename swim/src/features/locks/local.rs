@@ -99,15 +99,15 @@ impl Locks {
         let (id, timeout) = (LockId(self.next()), new.timeout);
         let request = nonce.map_or(id.0, |nonce| nonce | RESUMABLE);
         let wanted = LocalRequest::new((new, options), request, nonce.is_some());
-        self.local.wanted.insert(id, wanted);
         if let Some(timeout) = timeout {
             let allowance = if timeout.is_zero() {
-                RESPONSE_TIMEOUT + cx.time_to_coordinator()
+                wanted.answer_timeout() + cx.time_to_coordinator()
             } else {
                 timeout
             };
             self.timers.set(Timer::Timeout(id), cx.now + allowance);
         }
+        self.local.wanted.insert(id, wanted);
         if cx.leader.is_some() {
             self.send_requests(cx);
         } else {
@@ -741,7 +741,7 @@ impl Locks {
     }
 
     /// Fails a request whose timeout has passed. If the coordinator has not answered it yet, the
-    /// request first gets one short extension.
+    /// request first gets one extension.
     pub(super) fn on_timeout(&mut self, id: LockId, cx: &mut LeaseContext<'_>) {
         let Some(wanted) = self.local.wanted.get_mut(&id) else {
             return;
@@ -755,7 +755,7 @@ impl Locks {
         if ahead.is_none() && !std::mem::replace(&mut wanted.is_late, true) {
             return self.timers.set(
                 Timer::Timeout(id),
-                cx.now + RESPONSE_TIMEOUT + cx.time_to_coordinator(),
+                cx.now + wanted.answer_timeout() + cx.time_to_coordinator(),
             );
         }
         let name = wanted.name.clone();

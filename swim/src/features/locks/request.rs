@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{LockId, LockOptions, NewLock, Token};
+use super::{LockId, LockOptions, NewLock, RESPONSE_TIMEOUT, Token};
 use crate::base::Time;
 use crate::members::Name;
 
@@ -99,6 +99,11 @@ impl LocalRequest {
             is_moving: false,
             is_stalled: false,
         }
+    }
+
+    /// How long it waits for the coordinator's first response once it is late.
+    pub(super) fn answer_timeout(&self) -> Duration {
+        self.options.answer_timeout.max(RESPONSE_TIMEOUT)
     }
 
     /// Whether it stays held while this member restarts.

@@ -28,6 +28,9 @@ pub struct LockOptions {
     pub ineligible: Option<String>,
     /// How long it may need to stop as the holder. A drain gives it at least this time.
     pub stop_timeout: Option<Duration>,
+    /// How long after its timeout it still waits for the coordinator's first answer, if that is
+    /// above a second. The answer may be a grant, for which other requests have been refused.
+    pub answer_timeout: Duration,
 }
 
 /// For each lock, the last holder on this member if that has failed, and when.

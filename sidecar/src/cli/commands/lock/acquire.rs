@@ -9,7 +9,7 @@ use muster_swim::limits::FAILURE_BYTES;
 use smol::Timer;
 use smol::future::{or, pending};
 
-use super::cron::Delayed;
+use super::cron::{Delayed, UNDECIDED, longest_delay};
 use super::{Job, LockArgs};
 use crate::cli::output::messages;
 use crate::cli::output::notice;
@@ -19,9 +19,8 @@ use crate::cli::support::unit;
 use crate::cli::wrapper::supervisor::Lease;
 use crate::shapes::{DRAINED, LockLine};
 
-/// How long `--min-hold` retries while it is unknown whether the lock is free, in addition to
-/// the times that follow from the cluster's settings.
-const UNDECIDED: Duration = Duration::from_secs(15);
+/// After an answer that took longer, `--min-hold` checks what has happened meanwhile.
+const LATE: Duration = Duration::from_secs(1);
 
 /// How often a waiter with `--port` checks whether its member is drained.
 const DRAIN_CHECK: Duration = Duration::from_millis(500);
@@ -112,28 +111,39 @@ async fn request(
     let timeout = args.timeout.or(args.min_hold.map(|_| Duration::ZERO));
     let left = || timeout.map(|all| all.saturating_sub(since.elapsed()));
     let (mut waiting, mut delayed) = (Waiting::default(), None::<Delayed>);
+    let mut decided_in = UNDECIDED;
     // A cron job that no host may have run must not end like one that another host ran.
     let not_started = match args.min_hold {
         Some(_) => NotAcquired::Refused,
         None => NotAcquired::TimedOut,
     };
     loop {
-        let outcome = waiting.attempt_while_unchanged(socket, job, left()).await;
-        if let (Some(_), Err(Failed::Undecided(_))) = (args.min_hold, &outcome)
+        if args.min_hold.is_some()
             && let Ok(client) = AsyncClient::find(socket)
+            && let Ok(report) = client.status_report().await
         {
             waiting.has_seen_agent = true;
-            delayed
-                .get_or_insert_with(|| Delayed::by(since.elapsed()))
-                .update(&args.name, &client)
-                .await;
+            decided_in = decided_in.max(longest_delay(&report));
+            // An agent before release 0.5 has neither this field nor that option.
+            waiting.answer_by = report.longest_lease_ms.map(|_| since + decided_in);
         }
-        let longest_delay = delayed.as_ref().map(|of| of.longest);
+        let outcome = waiting.attempt_while_unchanged(socket, job, left()).await;
+        let took = waiting
+            .asked
+            .take()
+            .map(|at| at.elapsed())
+            .unwrap_or_default();
+        let is_undecided = matches!(outcome, Err(Failed::Undecided(_)));
+        if args.min_hold.is_some() && (is_undecided || took > LATE) {
+            waiting.has_seen_agent |= is_undecided;
+            let delayed = delayed.get_or_insert_with(|| Delayed::by(since.elapsed()));
+            delayed.note_request(took);
+            if is_undecided && let Ok(client) = AsyncClient::find(socket) {
+                delayed.note_contact(&args.name, &client).await;
+            }
+        }
         // If every host skipped a job because none knew of another holder, it would not run at all.
-        let needs_answer = || {
-            args.min_hold.is_some()
-                && since.elapsed() < UNDECIDED + longest_delay.unwrap_or_default()
-        };
+        let needs_answer = || args.min_hold.is_some() && since.elapsed() < decided_in;
         match outcome {
             Ok(mut acquired) => {
                 // The agent has been down or paused, or its link is slow.
@@ -195,6 +205,11 @@ struct Waiting {
     eligibility: Option<Result<(), String>>,
     /// Why the present request is ineligible.
     ineligible: Option<String>,
+    /// When the present request was sent.
+    asked: Option<Instant>,
+    /// Until then, a cron job does not withdraw an unanswered request. It may have been granted,
+    /// and then the other hosts have skipped the job.
+    answer_by: Option<Instant>,
 }
 
 impl Waiting {
@@ -291,12 +306,18 @@ impl Waiting {
         if let Some(time) = args.time_to_stop() {
             wanted = wanted.with_stop_timeout(time);
         }
-        let wanted = match left {
-            Some(left) => wanted.within(left),
-            None => wanted,
-        };
+        if let Some(left) = left {
+            wanted = wanted.within(left);
+        }
         let client = AsyncClient::find(socket)?;
-        let mut lines = client.lock_lines(&wanted).await?;
+        let (mut asking, now) = (client.clone(), Instant::now());
+        if let Some(end) = self.answer_by.filter(|_| self.ineligible.is_none()) {
+            let time = (end - now).saturating_sub(left.unwrap_or_default());
+            wanted = wanted.with_answer_timeout(time);
+            asking = asking.with_timeout(time + client.timeout());
+        }
+        self.asked = Some(now);
+        let mut lines = asking.lock_lines(&wanted).await?;
         self.has_seen_agent = true;
         loop {
             let Some(line) = lines.next().await? else {

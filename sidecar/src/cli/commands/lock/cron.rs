@@ -1,16 +1,22 @@
 //! What `--min-hold` needs, so that a job runs once although its start is delayed.
 
+use std::ops::Range;
 use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use humantime::{format_rfc3339_millis, parse_rfc3339};
 use muster_client::AsyncClient;
-use muster_client::shapes::{HistoryRecord, Lock, PastLock};
+use muster_client::shapes::{HistoryRecord, Lock, PastLock, StatusReport};
 use smol::Timer;
+use smol::future::or;
 
 use super::acquire::NotAcquired;
 use crate::cli::output::table::printable;
 use crate::cli::support::retry::RETRY_INTERVAL;
+
+/// How long a job retries while it is unknown whether the lock is free, in addition to the times
+/// that follow from the cluster's settings.
+pub(super) const UNDECIDED: Duration = Duration::from_secs(15);
 
 /// A member that is connected hears from a new coordinator within this time.
 const CONTACT: Duration = Duration::from_secs(3);
@@ -18,14 +24,42 @@ const CONTACT: Duration = Duration::from_secs(3);
 /// A holder that does not run the job releases the lock sooner than this.
 const SETTLED: Duration = Duration::from_millis(500);
 
+/// No failed coordinator is replaced sooner than this.
+const ELECTION: Duration = Duration::from_millis(200);
+
 /// The number of tokens in an epoch.
 const TOKENS: u64 = 1_000_000;
+
+/// How long an outage and the leases of the previous coordinator can delay a job.
+pub(super) fn longest_delay(report: &StatusReport) -> Duration {
+    let tolerance = report.outage_tolerance_ms.unwrap_or_default();
+    UNDECIDED + Duration::from_millis(tolerance + report.longest_lease_ms.unwrap_or(tolerance))
+}
+
+/// Waits until a working coordinator has seen this holder, or the delayed hosts have given up. A
+/// coordinator with a slow link may only renew locks, and then nobody records the run.
+pub(super) async fn until_known(name: &str, started: Instant, client: &AsyncClient) {
+    let Ok(report) = client.status_report().await else {
+        return;
+    };
+    let given_up = async { _ = Timer::at(started + longest_delay(&report)).await };
+    or(given_up, async { _ = look_up(name, client).await }).await;
+}
+
+async fn look_up(name: &str, client: &AsyncClient) -> Lock {
+    loop {
+        match client.held_lock(name).await {
+            Ok(lock) => return lock,
+            Err(_) => Timer::after(RETRY_INTERVAL).await,
+        };
+    }
+}
 
 /// A job for which it was unknown at first whether its lock is free.
 pub(super) struct Delayed {
     due: SystemTime,
-    /// How long an outage and the leases of the previous coordinator can delay it.
-    pub(super) longest: Duration,
+    /// The periods in which a request went unanswered.
+    silences: Vec<Range<SystemTime>>,
     /// When a coordinator first answered.
     contact: Option<SystemTime>,
 }
@@ -34,18 +68,21 @@ impl Delayed {
     pub(super) fn by(delay: Duration) -> Delayed {
         Delayed {
             due: SystemTime::now() - delay,
-            longest: Duration::ZERO,
+            silences: Vec::new(),
             contact: None,
         }
     }
 
-    pub(super) async fn update(&mut self, name: &str, client: &AsyncClient) {
-        if let Ok(report) = client.status_report().await {
-            let tolerance = report.outage_tolerance_ms.unwrap_or_default();
-            let longest =
-                Duration::from_millis(tolerance + report.longest_lease_ms.unwrap_or(tolerance));
-            self.longest = self.longest.max(longest);
+    /// Notes how long the last request took.
+    pub(super) fn note_request(&mut self, took: Duration) {
+        if took >= ELECTION {
+            let now = SystemTime::now();
+            // The times in the history are rough.
+            self.silences.push(now - took - SETTLED..now);
         }
+    }
+
+    pub(super) async fn note_contact(&mut self, name: &str, client: &AsyncClient) {
         if self.contact.is_none() && client.held_lock(name).await.is_ok() {
             self.contact = Some(SystemTime::now());
         }
@@ -69,12 +106,7 @@ impl Delayed {
         min_hold: Duration,
         client: &AsyncClient,
     ) -> Option<NotAcquired> {
-        let lock = loop {
-            match client.held_lock(name).await {
-                Ok(lock) => break lock,
-                Err(_) => Timer::after(RETRY_INTERVAL).await,
-            };
-        };
+        let lock = look_up(name, client).await;
         let objection = self.objection(&lock, min_hold);
         let gap = parse_rfc3339(&lock.known_since).map(|since| since.duration_since(self.due));
         let may_have_forgotten = matches!(gap, Ok(Ok(gap)) if gap > min_hold / 10 * 9);
@@ -125,11 +157,20 @@ impl Delayed {
     ) -> Option<NotAcquired> {
         let is_known =
             |token| lock.token == Some(token) || lock.past.iter().any(|of| of.token == token);
+        // A grant to this job's own request was lost with its coordinator.
+        let own = lock.holder.as_ref().map(|holder| &holder.member);
+        let is_unused = |token| {
+            let grants = records.iter().filter(|of| {
+                of.kind == "lock-held" && of.token == Some(token) && Some(&of.member) == own
+            });
+            let mut times = grants.filter_map(|of| parse_rfc3339(&of.time).ok());
+            times.any(|time| self.silences.iter().any(|period| period.contains(&time)))
+        };
         let forgotten: Vec<_> = records
             .iter()
             .filter(|record| record.lock.as_ref() == Some(&lock.name))
             .filter_map(|record| Some((record, record.token?, parse_rfc3339(&record.time).ok()?)))
-            .filter(|(_, token, _)| !is_known(*token))
+            .filter(|(_, token, _)| !is_known(*token) && !is_unused(*token))
             .collect();
         let recent = || forgotten.iter().filter(|(.., time)| *time > self.due);
         // The times are those at which a voter learned of a change, so they are rough.
@@ -165,7 +206,7 @@ impl Delayed {
         if let Some(last) = lock.past.iter().find(is_run) {
             return Some(has_run_on(&last.member));
         }
-        // A holder stays until a coordinator has renewed its lock after `min_hold`. So a run is
+        // A holder stays until a working coordinator has seen it after `min_hold`. So a run is
         // missing from the records only if the cluster has worked without this member.
         let known_since = parse_rfc3339(&lock.known_since).ok()?;
         let was_cut_off = known_since + CONTACT < self.contact.unwrap_or_else(SystemTime::now);
@@ -187,12 +228,41 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_a_grant_to_the_unanswered_request_is_no_run() {
+        let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
+        let text = |seconds| format_rfc3339_millis(at(seconds)).to_string();
+        let delayed = Delayed {
+            due: at(100),
+            silences: vec![at(100)..at(104)],
+            contact: None,
+        };
+        let lock = json!({"name": "job", "state": "held", "holder": {"member": "n1", "instance": 1}, "token": 2, "value": "", "waiting": 0, "past": [], "known_since": text(120)});
+        let lock: Lock = serde_json::from_value(lock).unwrap();
+        for (member, granted, has_run) in [
+            ("n1", 101, false),
+            ("n2", 101, true),
+            ("n1", 98, true),
+            ("n1", 105, true),
+        ] {
+            let records = [("lock-held", granted), ("lock-free", 110)].map(|(kind, time)| {
+                let mut record = HistoryRecord::default();
+                (record.kind, record.member, record.time) =
+                    (kind.into(), member.into(), text(time));
+                (record.lock, record.token) = (Some("job".into()), Some(1));
+                record
+            });
+            let found = delayed.recorded_run(&lock, &records, Duration::from_secs(5));
+            assert_eq!(found.is_some(), has_run, "{member} at {granted}");
+        }
+    }
+
+    #[test]
     fn a_delayed_job_runs_unless_another_host_may_have_run_it() {
         let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
         let text = |seconds| humantime::format_rfc3339_millis(at(seconds)).to_string();
         let delayed = Delayed {
             due: at(100),
-            longest: Duration::ZERO,
+            silences: Vec::new(),
             contact: Some(at(125)),
         };
         let objection = |known_since, until| {

@@ -209,6 +209,7 @@ pub(super) async fn hold(
     {
         hold_for(
             min_hold.saturating_sub(started.elapsed()),
+            super::cron::until_known(&job.args.name, started, &lock.client),
             (&mut lock.lines, &name),
             signals,
         )
@@ -237,10 +238,11 @@ async fn publish<T>(link: Option<&mut Link>, passed: &Receiver<()>) -> T {
     }
 }
 
-/// Holds the lock for the rest of `--min-hold`, and until the next renewal. A coordinator that was
-/// elected during an outage of this host must learn that the job has run.
+/// Holds the lock for the rest of `--min-hold`, until the next renewal, and then until the run is
+/// `known`. A coordinator that was elected during an outage of this host must learn of it.
 async fn hold_for(
     time: Duration,
+    known: impl Future<Output = ()>,
     (lines, name): (&mut AsyncLockLines, &str),
     signals: &mut Signals,
 ) -> Result<(), Failure> {
@@ -254,7 +256,10 @@ async fn hold_for(
         .await;
         notice!("the command finished, but the lock {name} was lost during --min-hold: {why}");
     };
-    let held = or(lost, async { _ = ended.recv().await });
+    let held = or(lost, async {
+        _ = ended.recv().await;
+        known.await;
+    });
     match signals.unless_terminated(held).await == Err(Signal::INT) {
         true => Err(Failure::Signalled(Signal::INT)),
         false => Ok(()),

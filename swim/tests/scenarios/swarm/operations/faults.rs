@@ -147,7 +147,8 @@ impl Run {
 
     fn lose(&mut self, hosts: &[usize]) {
         hosts.iter().for_each(|at| self.power_off(*at));
-        self.cron_job();
+        self.start_cron_job();
+        self.finish_cron_job();
         self.settle();
         hosts.iter().for_each(|at| self.start(*at));
     }
@@ -168,9 +169,13 @@ impl Run {
         // A host that is cut off reports that it has no quorum.
         self.harms.allow([Harm::LostQuorum]);
         self.cluster.set_silent(&silent, true);
-        self.run(lasts);
+        // Another draw would change the seeds of earlier faults.
+        let due = [ms(0), lasts / 2, lasts][silent[0].0 as usize % 3];
+        self.run(due);
+        self.start_cron_job();
+        self.run(lasts - due);
         self.cluster.set_silent(&silent, false);
-        self.cron_job();
+        self.finish_cron_job();
         self.run(secs(5));
     }
 

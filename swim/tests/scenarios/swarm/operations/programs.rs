@@ -135,6 +135,10 @@ impl Program {
                 true
             }
             LockUpdate::Refused { lock, error } if is_mine(lock) => {
+                assert!(
+                    !matches!(error, LockError::NoCoordinator),
+                    "a cron job has withdrawn a request that may have been granted"
+                );
                 self.is_skipped = matches!(error, LockError::Held { .. });
                 self.request = None;
                 self.hold.is_none()
@@ -265,15 +269,19 @@ impl Run {
         self.programs().all(runs) && self.holders().len() == self.candidates().len().min(1)
     }
 
-    /// Starts the same cron job on all hosts. Exactly one must run it.
-    pub(super) fn cron_job(&mut self) {
+    /// Starts the same cron job on all hosts.
+    pub(super) fn start_cron_job(&mut self) {
         let name = format!("cron-{}", self.cluster.now().as_nanos());
         self.log(&name);
         for at in self.running() {
-            self.hosts[at]
-                .programs
-                .push(Program::new(&name, Some(Duration::ZERO)));
+            let mut job = Program::new(&name, Some(Duration::ZERO));
+            job.options.answer_timeout = self.tolerance() + self.longest_lease() + secs(15);
+            self.hosts[at].programs.push(job);
         }
+    }
+
+    /// Exactly one host must run the cron job.
+    pub(super) fn finish_cron_job(&mut self) {
         self.within(
             self.longest_lease() + secs(15),
             "the cron job is decided",

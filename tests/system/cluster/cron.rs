@@ -1,0 +1,96 @@
+//! Cron jobs whose coordinator answers late, or only in part.
+
+use std::time::Duration;
+
+use muster_tests::{Cluster, Cut, Host, Options, Running, muster};
+
+use crate::TIMEOUT;
+
+const HOSTS: usize = 5;
+
+/// Longer than `--min-hold`, and than the usual timeout of a request.
+const OUTAGE: Duration = Duration::from_secs(3);
+
+fn start_job(cluster: &Cluster, host: usize) -> Running {
+    let mut command = muster(&["lock", "report", "--min-hold=1s", "--", "echo", "runs"]);
+    Running::start(command.env("MUSTER_SOCKET", cluster.host(host).socket()))
+}
+
+/// Returns a cluster, its coordinator, and two other hosts.
+fn form() -> (Cluster, [usize; 3]) {
+    let cluster = Cluster::formed(Options::of(HOSTS).with(&["--outage-tolerance=15s"]));
+    cluster.wait_voters(HOSTS);
+    let coordinator = cluster.coordinator();
+    let [late, other] = [0, 1].map(|step| (coordinator + step) % HOSTS + 1);
+    // This opens the stream to the coordinator.
+    let mut first = muster(&["lock", "other", "--", "true"]);
+    muster_tests::stdout(first.env("MUSTER_SOCKET", cluster.host(late).socket()));
+    (cluster, [coordinator, late, other])
+}
+
+fn shows(host: &Host, command: &[&str], words: &str) -> Result<(), String> {
+    let text = host.muster(command)?;
+    text.contains(words).then_some(()).ok_or(text)
+}
+
+fn assert_stays_held(cluster: &Cluster, asked: usize) {
+    cluster.hold(OUTAGE, "the lock stays held", |cluster| {
+        shows(
+            cluster.host(asked),
+            &["explain", "--lock=report"],
+            "has been held",
+        )
+    });
+}
+
+/// Returns the cluster, its coordinator, and the job of a host that receives nothing. Another host
+/// has skipped the job, so this one must run it.
+fn grant_unnoticed() -> (Cluster, usize, Running) {
+    let (cluster, [coordinator, late, other]) = form();
+    cluster.network().impose(&[Cut::Incoming(vec![late])]);
+    let job = start_job(&cluster, late);
+    cluster.wait(TIMEOUT, "the record of the grant", |cluster| {
+        shows(
+            cluster.host(other),
+            &["history", "--all"],
+            "report acquired",
+        )
+    });
+    assert_eq!(start_job(&cluster, other).wait().code(), Some(124));
+    assert_stays_held(&cluster, other);
+    (cluster, coordinator, job)
+}
+
+fn assert_runs(mut job: Running) {
+    job.stdout.line("the job's output", |line| line == "runs");
+    assert_eq!(job.wait().code(), Some(0));
+}
+
+#[test]
+fn a_job_runs_although_its_grant_arrives_late() {
+    let (cluster, _, job) = grant_unnoticed();
+    cluster.network().heal();
+    assert_runs(job);
+}
+
+#[test]
+fn a_job_runs_although_its_grant_is_lost_with_the_coordinator() {
+    let (mut cluster, coordinator, job) = grant_unnoticed();
+    let cuts = [Cut::Outgoing(vec![coordinator])];
+    cluster.network().impose(&cuts);
+    cluster.host_mut(coordinator).kill();
+    assert_runs(job);
+}
+
+#[test]
+fn a_job_keeps_its_lock_while_the_coordinator_only_renews_it() {
+    let (cluster, [coordinator, holder, other]) = form();
+    // Requests for leases are repeated in datagrams, and queries are not.
+    let cuts = [Cut::Streams(vec![holder], vec![coordinator], 7946)];
+    cluster.network().impose(&cuts);
+    let mut job = start_job(&cluster, holder);
+    job.stdout.line("the job's output", |line| line == "runs");
+    assert_stays_held(&cluster, other);
+    cluster.network().heal();
+    assert_eq!(job.wait().code(), Some(0));
+}
