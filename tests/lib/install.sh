@@ -257,17 +257,38 @@ need_deny() { need_tool cargo-deny "$DENY_VERSION"; }
 need_fuzz() { need_tool cargo-fuzz "$FUZZ_VERSION"; }
 need_deb() { [ "$("$TOOLS/bin/cargo-deb" --version 2>/dev/null)" = "cargo-deb $DEB_VERSION" ] || build_tool cargo-deb "$DEB_VERSION"; }
 
+debian_suite() { sed -n 's/^VERSION_CODENAME=//p' /etc/os-release; }
+
+debian_mirror() {
+    apt-get indextargets --format '$(CODENAME) $(REPO_URI)' 'Created-By: Packages' | sed -n "s/^$(debian_suite) //p" | head -1
+}
+
 # Creates $MUSTER_DEBIAN, an archive of a fresh Debian installation with systemd. It uses this machine's release and
 # mirror.
 need_debian() {
-    local suite mirror
     export MUSTER_DEBIAN="$TOOLS/debian.tar"
     [ ! -s "$MUSTER_DEBIAN" ] || return 0
-    suite=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
     need_packages mmdebstrap:mmdebstrap || return
-    installing "a clean Debian image ($suite)" || return 0
-    mirror=$(apt-get indextargets --format '$(CODENAME) $(REPO_URI)' 'Created-By: Packages' |
-        sed -n "s/^$suite //p" | head -1)
-    mmdebstrap --quiet --variant=minbase --include=systemd-sysv,man-db "$suite" "$TOOLS/debian-new.tar" "$mirror" &&
+    installing "a clean Debian image ($(debian_suite))" || return 0
+    mmdebstrap --quiet --variant=minbase --include=systemd-sysv,man-db "$(debian_suite)" "$TOOLS/debian-new.tar" "$(debian_mirror)" &&
         mv "$TOOLS/debian-new.tar" "$MUSTER_DEBIAN"
+}
+
+# `Type=notify-reload` needs systemd 253. If this machine's is older, downloads the packages of Debian's backports into
+# $MUSTER_SYSTEMD, without installing them or changing the machine's sources.
+need_recent_systemd() {
+    local version suite options
+    version=$(systemctl --version 2>/dev/null | awk 'NR == 1 { print $2 }')
+    [ "${version:-0}" -lt 253 ] || return 0
+    export MUSTER_SYSTEMD="$TOOLS/systemd"
+    [ ! -e "$MUSTER_SYSTEMD/installed" ] || return 0
+    command -v apt-get >/dev/null || { missing "systemd 253 or later" && return; }
+    suite=$(debian_suite)-backports
+    installing "the packages of systemd from $suite" || return 0
+    options=(-qq -o APT::Sandbox::User=root -o Dir::Etc::SourceParts=- -o "Dir::Etc::SourceList=$MUSTER_SYSTEMD/sources.list"
+        -o "Dir::State::Lists=$MUSTER_SYSTEMD/lists" -o "Dir::Cache=$MUSTER_SYSTEMD")
+    rm -rf "$MUSTER_SYSTEMD" && mkdir -p "$MUSTER_SYSTEMD/lists/partial" &&
+        echo "deb $(debian_mirror) $suite main" >"$MUSTER_SYSTEMD/sources.list" && apt-get "${options[@]}" update &&
+        env --chdir "$MUSTER_SYSTEMD" apt-get "${options[@]}" download {systemd,libsystemd-shared,libsystemd0}/"$suite" &&
+        touch "$MUSTER_SYSTEMD/installed"
 }

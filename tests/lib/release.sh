@@ -165,7 +165,10 @@ make_packages() {
     done
 }
 
-needs_systemd() { need_root && need_packages ip:iproute2 systemd-notify:systemd /bin/kill:procps && need_deb; }
+needs_systemd() {
+    need_root && need_packages ip:iproute2 systemd-notify:systemd /bin/kill:procps && need_recent_systemd && need_deb
+}
+
 step_systemd() { tests/system/systemd/run; }
 
 needs_bench() { need_call_peers; }

@@ -6,6 +6,7 @@ import shutil
 import sys
 import tempfile
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from machine import Machine, machine_on
@@ -20,6 +21,7 @@ HERE = Path(__file__).parent
 MANUAL = (HERE.parents[2] / "docs/systemd.md").read_text()
 PACKAGES = Path(os.environ["MUSTER_PACKAGES"])
 MUSTER = str(PACKAGES / "muster")
+RECENT_SYSTEMD = list(Path(os.environ["MUSTER_SYSTEMD"]).glob("*.deb")) if "MUSTER_SYSTEMD" in os.environ else []
 
 
 def expect(found: object, wanted: object, what: str) -> None:
@@ -182,6 +184,15 @@ def wrappers(site: Site) -> None:
 
 
 WATCHDOG = "WatchdogSec=4s"
+RELOADING = "RELOADING=1,MONOTONIC_USEC=NOW"
+
+PREFIXES = {
+    "bare": "env",
+    "attach": "muster attach --name %N --",
+    "lock": "muster lock %N --",
+    "standby": "muster lock %N --eligible 'exec:test -e /run/go' --",
+    "waiting": "muster attach --name %N --wait 1m --",
+}
 
 # The steps of actor.py, the settings of its unit, and the result that systemd gives it without a wrapper.
 FATES = {
@@ -206,14 +217,7 @@ def fates(site: Site) -> None:
     """A program ends in the same way with and without a wrapper, also if that was a standby or waited for its agent."""
     machine = site.machine
     machine.write("/usr/local/bin/actor", (HERE / "actor.py").read_text(), 0o755)
-    prefixes = {
-        "bare": "env",
-        "attach": "muster attach --name %N --",
-        "lock": "muster lock %N --",
-        "standby": "muster lock %N --eligible 'exec:test -e /run/go' --",
-        "waiting": "muster attach --name %N --wait 1m --",
-    }
-    for wrapper, prefix in prefixes.items():
+    for wrapper, prefix in PREFIXES.items():
         names = {f"{wrapper}-{name}": fate for name, fate in FATES.items()}
         common = f"[Service]\nType=notify\nLimitCORE=0\nExecStopPost=/bin/touch /run/%N.ended\nExecStart=/usr/bin/{prefix} actor"
         site.install({f"{unit}.service": f"{common} {steps}\n{more}\n" for unit, (steps, more, _) in names.items()})
@@ -228,6 +232,49 @@ def fates(site: Site) -> None:
         for unit, (_, _, result) in names.items():
             machine.until(f"test -e /run/{unit}.ended")
             expect(machine.show(unit, "Result"), result, f"the result of {unit}")
+
+
+# The reload signal, the steps of actor.py after it, whether `systemctl reload` succeeds, and the unit's result without a
+# wrapper.
+RELOADS = {
+    "completes": ("HUP", f"{RELOADING} READY=1 feed:99", True, "success"),
+    "in-one-message": ("HUP", f"{RELOADING},READY=1 feed:99", True, "success"),
+    "other-signal": ("USR2", f"{RELOADING} READY=1 feed:99", True, "success"),
+    "outlasts-watchdog": ("HUP", f"{RELOADING} feed:5 READY=1 feed:99", True, "success"),
+    "extends": ("HUP", f"{RELOADING},EXTEND_TIMEOUT_USEC=60000000 feed:9 READY=1 feed:99", True, "success"),
+    "ignores": ("HUP", "feed:99", False, "success"),
+    "hangs": ("HUP", f"{RELOADING} sleep:99", False, "watchdog"),
+}
+
+
+def reloads(site: Site) -> None:
+    """With `Type=notify-reload`, a reload ends in the same way with and without a wrapper. A standby answers it itself."""
+    machine = site.machine
+    machine.write("/usr/local/bin/actor", (HERE / "actor.py").read_text(), 0o755)
+    common = f"[Service]\nType=notify-reload\nLimitCORE=0\nTimeoutStartSec=8s\n{WATCHDOG}\n"
+    for wrapper in ["bare", "attach", "lock", "standby"]:
+        names = {f"{wrapper}-{name}": reload for name, reload in RELOADS.items()}
+        for unit, (signal, steps, _, _) in names.items():
+            command = f"/usr/bin/{PREFIXES[wrapper]} actor READY=1,STATUS=serving await:{signal} {steps}"
+            site.install({f"{unit}.service": f"{common}ReloadSignal=SIG{signal}\nExecStart={command}\n"})
+        machine.run(f"systemctl start {' '.join(names)}")
+        if wrapper == "standby":
+            machine.run(f"systemctl reload {' '.join(names)} && touch /run/go")
+        for unit in names:
+            machine.until(f"systemctl status {unit} | grep 'Status: \"serving\"'")
+        with ThreadPoolExecutor(len(names)) as threads:
+            outcomes = list(threads.map(machine.attempt, [f"systemctl reload {unit}" for unit in names]))
+        for (unit, (_, _, succeeds, result)), outcome in zip(names.items(), outcomes, strict=True):
+            expect(outcome.returncode == 0, succeeds, f"whether the reload of {unit} succeeds")
+            machine.until(f"systemctl is-{'active' if result == 'success' else 'failed'} {unit}")
+            expect(machine.show(unit, "Result"), result, f"the result of {unit}")
+        machine.run(f"systemctl stop {' '.join(names)}")
+
+    # These wrappers complete a reload although their commands never would.
+    for name, prefix in {"shard": "shard app --count 1", "answer": "answer topic"}.items():
+        site.install({f"{name}.service": f"{common}ExecStart=/usr/bin/muster {prefix} -- actor await:HUP feed:99\n"})
+        machine.run(f"systemctl start {name} && systemctl reload {name}")
+        site.stop(name)
 
 
 def reboot(site: Site) -> None:
@@ -275,7 +322,7 @@ def package(site: Site) -> None:
 
 
 def main() -> int:
-    every: list[Callable[[Site], None]] = [units, ledgers, wrappers, fates, reboot, package]
+    every: list[Callable[[Site], None]] = [units, ledgers, wrappers, fates, reloads, reboot, package]
     parts = {part.__name__: part for part in every}
     if not set(sys.argv[1:]) <= set(parts):
         log(f"the parts are {', '.join(parts)}")
@@ -283,8 +330,9 @@ def main() -> int:
     folder = Path(tempfile.mkdtemp(prefix="muster-systemd-"))
     network, has_failed = Network(folder), False
     for name in sys.argv[1:] or parts:
+        packages = RECENT_SYSTEMD if parts[name] is reloads else []
         try:
-            with network.hosts(name, 3) as (host, *others), machine_on(host) as machine:
+            with network.hosts(name, 3) as (host, *others), machine_on(host, packages) as machine:
                 parts[name](Site(machine, others))
             print(f"PASSED systemd::{name}", flush=True)
         except (Failure, OSError) as error:

@@ -4,7 +4,7 @@ import contextlib
 import os
 import shutil
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from testbed.network import Host
@@ -112,8 +112,8 @@ class Machine:
 
 
 @contextlib.contextmanager
-def machine_on(host: Host) -> Iterator[Machine]:
-    """Requires a private mount namespace."""
+def machine_on(host: Host, packages: Iterable[Path] = ()) -> Iterator[Machine]:
+    """Requires a private mount namespace. The files of the Debian `packages` replace those of the real machine."""
     disk = host.folder / "disk"
     disk.mkdir()
     output_of("mount", "-t", "tmpfs", "tmpfs", disk)
@@ -123,6 +123,9 @@ def machine_on(host: Host) -> Iterator[Machine]:
     output_of("mount", "-t", "overlay", "-o", layers, "overlay", disk / "root")
     machine = Machine(host, disk / "root", own_cgroup() / f"muster-test-{os.urandom(4).hex()}")
     try:
+        for package in packages:
+            unpack = 'dpkg-deb --fsys-tarfile "$0" | tar --extract --keep-directory-symlink --directory "$1"'
+            output_of("bash", "-o", "pipefail", "-c", unpack, package, machine.root)
         machine.disable_all_units()
         # The real machine may have an agent of its own.
         for folder in ["etc/muster", "var/lib/muster"]:
