@@ -121,6 +121,52 @@ fn a_stopping_coordinator_names_no_successor_that_was_not_agreed() {
 }
 
 #[test]
+fn a_sole_voter_that_stops_does_not_wait_out_the_readmission_of_its_successor() {
+    for seed in seeds(0..20) {
+        let stop = [Cluster::leave, Cluster::retire][usize::from(seed % 2 == 1)];
+        let (mut cluster, pids) = agreed(seed, 2);
+        let old = coordinator(&cluster).expect("there is a coordinator");
+        let other = pids[usize::from(pids[0] == old)];
+        let (name, first) = (
+            cluster.launched(other).name.clone(),
+            cluster.first_life(other),
+        );
+        cluster.run_for(secs(5));
+        cluster.remove(old, name.as_str(), true);
+        must(
+            &mut cluster,
+            secs(10),
+            "it asks for readmission",
+            |cluster| {
+                (cluster.node(old).member(name.as_str())).is_some_and(|of| of.instance > first)
+            },
+        );
+        cluster.run_for(secs(1));
+        stop(&mut cluster, old);
+        must(&mut cluster, ms(1500), "the handover", |cluster| {
+            !cluster.up().contains(&old) && coordinator(cluster) == Some(other)
+        });
+    }
+}
+
+/// The election waits for the first grant of that voter, which the leases of locks do not cover.
+#[test]
+fn jobs_outlast_a_coordinator_that_fails_just_as_a_former_one_votes_again() {
+    for seed in seeds(0..30) {
+        let mut jobs = crate::jobs::Jobs::new(seed, 3, &Default::default());
+        let former = jobs.coordinator();
+        jobs.crash_host(former);
+        jobs.run(secs(20));
+        let leader = jobs.coordinator();
+        jobs.cluster.restart(former);
+        jobs.run(ms(2_400 + 50 * ((seed + 6) % 30)));
+        jobs.crash_host(leader);
+        jobs.run(secs(10));
+        jobs.assert_no_harm("after the second failover");
+    }
+}
+
+#[test]
 fn a_sole_voter_hands_over_while_shards_are_in_use() {
     for stop in [Cluster::leave, Cluster::retire] {
         let mut jobs = crate::jobs::Jobs::new(1, 2, &Default::default());

@@ -54,6 +54,14 @@ impl LeaseLength {
         self.lasts
     }
 
+    /// Call this before a request of a leader that holds its lease. A voter that joins it grants
+    /// only what it needs: the leases of locks would not yet cover an election after a longer grant.
+    pub(super) fn join_holder(&mut self) {
+        if self.heard.is_none() {
+            self.lasts = shortest_lease(self.longest);
+        }
+    }
+
     /// Adapts the length to a lease request. `round_trip` is the round-trip time to the leader, if
     /// known.
     pub(super) fn on_ask(&mut self, ballot: Ballot, round_trip: Option<Duration>, now: Time) {

@@ -69,6 +69,9 @@ impl Consensus {
             let to_leader = self.round_trips[VoterNumber(ballot.pid).place()];
             let to_others = self.survey.least_round_trip(&self.facts, now);
             let round_trip = to_leader.map(|time| time.max(to_others.unwrap_or_default()));
+            if held {
+                self.lease_length.join_holder();
+            }
             self.lease_length.on_ask(ballot, round_trip, now);
             self.leases.set_grant_length(self.lease_length.lasts());
             self.leases.on_ask((ballot, instance), held, now)

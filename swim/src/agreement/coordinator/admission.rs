@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{ActiveTerm, Window};
 use crate::agreement::{Output, RoleContext, Timer};
 use crate::base::ProbeFailure;
-use crate::history::Change;
+use crate::history::{Change, VoterId};
 use crate::members::{Instance, Name, Status};
 
 /// How long a new member waits for others to be admitted with it (design: Dissemination).
@@ -44,6 +44,31 @@ impl ActiveTerm<'_> {
         for name in names {
             self.review(&name, cx);
         }
+        self.readmit_successors(cx);
+    }
+
+    /// A coordinator that stops waits for a successor, while its own holders need it to restart. So
+    /// if only removed members could take over, their wait for readmission ends.
+    fn readmit_successors(&mut self, cx: &RoleContext<'_>) {
+        if self.term.absent.is_empty()
+            || !self.gives_up_the_lead(cx)
+            || !self.voter_candidates(cx).is_empty()
+        {
+            return;
+        }
+        let names = self.term.absent.iter();
+        let waiting = names.filter(|name| self.term.arbitration.is_candidate(name));
+        let records = waiting.filter_map(|name| cx.members.get(name.as_str()));
+        let admissions: Vec<Change> = records
+            .map(|member| &member.statement)
+            .filter(|held| held.status == Status::Alive && held.record.voter != VoterId::NEVER)
+            .map(|held| Change::Up {
+                name: held.record.name.clone(),
+                instance: held.record.instance,
+                removals: self.removals(&held.record.name),
+            })
+            .collect();
+        admissions.into_iter().for_each(|up| self.queue_urgent(up));
     }
 
     pub(super) fn review(&mut self, name: &Name, cx: &mut RoleContext<'_>) {

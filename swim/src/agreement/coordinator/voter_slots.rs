@@ -293,7 +293,7 @@ impl ActiveTerm<'_> {
     }
 
     /// Whether this node must hand over the lead, because it is leaving or can no longer vote.
-    fn gives_up_the_lead(&self, cx: &NodeState<'_>) -> bool {
+    pub(super) fn gives_up_the_lead(&self, cx: &NodeState<'_>) -> bool {
         cx.lifecycle == Lifecycle::Leaving || cx.me.voter == VoterId::NEVER
     }
 
