@@ -215,7 +215,8 @@ impl Joiner {
         let (number, known) = (grant.shard.shard, Arc::downgrade(&grant));
         self.active.insert(number, known.clone());
         (self.state).update(|state| _ = state.grants.insert(number, known));
-        (self.unstarted).push((Instant::now() + self.restarts.delay(number), grant));
+        let start = self.restarts.start_of(number).unwrap_or_else(Instant::now);
+        self.unstarted.push((start, grant));
     }
 
     /// Passes on the shards whose work may start, and returns the time until the next one may.

@@ -134,7 +134,9 @@ impl Drop for OwnedShard {
         if ended_early.is_some() && std::thread::panicking() {
             self.fail("panic");
         }
-        membership.restarts.record(self.number(), ended_early);
+        membership
+            .restarts
+            .record(self.number(), ended_early, Instant::now());
         self.grant.has_work_ended.store(true, Ordering::Release);
         self.grant.stop(LossReason::Released);
     }

@@ -45,6 +45,9 @@ pub(super) struct Trouble {
     /// The longest run that ended in a failure. The first may have worked for days, so it counts
     /// only while there is no other.
     longest_run: Duration,
+    /// Whether it was revoked since its last failure. It must then not go back to that worker,
+    /// which would have to give up a shard again.
+    pub(super) is_revoked: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -88,9 +91,11 @@ impl Trouble {
                 strikes: VecDeque::new(),
                 moves: 0,
                 longest_run: run,
+                is_revoked: false,
             })
         });
         (trouble.last, trouble.count) = (last, trouble.count.saturating_add(1));
+        trouble.is_revoked = false;
         trouble.longest_run = match trouble.count {
             0..=2 => run,
             _ => trouble.longest_run.max(run),
@@ -124,7 +129,7 @@ impl Trouble {
     /// The worker that has tries left.
     pub(super) fn stays_with(&self) -> Option<Serial> {
         let last = self.strikes.back()?;
-        (!last.count.is_multiple_of(TRIES)).then_some(last.worker)
+        (!last.count.is_multiple_of(TRIES) && !self.is_revoked).then_some(last.worker)
     }
 
     /// How often it has used up its tries on this worker.

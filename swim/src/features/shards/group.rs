@@ -347,8 +347,12 @@ impl Group {
     }
 
     pub(super) fn revoke(&mut self, shard: u32, cause: ShardCause) {
-        if let Holder::Owned { revoked, .. } = &mut self.slots[shard as usize].holder {
+        let slot = &mut self.slots[shard as usize];
+        if let Holder::Owned { revoked, .. } = &mut slot.holder {
             revoked.get_or_insert(cause);
+            if let Some(trouble) = &mut slot.trouble {
+                trouble.is_revoked = true;
+            }
         }
     }
 

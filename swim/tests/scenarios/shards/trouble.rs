@@ -100,6 +100,26 @@ fn a_failure_that_all_workers_share_disqualifies_none() {
 }
 
 #[test]
+fn a_shard_that_has_just_failed_once_can_move_to_a_new_worker() {
+    let mut world = World::new(1, 1, 4);
+    world.workers.all[0].broken.extend(0..4);
+    while world.failures()[0] < 4 {
+        world.run(1);
+    }
+    world.workers.all[0].broken.clear();
+    world.run(1_000);
+    assert_eq!((world.loads(), world.failing().len()), (vec![4], 4));
+    let acquired = world.workers.acquired;
+    world.start(1);
+    world.run(2_000);
+    assert_eq!(
+        (world.loads(), world.workers.acquired - acquired),
+        (vec![2, 2], 2)
+    );
+    world.finish();
+}
+
+#[test]
 fn one_failure_moves_nothing() {
     let mut world = World::new(1, 3, 4);
     let (loads, shard) = (world.loads(), world.a_shard_of(0));

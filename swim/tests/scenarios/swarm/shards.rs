@@ -79,10 +79,10 @@ impl Churn {
         for worker in &mut workers.all {
             (worker.is_paused, worker.slowness) = (false, ms(0));
         }
-        // A worker on probation would be held back for minutes.
+        // After three failures, a worker may be on probation, and held back for minutes.
         for number in workers.live() {
             workers.all[number].broken.clear();
-            if workers.all[number].failures > 0 {
+            if workers.all[number].failures >= 3 {
                 workers.kill(cluster, number);
             }
         }
