@@ -868,6 +868,14 @@ muster_status muster_worker_name(const muster_worker *worker,
                                  muster_error **error);
 
 /*
+ Returns the worker's session as the body of `session`, or `MUSTER_STATUS_AGAIN` while it is
+ not in its group. Only a request for an inbox that bypasses `muster_worker_serve` needs it.
+ */
+muster_status muster_worker_session(const muster_worker *worker,
+                                    muster_response **session,
+                                    muster_error **error);
+
+/*
  Returns the next message for a log, or `MUSTER_STATUS_AGAIN`. It is an update from the agent
  (`application/json`), or an error that is retried (`text/plain`). The waits collect them,
  and the last 64 are kept.

@@ -318,6 +318,7 @@ const LATER: [(&str, &[&str]); 5] = [
             "muster_worker_leave",
             "muster_worker_name",
             "muster_worker_serve",
+            "muster_worker_session",
             "muster_worker_take_notice",
             "muster_worker_wait",
             "muster_worker_wait_for_change",

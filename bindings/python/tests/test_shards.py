@@ -8,14 +8,12 @@ import sys
 import threading
 from collections import Counter
 from contextlib import ExitStack
-from typing import Any, Callable, Dict, List, Tuple
+from typing import Any, Callable, Dict, List
 
 import pytest
 
 import muster
 from interrupts import LONG, ctrl_c
-from muster._shards import Backoff
-from muster._waiting import Deadline
 from support import Programs, Sidecar, outlast_a_lease
 from testbed.wait import eventually
 
@@ -99,6 +97,29 @@ def test_shards_and_locks_are_renewed_without_the_gil(sidecar: Sidecar) -> None:
         assert client.shard("g", 0).token == work.running[0].token
 
 
+def test_checking_a_shard_does_not_give_up_the_gil(sidecar: Sidecar) -> None:
+    turns, done, interval = [0], threading.Event(), sys.getswitchinterval()
+
+    def take_turns() -> None:
+        while not done.wait(0.0001):
+            turns[0] += 1
+
+    with sidecar.client().join_shards("g", count=1, work=idle, progress_timeout=600) as worker:
+        (shard,) = eventually(lambda: worker.shards)
+        shard.progress()
+        sys.setswitchinterval(600)
+        try:
+            threading.Thread(target=take_turns).start()
+            before = turns[0]
+            for _ in range(50_000):
+                shard.progress()
+                assert not shard.stop.is_set()
+            assert turns[0] == before
+        finally:
+            sys.setswitchinterval(interval)
+            done.set()
+
+
 @pytest.mark.short_timeouts
 def test_a_worker_works_again_although_the_work_of_a_revoked_shard_hangs(sidecar: Sidecar, caplog: Any) -> None:
     client, unhang, first = sidecar.client(), threading.Event(), {}
@@ -128,29 +149,17 @@ def test_a_worker_that_releases_too_late_loses_all_shards_and_joins_again(sideca
 
 
 @pytest.mark.parametrize("error", [None, RuntimeError("no database"), SystemExit(3)])
-def test_work_that_ends_by_itself_is_logged_and_backs_off(
-    sidecar: Sidecar, caplog: Any, monkeypatch: Any, error: Any
-) -> None:
-    # The token of each run, and the delays that were over when it began.
-    runs: List[Tuple[int, List[float]]] = []
-    delays: List[Tuple[float, Deadline]] = []
-    fail = Backoff.fail
-
-    def recorded(backoff: Backoff, started: float) -> float:
-        delays.append((fail(backoff, started), backoff.deadline))
-        return delays[-1][0]
-
-    monkeypatch.setattr(Backoff, "fail", recorded)
+def test_work_that_ends_by_itself_is_logged_and_runs_again(sidecar: Sidecar, caplog: Any, error: Any) -> None:
+    tokens: List[int] = []
 
     def work(shard: muster.Shard) -> None:
-        runs.append((shard.token, [delay for delay, deadline in delays if deadline.is_over]))
+        tokens.append(shard.token)
         if error is not None:
             raise error
 
     with sidecar.client().join_shards("g", count=1, work=work):
-        eventually(lambda: len(runs) >= 3)
-    (old, newer, newest), waited = zip(*runs[:3])
-    assert waited == ([], [0.1], [0.1, 0.2]) and old < newer < newest
+        eventually(lambda: len(tokens) >= 3)
+    assert tokens[0] < tokens[1] < tokens[2]
     assert ("returned before" if error is None else type(error).__name__) in caplog.text
 
 

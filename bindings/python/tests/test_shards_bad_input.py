@@ -73,6 +73,7 @@ def test_bad_arguments_are_refused(sidecar: Sidecar, bystander: muster.Worker) -
     for misuse in [
         lambda: client.run_shards("", count=2, work=idle),
         lambda: client.run_shards("g", count=2, work=coroutine),
+        lambda: client.run_shards("g", count=-1, work=idle),
         lambda: client.run_shards("g", count=2, work=idle, worker="a", grace=-1),
         lambda: client.shard("g"),
         lambda: client.shard("g", 0, key="k"),

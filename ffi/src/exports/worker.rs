@@ -58,6 +58,14 @@ export! {
         Ok(())
     }
 
+    /// Returns the worker's session as the body of `session`, or `MUSTER_STATUS_AGAIN` while it is
+    /// not in its group. Only a request for an inbox that bypasses `muster_worker_serve` needs it.
+    fn muster_worker_session(worker: Option<&Worker>, session: Out<'_, Response>) -> Status {
+        let known = worker.worker.get()?.session();
+        session.put(Response::of_text(known.ok_or_else(Failure::again)?));
+        Ok(())
+    }
+
     /// Returns the next message for a log, or `MUSTER_STATUS_AGAIN`. It is an update from the agent
     /// (`application/json`), or an error that is retried (`text/plain`). The waits collect them,
     /// and the last 64 are kept.

@@ -49,21 +49,12 @@ class Lines:
         """Whether the agent has accepted the request."""
         return self._handle is not None and bool(_lib.lib.muster_lines_is_agreed(self._handle))
 
-    @property
-    def is_resuming(self) -> bool:
-        """Whether the request holds a lease, and waits for the agent to restart."""
-        return self._handle is not None and bool(_lib.lib.muster_lines_is_resuming(self._handle))
-
     def send(self) -> bool:
         """Sends the request, once. Returns False if the agent cannot accept a connection now."""
         if self._handle is None:
-            self._handle = self._begin(_lib.c_string(self._path))
+            request = _lib.c_string("POST"), _lib.c_string(self._path), _lib.ffi.from_buffer(self._body), len(self._body)
+            self._handle = self.retry.connect("muster_lines", _lib.lib.muster_client_lines, self._client, *request)
         return self._handle is not None
-
-    def _begin(self, path: Any) -> Any:
-        method, body = _lib.c_string("POST"), _lib.ffi.from_buffer(self._body)
-        begin = _lib.lib.muster_client_lines
-        return self.retry.connect("muster_lines", begin, self._client, method, path, body, len(self._body))
 
     def next_now(self) -> Optional[model.Json]:
         """Returns the next line if one is ready."""
@@ -91,20 +82,6 @@ class Lines:
         answer = _lib.lib.muster_lines_answer
         _lib.call_for_status(answer, self._handle, number, status, _lib.ffi.from_buffer(body), len(body))
 
-    def release_shard(self, number: int, token: int) -> None:
-        """Queues the release of one of a worker's shards. ``next_now`` sends it."""
-        _lib.call_for_status(_lib.lib.muster_lines_release_shard, self._handle, number, token)
-
-    def fail_shard(self, number: int, token: int, detail: str) -> None:
-        """Like ``release_shard``, for a shard whose work has failed."""
-        text = _lib.c_string(detail.replace("\0", " ").encode("utf-8", "replace").decode())
-        _lib.call_for_status(_lib.lib.muster_lines_fail_shard, self._handle, number, token, text)
-
-    def leave_shards(self) -> None:
-        """Queues a worker's request to leave its group. ``next_now`` sends it."""
-        if self._handle is not None:
-            _lib.call_for_status(_lib.lib.muster_lines_leave_shards, self._handle)
-
     def connection(self) -> "weakref.ref[Any]":
         """A weak reference to the open connection, which closes with its last strong reference."""
         return weakref.ref(self._handle)
@@ -119,36 +96,6 @@ class Lines:
         handle = self._handle
         if handle is not None:
             _lib.lib.muster_lines_cancel(handle)
-
-
-class LeaseLines(Lines):
-    """A request for shards. A native thread renews it, without the GIL."""
-
-    def _begin(self, path: Any) -> Any:
-        return self.retry.connect("muster_lines", _lib.lib.muster_client_lease, self._client, path)
-
-    @property
-    def lease_left(self) -> float:
-        """The seconds until the lease counts as lost, with the renewals that are still unread."""
-        handle = self._handle
-        return 0.0 if handle is None else int(_lib.lib.muster_lines_lease_left_us(handle)) / 1e6
-
-    def expect_shard_progress(self, number: int, token: int, milliseconds: int) -> None:
-        """Gives up the shard unless this is called again in time."""
-        handle = self._handle
-        if handle is not None:
-            _lib.lib.muster_lines_expect_shard_progress(handle, number, token, milliseconds, _lib.ffi.NULL)
-
-    def is_shard_active(self, number: int, token: int) -> bool:
-        """Whether work on the shard may continue, with the lines that are still unread."""
-        handle = self._handle
-        return handle is not None and bool(_lib.lib.muster_lines_shard_is_active(handle, number, token))
-
-    def stop_renewing(self) -> None:
-        """Lets the lease expire, while the request stays open."""
-        handle = self._handle
-        if handle is not None:
-            _lib.lib.muster_lines_stop_renewing(handle)
 
 
 def _parse(line: Any) -> Any:

@@ -26,6 +26,37 @@ OK, AGAIN, TIMEOUT, INTERRUPTED, ENDED = range(5)
 CHECK_INTERVAL = 0.1
 
 
+class HoldingGil:
+    """The functions of ``lib``, called without giving up the GIL, which cffi cannot do. Use it only
+    for functions that return immediately."""
+
+    def __getattr__(self, name: str) -> Any:
+        function = getattr(lib, name)
+        with contextlib.suppress(ImportError):  # Python can be built without ctypes.
+            function = _holding_gil(function)
+        setattr(self, name, function)
+        return function
+
+
+def _holding_gil(function: Any) -> Callable[..., Any]:
+    ctypes: Any = import_module("ctypes")
+    signature, cast = ffi.typeof(function), ffi.cast
+
+    def type_of(kind: Any) -> Any:
+        if kind.kind in ("pointer", "void"):
+            return ctypes.c_size_t if kind.kind == "pointer" else None
+        return getattr(ctypes, f"c_{'int' if int(cast(kind, -1)) < 0 else 'uint'}{8 * ffi.sizeof(kind)}")
+
+    prototype = ctypes.PYFUNCTYPE(*map(type_of, [signature.result, *signature.args]))
+    native, returns_pointer = prototype(int(cast("uintptr_t", function))), signature.result.kind == "pointer"
+
+    def call(*arguments: Any) -> Any:
+        result = native(*[int(cast("uintptr_t", one)) for one in arguments])
+        return cast(signature.result, result) if returns_pointer else result
+
+    return call
+
+
 def text(pointer: Any) -> str:
     """Decodes a C string."""
     value: bytes = ffi.string(pointer)
@@ -101,10 +132,10 @@ def call_for_status(function: Any, *arguments: Any) -> int:
     raise exception_for(status, error[0])
 
 
-def try_for_handle(kind: str, function: Any, *arguments: Any) -> Tuple[int, Any]:
+def try_for_handle(kind: str, function: Any, *arguments: Any, library: Any = lib) -> Tuple[int, Any]:
     """Calls a function that returns a handle. The handle is None if the status means "call
     again"."""
-    free = getattr(lib, kind + "_free")
+    free = getattr(library, kind + "_free")
     place, error = ffi.new(kind + " **"), ffi.new("muster_error **")
     owned: List[Any] = []
     # A signal handler may raise after any call. So a single call both creates the handle's owner
@@ -207,10 +238,10 @@ def with_reuse(client: Any) -> Any:
     return call_for_handle("muster_client", lib.muster_client_with_reuse, client)
 
 
-def bytes_of(response: Any) -> bytes:
+def bytes_of(response: Any, library: Any = lib) -> bytes:
     """The body of a response."""
-    length = lib.muster_response_length(response)
-    return bytes(ffi.buffer(lib.muster_response_body(response), length))
+    length = library.muster_response_length(response)
+    return bytes(ffi.buffer(library.muster_response_body(response), length))
 
 
 def header_of(response: Any, name: str) -> Optional[str]:
@@ -219,12 +250,12 @@ def header_of(response: Any, name: str) -> Optional[str]:
     return None if value == ffi.NULL else text(value)
 
 
-def body_of(response: Any) -> Any:
+def body_of(response: Any, library: Any = lib) -> Any:
     """The body of a response: parsed if it is JSON, None if it is empty, and otherwise a string."""
-    content = bytes_of(response)
+    content = bytes_of(response, library)
     if not content:
         return None
-    if text(lib.muster_response_media_type(response)) == "application/json":
+    if text(library.muster_response_media_type(response)) == "application/json":
         with contextlib.suppress(ValueError):  # Invalid JSON is returned as a string.
             return json.loads(content)
     return content.decode("utf-8", "replace")

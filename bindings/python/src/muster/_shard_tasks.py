@@ -8,7 +8,7 @@ from types import TracebackType
 from typing import Any, Awaitable, Callable, Coroutine, Mapping, Optional, Set, Type
 
 from . import _lib, _operations
-from ._shard_session import Ownership
+from ._membership import Ownership
 from ._shards import BaseWorker, OwnedShard, Slot, failure_answer
 from ._tasks import Call, Lost, any_readable
 from .errors import MusterError, UsageError, WrongUse
@@ -42,7 +42,7 @@ class Worker(BaseWorker[Shard, Call]):
         for function in work, *answers.values():
             if not callable(function):
                 raise UsageError(f"{function!r} is not callable: pass a coroutine function")
-        super().__init__(client, group, path, answers, Call, release_timeout, progress_timeout)
+        super().__init__(client, group, path, answers, Call, progress_timeout)
         self._work, self._check = work, check
         self._runner: Optional[asyncio.Task[None]] = None
         self._tasks: Set[asyncio.Task[None]] = set()
@@ -91,8 +91,7 @@ class Worker(BaseWorker[Shard, Call]):
         try:
             await self.wait()
         except asyncio.CancelledError:
-            for task in self._tasks:
-                task.cancel()
+            self._cancel_work()
             raise
 
     async def _run(self, accepted: "asyncio.Future[None]") -> None:
@@ -109,8 +108,7 @@ class Worker(BaseWorker[Shard, Call]):
                 # `asyncio.run` cancels all tasks. The request must stay open while work is running.
                 self.leave()
 
-    def _abandon(self) -> None:
-        super()._abandon()
+    def _cancel_work(self) -> None:
         for task in self._tasks:
             task.cancel()
 

@@ -10,7 +10,7 @@ from typing import Any, Callable, Mapping, Optional
 from . import _lib, _operations
 from ._calls import Call
 from ._locks import Lost
-from ._shard_session import Ownership
+from ._membership import Ownership
 from ._shards import BaseWorker, OwnedShard, Slot, failure_answer
 from ._waiting import Closing, Deadline
 from .errors import MusterError, UsageError, WrongUse
@@ -56,7 +56,7 @@ class Worker(BaseWorker[Shard, Call], Closing):
                     "coroutine functions"
                 )
         check()
-        super().__init__(client, group, path, answers, Call, release_timeout, progress_timeout)
+        super().__init__(client, group, path, answers, Call, progress_timeout)
         self._work = work
         self._accepted, self._done = threading.Event(), threading.Event()
         self._local = threading.local()

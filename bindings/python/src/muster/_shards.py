@@ -1,10 +1,9 @@
-"""The logic of a shard worker, which the thread and the asyncio implementation share."""
+"""Runs the work and the handlers of a shard worker, for the thread and the asyncio implementation."""
 
 from __future__ import annotations
 
 import logging
 import os
-import time
 import zlib
 from collections import deque
 from typing import Any, Callable, Dict, Generic, List, Mapping, Optional, Tuple, Type, TypeVar
@@ -12,33 +11,20 @@ from typing import Any, Callable, Dict, Generic, List, Mapping, Optional, Tuple,
 from . import _operations, model
 from ._calls import MAX_CONCURRENT, Offer, Offers
 from ._locks import progress_milliseconds
-from ._retries import RETRY_DELAY, is_transient
-from ._shard_session import Ownership, Session, log, tokens_of
+from ._membership import Change, Membership, Ownership
+from ._retries import RETRY_DELAY
 from ._waiting import Bell, Deadline
-from .errors import Denied, MusterError, Refused, UsageError, WrongUse
+from .errors import MusterError, Refused, UsageError, WrongUse
+
+log = logging.getLogger("muster.shards")
 
 ShardT = TypeVar("ShardT", bound="OwnedShard")
 CallT = TypeVar("CallT", bound=Offer)
 
-#: The first delay before work is restarted or the group is joined again, in seconds.
-FIRST_DELAY = 0.1
-
-#: The longest delay before work is restarted, in seconds.
-MAX_WORK_DELAY = 10.0
-
-#: The longest delay before the group is joined again, in seconds.
-MAX_JOIN_DELAY = 2.0
-
-#: Work or a session that lasts this many seconds resets its back-off.
-STABLE_AFTER = 10.0
-
 #: How long a leaving worker whose work has ended waits for the agent, in seconds.
 LEAVE_TIMEOUT = 2.0
 
-#: The agent's default for ``release_timeout``, in seconds.
-RELEASE_TIMEOUT = 30.0
-
-#: How long one step may spend on starting work before it reads the stream again, in seconds.
+#: How long one step may spend on starting work before it does anything else, in seconds.
 START_BUDGET = 0.02
 
 
@@ -75,34 +61,15 @@ class OwnedShard:
         return f"<shard {self.group}/{self.number} with token {self.token}>"
 
 
-class Backoff:
-    """A delay that doubles with each attempt that ends early."""
-
-    def __init__(self, limit: float) -> None:
-        self._limit, self._delay = limit, 0.0
-        self.deadline = Deadline(0)
-
-    def fail(self, started: float) -> float:
-        """Starts and returns the next delay. ``started`` is when the attempt began."""
-        if time.monotonic() - started >= STABLE_AFTER:
-            self._delay = 0.0
-        self._delay = min(self._limit, max(FIRST_DELAY, 2 * self._delay))
-        self.deadline = Deadline(self._delay)
-        return self._delay
-
-
 class Slot(Generic[ShardT]):
     """An owned shard, and what is running for it."""
 
-    def __init__(self, shard: ShardT) -> None:
-        self.shard = shard
-        self.started = 0.0
+    def __init__(self, shard: ShardT, ownership: Ownership) -> None:
+        self.shard, self.ownership = shard, ownership
         #: The number of running handlers, plus one while the work runs.
-        self.users = 0
-        #: Whether the work has ended or will never start. No call is accepted from then on.
+        self.users = 1
+        #: Whether the work has ended. No call is accepted from then on.
         self.is_finished = False
-        #: The exception with which the work has ended.
-        self.failure: Optional[str] = None
 
 
 class BaseWorker(Generic[ShardT, CallT]):
@@ -116,24 +83,18 @@ class BaseWorker(Generic[ShardT, CallT]):
         path: str,
         answers: Mapping[str, Callable[[ShardT, CallT], Any]],
         call_type: Type[CallT],
-        release_timeout: Optional[float],
         progress_timeout: Optional[float],
     ) -> None:
         self.group = group
         self._progress_ms = progress_milliseconds(progress_timeout)
-        self._release_timeout = RELEASE_TIMEOUT if release_timeout is None else release_timeout
-        #: After a loss, when work that is still running counts as hung.
-        self._stuck = Deadline(None)
         self._client, self._path, self._process = client, path, os.getpid()
         self._answers, self._call_type = dict(answers), call_type
         self._bell = Bell()
-        self._session: Optional[Session] = None
-        self._joined_at = 0.0
+        self._membership: Optional[Membership] = None
         self._name: Optional[str] = None
-        self._rejoin = Backoff(MAX_JOIN_DELAY)
+        #: The session to which the inboxes belong.
+        self._session: Optional[str] = None
         self._slots: Dict[int, Slot[ShardT]] = {}
-        self._unstarted: Dict[int, Slot[ShardT]] = {}
-        self._backoffs: Dict[int, Backoff] = {}
         #: Work and handlers that have ended: the slot, whether it was work, and its exception.
         self._ended: deque[Tuple[Slot[ShardT], bool, Optional[BaseException]]] = deque()
         self._inboxes: Dict[str, Offers[CallT]] = {}
@@ -194,121 +155,102 @@ class BaseWorker(Generic[ShardT, CallT]):
     def _step(self) -> None:
         """Does everything that is due. Sets ``_is_over`` when the worker has ended."""
         self._bell.clear()
-        if self._session is None:
-            self._is_over = self._wants_to_leave
-            if self._is_over or not self._rejoin.deadline.is_over:
-                return
-            self._session = Session(self._client, self.group, self._path)
-            self._joined_at = time.monotonic()
-        session = self._session
-        if not self._is_lost:
-            try:
-                self._advance(session)
-            except Exception as error:
-                self._on_error(session, error)
-        if session.reason is not None and not self._is_lost:
-            self._on_lost(session)
-        if self._is_lost:
-            self._collect(session)
-            if self._slots and self._stuck.is_over:
-                self._abandon()
-        if not self._slots and (self._is_lost or self._has_left(session)):
-            session.close()
+        try:
+            if self._membership is None and not self._wants_to_leave:
+                self._membership = Membership(self._client, self.group, self._path, self._progress_ms)
+            self._is_over = self._membership is None or self._advance(self._membership)
+        except Exception as error:
+            self._fail(error)
+        if self._is_over:
+            self._abandon()
             self._inboxes.clear()
-            self._session, self._is_lost = None, False
-            self._is_over = self._wants_to_leave
+            if self._membership is not None:
+                self._membership.close()
 
-    def _advance(self, session: Session) -> None:
+    def _advance(self, membership: Membership) -> bool:
+        """Returns whether the worker has left."""
         if self._wants_to_leave and not self._is_leaving:
             self._is_leaving = True
-            session.lines.leave_shards()
-            self._stop_all(session)
-            if session.lines.descriptor is None:
-                session.lose("closed")
-        while session.reason is None and not session.has_left:
-            line = session.read()
-            if line is None:
+            membership.leave()
+            for slot in self._slots.values():
+                slot.shard.stop.set()
+        self._collect()
+        budget = Deadline(START_BUDGET)
+        while not budget.is_over:
+            try:
+                change = membership.next_change()
+            finally:
+                self._name = membership.name or self._name
+                for notice in membership.notices():
+                    self._on_notice(notice)
+            if change is None:
                 break
-            self._on_line(session, line)
-            if line["state"] == "renewed":
-                # While other threads compete for the GIL, there may always be another one.
-                break
-        if session.reason is None:
-            self._collect(session)
-            self._receive_calls(session)
-            self._start_due(session)
+            self._on_change(change)
+        self._receive_calls(None if self._is_lost or self._error else membership.session)
+        if self._is_leaving and not self._slots:
+            self._leave_deadline = self._leave_deadline or Deadline(LEAVE_TIMEOUT)
+        return membership.has_left or (self._leave_deadline is not None and self._leave_deadline.is_over)
 
-    def _on_line(self, session: Session, line: model.Json) -> None:
-        if line["state"] == "joined":
-            self._name = session.worker
-        elif line["state"] == "acquired":
-            for number, token in tokens_of(line).items():
+    def _on_change(self, change: Change) -> None:
+        slot = self._slots.get(change.number)
+        if change.ownership is None:
+            if slot is not None and slot.shard.token == change.token:
+                slot.shard.stop.set()
+        elif self._is_leaving:
+            change.ownership.release()
+        else:
+            if slot is not None:
                 # A shard whose work has stalled can come back while that work still runs.
-                if number not in self._slots or self._slots[number].shard.token != token:
-                    ownership = Ownership(session, number, token, self._progress_ms)
-                    slot = Slot(self._new_shard(number, token, ownership))
-                    self._slots[number] = self._unstarted[number] = slot
-                    if self._is_leaving:
-                        self._stop(session, slot)
-        elif line["state"] == "revoke":
-            for number, token in tokens_of(line).items():
-                if session.owned.get(number) == token:
-                    if line.get("reason") == "stalled":
-                        log.error("giving up %s: %s", self._slots[number].shard, line.get("detail"))
-                    self._stop(session, self._slots[number])
+                self._release(slot)
+            slot = Slot(self._new_shard(change.number, change.token, change.ownership), change.ownership)
+            self._slots[change.number] = slot
+            self._start_work(slot)
 
-    def _on_error(self, session: Session, error: Exception) -> None:
-        problem = error.problem if isinstance(error, Refused) else None
-        lacks_access = isinstance(error, Denied) and self._name is None
-        if lacks_access or not (is_transient(error) or problem == "stale-token"):
-            self._error, self._wants_to_leave = error, True
-            if self._name is not None:
-                log.error("leaving the shard group %s: %s", self.group, error)
-        session.lose(problem or "agent-gone")
+    def _on_notice(self, notice: "model.Json | str") -> None:
+        # The library tries to join again only when all work has ended, or counts as hung.
+        if isinstance(notice, str):
+            self._abandon()
+            log.warning("cannot join %s; trying again: %s", self.group, notice)
+        elif notice["state"] == "joined" and self._is_lost:
+            self._abandon()
+        elif notice["state"] == "waiting":
+            log.info("waiting for shards of %s: %s", self.group, notice.get("detail"))
+        elif notice["state"] == "revoke" and notice.get("reason") == "stalled":
+            for one in notice["shards"]:
+                log.error("giving up <shard %s/%d with token %d>: %s", self.group, one["shard"], one["token"], notice.get("detail"))
+        elif notice["state"] in ("lost", "refused"):
+            self._is_lost = True
+            if self._slots:
+                log.warning("lost %d shards of %s: %s", len(self._slots), self.group, notice.get("reason"))
+            elif not self._wants_to_leave:
+                log.warning("cannot join %s: %s", self.group, notice.get("reason"))
 
-    def _on_lost(self, session: Session) -> None:
-        # The request stays open but unread until the work has ended, so the shards move either
-        # then or when the lease expires.
-        self._is_lost = True
-        session.lines.stop_renewing()
-        self._stuck = Deadline(session.until_expiry + self._release_timeout)
-        self._inboxes.clear()
-        self._inbox_pauses.clear()
-        delay = self._rejoin.fail(self._joined_at)
-        if self._slots:
-            log.warning("lost %d shards of %s: %s", len(self._slots), self.group, session.reason)
-        elif not self._wants_to_leave:
-            log.warning("cannot join %s (%s); retry in %.1f s", self.group, session.reason, delay)
-        self._stop_all(session)
+    def _fail(self, error: Exception) -> None:
+        self._error = self._error or error
+        if self._name is not None:
+            log.error("leaving the shard group %s: %s", self.group, error)
+        self.leave()
 
     def _abandon(self) -> None:
         """Stops waiting for work that hangs. Its lease has long expired."""
-        stuck = ", ".join(f"{self.group}/{number}" for number in sorted(self._slots))
-        log.error("the work of %s has ignored `stop` and seems to hang; no longer waiting for it", stuck)
-        self._slots.clear()
-
-    def _has_left(self, session: Session) -> bool:
-        if self._is_leaving and self._leave_deadline is None:
-            self._leave_deadline = Deadline(LEAVE_TIMEOUT)
-        deadline = self._leave_deadline
-        return session.has_left or (deadline is not None and deadline.is_over)
-
-    def _stop_all(self, session: Session) -> None:
+        self._is_lost = False
+        self._collect()
+        if self._slots:
+            stuck = ", ".join(f"{self.group}/{number}" for number in sorted(self._slots))
+            log.error("the work of %s has ignored `stop` and seems to hang; no longer waiting for it", stuck)
+            self._cancel_work()
         for slot in list(self._slots.values()):
-            self._stop(session, slot)
+            self._release(slot)
 
-    def _stop(self, session: Session, slot: Slot[ShardT]) -> None:
+    def _cancel_work(self) -> None:
+        """Interrupts all work and handlers, if that is possible."""
+
+    def _release(self, slot: Slot[ShardT]) -> None:
         slot.shard.stop.set()
-        if self._unstarted.pop(slot.shard.number, None) is not None:
-            slot.is_finished = True
-            self._release_if_idle(session, slot)
+        del self._slots[slot.shard.number]
+        slot.ownership.release()
 
-    def _release_if_idle(self, session: Session, slot: Slot[ShardT]) -> None:
-        if slot.is_finished and not slot.users:
-            del self._slots[slot.shard.number]
-            session.release(slot.shard.number, slot.failure)
-
-    def _collect(self, session: Session) -> None:
+    def _collect(self) -> None:
         while self._ended:
             slot, is_work, error = self._ended.popleft()
             if self._slots.get(slot.shard.number) is not slot:
@@ -318,56 +260,44 @@ class BaseWorker(Generic[ShardT, CallT]):
                 self._on_work_ended(slot, error)
             elif error is not None:
                 log.error("a handler of %s failed", slot.shard, exc_info=error)
-            self._release_if_idle(session, slot)
+            if not slot.users:
+                self._release(slot)
 
     def _on_work_ended(self, slot: Slot[ShardT], error: Optional[BaseException]) -> None:
         shard, slot.is_finished = slot.shard, True
         if not shard.stop.is_set():
             shard.stop.set()
-            slot.failure = None if error is None else failure_answer(error).decode()
-            backoff = self._backoffs.setdefault(shard.number, Backoff(MAX_WORK_DELAY))
+            if error is not None:
+                slot.ownership.fail(failure_answer(error).decode())
             log.log(
                 logging.WARNING if error is None else logging.ERROR,
-                "the work of %s %s; releasing the shard, and delaying its next run by %.1f s",
+                "the work of %s %s; releasing the shard, and delaying its next run",
                 shard,
                 "returned before `stop` was set" if error is None else "failed",
-                backoff.fail(slot.started),
                 exc_info=error,
             )
         elif error is not None:
             log.error("the work of %s failed while it was stopping", shard, exc_info=error)
 
-    def _delay(self, number: int) -> float:
-        backoff = self._backoffs.get(number)
-        return 0.0 if backoff is None else backoff.deadline.left
-
-    def _start_due(self, session: Session) -> None:
-        budget = Deadline(START_BUDGET)
-        for number, slot in list(self._unstarted.items()):
-            if budget.is_over or session.reason is not None:
-                return
-            if not self._delay(number):
-                del self._unstarted[number]
-                slot.started = time.monotonic()
-                slot.users += 1
-                slot.shard.progress()
-                self._start_work(slot)
-
-    def _receive_calls(self, session: Session) -> None:
-        if session.id is None:
+    def _receive_calls(self, session: Optional[str]) -> None:
+        if session != self._session:
+            self._session = session
+            self._inboxes.clear()
+            self._inbox_pauses.clear()
+        if session is None:
             return
         for topic in self._answers:
             if topic in self._inbox_pauses and not self._inbox_pauses[topic].is_over:
                 continue
             self._inbox_pauses.pop(topic, None)
             if topic not in self._inboxes:
-                inbox = Offers(self._client, topic, self._call_type, MAX_CONCURRENT, session.id)
+                inbox = Offers(self._client, topic, self._call_type, MAX_CONCURRENT, session)
                 self._inboxes[topic] = inbox
             try:
                 is_drained = self._drain(self._inboxes[topic])
             except MusterError as error:
                 if isinstance(error, Refused) and error.problem == "invalid-request":
-                    raise
+                    self._fail(error)
                 del self._inboxes[topic]
                 is_drained = False
             if not is_drained:
@@ -378,7 +308,7 @@ class BaseWorker(Generic[ShardT, CallT]):
         released: that call has not begun, so the agent offers it again or forwards it."""
         while (call := inbox.next_now()) is not None:
             slot = None if call.shard is None else self._slots.get(call.shard)
-            if slot is None or slot.is_finished:
+            if slot is None or slot.is_finished or slot.ownership.reason == "not-renewed":
                 return False
             slot.users += 1
             self._start_handler(slot, call.defer())
@@ -386,24 +316,17 @@ class BaseWorker(Generic[ShardT, CallT]):
 
     def _awaited(self) -> Tuple[List[int], Deadline]:
         """The next step is due when a descriptor is readable or the deadline has passed."""
-        descriptors, session = [self._bell.descriptor], self._session
-        if session is None:
-            return descriptors, self._rejoin.deadline
-        if self._is_lost:
-            return descriptors, self._stuck
-        if session.lines.descriptor is not None:
-            descriptors.append(session.lines.descriptor)
-        timeouts = [session.timeout, *map(self._delay, self._unstarted)]
-        if self._leave_deadline is not None and not self._slots:
-            timeouts.append(self._leave_deadline.left)
+        descriptors = [self._bell.descriptor]
+        if self._membership is not None:
+            descriptors.append(self._membership.descriptor)
+        timeouts = [] if self._leave_deadline is None else [self._leave_deadline.left]
         timeouts += [pause.left for pause in self._inbox_pauses.values()]
         for topic, inbox in self._inboxes.items():
             if inbox.lines.descriptor is None:
                 timeouts.append(RETRY_DELAY)
             elif topic not in self._inbox_pauses:
                 descriptors.append(inbox.lines.descriptor)
-        earliest = min((one for one in timeouts if one is not None), default=None)
-        return descriptors, Deadline(earliest)
+        return descriptors, Deadline(min(timeouts, default=None))
 
 
 def failure_answer(error: BaseException) -> bytes:

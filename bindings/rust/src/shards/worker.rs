@@ -154,6 +154,12 @@ impl Worker {
         self.state.with(|state| state.name.clone()).ok()?
     }
 
+    /// The session for [`Client::shard_inbox`], while the worker is in its group. It changes with
+    /// each join.
+    pub fn session(&self) -> Option<String> {
+        self.state.with(|state| state.session.clone()).ok()?
+    }
+
     /// The next shard if one is ready. The inner `None` means that the worker has left.
     pub(crate) fn take_shard(&self) -> Result<Option<Option<OwnedShard>>, Error> {
         loop {

@@ -231,6 +231,9 @@ static void end_worker(void) {
     OK(muster_worker_name(worker, &text, &error));
     SAME(muster_response_body(text), "w1");
     muster_response_free(text);
+    OK(muster_worker_session(worker, &text, &error));
+    CHECK(muster_response_length(text) > 0);
+    muster_response_free(text);
     OK(muster_worker_take_notice(worker, &text, &error));
     muster_response_free(text);
     muster_worker_leave(worker);
