@@ -100,6 +100,32 @@ impl Databases {
         ))
     }
 
+    /// Starts the primary on host 1 with these further settings, and two replicas.
+    fn start_all(&self, more: &str) -> (Running, [Running; 2]) {
+        let settings = "listen_addresses = '*'\nunix_socket_directories = ''\nfsync = off\n\
+                        shared_buffers = 8MB";
+        let script = format!(
+            "initdb --no-sync --auth=trust -U postgres
+             echo \"{settings}\n{more}\" >>$PGDATA/postgresql.conf
+             printf 'host %s all all trust\\n' all replication >>$PGDATA/pg_hba.conf"
+        );
+        stdout(&mut self.shell(1, &script));
+        let first = self.start(1, "touch");
+        self.await_primary(1);
+        let replicas = [2, 3].map(|host| self.start(host, "pg_basebackup"));
+        self.await_waiter("1. n2, priority 8\n  2. n3, priority 7\n");
+        (first, replicas)
+    }
+
+    /// Moves the lock from host 1 to host 2, and returns the exit status of the former.
+    fn switch_over(&self, first: &mut Running) -> Option<i32> {
+        let admin = self.cluster.host(HOSTS);
+        let moved = admin.muster(&["locks", "--move", "db", "--to", "n2"]);
+        moved.expect("the replica takes over");
+        self.await_primary(2);
+        first.wait().code()
+    }
+
     fn sql(&self, host: usize, statement: &str) -> Result<String, String> {
         let mut psql = self.shell(host, "exec psql -XAtqd postgres -c \"$0\"");
         attempt(psql.arg(statement)).map(|text| text.trim().to_owned())
@@ -145,19 +171,7 @@ impl Databases {
 #[test]
 fn a_switchover_and_a_failover_choose_a_current_replica_and_keep_the_writes() {
     let db = Databases::new();
-    let settings =
-        "listen_addresses = '*'\nunix_socket_directories = ''\nfsync = off\nshared_buffers = 8MB";
-    stdout(&mut db.shell(
-        1,
-        &format!(
-        "initdb --no-sync --auth=trust -U postgres; echo \"{settings}\" >>$PGDATA/postgresql.conf
-         printf 'host %s all all trust\\n' all replication >>$PGDATA/pg_hba.conf"
-    ),
-    ));
-    let mut first = db.start(1, "touch");
-    db.await_primary(1);
-    let _replicas = [2, 3].map(|host| db.start(host, "pg_basebackup"));
-    db.await_waiter("1. n2, priority 8\n  2. n3, priority 7\n");
+    let (mut first, _replicas) = db.start_all("");
 
     let session = "(echo 'INSERT INTO t VALUES (1);'; sleep 600) | psql -X postgres";
     let client = Running::start(&mut db.shell(1, session));
@@ -212,4 +226,23 @@ fn a_switchover_and_a_failover_choose_a_current_replica_and_keep_the_writes() {
         .impose(&[Cut::Incoming(vec![2]), Cut::Outgoing(vec![2])]);
     db.await_primary(3);
     assert_eq!(db.sql(3, "SELECT sum(n) FROM t").unwrap(), "3");
+}
+
+#[test]
+fn a_replica_that_is_cut_off_does_not_keep_the_primary_from_stopping() {
+    let db = Databases::new();
+    let (mut first, _replicas) = db.start_all("");
+    (db.cluster.network()).impose(&[Cut::Incoming(vec![3]), Cut::Outgoing(vec![3])]);
+    assert_eq!(db.switch_over(&mut first), Some(123), "it was not killed");
+}
+
+#[test]
+fn a_replica_takes_over_from_a_primary_that_never_completes_its_shutdown() {
+    let db = Databases::new();
+    let archive = "archive_mode = on\narchive_command = 'test ! -e hangs || sleep 600'";
+    let (mut first, _replicas) = db.start_all(archive);
+    stdout(&mut db.shell(1, "touch $PGDATA/hangs"));
+    // The shutdown archives the last segment only if that is not empty.
+    db.sql(1, "INSERT INTO t VALUES (1)").unwrap();
+    assert_eq!(db.switch_over(&mut first), Some(137), "it was killed");
 }
