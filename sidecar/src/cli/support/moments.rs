@@ -56,6 +56,10 @@ fn calendar(text: &str, now: &Zoned) -> Option<Timestamp> {
         && words[0].bytes().all(|byte| byte.is_ascii_alphabetic())
         && days_ahead(words[0]).is_none();
     let weekday = is_named.then(|| words.remove(0).to_ascii_lowercase());
+    if let Some((time, offset)) = words.last().and_then(|last| split_offset(last)) {
+        words.pop();
+        words.extend([time, offset]);
+    }
     let zone = words
         .last()
         .filter(|_| words.len() > 1)
@@ -77,7 +81,10 @@ fn calendar(text: &str, now: &Zoned) -> Option<Timestamp> {
         (None, Some(day)) => (date(day)?, true),
         (None, None) => (today, false),
     };
+    // The parser of times also accepts a date and an offset, and ignores them.
+    let is_bare = |time: &str| time.bytes().all(|byte| b"0123456789:.,".contains(&byte));
     let time: Time = match time {
+        Some(time) if !is_bare(time) => return None,
         Some(time) => format!("{}{time}", if time.find(':') == Some(1) { "0" } else { "" })
             .parse()
             .ok()?,
@@ -93,6 +100,12 @@ fn calendar(text: &str, now: &Zoned) -> Option<Timestamp> {
     });
     let found = zone.to_timestamp(DateTime::from_parts(date, time)).ok();
     found.filter(|_| weekday.is_none_or(|weekday| name.starts_with(&weekday)))
+}
+
+/// Separates a time of day from an offset that follows it without a space.
+fn split_offset(word: &str) -> Option<(&str, &str)> {
+    let colon = word.find(':').filter(|_| !word.starts_with(['+', '-']))?;
+    Some(word.split_at(colon + word[colon..].find(['+', '-', 'Z', 'z'])?))
 }
 
 fn days_ahead(word: &str) -> Option<i64> {
@@ -154,6 +167,7 @@ mod tests {
                     "60 min ago",
                     "12:00",
                     "@1767351600",
+                    "2026-01-02T12+01",
                 ],
                 "2026-01-02T11:00",
             ),
@@ -173,6 +187,15 @@ mod tests {
                     "2026-01-02 04:04:00 +0100",
                     "2026-01-02 04:04 CET",
                     "2026-01-02 05:04 CEST",
+                    "2026-01-02T04:04:00+01:00",
+                    "2026-01-01T22:04:00.000-05:00",
+                    "2026-01-02 04:04:00+01:00",
+                    "2026-01-02t04:04+0100",
+                    "2026-01-02T04:04+01:00[Europe/Berlin]",
+                    "2026-01-02T03:04:00Z",
+                    "Fri 2026-01-02 04:04+01",
+                    "05:04+02:00",
+                    "03:04Z",
                 ],
                 "2026-01-02T03:04",
             ),
@@ -188,6 +211,8 @@ mod tests {
             "Mon 2026-01-02",
             "25:00",
             "2026-01-02 03:04 Nowhere",
+            "2026-01-02 03:04+01:00 UTC+2",
+            "03:04+01:00 UTC",
             "@x",
             "12",
         ] {
