@@ -38,7 +38,7 @@ fn difference(setting: &AgreedSetting) -> Option<String> {
     let source = match (&setting.source, setting.is_source_absent) {
         (Some(name), true) => format!("the absent member {name}; `muster remove {name}` ends that"),
         (Some(name), false) => name.to_string(),
-        (None, _) => "another member".to_owned(),
+        (None, _) => "another member, now or until recently".to_owned(),
     };
     let (name, own, effective) = (setting.name, human(setting.own), human(setting.effective));
     (own != effective)

@@ -246,7 +246,8 @@ pub enum LockError {
     /// The timeout passed before a new coordinator knew whether the lock is free.
     #[error(
         "timed out waiting for lock {0:?}: the coordinator is new, and waits until the previous \
-         holder reports or its lease expires; try again in a few seconds"
+         holder reports or its lease expires; try again later, after at most the longest lease \
+         that the timing or a recovery has allowed"
     )]
     Unsure(Name),
     /// The cluster has too many locks.

@@ -31,8 +31,8 @@ pub(super) fn check(incidents: &[Incident], tolerance_ms: Option<u64>) -> Option
         .collect();
     let (longest, incident) = close.iter().max_by_key(|(ms, _)| *ms)?;
     let found = format!(
-        "{} of the last 7 days came close to the outage tolerance of {}; the longest lasted \
-         about {longest} ms, on {} at {}",
+        "{} of the last 7 days came close to the outage tolerance of {}, or exceeded it; the \
+         longest lasted about {longest} ms, on {} at {}",
         match close.len() {
             1 => "1 outage".to_owned(),
             count => format!("{count} outages"),

@@ -131,7 +131,7 @@ fn plan(status: &Status, members: &[Member], survivors: &[String], style: Style)
     let is_removed = |member: &&Member| matches!(member.verdict.as_deref(), Some("dead" | "left"));
     for member in members.iter().filter(|member| !is_removed(member)) {
         let named = survivors.contains(&member.name);
-        let answers = matches!(&*member.state, "alive" | "suspect" | "degraded");
+        let answers = matches!(&*member.state, "alive" | "degraded");
         let (outcome, tone) = match (named, answers) {
             (true, true) => ("a survivor", Tone::Good),
             (true, false) => ("a survivor, but is not responding: rejected", Tone::Bad),

@@ -25,7 +25,7 @@ fn plan_lists_survivors_abandoned_members_and_objections() {
         member("n1", "alive"),
         member("n2", "alive"),
         member("n3", "unreachable"),
-        member("n4", "unreachable"),
+        member("n4", "suspect"),
     ];
     let survivors = ["n1", "n3", "n9"].map(str::to_owned);
     assert_eq!(
@@ -39,7 +39,7 @@ fn plan_lists_survivors_abandoned_members_and_objections() {
             "n1    127.0.0.1:7001  alive        up       a survivor",
             "n2    127.0.0.1:7001  alive        up       abandoned, but is responding: rejected",
             "n3    127.0.0.1:7001  unreachable  up       a survivor, but is not responding: rejected",
-            "n4    127.0.0.1:7001  unreachable  up       abandoned",
+            "n4    127.0.0.1:7001  suspect      up       abandoned",
             "n9 is not a known member, so recovery would be rejected.",
             "",
         ]
