@@ -618,7 +618,7 @@ export interface HistoryRecord {
   app?: string;
   /** The app's attachment. */
   attachment?: bigint;
-  /** For a suspicion: the agent that has recorded it. */
+  /** For a suspicion, or the crash of a local app: the agent that has recorded it. */
   by?: string;
   /** Why it happened. */
   cause?: string;

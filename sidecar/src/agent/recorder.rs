@@ -15,6 +15,9 @@ use crate::shapes::{self, Event};
 /// For this long after it has found a member, an agent learns of things that happened earlier.
 const CATCH_UP: Duration = Duration::from_secs(1);
 
+/// A lease from before an agent's restart has expired after this time.
+const RESTARTED: Duration = Duration::from_secs(30);
+
 /// The most apps whose services are remembered.
 const APPS: usize = 65_536;
 
@@ -48,6 +51,8 @@ pub(crate) struct Recorder {
     admitted: Option<Time>,
     /// The members whose last record is a hint of trouble.
     troubled: BTreeSet<Name>,
+    /// The members whose instance has ended lately, with that time.
+    ended: VecDeque<(Name, Time)>,
     /// The service and the lock of each app name. Events do not have them.
     services: BTreeMap<String, (String, Option<String>)>,
     /// The apps that have not passed their first check, with the time of their start.
@@ -78,6 +83,7 @@ impl Recorder {
             origin,
             admitted: None,
             troubled: BTreeSet::new(),
+            ended: VecDeque::new(),
             services: BTreeMap::new(),
             starting: BTreeMap::new(),
             served: BTreeSet::new(),
@@ -193,6 +199,11 @@ impl Recorder {
             && !self.store.troubles.has_app_failed(member.as_str(), app)
     }
 
+    /// Whether an earlier instance of a member has ended so recently that it may still have leases.
+    pub(super) fn has_restarted(&self, member: &Name, now: Time) -> bool {
+        (self.ended.iter()).any(|(name, at)| name == member && now.since(*at) < RESTARTED)
+    }
+
     /// Returns whether the event is about an app that has not passed its first check.
     fn follow_start(&mut self, event: &muster_swim::Event) -> bool {
         let (app, state, is_new) = if let EventKind::AppUp { app, as_was } = &event.kind {
@@ -246,7 +257,12 @@ impl Recorder {
         if is_starting && record.kind == "app-health" {
             record.cause = Some("starting".into());
         }
-        if matches!(event.kind, EventKind::Suspect { .. } | EventKind::Reachable)
+        // If this member is cut off, the others may never see it.
+        let is_own_crash = event.member.is_self
+            && record.kind == "app-down"
+            && history::is_failure_of_work(&record);
+        if is_own_crash
+            || matches!(event.kind, EventKind::Suspect { .. } | EventKind::Reachable)
             || record.kind == "member-unreachable" && record.cause.as_deref() != Some("verdict")
         {
             record.by = Some(self.me.clone());
@@ -310,6 +326,9 @@ impl Recorder {
             }
             EventKind::Dead { .. } | EventKind::Left => {
                 self.troubled.remove(&member.name);
+                let is_old = |(_, at): &(Name, Time)| event.time.since(*at) >= RESTARTED;
+                self.ended.drain(..self.ended.partition_point(is_old));
+                self.ended.push_back((member.name.clone(), event.time));
                 self.admitted.is_some()
             }
             EventKind::QuorumLost

@@ -18,8 +18,8 @@ pub(crate) use file::HistoryFile;
 pub(crate) use held::{HeldLeases, Lease};
 pub(crate) use incidents::{Query, find_incidents};
 pub(crate) use record::{
-    Millis, Record, START, format_time, from_event, is_crash, is_standby_note, millis_of,
-    parse_time, parse_timestamp, prevailing_silence, subject_of_condition,
+    Millis, Record, START, format_time, from_event, is_crash, is_failure_of_work, is_standby_note,
+    millis_of, parse_time, parse_timestamp, prevailing_silence, subject_of_condition,
 };
 pub(crate) use sentence::{Sentence, duration};
 pub(crate) use store::{Limits, Line, Page, Store};

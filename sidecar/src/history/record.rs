@@ -79,7 +79,7 @@ pub(crate) fn is_crash(status: Option<u8>, signal: Option<&str>) -> bool {
 }
 
 /// Whether an app, a lock's holder or the work on a shard has failed.
-pub(super) fn is_failure_of_work(record: &Record) -> bool {
+pub(crate) fn is_failure_of_work(record: &Record) -> bool {
     match (&*record.kind, record.cause.as_deref()) {
         ("app-health", cause) => is_failing(record) && cause != Some("starting"),
         ("app-down", Some("signalled" | "exited")) => {
@@ -113,9 +113,16 @@ pub(super) fn is_condition(record: &Record) -> bool {
     CONDITIONS.contains(&&*record.kind)
 }
 
-/// Whether only its maker knows it, and therefore sends it to the voters.
+/// Whether an app has ended only because its member has.
+pub(super) fn ends_with_member(record: &Record) -> bool {
+    let cause = record.cause.as_deref();
+    record.kind == "app-down" && cause.is_some_and(|cause| cause.starts_with("member-"))
+}
+
+/// Whether its maker may be the only one that knows it, and therefore sends it to the voters.
 pub(super) fn is_reported(record: &Record) -> bool {
     is_condition(record)
+        || record.kind == "app-down" && record.by.is_some()
         || matches!(
             &*record.kind,
             "lock-failed"
@@ -209,9 +216,14 @@ pub(super) fn identity(record: &Record) -> (u64, bool) {
         record.epoch,
         is_agreed(record),
         // What an isolated member has believed must not displace what the others saw.
-        &record.by,
+        record.by.as_ref().filter(|_| kind != "app-down"),
     );
-    (hash((who, of_app, of_lease)), is_unique)
+    let identity = hash((who, of_app, of_lease));
+    // The app may have crashed before, which only its own agent knows.
+    match ends_with_member(record) {
+        true => (hash(identity), is_unique),
+        false => (identity, is_unique),
+    }
 }
 
 /// Equal for two agents' records of the same event, whatever their clocks say.

@@ -191,6 +191,57 @@ fn a_lost_quorum_explains_its_suspicions_and_locks_and_ends_with_an_admission() 
 }
 
 #[test]
+fn the_end_of_a_lost_quorum_is_no_tolerated_outage() {
+    let unreachable = || json!({"instance": 1, "cause": "verdict"});
+    let store = store_of([
+        of_member(3000, "quorum-lost", "n1", 1),
+        of_member(12_900, "quorum-regained", "n1", 1),
+        record(13_000, "member-unreachable", "n2", unreachable()),
+        of_member(13_020, "member-reachable", "n2", 1),
+        record(13_000, "member-degraded", "n3", unreachable()),
+        of_member(25_000, "member-reachable", "n3", 1),
+        record(30_000, "member-unreachable", "n2", unreachable()),
+        of_member(31_000, "member-reachable", "n2", 1),
+    ]);
+    let found = incidents(&store, Query::default());
+    let types = found.iter().map(|of| (&*of.what, of.cause.is_some()));
+    assert_eq!(
+        Vec::from_iter(types),
+        [
+            ("quorum-lost", false),
+            ("degraded", true),
+            ("outage", false)
+        ]
+    );
+}
+
+#[test]
+fn a_crash_on_a_member_that_is_cut_off_reaches_the_others_once() {
+    let crash = |attachment: u64, by: Option<&str>| {
+        let more = json!({"instance": 1, "app": "web", "attachment": attachment, "cause": "exited", "status": 5, "by": by});
+        record(attachment * 200_000, "app-down", "n4", more)
+    };
+    let own = store_of([crash(1, Some("n4")), crash(2, Some("n4"))]);
+    let with_member = json!({"instance": 1, "app": "web", "attachment": 2, "cause": "member-dead"});
+    let seen = || {
+        store_of([
+            record(0, "agent-started", "n1", json!({})),
+            crash(1, None),
+            death(399_000, "n4"),
+            record(399_000, "app-down", "n4", with_member.clone()),
+        ])
+    };
+    let (mut voter, mut other) = (seen(), seen());
+    voter.import(&own.reports(0, 10_000), 0);
+    other.import(&voter.export(("n5", &other.coverage()), 0, 10_000), 0);
+    for store in [voter, other] {
+        let found = summaries(&store, Query::default());
+        let crashes = found.iter().filter(|of| of.contains("status 5 on n4"));
+        assert_eq!(crashes.count(), 2, "{found:?}");
+    }
+}
+
+#[test]
 fn a_crash_loop_is_one_incident_that_counts_the_dropped_records() {
     let store = store_of((0..500).map(|number| app_down(number * 1000, 3)));
     assert_eq!(store.lines().len(), PER_SOURCE);
@@ -516,6 +567,28 @@ fn a_leader_whose_end_is_reported_after_its_successor_serves_is_replaced() {
         "service db vanished without an exit status on n2, not recovered",
     ];
     assert_eq!(summaries(&store, Query::default()), expected);
+}
+
+#[test]
+fn a_new_leader_replaces_every_earlier_one() {
+    let leader = |ms, kind, member, mut more: Value| {
+        (more["app"], more["service"]) = ("db".into(), "db".into());
+        (more["under_lock"], more["attachment"]) = ("db".into(), 1.into());
+        record(ms, kind, member, more)
+    };
+    let up = |ms, member| leader(ms, "app-up", member, json!({"health": "passing"}));
+    let killed = json!({"cause": "signalled", "signal": "SIGKILL"});
+    // An agent that returns from an outage has learned of n1 too late.
+    let store = store_of([
+        up(0, "n2"),
+        up(200, "n1"),
+        leader(300, "app-down", "n1", killed.clone()),
+        leader(16_000, "app-down", "n2", killed),
+        up(16_100, "n3"),
+    ]);
+    let found = incidents(&store, Query::default());
+    let ends: Vec<_> = found.iter().map(|of| of.end.clone()).collect();
+    assert_eq!(ends, vec![Some(format_time(BASE + 16_100)); 2]);
 }
 
 #[test]

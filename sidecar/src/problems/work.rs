@@ -3,7 +3,9 @@
 use muster_client::shapes::OpenProblem;
 
 use super::{MEMBERS, problem};
-use crate::history::{Record, Sentence, Streak, duration, format_time, subject_of_condition};
+use crate::history::{
+    Record, Sentence, Streak, duration, format_time, is_standby_note, subject_of_condition,
+};
 
 /// `latest` describes the condition as it is now.
 pub(crate) fn of_condition(latest: &Record, since: &str) -> OpenProblem {
@@ -88,11 +90,13 @@ fn why_down(line: &mut Sentence, record: &Record) {
         .text(match record.cause.as_deref() {
             Some("check-failed") => ", its check failed",
             Some("reported-failing") => ", it reports a failure",
-            Some("holder-failed") => ", the holder of its lock has failed",
+            Some("holder-failed") => ", the holder of its lock has failed or has lost it",
             Some("member-unreachable") => ", its member is unreachable",
             _ => ", it does not become ready",
         });
-    line.note(record);
+    if !record.note.as_deref().is_some_and(is_standby_note) {
+        line.note(record);
+    }
 }
 
 pub(crate) fn of_crash_loop(streak: &Streak) -> OpenProblem {

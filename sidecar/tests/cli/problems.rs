@@ -67,6 +67,38 @@ fn a_service_stays_down_over_restarts_until_it_is_dismissed() {
 }
 
 #[test]
+fn a_service_whose_command_is_missing_is_down() {
+    let dir = TestDir::new();
+    let agent = Agent::start_with(&dir, "n1", &["--restart-grace=0s"]);
+    let mut attach = agent.ask(&["attach", "--name=web", "--port=80"]);
+    let ended = output(attach.args(["--", "/no/such/server"]));
+    assert_eq!(ended.status.code(), Some(127));
+    headline_is(&agent, "1 service down");
+    let history = stdout(&mut agent.ask(&["history"]));
+    assert!(history.contains("exited with status 127"), "{history}");
+}
+
+#[test]
+fn a_crash_during_a_restart_of_the_agent_is_recorded() {
+    let dir = TestDir::new();
+    let flags = ["--data-dir", &dir.join("n1"), "--restart-grace=0s"];
+    let mut agent = Agent::start_with(&dir, "n1", &flags);
+    let mut attach = agent.ask(&["attach", "--name=web", "--port=80", "--check=none"]);
+    let script = "read line; exit 7";
+    let mut server = Running::start(attach.args(["--wait=1m", "--", "sh", "-c", script]));
+    agent.wait_for_endpoints("web passing");
+    agent.running.kill();
+    server.stderr.line("the drop", |of| of.contains("dropped"));
+    server.type_line("");
+    server.stderr.line("the end", |of| of.contains("ended"));
+    agent.start_again();
+    assert_eq!(server.wait().code(), Some(7));
+    let history = stdout(&mut agent.ask(&["history"]));
+    assert!(history.contains("exited with status 7"), "{history}");
+    headline_is(&agent, "1 service down");
+}
+
+#[test]
 fn the_crashes_of_a_leader_on_a_non_voter_are_recorded_with_their_signal() {
     let pair = Pair::new();
     let crash = || pair.wrap(1, "lock db", "ulimit -c 0; kill -SEGV $$").wait();

@@ -142,6 +142,7 @@ CASES = {
         ([*DIED, account(death())], [problems(15, dead=["h2"])], [problems(15)]),
         ([*DIED, terminated(13)], [account(death(), lost_lock(cause="x"))], [account(death())]),
         ([*DIED, terminated(13)], [account(death(), lost_lock(cause="x"))], [account(death(), lost_lock())]),
+        ([*DIED, terminated(13), account(death())], [settings("h2", 2, 12, is_earlier=True)], [settings("h2", 2, 12)]),
         (CRASHED, [account(incident("lock-failed", 10, 11, "h2", names=["leader"]))], [account()]),
         (
             [fault("outage", 1, "h2"), fault("outage", 1, "h3") | {"began": 14, "t": 15}],

@@ -161,7 +161,7 @@ pub struct HistoryRecord {
     /// instance of a dead member that was removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<u64>,
-    /// For a suspicion: the agent that has recorded it.
+    /// For a suspicion, or the crash of a local app: the agent that has recorded it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
     /// The lock to whose holder the endpoint belongs.

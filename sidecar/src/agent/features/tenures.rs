@@ -17,9 +17,6 @@ use crate::agent::recorder::{own_record, own_report};
 use crate::clock::Clock;
 use crate::history::{Lease, Millis, Record};
 
-/// A lease from before an agent's restart has expired after this time.
-const RESTARTED: Duration = Duration::from_secs(30);
-
 /// How long after the end of its lease a wrapper has closed its request.
 const EXIT: Duration = Duration::from_millis(500);
 
@@ -329,8 +326,8 @@ fn record_of(
 pub(super) fn record_expired_shards(change: &ShardChange, handle: &Handle) {
     let (member, now) = (&change.owner.member, handle.clock().now());
     let is_untold = handle.read(|node| {
-        let is_new = |of: &MemberInfo| now.since(of.since) < RESTARTED && of.state == State::Alive;
-        let is_gone = |of: MemberInfo| is_absent(&of) || is_new(&of);
+        let is_gone =
+            |of: MemberInfo| is_absent(&of) || handle.recorder().has_restarted(member, now);
         node.has_shard_expired(change)
             && !has_retired(member, node, handle)
             && node.member(member.as_str()).is_some_and(is_gone)

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Timed;
 use crate::history::Millis;
-use crate::history::record::{is_agreed, prevailing_silence};
+use crate::history::record::{ends_with_member, is_agreed, prevailing_silence};
 
 /// A period from the first suspicion of a member, or its departure, until it is back.
 #[derive(Debug)]
@@ -120,12 +120,6 @@ fn state_after(record: &Timed) -> Option<&'static str> {
         "member-left" => Some("left"),
         _ => None,
     }
-}
-
-/// Whether an app has ended only because its member has.
-fn ends_with_member(record: &Timed) -> bool {
-    let cause = record.cause.as_deref();
-    record.kind == "app-down" && cause.is_some_and(|cause| cause.starts_with("member-"))
 }
 
 /// Returns the episodes in the order of their start, and marks their records as taken.

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::episodes::Episode;
 use super::grouping::PAUSE;
 use super::{Draft, Timed};
 use crate::history::Millis;
@@ -79,6 +80,7 @@ pub(super) fn attribute<'a>(
         all[at].related.extend(loss.regained);
         all[at].end = all[at].end.into_iter().chain(loss.end).reduce(Millis::max);
     }
+    merge_returns(all);
     let mut misleading = BTreeSet::new();
     for at in 0..all.len() {
         let own_incident = |record: &Timed| {
@@ -116,6 +118,35 @@ pub(super) fn attribute<'a>(
         add_crash(all, crash);
     }
     misleading
+}
+
+/// When a quorum returns, the voters may decide on the reports of the time without it, just before
+/// the last members answer again. That is no further outage.
+fn merge_returns(all: &mut [Draft<'_>]) {
+    let is_loss = |draft: &Draft<'_>| draft.what == "quorum-lost";
+    let losses: Vec<usize> = (0..all.len()).filter(|at| is_loss(&all[*at])).collect();
+    for at in 0..all.len() {
+        let draft = &all[at];
+        if !matches!(draft.what, "outage" | "degraded") {
+            continue;
+        }
+        let is_part = |loss: &usize| {
+            let (start, end) = (all[*loss].first().at, all[*loss].end);
+            let agreed = draft.episodes.iter().map(Episode::agreed_at);
+            let mut agreed = agreed.flatten();
+            end.is_some_and(|end| agreed.all(|time| (start..=end + RETURN).contains(&time)))
+        };
+        let Some(loss) = losses.iter().copied().find(is_part) else {
+            continue;
+        };
+        if draft.what == "outage" {
+            let records: Vec<&Timed> = draft.records().collect();
+            all[loss].related.extend(records);
+            all[at].is_merged = true;
+        } else {
+            all[at].cause = Some(loss);
+        }
+    }
 }
 
 fn losses(records: &[Timed], has_quorum: bool) -> Vec<Loss<'_>> {

@@ -127,16 +127,13 @@ fn of_apps(records: &[Timed]) -> Vec<Vec<Spell<'_>>> {
                 None if is_serving(record)
                     && (!known.contains(&key) || record.under_lock.is_some()) =>
                 {
-                    let mut replaced = open.iter().filter(|(_, spell)| of_service(spell));
+                    let is_leader = record.under_lock.is_some();
                     let is_gone = |spell: &Spell<'_>| {
-                        record.under_lock.is_some()
-                            || spell.records().any(|of| of.kind == "app-down")
+                        is_leader || spell.records().any(|of| of.kind == "app-down")
                     };
-                    ended.extend(
-                        replaced
-                            .find(|(_, spell)| is_gone(spell))
-                            .map(|(key, _)| (*key, Outcome::Replaced)),
-                    );
+                    let replaced = (open.iter()).filter(|(_, of)| of_service(of) && is_gone(of));
+                    let replaced = replaced.take(if is_leader { usize::MAX } else { 1 });
+                    ended.extend(replaced.map(|(key, _)| (*key, Outcome::Replaced)));
                 }
                 None => {}
             }

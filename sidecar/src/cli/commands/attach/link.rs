@@ -95,6 +95,13 @@ impl Link {
         }
     }
 
+    /// Waits until there is an [attachment](Link::attachment).
+    pub(crate) async fn until_attached(&mut self) {
+        while self.attachment().is_none() {
+            self.keep().await;
+        }
+    }
+
     /// Waits briefly for an attempt that is under way, so that the command's exit can be reported.
     pub(crate) async fn finish_attempt(&mut self) {
         let late = async { _ = Timer::after(REPORT_TIMEOUT).await };

@@ -83,7 +83,7 @@ pub(crate) struct AttachArgs {
     #[arg(long)]
     leave_on_exit: bool,
 
-    /// How long to wait for the agent before starting the command
+    /// How long to wait for the agent before starting the command, and to report a crash
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
     wait: Duration,
 
@@ -140,21 +140,22 @@ async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure>
                 signals.unless_terminated(connect(socket, &app, args.service.wanted(), args.wait));
             let link = or(link, unit::feed_watchdog_if_late(&has_fed)).await;
             let mut link = link.map_err(Failure::Signalled)??;
-            let status = supervise(
-                &program,
-                &mut link,
-                &mut signals,
-                args.service.endpoint.drain,
-                has_fed.get(),
-            )
-            .await;
+            let status = supervise(&program, &mut link, &mut signals, args, has_fed.get()).await;
             (link.client().clone(), status)
         }
-        // An app that never started is not announced.
         Err(problem) => {
             let client = wait_for_agent(args.wait, async || AsyncClient::find(socket));
             let client = signals.unless_terminated(client).await;
-            (client.map_err(Failure::Signalled)??, Err(problem.into()))
+            let (client, end) = (client.map_err(Failure::Signalled)??, problem.report());
+            // Other apps that never started are not announced, but a service is down now.
+            let wanted = args.service.wanted();
+            if wanted.registration.port.is_some()
+                && let Ok(Ok(link)) =
+                    (signals.unless_terminated(connect(socket, &app, wanted, args.wait))).await
+            {
+                report_end(&link, Some(end)).await;
+            }
+            (client, Failure::unless_zero(end.code()))
         }
     };
     if args.leave_on_exit
@@ -227,14 +228,19 @@ async fn supervise(
     program: &Program,
     link: &mut Link,
     signals: &mut Signals,
-    drain_time: Option<Duration>,
+    args: &AttachArgs,
     has_fed: bool,
 ) -> Result<(), Failure> {
     let (client, app) = (link.client().clone(), link.app().to_owned());
     let is_endpoint = link.is_endpoint();
     let before_term = async {
         if is_endpoint {
-            drain(&client, &app, drain_time.unwrap_or_default()).await;
+            drain(
+                &client,
+                &app,
+                args.service.endpoint.drain.unwrap_or_default(),
+            )
+            .await;
         }
     };
     let notifications = unit::is_notifying().then(NotifySocket::bind).transpose();
@@ -279,6 +285,14 @@ async fn supervise(
     let outcome = or(ended, or(keep_attached, relay)).await;
     for message in notifications.iter().flat_map(NotifySocket::remaining) {
         unit::relay(&message, Enforcer::ServiceManager);
+    }
+    let has_crashed = !outcome.was_asked_to_stop && outcome.end.is_crash();
+    if has_crashed && link.attachment().is_none() {
+        // The next start of the command would have to wait for the agent too.
+        notice!("the command has ended; waiting for the agent, to report that");
+        let late = async { _ = Timer::after(args.wait).await };
+        let attached = or(or(link.until_attached(), late), unit::feed_watchdog());
+        let _ = signals.unless_terminated(attached).await;
     }
     link.finish_attempt().await;
     report_end(link, outcome.reported_end()).await;
