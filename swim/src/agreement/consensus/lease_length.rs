@@ -55,7 +55,7 @@ impl LeaseLength {
     }
 
     /// Call this before a request of a leader that holds its lease. A voter that joins it grants
-    /// only what it needs: the leases of locks would not yet cover an election after a longer grant.
+    /// only what it needs: the leases of locks do not yet cover an election after a longer grant.
     pub(super) fn join_holder(&mut self) {
         if self.heard.is_none() {
             self.lasts = shortest_lease(self.longest);
