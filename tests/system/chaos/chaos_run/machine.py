@@ -55,9 +55,10 @@ class Deployment:
 
 class Machine:
     agent: Agent
-    # The instance and the `lease` with which the agent has started.
+    # The instance, the `lease` and the seeds with which the agent has started.
     first_instance: int
     first_lease: float
+    seeds: list[str]
 
     def __init__(self, link: Link, deployment: Deployment, settings: Settings, keys: str) -> None:
         self.link, self.deployment, self.settings = link, deployment, settings
@@ -85,7 +86,8 @@ class Machine:
     def start_agent(self, has_seeds: bool = True) -> None:
         flags = [f"--name={self.settings.name}", f"--config={self.write_settings()}", f"--bind={self.host.address}"]
         flags += [f"--key-file={self.key_file}", f"--data-dir={self.disk}/muster", *self.deployment.flags]
-        flags += [f"--join={seed}" for seed in self.deployment.seeds if has_seeds]
+        self.seeds = list(self.deployment.seeds) if has_seeds else []
+        flags += [f"--join={seed}" for seed in self.seeds]
         self.agent = Agent(self.name, self.host.folder, *flags, host=self.host, binary=self.binary)
         self.agent.niceness = AGENT_NICENESS
         self.agent.start()

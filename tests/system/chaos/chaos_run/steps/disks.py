@@ -52,6 +52,10 @@ def reinstall_alone(scene: Scene, victims: Victims) -> None:
         victim.start_programs()
         scene.await_lock(victim)
         victim.host.connect()
+        # docs/cluster.md, "Two clusters": a merge needs a seed, which agents that are older than the host lack.
+        others = scene.others(victims)
+        if not any(victim.host.address in other.seeds for other in others):
+            scene.insist(victim, "join", others[0].host.address)
         scene.await_whole()
         # Its holders may use their leases to the end.
         pause(victim.settings.timing.longest_lock_lease)
