@@ -216,6 +216,37 @@ fn the_end_of_a_lost_quorum_is_no_tolerated_outage() {
 }
 
 #[test]
+fn a_member_that_only_an_isolated_one_cannot_reach_has_no_incident() {
+    let degraded = |ms, observer: &str| {
+        let (at, testimony) = (format_time(BASE + ms), |by, finding| {
+            let at = format_time(BASE + ms);
+            json!({"by": by, "asked": true, "finding": finding, "at": at, "after_ms": 0, "weight": 100})
+        });
+        let evidence = json!({
+            "instance": 1, "view": 2, "at": at, "removed": false, "reason": "disputed", "took_ms": 9,
+            "testimonies": [testimony(observer, "unreached"), testimony("n1", "reached")],
+        });
+        record(
+            ms,
+            "member-degraded",
+            "n3",
+            json!({"instance": 1, "evidence": evidence}),
+        )
+    };
+    for (observer, expected) in [("n2", &["outage"][..]), ("n4", &["outage", "degraded"])] {
+        let unreachable = json!({"instance": 1, "cause": "verdict"});
+        let store = store_of([
+            record(0, "member-unreachable", "n2", unreachable),
+            degraded(4000, observer),
+            of_member(6000, "member-reachable", "n2", 1),
+            of_member(14_000, "member-reachable", "n3", 1),
+        ]);
+        let found = incidents(&store, Query::default());
+        assert_eq!(Vec::from_iter(found.iter().map(|of| &*of.what)), expected);
+    }
+}
+
+#[test]
 fn a_crash_on_a_member_that_is_cut_off_reaches_the_others_once() {
     let crash = |attachment: u64, by: Option<&str>| {
         let more = json!({"instance": 1, "app": "web", "attachment": attachment, "cause": "exited", "status": 5, "by": by});

@@ -83,8 +83,7 @@ pub(super) fn attribute<'a>(
     merge_returns(all);
     let mut misleading = BTreeSet::new();
     for at in 0..all.len() {
-        let own_incident = |record: &Timed| {
-            let observer = record.by.as_deref()?;
+        let incident_of = |observer: &str, record: &Timed| {
             let is_during = |from: Millis, to: Millis| {
                 from <= record.at + PAUSE && record.at <= to.saturating_add(RETURN)
             };
@@ -93,6 +92,18 @@ pub(super) fn attribute<'a>(
                 .find(|(member, from, to, _)| *member == observer && is_during(*from, *to))
                 .map(|(.., at)| *at)
         };
+        let own_incident = |record: &Timed| incident_of(record.by.as_deref()?, record);
+        // The voters also mark a member as degraded that only an isolated one fails to reach.
+        let is_absence = |owner: &usize| all[*owner].what != "degraded";
+        let accusers = all[at].records().flat_map(|record| {
+            let testimonies = record.evidence.iter().flat_map(|case| &case.testimonies);
+            let accusing = testimonies.filter(|of| of.finding == "unreached");
+            accusing.map(move |of| (&of.by, record))
+        });
+        let accusers: Option<Vec<usize>> = accusers
+            .map(|(by, record)| incident_of(by, record).filter(is_absence))
+            .collect();
+        let accusers = accusers.filter(|of| all[at].what == "degraded" && !of.is_empty());
         let agreed = all[at]
             .episodes
             .iter()
@@ -105,7 +116,7 @@ pub(super) fn attribute<'a>(
             .iter()
             .map(|record| own_incident(record))
             .collect();
-        if let Some(owners) = owners.filter(|_| all[at].is_belief()) {
+        if let Some(owners) = owners.filter(|_| all[at].is_belief()).or(accusers) {
             let believed: Vec<&Timed> = all[at].records().collect();
             all[owners[0]].related.extend(believed);
             all[at].is_merged = true;
