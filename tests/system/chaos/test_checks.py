@@ -249,6 +249,11 @@ CASES = {
         ),
         ([terminated(13)], [entry("starved", 13, began=10)], [entry("starved", 13, began=12)]),
         ([*TOLERANT, terminated(13), fault("outage", 5, "h2")], [settings("h1", 2, 0, is_earlier=True)], []),
+        (
+            [settings("h2", 8), settings("h1", 8, is_earlier=True), terminated(13), fault("outage", 5, "h2")],
+            [settings("h3", 8) | {"has_full_tags": True}],
+            [settings("h3", 8)],
+        ),
         ([terminated(13), fault("stop", 2.6, "h2")], [entry("exited", 10.1, "h2")], [entry("exited", 12.5, "h2")]),
         ([second()], [], [terminated(13)]),
         ([daemon("started", 1)], [], [daemon("started", 2)]),

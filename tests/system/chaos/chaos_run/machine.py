@@ -80,7 +80,8 @@ class Machine:
         return self.port if self.settings.has_services else 0
 
     def write_settings(self) -> Path:
-        self.record("settings", timing=self.settings.timing, is_earlier=self.binary != self.deployment.binary)
+        is_earlier, has_full_tags = self.binary != self.deployment.binary, len(self.settings.tags) > 1
+        self.record("settings", timing=self.settings.timing, is_earlier=is_earlier, has_full_tags=has_full_tags)
         return self.host.write("muster.toml", self.settings.toml())
 
     def start_agent(self, has_seeds: bool = True) -> None:

@@ -26,6 +26,9 @@ def period_of(members: list[Entry], first: float, last: float) -> Period:
         lowest = combine(min, timings)
         excess = highest.termination_grace - lowest.termination_grace
         lowest = lowest._replace(outage_tolerance=max(0, lowest.outage_tolerance - excess))
+        # Its coordinator assumes the default for a voter whose tags leave no room for its settings.
+        if any(member.get("has_full_tags") for member in members):
+            lowest = lowest._replace(outage_tolerance=min(lowest.outage_tolerance, PRESETS["lan"].outage_tolerance))
     return Period(lowest, highest, first, last)
 
 
