@@ -601,7 +601,7 @@ fn a_leader_whose_end_is_reported_after_its_successor_serves_is_replaced() {
 }
 
 #[test]
-fn a_new_leader_replaces_every_earlier_one() {
+fn a_leader_is_replaced_in_whichever_order_an_agent_learns_of_them() {
     let leader = |ms, kind, member, mut more: Value| {
         (more["app"], more["service"]) = ("db".into(), "db".into());
         (more["under_lock"], more["attachment"]) = ("db".into(), 1.into());
@@ -619,7 +619,7 @@ fn a_new_leader_replaces_every_earlier_one() {
     ]);
     let found = incidents(&store, Query::default());
     let ends: Vec<_> = found.iter().map(|of| of.end.clone()).collect();
-    assert_eq!(ends, vec![Some(format_time(BASE + 16_100)); 2]);
+    assert_eq!(ends, [300, 16_100].map(|ms| Some(format_time(BASE + ms))));
 }
 
 #[test]

@@ -11,6 +11,9 @@ use crate::history::troubles::{CRASH_LOOP, REPEAT};
 /// How long after a failure or a release the next holder of a lock ends it.
 pub(super) const TAKEOVER: Millis = 60_000;
 
+/// Within this time, the order in which an agent has learned of two leaders proves nothing.
+const TOGETHER: Millis = 2000;
+
 /// A period from a failure until the app serves again, or the lock is held again.
 #[derive(Debug)]
 pub(super) struct Spell<'a> {
@@ -95,8 +98,9 @@ fn of_apps(records: &[Timed]) -> Vec<Vec<Spell<'_>>> {
     let mut open: BTreeMap<(&str, &str), Spell<'_>> = BTreeMap::new();
     // The apps that are older than some failure, and so replace nothing.
     let mut known = BTreeSet::new();
-    // For each service under a lock, the app that serves it.
-    let mut leaders = BTreeMap::new();
+    // For each service under a lock, the app that serves it, and since when. An agent that returns
+    // from an outage learns of the last few leaders together, in any order.
+    let mut leaders: BTreeMap<&str, BTreeMap<(&str, &str), Millis>> = BTreeMap::new();
     for record in records {
         let mut ended = Vec::new();
         let of_service = |spell: &&Spell<'_>| {
@@ -139,11 +143,13 @@ fn of_apps(records: &[Timed]) -> Vec<Vec<Spell<'_>>> {
             }
             // A paused or isolated agent reports the end of a leader after its replacement.
             if let Some(service) = record.under_lock.as_ref().and(record.service.as_deref()) {
-                match leaders.get(service) {
-                    _ if is_serving(record) => drop(leaders.insert(service, key)),
-                    Some(leader) if *leader == key => drop(leaders.remove(service)),
-                    Some(_) => ended.push((key, Outcome::Replaced)),
-                    None => {}
+                let serving = leaders.entry(service).or_default();
+                if is_serving(record) {
+                    serving.retain(|_, since| record.at <= *since + TOGETHER);
+                    serving.insert(key, record.at);
+                } else {
+                    serving.remove(&key);
+                    ended.extend((!serving.is_empty()).then_some((key, Outcome::Replaced)));
                 }
             }
             known.extend((is_serving(record) || record.is_failure).then_some(key));
