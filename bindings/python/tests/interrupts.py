@@ -25,6 +25,18 @@ PACKAGE = str(Path(muster.__file__).parent)
 LONG = 60
 
 
+@contextlib.contextmanager
+def without_collections() -> Iterator[None]:
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.enable()
+
+
+# Python 3.11 allocates an object for each frame that is inspected, which can start a collection. If a
+# finalizer then releases the GIL, the other thread leaves the frame, and the interpreter crashes.
+@without_collections()
 def is_waiting(thread: threading.Thread) -> bool:
     """Whether the thread sleeps in a blocking call of the library."""
     frame = sys._current_frames().get(thread.ident or 0)
@@ -71,6 +83,8 @@ class Interrupt(Exception):
     """What a signal handler raises."""
 
 
+# A collection would run the finalizers of unrelated objects.
+@without_collections()
 def is_interrupted(point: int, action: Callable[[], Any]) -> bool:
     """Runs `action`, and raises `Interrupt` in the functions that it calls, at the point with this
     number. Returns False if they have fewer points.
@@ -105,8 +119,6 @@ def is_interrupted(point: int, action: Callable[[], Any]) -> bool:
         frame.f_trace_opcodes = True
         return on_step
 
-    # A collection would run the finalizers of unrelated objects.
-    gc.disable()
     # Python 3.12 reports opcodes only if a frame has asked for them before `settrace`.
     outer.f_trace_opcodes = True
     sys.settrace(on_call)
@@ -116,6 +128,5 @@ def is_interrupted(point: int, action: Callable[[], Any]) -> bool:
         return True
     finally:
         sys.settrace(None)
-        gc.enable()
     assert left >= 0, "the library has swallowed the exception"
     return False
