@@ -199,3 +199,19 @@ fn a_failing_app_stays_a_problem_when_its_agent_restarts() {
     agent.restart();
     wait_for_metrics(&agent.socket, &[failing]);
 }
+
+#[test]
+fn a_service_that_fails_while_the_catalog_settles_is_down_since_its_failure() {
+    let dir = TestDir::new();
+    let agent = Agent::start_with(&dir, "n1", &["--restart-grace=10s"]);
+    let mut attach = agent.ask(&["attach", "--name=web", "--port=80", "--check=none"]);
+    output(attach.args(["--", "sh", "-c", "exit 3"]));
+    headline_is(&agent, "1 service down");
+    let history = stdout(&mut agent.ask(&["history"]));
+    let start = |what: &str| {
+        let line = history.lines().find(|line| line.contains(what)).unwrap();
+        humantime::parse_rfc3339(line.split(' ').next().unwrap()).unwrap()
+    };
+    let delay = start("service-down").duration_since(start("app-down"));
+    assert!(delay.unwrap_or_default().as_secs() < 5, "{history}");
+}

@@ -135,7 +135,11 @@ impl Handle {
             }
         }
         let open: Vec<Key> = open.iter().map(key).collect();
-        let new = holding.into_iter().filter(|(key, _)| !open.contains(key));
+        // While the catalog settles, an endpoint may still register. If none does, the service has
+        // been down all the time.
+        let is_complete = self.catalog().snapshot().state == CatalogState::Complete;
+        let new = (holding.into_iter())
+            .filter(|(key, (_, of))| !open.contains(key) && (is_complete || of.service.is_none()));
         for ((what, _), (since, mut record)) in new.take(MOST.saturating_sub(open.len())) {
             let (lasted, mut recorder) = (millis(since.elapsed()), self.recorder());
             let began = wall().saturating_sub(lasted);
@@ -244,10 +248,10 @@ impl Handle {
         all
     }
 
-    /// Empty if this agent may lack endpoints.
+    /// Empty until this agent has a copy of the catalog.
     fn services_down(&self, node: &Node, now: Time) -> Vec<Record> {
         let (snapshot, recorder) = (self.catalog().snapshot(), self.recorder());
-        if snapshot.state != CatalogState::Complete {
+        if snapshot.state == CatalogState::Synchronizing {
             return Vec::new();
         }
         let is_starting = |of: &Endpoint| recorder.is_starting(&of.member, &of.app, now);
