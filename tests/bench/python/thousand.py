@@ -12,6 +12,8 @@ import socket
 import statistics
 import tempfile
 import time
+from collections import defaultdict
+from collections.abc import Sequence
 from pathlib import Path
 
 from testbed.agent import Agent, new_key
@@ -29,11 +31,11 @@ def local_address(number: int) -> str:
     return f"10.78.{number // 250}.{number % 250 + 1}"
 
 
-def start(number: int, folder: Path, host: Host | None) -> Agent:
+def start(number: int, folder: Path, host: Host | None, binary: str = "") -> Agent:
     flags = [f"--key-file={folder}/keys", "--log-level=error", f"--data-dir={folder}/n{number}"]
     flags += [f"--bind={host.address if host else local_address(number)}"]
     flags += [f"--join={','.join(map(local_address, range(VOTERS)))}"]
-    agent = Agent(f"n{number}", folder, *flags, host=host)
+    agent = Agent(f"n{number}", folder, *flags, host=host, binary=binary)
     agent.spawn()
     return agent
 
@@ -48,7 +50,7 @@ def await_agreement(agents: list[Agent]) -> None:
         status = agent.api.get("/v1/status")
         return bool(status["view"] >= view and status["members"]["alive"] == len(agents))
 
-    eventually(is_complete, "a view with all members", 600, 1)
+    eventually(is_complete, "a view with all members", 600, len(agents) / 1000)
     view = agents[0].api.get("/v1/status")["view"]
     for agent in agents:
         eventually(lambda: agrees(agent), f"the view on {agent.name}", 300, 0.2)
@@ -98,31 +100,77 @@ def spread(samples: list[float]) -> str:
     return f"{duration(statistics.median(samples))} ({duration(min(samples))} to {duration(max(samples))})"
 
 
+def form(folder: Path, places: Sequence[Host | None], binary: str = "") -> tuple[list[Agent], float]:
+    """Starts the voters, and then all others at once. Returns the seconds from then until they agree."""
+    (folder / "keys").touch(0o600)
+    (folder / "keys").write_text(new_key())
+    agents = [start(number, folder, None, binary) for number in range(VOTERS)]
+    await_agreement(agents)
+    began = time.monotonic()
+    agents += [start(number, folder, places[number], binary) for number in range(VOTERS, len(places))]
+    await_agreement(agents)
+    return agents, time.monotonic() - began
+
+
+def idle_cost(agents: list[Agent], settle: float) -> dict[str, float]:
+    """The CPU time of each agent, in milliseconds a second."""
+    pause(settle)
+    before = [cpu_seconds(agent) for agent in agents]
+    pause(settle)
+    return {agent.name: (cpu_seconds(agent) - earlier) * 1000 / settle for agent, earlier in zip(agents, before)}
+
+
+def kill(agents: list[Agent]) -> None:
+    """Otherwise they would log an error when the key file is removed."""
+    for agent in agents:
+        agent.process.kill()
+    for agent in agents:
+        agent.process.wait()
+
+
+def sample(folder: Path, binary: str, members: int, settle: float) -> dict[str, float]:
+    """One run of the comparison."""
+    agents, seconds = form(folder, [None] * members, binary)
+    idle = statistics.median(idle_cost(agents, settle).values())
+    began, newcomer = time.monotonic(), start(members, folder, None, binary)
+    eventually(lambda: newcomer.api.get("/v1/status")["lifecycle"] == "member", "the newcomer's admission", interval=0.005)
+    joined = time.monotonic() - began
+    kill([*agents, newcomer])
+    log(f"{binary}: formed after {duration(seconds)}")
+    return {
+        "Time until every member has all others in its view (s)": seconds,
+        "Idle CPU time of the median member (ms/s)": idle,
+        "One more agent, from its start until it is a member (s)": joined,
+    }
+
+
+def compare(folder: Path, members: int, repetitions: int, settle: float) -> None:
+    samples: dict[str, tuple[list[float], list[float]]] = defaultdict(lambda: ([], []))
+    for position, variable in [*enumerate(["MUSTER_BIN", "MUSTER_EARLIER"])] * repetitions:
+        with tempfile.TemporaryDirectory(dir=folder) as own:
+            for name, value in sample(Path(own), os.environ[variable], members, settle).items():
+                samples[name][position].append(value)
+    rows = []
+    for name, both in samples.items():
+        cells = [f"{statistics.median(one):.3g} ({min(one):.3g} to {max(one):.3g})" for one in both]
+        rows += [[name, *cells, f"{statistics.median(both[0]) / statistics.median(both[1]):.2f}"]]
+    note = f"{members - VOTERS:,} agents join a cluster of {VOTERS} at once. Repetitions: {repetitions}."
+    table("Beside the last release", note, [f"{members:,} agents", "This release", "Last release", "Ratio"], rows)
+
+
 def measure(folder: Path, members: int, failures: int, settle: float) -> None:
-    Network(folder)
-    output_of(*"ip route add local 10.78.0.0/16 dev lo".split())
     hosts = [Host(number + 1, folder) for number in range(failures)]
     for host in hosts:
         host.run("ip", "route", "add", "default", "via", GATEWAY)
-    (folder / "keys").touch(0o600)
-    (folder / "keys").write_text(new_key())
-    places = [*[None] * (members - failures), *hosts]
-    agents = [start(number, folder, None) for number in range(VOTERS)]
-    await_agreement(agents)
-    began = time.monotonic()
-    agents += [start(number, folder, places[number]) for number in range(VOTERS, members)]
-    await_agreement(agents)
-    rows = [["Time until every member has all others in its view", duration(time.monotonic() - began)]]
+    agents, seconds = form(folder, [*[None] * (members - failures), *hosts])
+    rows = [["Time until every member has all others in its view", duration(seconds)]]
     counts = {name: agents[-members // 2].samples(f"muster_{name}_total") for name in ("datagrams_sent", "pulls")}
     log(f"formed after {rows[0][1]}, in {agents[0].api.get('/v1/status')['view']} views; one member: {counts}")
     coordinator = agents[int(agents[0].coordinator()[1:])]
     rows += [["The coordinator's CPU time until then", duration(cpu_seconds(coordinator))]]
 
     verdicts = Verdicts(agents)
-    pause(settle)
-    before = [cpu_seconds(agent) for agent in agents]
-    pause(settle)
-    used = {agent.name: (cpu_seconds(agent) - earlier) * 1000 / settle for agent, earlier in zip(agents, before)}
+    used = idle_cost(agents, settle)
     memory = {agent.name: megabytes(agent, "VmRSS") for agent in agents}
     for name, unit, values in ("Idle CPU time", "ms/s", used), ("Resident memory", "MB", memory):
         both = f"{values[coordinator.name]:.1f} {unit}, {statistics.median(values.values()):.1f} {unit}"
@@ -140,11 +188,7 @@ def measure(folder: Path, members: int, failures: int, settle: float) -> None:
         rows += [[f"{name}: all survivors have the verdict", spread(samples)]]
     dead = set().union(*verdicts.reported.values())
     rows += [["Healthy members declared dead", str(len(dead - {agent.name for agent in killed + cut_off}))]]
-    # Otherwise they would log an error when the key file is removed.
-    for agent in agents:
-        agent.process.kill()
-    for agent in agents:
-        agent.process.wait()
+    kill(agents)
     note = (
         f"{members - VOTERS:,} agents join a cluster of {VOTERS} at once, with encryption and default settings. They log "
         f"only errors, and have their data directories in memory. {failures} members fail in each way, one at a time."
@@ -157,6 +201,13 @@ if __name__ == "__main__":
     parser.add_argument("--members", type=int, default=1000)
     parser.add_argument("--failures", type=int, default=3)
     parser.add_argument("--settle", type=float, default=20, help="the seconds before and of the idle measurement")
+    parser.add_argument("--compare", type=int, metavar="REPETITIONS", help="take turns with the last release, without failures")
+    options = parser.parse_args()
     # Real hosts do not share one disk.
     with tempfile.TemporaryDirectory(dir="/dev/shm") as temporary:
-        measure(Path(temporary), **vars(parser.parse_args()))
+        Network(Path(temporary))
+        output_of(*"ip route add local 10.78.0.0/16 dev lo".split())
+        if options.compare:
+            compare(Path(temporary), options.members, options.compare, options.settle)
+        else:
+            measure(Path(temporary), options.members, options.failures, options.settle)

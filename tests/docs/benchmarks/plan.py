@@ -103,6 +103,11 @@ def measurements(smoke: bool) -> list[Measurement]:
         Measurement("fleet-earlier", 330, [["tests/bench/fleet --small --only members holders"]]),
         Measurement("clients", 60, [["tests/bench/clients"]]),
         Measurement("thousand", 240, [["tests/bench/thousand" + " --members 10 --failures 1 --settle 3" * smoke]]),
+        Measurement(
+            "forming",
+            1500,
+            [[f"tests/bench/thousand --members {10 if smoke else size} --settle 10 --compare {REPETITIONS}"] for size in (150, 1000)],
+        ),
         Measurement("services", 170, [[f"tests/system/services/run speed --repetitions {REPETITIONS}"]]),
         Measurement("shards", 150, [[f"tests/system/shards/run speed --repetitions {REPETITIONS}"]]),
         Measurement(

@@ -138,8 +138,8 @@ def report(output: str) -> str:
 
 
 def repeated_report(command: str, results: Results) -> str:
-    """The tables of a command that repeats its runs itself, and says how often."""
-    text = report(results.output(command))
+    """The tables of commands that repeat their runs themselves, and say how often."""
+    text = "\n\n".join(map(report, results.outputs(command)))
     counts = re.findall(r"Repetitions: (\d+)|(\d+) (?:repetitions|rounds)|\| (?:Muster|Serf) \| (\d+) \|", text)
     require_repetitions(min((int("".join(count)) for count in counts), default=1), command)
     return text
@@ -227,6 +227,7 @@ TABLES: dict[str, tuple[Callable[[Results], str], str]] = {
     "fleet-earlier": (lambda results: repeated_report("tests/bench/fleet", results), "fleet-earlier"),
     "clients": (lambda results: repeated_report("tests/bench/clients", results), "clients"),
     "thousand": (lambda results: report(results.output("tests/bench/thousand")), "thousand"),
+    "forming": (lambda results: repeated_report("tests/bench/thousand", results), "forming"),
     "services": (lambda results: repeated_report("tests/system/services/run", results), "services"),
     "shards": (shards, "shards"),
     "phases": (phases, "simulated"),
