@@ -1,4 +1,4 @@
-"""What is measured, in order of importance. Everything together takes about 75 minutes on two idle cores."""
+"""What is measured, in order of importance. Everything together takes about 100 minutes on two idle cores."""
 
 from dataclasses import dataclass
 
@@ -65,7 +65,7 @@ def measurements(smoke: bool) -> list[Measurement]:
     crash = "<(sed s/crash-host/crash/ sidecar/examples/scenarios/rack.toml)"
     return [
         Measurement("outages", 450, [["tests/bench/outages" + " --members 4 --outages 1 --failures 3" * smoke]]),
-        Measurement("slow-links", 430, [["tests/bench/slow-links" + " --smoke" * smoke]]),
+        Measurement("slow-links", 430, [["tests/bench/slow-links --parts slow" + " --smoke" * smoke]]),
         Measurement(
             "failover",
             270,

@@ -77,9 +77,9 @@ def idle(results: Results) -> str:
 
 def verdicts(results: Results, cells: Callable[[Sequence[list[float]]], list[str]]) -> str:
     tolerated, dead, killed = (column(results, figure) for figure in ("Tolerated", "Dead", "Killed"))
-    gaps = [[median(times) - median(outages)] if times and outages else [] for outages, times in zip(tolerated, dead)]
+    gaps = [[median(times) - outage for outage in outages] if times else [] for outages, times in zip(tolerated, dead)]
     header = ["System", "Tolerated outage", "Dead host declared dead", "Difference", "Killed agent declared dead"]
-    return table(header, zip(SYSTEMS.values(), cells(tolerated), cells(dead), medians(gaps, " s"), cells(killed)))
+    return table(header, zip(SYSTEMS.values(), with_ranges(tolerated), cells(dead), with_ranges(gaps), cells(killed)))
 
 
 def outages(results: Results) -> str:
@@ -88,12 +88,7 @@ def outages(results: Results) -> str:
 
 
 def effects(results: Results) -> str:
-    figures = {
-        "Unlisted": "Out of DNS",
-        "Takeover": "Lock taken over",
-        "CoordinatorDead": "Coordinator: declared dead",
-        "CoordinatorTakeover": "Coordinator: lock taken over",
-    }
+    figures = {"Unlisted": "Out of DNS", "CoordinatorDead": "Declared dead, if it is the coordinator's"}
     columns = [with_ranges(column(results, figure)) for figure in figures]
     return table(["System", *figures.values()], zip(SYSTEMS.values(), *columns))
 
@@ -180,8 +175,10 @@ def phases(results: Results) -> str:
 
 
 def slow_links(results: Results) -> str:
+    """Only the first table, because others have the figures of a fast network."""
     lines = repeated_report("tests/bench/slow-links", results).splitlines()
-    return "\n".join(line for line in lines if "\t" not in line).strip()
+    note, rows, *_ = re.split(r"\n\n+", "\n".join(line for line in lines if "\t" not in line).strip())
+    return f"{note}\n\n{rows}"
 
 
 def simulations(results: Results, labels: str, *patterns: str) -> list[tuple[str, ...]]:
