@@ -97,7 +97,8 @@ def repeated_cron_jobs(one: Disturbance) -> Iterator[Allowance]:
     if one.kind in {*HOST_DOWN, "programs"}:
         yield Allowance(effects, one.hosts, one.first, one.last)
     elif one.kind in {*SILENT, "pause-programs"} and not is_light_loss(one):
-        yield from beyond(one.lowest.outage_tolerance, one, one.last, effects, one.hosts)
+        # If a majority is silent, it is the other hosts that are cut off.
+        yield from beyond(one.lowest.outage_tolerance, one, one.last, effects, EVERYWHERE if one.breaks_quorum else one.hosts)
     starts_late = one.kind in ("pause-host", "pause-programs") and one.last - one.first >= 0.8 * MIN_HOLD
     if starts_late or one.kind == "reinstall":
         yield Allowance(effects, one.hosts, one.first, one.last, is_for_repeater=True)
