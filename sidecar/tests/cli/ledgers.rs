@@ -1,9 +1,11 @@
 //! Tests of `muster ledger` in a cluster where the writer is killed.
 
 use std::io::Write;
+use std::os::unix::net::UnixStream;
 use std::process::{Command, Output, Stdio};
 
-use muster_tests::{Agent, SHORT_TOLERANCE, TestDir, output, stdout, wait_for};
+use muster_tests::{Agent, SHORT_TOLERANCE, TestDir, output, signal, stdout, wait_for};
+use rustix::process::Signal;
 use serde_json::Value;
 
 fn ledger(agent: &Agent, arguments: &[&str]) -> Command {
@@ -28,18 +30,14 @@ fn stderr(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-#[test]
-fn ledger_of_a_killed_member_is_taken_over() {
-    let dir = TestDir::new();
+/// `n1` to `n4`. `flags` are for all but `n1`.
+fn four_members(dir: &TestDir, flags: &[&str]) -> Vec<Agent> {
     // A writer that is killed before its links are up is declared dead only after the tolerance.
-    let mut agents = vec![Agent::start_with(&dir, "n1", &[SHORT_TOLERANCE])];
+    let mut agents = vec![Agent::start_with(dir, "n1", &[SHORT_TOLERANCE])];
     let seed = agents[0].status_field("addr");
+    let flags = [&["--join", &seed, SHORT_TOLERANCE], flags].concat();
     for name in ["n2", "n3", "n4"] {
-        agents.push(Agent::start_with(
-            &dir,
-            name,
-            &["--join", &seed, SHORT_TOLERANCE],
-        ));
+        agents.push(Agent::start_with(dir, name, &flags));
     }
     let reader = &agents[0];
     let all_up = ["members", "--output", "json"];
@@ -53,6 +51,41 @@ fn ledger_of_a_killed_member_is_taken_over() {
             (up.count() == 4).then_some(())
         },
     );
+    agents
+}
+
+#[test]
+fn a_write_that_its_client_has_given_up_does_not_swallow_the_news_of_a_takeover() {
+    let dir = TestDir::new();
+    let agents = four_members(&dir, &["--non-voting"]);
+    let (voter, holder, writer) = (&agents[0], &agents[1], &agents[3]);
+    let write = || put(writer, &["web", "--copies=3"], b"job 1");
+    assert!(write().status.success());
+    signal(holder.running.pid(), Signal::STOP);
+    let mut client = UnixStream::connect(&writer.socket).unwrap();
+    let request = "PUT /v1/ledgers/web HTTP/1.1\r\nHost: m\r\nContent-Length: 5\r\n\r\njob 2";
+    client.write_all(request.as_bytes()).unwrap();
+    // The second connection is served after the first.
+    let instance = writer.client().status().unwrap().instance;
+    writer.client().status().unwrap();
+    drop(client);
+    writer.client().status().unwrap();
+    stdout(&mut voter.ask(&["remove", "--force", "n4"]));
+    let status = || writer.client().status().unwrap();
+    wait_for(
+        "a new instance",
+        || format!("{:?}", status()),
+        || (status().instance != instance).then_some(()),
+    );
+    signal(holder.running.pid(), Signal::CONT);
+    let refusal = stderr(&write());
+    assert!(refusal.contains("the ledger is closed"), "{refusal}");
+}
+
+#[test]
+fn ledger_of_a_killed_member_is_taken_over() {
+    let dir = TestDir::new();
+    let mut agents = four_members(&dir, &[]);
     let writer = agents.pop().expect("there are four");
     let reader = &agents[0];
     let body = b"jobs \0\xff 4711\n";

@@ -35,6 +35,13 @@ impl Ledgers {
 
 impl Feature for Ledgers {
     fn deliver(&mut self, handle: &Handle) {
+        self.0.retain(|ticket, answer| {
+            let is_gone = answer.is_closed();
+            if is_gone {
+                handle.change(|node| node.abandon_ledger_request(*ticket));
+            }
+            !is_gone
+        });
         while let Some((ticket, result)) = handle.change(Node::poll_ledger) {
             if let Some(answer) = self.0.remove(&ticket) {
                 reply(

@@ -487,6 +487,14 @@ impl Ledgers {
         self.replicate(id, cx);
     }
 
+    /// Forgets a write whose client has gone, which therefore cannot learn of a takeover from it.
+    pub(crate) fn abandon_write(&mut self, ticket: LedgerTicket) {
+        self.timers.cancel(&Timer::Write(ticket));
+        for own in self.own.values_mut() {
+            own.waiting.retain(|write| write.ticket != ticket);
+        }
+    }
+
     /// Fails a write that has timed out.
     pub(super) fn time_out_write(&mut self, ticket: LedgerTicket) {
         for own in self.own.values_mut() {

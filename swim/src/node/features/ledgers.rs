@@ -44,6 +44,21 @@ impl Node {
         self.on_feature(now, |ledgers: &mut Ledgers, cx| ledgers.write(ledger, cx))
     }
 
+    /// Notes that nobody will read the answer to a request, which may still take effect. If it is a
+    /// write, [`LedgerError::Closed`] is kept for the next one.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, now) = founder()?;
+    /// let ticket = node.list_ledgers(now);
+    /// drain(&mut node);
+    /// node.abandon_ledger_request(ticket);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn abandon_ledger_request(&mut self, ticket: LedgerTicket) {
+        self.features.get_mut::<Ledgers>().abandon_write(ticket);
+    }
+
     /// Lists all orphaned ledgers.
     pub fn list_ledgers(&mut self, now: Time) -> LedgerTicket {
         self.on_feature(now, |ledgers: &mut Ledgers, cx| ledgers.list(cx))
