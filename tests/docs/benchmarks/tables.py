@@ -146,6 +146,11 @@ def shards(results: Results) -> str:
     return re.sub(r"^(\|[^|]*\|)[^|]*\|", r"\1", text, flags=re.MULTILINE) if "|  | Target |" in text else text
 
 
+def thousand(results: Results) -> str:
+    """Omits the rows about forming, which has its own table."""
+    return re.sub(r"^\|.* until .*\n", "", report(results.output("tests/bench/thousand")), flags=re.MULTILINE)
+
+
 def runs(results: Results, command: str, pattern: str) -> dict[str, list[list[float]]]:
     """For each label, which is the first group of the pattern, the samples of the other groups."""
     found: dict[str, list[list[float]]] = {}
@@ -223,7 +228,7 @@ TABLES: dict[str, tuple[Callable[[Results], str], str]] = {
     "fleet": (lambda results: repeated_report("tests/bench/fleet", results), "fleet"),
     "fleet-earlier": (lambda results: repeated_report("tests/bench/fleet", results), "fleet-earlier"),
     "clients": (lambda results: repeated_report("tests/bench/clients", results), "clients"),
-    "thousand": (lambda results: report(results.output("tests/bench/thousand")), "thousand"),
+    "thousand": (thousand, "thousand"),
     "forming": (lambda results: repeated_report("tests/bench/thousand", results), "forming"),
     "services": (lambda results: repeated_report("tests/system/services/run", results), "services"),
     "shards": (shards, "shards"),
