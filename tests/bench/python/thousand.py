@@ -155,7 +155,7 @@ def compare(folder: Path, members: int, repetitions: int, settle: float) -> None
         cells = [f"{statistics.median(one):.3g} ({min(one):.3g} to {max(one):.3g})" for one in both]
         rows += [[name, *cells, f"{statistics.median(both[0]) / statistics.median(both[1]):.2f}"]]
     note = f"{members - VOTERS:,} agents join a cluster of {VOTERS} at once. Repetitions: {repetitions}."
-    table("Beside the last release", note, [f"{members:,} agents", "This release", "Last release", "Ratio"], rows)
+    table("Two releases", note, [f"{members:,} agents", "This release", "Last release", "Ratio"], rows)
 
 
 def measure(folder: Path, members: int, failures: int, settle: float) -> None:
