@@ -152,6 +152,14 @@ impl Recorder {
         self.file.is_some() && self.leases.is_due(self.last_turn)
     }
 
+    /// Call [`Recorder::review_leases`] after this.
+    pub(super) fn expire_leases_at_stop(&mut self) {
+        self.last_turn = uptime();
+        for lease in self.leases.take_expired_at_stop(self.last_turn) {
+            self.add_loss(lease, LostCause::NotRenewed.as_str());
+        }
+    }
+
     pub(super) fn write_leases(&mut self, held: impl Iterator<Item = Lease>) {
         if let Some(file) = &self.file {
             file.write_leases(self.leases.snapshot(held, both_times()));

@@ -260,6 +260,9 @@ async fn run_instance(
         key_manager,
     )?;
     let result = running.run(missed, early).await;
+    if matches!(result, Ok(End::Left)) {
+        handle.record_own_leave();
+    }
     handle.stop_history().await;
     drop(stop);
     api.await;

@@ -101,6 +101,13 @@ impl HeldLeases {
         expired
     }
 
+    /// The same when the agent stops, and so no longer waits for a program to reconnect. Its next
+    /// instance may be of a release that ignores the file.
+    pub(crate) fn take_expired_at_stop(&mut self, now: Millis) -> Vec<Lease> {
+        self.started = 0;
+        self.take_expired(now)
+    }
+
     pub(crate) fn note_renewal(&mut self) {
         self.next.get_or_insert(self.written + PACE);
     }
@@ -181,6 +188,17 @@ mod tests {
         let file = third.snapshot([].into_iter(), at(16_000));
         let mut fourth = HeldLeases::inherit(Some(&file), None, at(17_000));
         assert_eq!(fourth.take_expired(Millis::MAX), []);
+    }
+
+    #[test]
+    fn an_agent_that_stops_right_after_its_start_records_the_expired_leases() {
+        let expired = |start| {
+            let mut leases = HeldLeases::inherit(file_of(1).as_deref(), None, at(start));
+            assert_eq!(leases.take_expired(start + 700), []);
+            leases.take_expired_at_stop(start + 700)
+        };
+        assert_eq!(expired(11_000), []);
+        assert_eq!(expired(20_000), [lock(0)]);
     }
 
     #[test]

@@ -188,6 +188,33 @@ fn a_restarted_agent_records_only_the_leases_that_have_expired_without_it() {
 }
 
 #[test]
+fn an_agent_that_stops_right_after_its_start_records_an_expired_lease() {
+    let dir = TestDir::new();
+    let mut agent = start(&dir, "n1", None, &[]);
+    let mut lock = agent.ask(&["lock", "db", "--", "sh", "-c", SERVER]);
+    let _holder = Running::start(lock.env("TMPDIR", dir.path()));
+    let leases = dir.path().join("n1/leases.log");
+    let file = || fs::read_to_string(&leases).unwrap_or_default();
+    let until = || {
+        let text = file();
+        let (_, rest) = text.split_once(r#""until":"#)?;
+        rest.split_once('}')?.0.parse::<f64>().ok()
+    };
+    wait_for("the lease", file, until);
+    agent.running.kill();
+    wait_for("2 s after the lease's end", file, || {
+        let uptime = fs::read_to_string("/proc/uptime").unwrap();
+        let seconds: f64 = uptime.split_once(' ')?.0.parse().ok()?;
+        until().filter(|until| seconds > until / 1000.0 + 2.0)
+    });
+    agent.start_again();
+    stop(agent);
+    assert_eq!(until(), None);
+    let agent = start(&dir, "n1", None, &[]);
+    wait_for_incident(&agent, "lock db was lost on n1: the lease was not renewed");
+}
+
+#[test]
 fn a_lock_whose_program_outlasts_the_leave_of_its_member_is_not_lost() {
     let dir = TestDir::new();
     let timing = ["--termination-grace=3s", "--outage-tolerance=5s"];

@@ -134,6 +134,11 @@ CASES = {
     "history": [
         (DIED, [account(death())], [account()]),
         (DIED, [account(death())], [account(death(), death())]),
+        (
+            [fault("outage", 9, "h2"), fault("stop", 1, "h2"), entry("exited", 11, "h2", stopped="h2/1"), account()],
+            [dead(12) | {"cause": "replaced"}],
+            [dead(12) | {"cause": "convicted"}],
+        ),
         (DIED, [account(death())], [account(death(end=None))]),
         (DIED, [account(death())], [account(death(end=13))]),
         (DIED, [account(death())], [account(death(summary="(host cut off)"))]),

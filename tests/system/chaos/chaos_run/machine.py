@@ -97,8 +97,9 @@ class Machine:
     def stop_agent(self, number: int) -> None:
         if (status := self.agent.process.poll()) is not None:
             self.record("crash", trace=f"the agent exited by itself with status {status}")
+        instance = self.status().get("instance") if number == signal.SIGTERM else None
         self.agent.stop(number)
-        self.record("exited")
+        self.record("exited", stopped=instance and f"{self.name}/{instance}")
 
     def muster(self, *arguments: str) -> str:
         return output_of(self.binary, f"--socket={self.agent.socket}", *arguments, timeout=120)

@@ -14,6 +14,7 @@ use muster_swim::{MemberInfo, Quorum, State};
 pub(crate) use self::conditions::DismissError;
 use self::exchange::{Exchange, Need};
 use crate::agent::handle::Handle;
+use crate::agent::recorder::own_report;
 use crate::history::{self, Millis, Query, Record, format_time};
 use crate::settings::Settings;
 use crate::shapes::{self, Case, Evidence, Member};
@@ -34,8 +35,23 @@ impl Handle {
         drop(self.feature::<Exchange>());
     }
 
+    /// Call this after a graceful stop. The last voter has nobody to record its leave, so a member
+    /// that misses the leave message would take the next instance for the result of a crash.
+    pub(crate) fn record_own_leave(&self) {
+        let (me, voters) = self.read(|node| (node.me(), node.agreement(self.clock().now()).voters));
+        let has_others = self.read(|node| node.members().any(|member| !member.is_self));
+        if has_others && voters.iter().eq([&me.name]) {
+            let mut record = own_report("member-left", &me.name);
+            (record.instance, record.zone) =
+                (Some(me.instance.0), self.describe_as_known(&me).zone);
+            self.recorder().add(&record);
+        }
+    }
+
     pub(crate) async fn stop_history(&self) {
         let me = self.read(|node| node.identity().name);
+        self.recorder().expire_leases_at_stop();
+        self.review_leases();
         let closed = self.recorder().stop(&me);
         if let Some(closed) = closed {
             smol::future::or(closed, async { _ = smol::Timer::after(CLOSE).await }).await;

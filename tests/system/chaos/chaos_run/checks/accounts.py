@@ -147,11 +147,13 @@ def mistimed(incident: Entry, fault: Disturbance) -> Iterator[str]:
 
 def omitted(period: Period) -> Iterator[str]:
     """Every harm is there once."""
-    dead = {one["subject"] for one in having("event", period.history) if one["type"] == "member-dead"}
-    for subject in dead & {harm.detail for harm in period.harms}:
+    deaths = [one for one in having("event", period.history) if one["type"] == "member-dead"]
+    stopped = {one.get("stopped") for one in having("exited", period.history)}
+    replaced = {one["subject"] for one in deaths if one.get("cause") == "replaced"}
+    for subject in {one["subject"] for one in deaths} & {harm.detail for harm in period.harms}:
         told = [one for one in period.incidents if subject in one["dead"]]
         kinds = {one.kind for one in period.faults + period.operations if host_of(subject) in one.hosts}
-        if not told and kinds & SILENT == {"stop"}:
+        if not told and (kinds & SILENT == {"stop"} or subject in stopped & replaced):
             # A graceful stop is no incident, even if the next instance has arrived before the voters agreed on the leave.
             continue
         if not told and host_of(subject) == period.account["host"]:

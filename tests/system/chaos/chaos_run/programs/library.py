@@ -120,7 +120,7 @@ def watch(client: muster.Client) -> None:
     with client.watch() as events:
         for event in events:
             subject = instance_of(event.member) if event.member else None
-            fields = {"epoch": event.epoch, "view": event.view, "cursor": event.cursor}
+            fields = {"epoch": event.epoch, "view": event.view, "cursor": event.cursor, "cause": event.raw.get("cause")}
             record("event", stream=stream, type=event.raw["type"], subject=subject, **fields)
 
 
