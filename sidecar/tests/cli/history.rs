@@ -191,7 +191,8 @@ fn a_restarted_agent_records_only_the_leases_that_have_expired_without_it() {
 fn an_agent_that_stops_right_after_its_start_records_an_expired_lease() {
     let dir = TestDir::new();
     let mut agent = start(&dir, "n1", None, &[]);
-    let mut lock = agent.ask(&["lock", "db", "--", "sh", "-c", SERVER]);
+    let mut lock = agent.ask(&["lock", "db"]);
+    lock.args(["--", "sh", "-c", SERVER]);
     let _holder = Running::start(lock.env("TMPDIR", dir.path()));
     let leases = dir.path().join("n1/leases.log");
     let file = || fs::read_to_string(&leases).unwrap_or_default();
