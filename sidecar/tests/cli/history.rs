@@ -190,7 +190,7 @@ fn a_restarted_agent_records_only_the_leases_that_have_expired_without_it() {
 #[test]
 fn an_agent_that_stops_right_after_its_start_records_an_expired_lease() {
     let dir = TestDir::new();
-    let mut agent = start(&dir, "n1", None, &[]);
+    let mut agent = start(&dir, "n1", None, &["--outage-tolerance=8s"]);
     let mut lock = agent.ask(&["lock", "db"]);
     lock.args(["--", "sh", "-c", SERVER]);
     let _holder = Running::start(lock.env("TMPDIR", dir.path()));
@@ -198,7 +198,7 @@ fn an_agent_that_stops_right_after_its_start_records_an_expired_lease() {
     let file = || fs::read_to_string(&leases).unwrap_or_default();
     let until = || {
         let text = file();
-        let (_, rest) = text.split_once(r#""until":"#)?;
+        let (_, rest) = text.lines().next()?.split_once(r#""until":"#)?;
         rest.split_once('}')?.0.parse::<f64>().ok()
     };
     wait_for("the lease", file, until);

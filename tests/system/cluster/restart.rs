@@ -170,22 +170,25 @@ fn a_member_replaced_during_a_partition_keeps_running_and_waits_for_its_name() {
 
 #[test]
 fn a_graceful_restart_of_the_only_voter_is_no_failure_for_a_member_that_missed_it() {
-    let mut cluster = Cluster::formed(Options {
+    let mut cluster = Cluster::new(Options {
         non_voting: vec![2],
         expect: Some(1),
         ..Options::of(2)
     });
-    let name = cluster.host(1).name().to_owned();
-    let old = instance(&cluster, 2, &name);
+    let name = "n1";
+    cluster.start_with(1, name, false, &[]);
+    cluster.start(2);
+    cluster.wait_all_agree();
+    let old = instance(&cluster, 2, name);
     cluster.network().set_cable(2, false);
     cluster.host(1).terminate();
     cluster.host_mut(1).wait_exit(TIMEOUT).expect("it stops");
-    cluster.start(1);
+    cluster.start_with(1, name, false, &[]);
     cluster.network().set_cable(2, true);
     cluster.wait(LONG_TIMEOUT, "both see the new instance", |cluster| {
         cluster.all_see_all()?;
         cluster.all_agree()?;
-        let is_new = instance(cluster, 2, &name) > old;
+        let is_new = instance(cluster, 2, name) > old;
         is_new.then_some(()).ok_or("the old instance".to_owned())
     });
     for host in cluster.running() {
