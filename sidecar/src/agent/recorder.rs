@@ -321,6 +321,10 @@ impl Recorder {
                 true
             }
             EventKind::Up | EventKind::CoordinatorChanged => !(is_older && is_joining),
+            // A removed member continues as a new instance, with the same tags.
+            EventKind::Updated if member.is_self && member.incarnation == Default::default() => {
+                false
+            }
             EventKind::Updated
             | EventKind::AppUp { .. }
             | EventKind::AppDown { .. }

@@ -123,7 +123,7 @@ pub(super) fn ends_with_member(record: &Record) -> bool {
 pub(super) fn is_reported(record: &Record) -> bool {
     is_condition(record)
         || record.kind == "app-down" && record.by.is_some()
-        || record.kind == "member-left" && record.id.is_some()
+        || matches!(&*record.kind, "member-left" | "member-dead") && record.id.is_some()
         || matches!(
             &*record.kind,
             "lock-failed"

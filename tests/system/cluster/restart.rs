@@ -197,3 +197,29 @@ fn a_graceful_restart_of_the_only_voter_is_no_failure_for_a_member_that_missed_i
         assert!(!all.contains("without leaving"), "{all}");
     }
 }
+
+#[test]
+fn a_member_that_is_absent_after_all_others_have_restarted_is_recorded_as_dead() {
+    let mut cluster = Cluster::formed(Options {
+        non_voting: vec![4, 5],
+        ..Options::of(5)
+    });
+    cluster.wait_voters(3);
+    cluster.network().set_cable(5, false);
+    (1..=4).for_each(|number| cluster.host_mut(number).kill());
+    (1..=4).for_each(|number| cluster.start(number));
+    cluster.wait(LONG_TIMEOUT, "a non-voter lists the death", |cluster| {
+        let all = cluster.host(4).muster(&["history"])?;
+        all.contains("n5 declared dead").then_some(()).ok_or(all)
+    });
+    cluster.network().set_cable(5, true);
+    cluster.wait(LONG_TIMEOUT, "it is back", |cluster| {
+        cluster.all_agree().map(drop)
+    });
+    for host in cluster.running() {
+        let all = host.muster(&["history", "--all", "--member=n5"]);
+        let all = all.expect("it answers");
+        assert_eq!(all.matches("n5 declared dead").count(), 1, "{all}");
+        assert!(!all.contains("tags changed"), "{all}");
+    }
+}

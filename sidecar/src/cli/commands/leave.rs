@@ -19,7 +19,7 @@ pub(crate) async fn run(client: &AsyncClient) -> Result<(), Failure> {
     {
         notice!(
             "no member took over from {name}, the only voter, so the others have no quorum; start \
-             {name} again, or run `muster recover` on one of them"
+             {name} again, or run `muster recover` on one of them that may vote"
         );
     }
     print_line(format!("{name} has left the cluster and is stopping."))

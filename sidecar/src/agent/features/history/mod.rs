@@ -1,6 +1,8 @@
-//! Answers queries of the history. `exchange` fetches what this agent has not seen, and
-//! `conditions` decides on the coordinator what is wrong with services, locks and shards.
+//! Answers queries of the history. `exchange` fetches what this agent has not seen,
+//! `conditions` decides on the coordinator what is wrong with services, locks and shards, and
+//! `absentees` records the deaths that cause no event.
 
+mod absentees;
 mod conditions;
 mod exchange;
 
@@ -11,6 +13,7 @@ use std::time::{Duration, SystemTime};
 use muster_client::shapes::{History, HistoryGap};
 use muster_swim::{MemberInfo, Quorum, State};
 
+use self::absentees::Absentees;
 pub(crate) use self::conditions::DismissError;
 use self::exchange::{Exchange, Need};
 use crate::agent::handle::Handle;
@@ -33,6 +36,7 @@ impl Handle {
     pub(crate) fn start_history(&self, settings: &Settings, dir: Option<&Path>) {
         self.recorder().start(settings.history, dir, &settings.name);
         drop(self.feature::<Exchange>());
+        drop(self.feature::<Absentees>());
     }
 
     /// Call this after a graceful stop. The last voter has nobody to record its leave, so a member
