@@ -46,7 +46,9 @@ class Harm:
 def verdicts(history: list[Entry]) -> Iterator[Harm]:
     """Only the first report counts, because a host that was cut off learns of a verdict late."""
     known: set[str] = set()
-    for entry in sorted(having("event", history) + having("view", history), key=lambda entry: entry["t"]):
+    # A paused agent answers an early request with a late list.
+    lists = [entry | {"t": entry["answered"]} for entry in having("view", history)]
+    for entry in sorted(having("event", history) + lists, key=lambda entry: entry["t"]):
         for subject in instances_gone(entry) - known:
             known.add(subject)
             yield Harm(Effect.VERDICT, host_of(subject), entry["t"], entry["t"], subject)

@@ -131,6 +131,7 @@ def list_members(client: muster.Client) -> None:
     record(
         "view",
         t=now,
+        answered=time.monotonic(),
         epoch=members.epoch,
         view=members.view,
         cursor=members.cursor,
