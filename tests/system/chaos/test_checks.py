@@ -233,7 +233,7 @@ CASES = {
         ([fault("outage", 9, "h2")], [dead(13)], [dead(11)]),
         ([fault("outage", 3, "h2"), dead(18)], [], [entry("steady", 17)]),
         ([dead(16)], [fault("pause-agent", 7, "h2")], [fault("pause-agent", 5, "h2")]),
-        ([fault("pause-agent", 7, "h2")], [view(10.5, 2, gone=["h2/1"], answered=17)], [view(10.5, 2, gone=["h2/1"])]),
+        ([fault("pause-agent", 7, "h2")], [view(11, 2, gone=["h2/1"], answered=17)], [view(11, 2, gone=["h2/1"])]),
         ([dead(15)], [fault("loss", 6, "h2", percent=60)], [fault("loss", 6, "h2", percent=10)]),
         ([*TOLERANT, fault("outage", 5, "h2"), dead(13)], RETIRED, [fault("power-off", 50, "h3", began=0)]),
         ([dead(15)], [slow(1.6, "h2")], [slow(1.5, "h2")]),
