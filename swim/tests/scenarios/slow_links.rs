@@ -1,11 +1,11 @@
 //! The coordinator on slow links (design: Slow links). `swarm/delays.rs` checks the promises.
 
-use muster_swim::sim::{Latency, Launch, Pid};
-use muster_swim::{LockAnswer, ProtocolSettings};
+use muster_swim::sim::{Cluster, Latency, Launch, Pid};
+use muster_swim::{Config, EventKind, LockAnswer, ProtocolSettings};
 
 use crate::jobs::{Jobs, lock_of};
 use crate::support::*;
-use crate::verdicts::agreed;
+use crate::verdicts::{agree, agreed};
 
 #[test]
 fn a_coordinator_is_replaced_only_if_the_others_are_much_faster() {
@@ -73,4 +73,29 @@ fn members_that_arrive_during_a_slow_commit_wait_for_it() {
     must(&mut cluster, secs(20), "all are admitted", |cluster| {
         cluster.node(pids[0]).standings().count() == 20
     });
+}
+
+#[test]
+fn a_slow_accuser_gets_no_other_member_marked_as_degraded() {
+    for seed in seeds(8..20) {
+        let config = [Config::default, Config::fast][seed as usize % 2];
+        let mut cluster = Cluster::new(seed, options());
+        cluster.set_tolerance(ProtocolSettings::from(config()).with_outage_tolerance(secs(3)));
+        let mut pids = agree(&mut cluster, 4, |at| Launch::numbered(at).config(config()));
+        let slow = pids.remove(3);
+        cluster.delay(&[slow], ms(675), ms(675));
+        cluster.run_for(secs(12));
+        // The slow host has not measured the round trip to a new member.
+        let newcomer = Launch::numbered(4).config(config());
+        pids.push(cluster.launch(newcomer.seed(Launch::numbered(0).addr)));
+        cluster.run_for(secs(20));
+        let slow = cluster.node(slow).me().name;
+        for event in pids.iter().flat_map(|pid| cluster.events(*pid)) {
+            let is_mark = matches!(event.kind, EventKind::Degraded { .. });
+            assert!(
+                !is_mark || event.member.name == slow,
+                "seed {seed}: {event:?}"
+            );
+        }
+    }
 }

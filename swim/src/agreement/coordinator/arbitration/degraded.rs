@@ -17,7 +17,7 @@ use crate::members::{Instance, Name};
 const DISPUTES: u32 = 2;
 
 /// For this many round trips after a link has become slow, observers disagree only because some
-/// have not yet adapted to it.
+/// have not yet adapted to it. The link may be that of the subject or of an accuser.
 const ADAPTATION: u32 = 6;
 
 /// The interval between inquiries about a degraded member if no new reports arrive.
@@ -157,6 +157,7 @@ impl Arbitration {
 
     /// Handles a subject that only some observers reach.
     pub(super) fn close_disputed(&mut self, subject: &Name, tally: Tally, now: Time) {
+        let adaptation = self.round_trip.max(self.accuser_round_trip) * ADAPTATION;
         let Some(case) = self.cases.get_mut(subject) else {
             return;
         };
@@ -164,7 +165,7 @@ impl Arbitration {
             if case.is_degraded_too_long(self.outage.tolerance, now) {
                 return self.convict(subject, tally.kind(), Reason::DegradedTooLong, now);
             }
-        } else if case.disputes < DISPUTES || now < case.opened + self.round_trip * ADAPTATION {
+        } else if case.disputes < DISPUTES || now < case.opened + adaptation {
             case.end();
             // A member that is back from an outage gets no traffic until the next inquiry.
             let pause = case

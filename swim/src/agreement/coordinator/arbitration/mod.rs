@@ -143,6 +143,8 @@ pub(crate) struct Arbitration {
     witness_timeout: Duration,
     /// The round trip to the slowest subject.
     round_trip: Duration,
+    /// The round trip to the slowest accuser in a dispute.
+    accuser_round_trip: Duration,
     stall_timeout: Duration,
     outage: OutageTiming,
     /// The minimum duration of a failed probe round: the wait for the ack, then for relays and a
@@ -173,6 +175,7 @@ impl Arbitration {
             me: me.clone(),
             witness_timeout,
             round_trip: Duration::ZERO,
+            accuser_round_trip: Duration::ZERO,
             stall_timeout: config.stall_timeout,
             outage: OutageTiming::new(config),
             round: shortest + (shortest * 4).min(config.probe_timeout_max),
@@ -197,6 +200,10 @@ impl Arbitration {
         config: &ProtocolSettings,
     ) {
         self.follow_tolerance(config);
+        let disputed = self.cases.values().filter(|case| case.disputes > 0);
+        let accusers = disputed.flat_map(Case::accusers);
+        let slowest = accusers.map(|name| round_trip(name).expected()).max();
+        self.accuser_round_trip = slowest.unwrap_or_default().min(config.longest_probe());
         let subjects = self.cases.keys().chain(self.candidates.names());
         let slowest = subjects
             .map(round_trip)
