@@ -206,6 +206,13 @@ def test_locks(hosts: Tuple[Host, Host]) -> None:
 
 
 @pytest.mark.system
+def test_wrapped_commands(hosts: Tuple[Host, Host]) -> None:
+    here, _ = hosts
+    (lock,) = commands(*samples("wrapped-commands"))
+    here.start(lock).wait_for("server runs")
+
+
+@pytest.mark.system
 def test_the_http_api(hosts: Tuple[Host, Host]) -> None:
     here, _ = hosts
     members, some, tag = commands(*samples("http-api"))
