@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use muster_swim::sim::{Cluster, Dice, Latency, Launch, Pid};
-use muster_swim::{Config, Plaintext, ProtocolSettings, State};
+use muster_swim::{Config, EventKind, Plaintext, ProtocolSettings, State};
 
 use super::outsiders;
 use crate::jobs::{Jobs, lock_of};
@@ -168,6 +168,9 @@ impl Run {
         }
         self.set_overflow(false);
         self.jobs.assert_no_harm("on the slow link");
+        if self.slow.len() == 1 && !matches!(shape, Shape::Queue(_)) {
+            self.assert_no_other_is_degraded();
+        }
         if shape == Shape::Step {
             self.assert_settled_since(settled);
         }
@@ -180,6 +183,15 @@ impl Run {
                 self.jobs.assert_no_lasting_effect("after the recovery");
                 self.dies(ms(0));
             }
+        }
+    }
+
+    fn assert_no_other_is_degraded(&self) {
+        let cluster = &self.jobs.cluster;
+        let slow = cluster.node(self.slow[0]).me().name;
+        for event in self.jobs.pids.iter().flat_map(|pid| cluster.events(*pid)) {
+            let is_disputed = matches!(event.kind, EventKind::Degraded { evidence: Some(_) });
+            assert!(!is_disputed || event.member.name == slow, "{event:?}");
         }
     }
 
@@ -318,6 +330,11 @@ fn the_claim_of_an_unmeasured_slow_holder_is_not_refused() {
 #[test]
 fn the_coordinator_waits_for_witnesses_that_know_of_a_slow_link() {
     run(853);
+}
+
+#[test]
+fn an_accuser_whose_link_has_just_become_slow_gets_nobody_marked() {
+    run(234);
 }
 
 #[test]

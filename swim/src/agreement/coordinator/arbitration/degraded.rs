@@ -161,6 +161,11 @@ impl Arbitration {
         let Some(case) = self.cases.get_mut(subject) else {
             return;
         };
+        let adaptation = match case.degraded {
+            // An accuser withdraws its report when the late ack arrives.
+            None => adaptation.max(self.unmeasured_round_trip),
+            Some(_) => adaptation,
+        };
         if case.impairment() == Some(Impairment::Disputed) {
             if case.is_degraded_too_long(self.outage.tolerance, now) {
                 return self.convict(subject, tally.kind(), Reason::DegradedTooLong, now);

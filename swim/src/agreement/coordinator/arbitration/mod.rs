@@ -145,6 +145,8 @@ pub(crate) struct Arbitration {
     round_trip: Duration,
     /// The round trip to the slowest accuser in a dispute.
     accuser_round_trip: Duration,
+    /// The round trip of an accuser whose link has become slow since it was last measured.
+    unmeasured_round_trip: Duration,
     stall_timeout: Duration,
     outage: OutageTiming,
     /// The minimum duration of a failed probe round: the wait for the ack, then for relays and a
@@ -176,6 +178,7 @@ impl Arbitration {
             witness_timeout,
             round_trip: Duration::ZERO,
             accuser_round_trip: Duration::ZERO,
+            unmeasured_round_trip: Duration::ZERO,
             stall_timeout: config.stall_timeout,
             outage: OutageTiming::new(config),
             round: shortest + (shortest * 4).min(config.probe_timeout_max),
@@ -204,6 +207,7 @@ impl Arbitration {
         let accusers = disputed.flat_map(Case::accusers);
         let slowest = accusers.map(|name| round_trip(name).expected()).max();
         self.accuser_round_trip = slowest.unwrap_or_default().min(config.longest_probe());
+        self.unmeasured_round_trip = config.slowest_answer();
         let subjects = self.cases.keys().chain(self.candidates.names());
         let slowest = subjects
             .map(round_trip)
