@@ -34,6 +34,7 @@ pub use api::{
 
 pub(crate) use context::{Listing, NodeState, RoleContext, SeedHosts};
 pub(crate) use coordinator::LockLimits;
+pub(crate) use coordinator::SETTLED;
 #[cfg(test)]
 pub(crate) use coordinator::encoded_size_bound;
 #[cfg(feature = "sim")]

@@ -209,6 +209,10 @@ impl Features {
             .unwrap_or_default()
     }
 
+    pub(crate) fn holds_leases(&self) -> bool {
+        self.list.0.iter().any(|feature| feature.holds_leases())
+    }
+
     /// Acts on the feature with this topic, or on all.
     fn for_each(
         &mut self,

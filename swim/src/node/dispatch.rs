@@ -85,7 +85,8 @@ impl Node {
             }
             Effect::CheckDrained => {
                 let needed = self.features.drain_time(self.shared.now);
-                deliver!(self.participation.handle_drain_time(needed));
+                let holds_leases = self.features.holds_leases();
+                deliver!(self.participation.handle_drain_time(needed, holds_leases));
             }
             Effect::Halt(stop) => {
                 deliver!(self.keys.halt());

@@ -171,6 +171,10 @@ impl Consensus {
             .filter(|ends| is_current && is_recent && now < *ends)
     }
 
+    pub(crate) fn has_lock_holders(&self, now: Time) -> bool {
+        self.leases.lock_leases.has_holders(now)
+    }
+
     /// When the lock leases of earlier coordinators have expired.
     pub(crate) fn earlier_locks_end(&self) -> Time {
         self.leases.lock_leases.former

@@ -43,6 +43,7 @@ pub(crate) use link::CoordinatorLink;
 pub(crate) use next_cut::encoded_size_bound;
 #[cfg(test)]
 pub(crate) use voter_choice::{Candidate, Presence, choose_voters, suitable_voters};
+pub(crate) use voter_slots::SETTLED;
 
 #[derive(Debug)]
 pub(crate) struct Coordinator {

@@ -27,7 +27,7 @@ const RESTART: Duration = Duration::from_secs(1);
 /// How long to wait before the few remaining voters take over, in case they are being stopped too.
 /// A member that is about to stop must not become the only voter, because then only it would know
 /// what was agreed.
-const SETTLED: Duration = Duration::from_millis(300);
+pub(crate) const SETTLED: Duration = Duration::from_millis(300);
 
 /// The inputs to the choice of voters, apart from time: mainly the member table and the view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::LocalVoter;
 use crate::agreement::{Learner, NodeState, Output, RoleContext};
-use crate::base::Lifecycle;
+use crate::base::{Lifecycle, Time};
 use crate::history::{Verdict, View, VoterId, VoterKey};
 use crate::members::{Name, Record, Status};
 
@@ -68,10 +68,18 @@ impl LocalVoter {
             .collect()
     }
 
-    /// Whether this node is leaving and may still be needed to hand over its vote.
-    pub(crate) fn leaves_as_voter(&self, learner: &Learner, cx: &NodeState<'_>) -> bool {
+    /// Whether this node is leaving and may still be needed to hand over its vote to a member that
+    /// `counts`.
+    pub(crate) fn leaves_as_voter(
+        &self,
+        counts: impl Fn(&Name) -> bool,
+        learner: &Learner,
+        cx: &NodeState<'_>,
+    ) -> bool {
         let leaves = cx.lifecycle == Lifecycle::Leaving && self.votes();
-        leaves && self.has_eligible_members(cx) && !self.keeps_slot(learner, cx)
+        leaves
+            && self.eligible_members(cx).any(|record| counts(&record.name))
+            && !self.keeps_slot(learner, cx)
     }
 
     /// Whether this stopping node can go without being replaced: its leave is committed, and the
@@ -103,9 +111,21 @@ impl LocalVoter {
         cx.me.voter == VoterId::NEVER
     }
 
-    /// Whether another member that could vote is present.
-    fn has_eligible_members(&self, cx: &NodeState<'_>) -> bool {
-        self.eligible_members(cx).next().is_some()
+    /// The members that could get this node's vote, if it is the only voter.
+    pub(crate) fn successors_of_sole_voter<'a>(
+        &self,
+        learner: &Learner,
+        cx: &NodeState<'a>,
+    ) -> impl Iterator<Item = &'a Name> {
+        let is_sole = self.votes() && learner.voter_names().count() == 1;
+        let eligible = is_sole.then(|| self.eligible_members(cx));
+        eligible.into_iter().flatten().map(|record| &record.name)
+    }
+
+    /// Whether leases that this node has granted may be in use.
+    pub(crate) fn has_lock_holders(&self, now: Time) -> bool {
+        let voting = self.voting.as_ref();
+        voting.is_some_and(|of| of.consensus.has_lock_holders(now))
     }
 
     /// Whether a member that is not a voter yet could take this node's voter slot.

@@ -67,6 +67,11 @@ pub(crate) trait Feature: Any + Debug + Send + Sync + UnwindSafe + RefUnwindSafe
     /// once it has finished.
     fn drain_time(&self, now: Time) -> Duration;
 
+    /// Whether a local client has a lease that this member's next instance must renew.
+    fn holds_leases(&self) -> bool {
+        false
+    }
+
     /// For a call that is meant for the holder of this lock and token: its consumers, if a local
     /// client is that holder.
     fn holder(&self, _lock: &Name, _token: Token, _now: Time) -> Option<Binding> {

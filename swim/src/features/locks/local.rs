@@ -63,6 +63,10 @@ impl Local {
         found.filter(|of| !(self.is_drained || of.is_stalled || of.is_late))
     }
 
+    pub(super) fn keeps_any(&self) -> bool {
+        self.wanted.values().any(LocalRequest::is_kept)
+    }
+
     /// Whether the only remaining locks are those that stay held while this member restarts.
     pub(super) fn is_ready_to_stop(&self) -> bool {
         self.wanted.values().all(LocalRequest::is_kept) && self.freed.is_empty()

@@ -261,6 +261,10 @@ impl Feature for Locks {
         }
     }
 
+    fn holds_leases(&self) -> bool {
+        self.local.keeps_any()
+    }
+
     fn holder(&self, lock: &Name, token: Token, now: Time) -> Option<Binding> {
         self.local
             .holds(lock, token, now)

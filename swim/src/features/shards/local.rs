@@ -33,6 +33,10 @@ impl Local {
         self.workers.is_empty() && self.closed.is_empty()
     }
 
+    pub(super) fn keeps_any(&self) -> bool {
+        self.workers.values().any(Worker::is_kept)
+    }
+
     /// Whether the only remaining workers are those that resume after this member restarts.
     pub(super) fn is_ready_to_stop(&self) -> bool {
         self.workers.values().all(Worker::is_kept) && self.closed.is_empty()

@@ -252,6 +252,10 @@ impl Feature for Shards {
         }
     }
 
+    fn holds_leases(&self) -> bool {
+        self.local.keeps_any()
+    }
+
     fn holder(&self, lock: &Name, token: Token, now: Time) -> Option<Binding> {
         let (group, shard) = info::addressed(lock)?;
         let (id, _) = self.local.workers.iter().find(|(_, worker)| {

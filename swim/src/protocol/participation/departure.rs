@@ -1,21 +1,27 @@
 //! Leaving: a member hands over its vote and what its features hold, and then sends a leave message
 //! to its buddies, who spread it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::name::Claim;
 use super::{Participation, Timer};
-use crate::agreement::Input as ToReplica;
+use crate::agreement::{Input as ToReplica, SETTLED};
 use crate::base::{Lifecycle, Time};
 use crate::history::VoterId;
 use crate::members::{Member, Name, Status};
-use crate::runtime::{Change, Context, Effect, Stop, ToMembership};
+use crate::runtime::{Change, Context, Effect, Stop, ToDetection, ToMembership};
 use crate::wire::Message;
 use crate::wire::updates::Notice;
 
 /// How often the departure checks whether it may go on.
 const POLL: Duration = Duration::from_millis(50);
+
+/// The least and the most time that silent members may delay a restart on which leases depend.
+const PATIENCE: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(1));
+
+/// The most members that a sole voter probes before it stops.
+const SUCCESSORS: usize = 8;
 
 /// How far this node is with leaving.
 #[derive(Debug, Default)]
@@ -26,6 +32,10 @@ pub(super) struct Departure {
     drains_since: Option<Time>,
     /// Without the tables that are being sent, the next coordinator would wait for a whole lease.
     hands_over: bool,
+    /// A stopping sole voter's possible successors, and whether each has answered since.
+    successors: BTreeMap<Name, bool>,
+    /// Whether leases expire unless this member restarts soon.
+    is_urgent: bool,
     farewell: Option<Farewell>,
 }
 
@@ -35,6 +45,8 @@ struct Farewell {
     sent: BTreeSet<Name>,
     acked: BTreeSet<Name>,
     seq: u32,
+    /// From then on, it waits only for members that have acknowledged.
+    patient_until: Time,
     until: Time,
 }
 
@@ -61,7 +73,12 @@ impl Participation {
     }
 
     /// The features need at most `needed` in all, counted from when they were told to stop.
-    pub(crate) fn handle_drain_time(&mut self, needed: Duration, cx: &mut Context<'_>) {
+    pub(crate) fn handle_drain_time(
+        &mut self,
+        needed: Duration,
+        holds_leases: bool,
+        cx: &mut Context<'_>,
+    ) {
         let Some(since) = self
             .departure
             .drains_since
@@ -74,11 +91,15 @@ impl Participation {
         if must_lead {
             cx.emit(ToReplica::PrepareHandover);
         }
-        let is_busy = waited < needed || must_lead || self.departure.hands_over;
+        let may_return = self.departure.retires_until.is_none();
+        let may_probe = may_return && waited < cx.config.leave_timeout / 2;
+        let awaits_successor = may_probe && self.probe_successors(cx);
+        let is_busy = waited < needed || must_lead || awaits_successor || self.departure.hands_over;
         if is_busy && waited < cx.config.leave_timeout {
             return self.set_timer(Timer::Leave, cx.now + POLL);
         }
-        let may_return = self.departure.retires_until.is_none();
+        let has_leases = holds_leases || cx.agreed.voter().has_lock_holders(cx.now);
+        self.departure.is_urgent = may_return && has_leases;
         if let Some(voter) = cx
             .agreed
             .voter()
@@ -96,10 +117,39 @@ impl Participation {
         cx.emit(ToMembership::Leave);
     }
 
+    /// Returns whether a sole voter must wait, because its vote could go to a member that has just
+    /// failed. It still renews leases meanwhile, and a member that stays silent becomes a suspect.
+    fn probe_successors(&mut self, cx: &mut Context<'_>) -> bool {
+        let around = cx.around();
+        let all = cx
+            .agreed
+            .voter()
+            .successors_of_sole_voter(cx.agreed, &around);
+        let names: Vec<Name> = all.take(SUCCESSORS).cloned().collect();
+        let (mut has_none, mut is_unsure) = (!names.is_empty(), false);
+        for name in names {
+            let is_suspect = cx
+                .members
+                .get(name.as_str())
+                .is_some_and(Member::is_suspect);
+            let has_answered = *self.departure.successors.entry(name.clone()).or_default();
+            has_none &= is_suspect;
+            if !is_suspect && !has_answered {
+                is_unsure = true;
+                cx.emit(ToDetection::Probe(name));
+            }
+        }
+        has_none || is_unsure
+    }
+
     pub(super) fn on_leave_timeout(&mut self, cx: &mut Context<'_>) {
         if let Some(farewell) = &mut self.departure.farewell {
             farewell.sent.clear();
-            let again = farewell.until.min(cx.now + cx.config.probe_timeout_max / 2);
+            let deadline = match cx.now < farewell.patient_until {
+                true => farewell.patient_until,
+                false => farewell.until,
+            };
+            let again = deadline.min(cx.now + cx.config.probe_timeout_max / 2);
             self.set_timer(Timer::Leave, again);
             return self.continue_leaving(cx);
         }
@@ -132,10 +182,19 @@ impl Participation {
         for name in others.difference(&unaware(&acked, cx)) {
             send_leave_message(name, seq, cx);
         }
+        // A sole voter that got no answer exits before a handover can begin.
+        let successors = &self.departure.successors;
+        let keeps_vote = !successors.is_empty() && !successors.values().any(|answered| *answered);
+        let patient_until = match self.departure.is_urgent {
+            _ if keeps_vote => until.min(cx.now + SETTLED / 2),
+            true => until.min(cx.now + patience(cx)),
+            false => until,
+        };
         self.departure.farewell = Some(Farewell {
             sent,
             acked,
             seq,
+            patient_until,
             until,
         });
         self.on_leave_timeout(cx);
@@ -152,9 +211,13 @@ impl Participation {
                 .voter()
                 .unaware_successors(cx.agreed, &cx.around()),
         );
-        let is_done = waiting.is_empty()
+        let counts = |name: &Name| cx.now < farewell.patient_until || farewell.acked.contains(name);
+        let is_done = !waiting.iter().any(counts)
             && !self.departure.hands_over
-            && !cx.agreed.voter().leaves_as_voter(cx.agreed, &cx.around());
+            && !cx
+                .agreed
+                .voter()
+                .leaves_as_voter(counts, cx.agreed, &cx.around());
         if is_done || cx.now >= farewell.until {
             return self.halt(Lifecycle::Left, Some(Stop::Left), cx);
         }
@@ -172,6 +235,11 @@ impl Participation {
     }
 
     pub(super) fn on_leave_ack(&mut self, seq: u32, from: &str, cx: &mut Context<'_>) {
+        if let Some(has_answered) = self.departure.successors.get_mut(from)
+            && !std::mem::replace(has_answered, true)
+        {
+            cx.emit(Effect::CheckDrained);
+        }
         if let Some(farewell) = self
             .departure
             .farewell
@@ -193,6 +261,16 @@ impl Participation {
         }
         cx.emit(Effect::CheckDrained);
     }
+}
+
+/// How long to wait for acknowledgements while leases are not renewed.
+fn patience(cx: &Context<'_>) -> Duration {
+    let awaited = unaware(&BTreeSet::new(), cx);
+    let round_trips = awaited
+        .iter()
+        .filter_map(|name| cx.round_trip(name).estimate());
+    let share = (cx.config.outage_tolerance / 2).clamp(PATIENCE.0, PATIENCE.1);
+    share + round_trips.max().unwrap_or_default()
 }
 
 /// The live buddies and the coordinator, if they have not acknowledged. A buddy that leaves too is

@@ -145,6 +145,34 @@ impl Run {
         self.settle();
     }
 
+    /// An agent is restarted just after a non-voter has failed or stalled, which then stays away.
+    pub(super) fn restart_beside_a_silent_host(&mut self) {
+        let (voters, mut spare) = (self.voters(), self.running());
+        spare.retain(|at| !voters.contains(at));
+        if spare.is_empty() || self.tolerance() < secs(2) {
+            return;
+        }
+        let silent = *self.dice.pick(&spare);
+        let pid = self.hosts[silent].pid;
+        if self.dice.chance(0.5) {
+            self.power_off(silent);
+        } else {
+            self.log(format_args!("pause {silent}"));
+            self.allow_loss_of(silent);
+            self.kill_programs(silent);
+            self.cluster.pause(pid);
+        }
+        let pause = *self.dice.pick(&[ms(0), ms(300), secs(2)]);
+        self.run(pause);
+        let any = *self.dice.pick(&self.running());
+        let at = *self.dice.pick(&[any, self.leader().unwrap_or(any)]);
+        self.log(format_args!("restart {at}, with the voters {voters:?}"));
+        self.cluster.leave(self.hosts[at].pid);
+        self.await_exit(at, secs(6));
+        self.start(at);
+        self.run(self.longest_lease());
+    }
+
     fn lose(&mut self, hosts: &[usize]) {
         hosts.iter().for_each(|at| self.power_off(*at));
         self.start_cron_job();

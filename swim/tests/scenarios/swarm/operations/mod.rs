@@ -43,16 +43,7 @@ fn run_unsteered(seed: u64) {
 }
 
 fn run_with(seed: u64, mut steering: Option<Dice>) {
-    let mut dice = Dice::of_topic(seed, "operations");
-    let mut run = Run {
-        cluster: Cluster::new(seed, options()),
-        fleet: Fleet::draw(seed, &mut dice),
-        dice,
-        hosts: Vec::new(),
-        leadership: Leadership::default(),
-        harms: Harms::default(),
-        foreign_locks: Vec::new(),
-    };
+    let mut run = Run::new(seed);
     run.form();
     let mut second = Dice::of_topic(seed, "second cluster");
     let meets_in = second.number(0..2 * ROUNDS);
@@ -76,10 +67,24 @@ fn run_with(seed: u64, mut steering: Option<Dice>) {
         }
         run.end_lasting_fault(fault);
     }
+    run.restart_beside_a_silent_host();
     run.cluster.check();
 }
 
 impl Run {
+    fn new(seed: u64) -> Run {
+        let mut dice = Dice::of_topic(seed, "operations");
+        Run {
+            cluster: Cluster::new(seed, options()),
+            fleet: Fleet::draw(seed, &mut dice),
+            dice,
+            hosts: Vec::new(),
+            leadership: Leadership::default(),
+            harms: Harms::default(),
+            foreign_locks: Vec::new(),
+        }
+    }
+
     fn log(&self, what: impl std::fmt::Display) {
         println!("operations: {:?} {what}", self.cluster.now());
     }
@@ -122,6 +127,16 @@ impl Run {
 #[test]
 fn operations_do_no_harm() {
     seeds(3_000..3_004).into_iter().for_each(run);
+}
+
+#[test]
+fn a_silent_member_does_not_make_the_restart_of_another_terminate_jobs() {
+    for seed in seeds(120..160) {
+        let mut run = Run::new(seed);
+        run.form();
+        run.restart_beside_a_silent_host();
+        run.cluster.check();
+    }
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! What the operator does.
 
+use std::time::Duration;
+
 use muster_swim::sim::Keeping;
 use muster_swim::{Key, KeyChange, Name};
 
@@ -88,17 +90,17 @@ impl Run {
             }
         }
         self.cluster.leave(self.hosts[at].pid);
-        self.await_exit(at);
+        self.await_exit(at, secs(3));
         self.start(at);
         self.within(secs(10), "the agent is back", |run| {
             run.cluster.is_unanimous()
         });
     }
 
-    fn await_exit(&mut self, at: usize) {
+    pub(super) fn await_exit(&mut self, at: usize, limit: Duration) {
         self.hosts[at].lost_instance =
             Some(self.cluster.node(self.hosts[at].pid).identity().instance);
-        self.within(secs(3), "the agent exits", |run| !run.is_running(at));
+        self.within(limit, "the agent exits", |run| !run.is_running(at));
     }
 
     /// As a Deployment does it: the old host stops when the new one has been ready for a moment.
@@ -117,7 +119,7 @@ impl Run {
         self.kill_programs(at);
         self.hosts[at].programs.clear();
         self.cluster.retire(self.hosts[at].pid);
-        self.await_exit(at);
+        self.await_exit(at, secs(3));
         self.cluster.crash_host(self.hosts[at].pid);
     }
 
