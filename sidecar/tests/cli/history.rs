@@ -188,6 +188,20 @@ fn a_restarted_agent_records_only_the_leases_that_have_expired_without_it() {
 }
 
 #[test]
+fn a_shard_whose_renewal_is_read_too_late_is_recorded_as_lost() {
+    let dir = TestDir::new();
+    let agent = start(&dir, "n1", None, &["--outage-tolerance=5s"]);
+    let mut command = agent.ask(&["shard", "g", "--count=1", "--", "sh", "-c", SERVER]);
+    let worker = Running::start(command.env("TMPDIR", dir.path()));
+    prints(&worker, "runs");
+    // The guard stops the command while the agent still counts on the unread renewal.
+    worker.pause();
+    prints(&worker, "stops");
+    worker.signal(Signal::CONT);
+    wait_for_incident(&agent, "shard 0 of g lost on n1");
+}
+
+#[test]
 fn an_agent_that_stops_right_after_its_start_records_an_expired_lease() {
     let dir = TestDir::new();
     let mut agent = start(&dir, "n1", None, &["--outage-tolerance=8s"]);

@@ -10,7 +10,7 @@ use muster_swim::{
 use smol::channel::{Receiver, Sender, bounded, unbounded};
 
 use super::Resumption;
-use super::tenures::Deadline;
+use super::tenures::{Deadline, Deadlines};
 use super::watchers::{Watch, Watchers};
 use crate::agent::command::{CommandError, Watching};
 use crate::agent::handle::{Feature, Handle};
@@ -66,12 +66,12 @@ struct Client {
     group: String,
     name: String,
     /// `None` once it has ended.
-    deadline: Option<Deadline>,
+    deadlines: Option<Deadlines>,
 }
 
 impl Client {
     fn lease(&self, clock: &Clock) -> Option<Lease> {
-        let deadline = self.deadline.filter(|_| !self.owned.is_empty())?;
+        let deadline = self.deadlines.filter(|_| !self.owned.is_empty())?.known;
         let tokens: BTreeSet<u64> = self.owned.values().map(|token| token.0).collect();
         let tokens = tokens.into_iter().take(TOKENS).collect();
         Some(Lease {
@@ -94,7 +94,7 @@ impl Client {
                 recorder.add_loss(lease, cause.as_str());
             }
         }
-        self.deadline = None;
+        self.deadlines = None;
     }
 }
 
@@ -124,8 +124,16 @@ impl Feature for Shards {
                     ..
                 } = &update
                 {
+                    let deadline = Deadline::renewed(*until, *lease, handle);
+                    match client
+                        .deadlines
+                        .as_mut()
+                        .filter(|_| !client.owned.is_empty())
+                    {
+                        Some(deadlines) => deadlines.offered = Some(deadline),
+                        None => client.deadlines = Some(Deadlines::new(deadline)),
+                    }
                     client.owned.extend(acquired.iter().copied());
-                    client.deadline = Some(Deadline::renewed(*until, *lease, handle));
                 } else if let WorkerUpdate::Lost(cause) = update {
                     client.end(cause, handle);
                 } else if update == WorkerUpdate::Left {
@@ -201,17 +209,17 @@ impl Handle {
             owned: owned.into_iter().collect(),
             group,
             name: name.clone(),
-            deadline,
+            deadlines: deadline.map(Deadlines::new),
         };
         self.feature::<Shards>().clients.insert(id, client);
         Worker {
             _trigger: self.on_drop(move |handle, now| {
                 let client = handle.feature::<Shards>().clients.remove(&id);
                 if let Some(mut client) = client {
-                    let cause = match client.deadline {
-                        _ if handle.check_running().is_err() => ShardCause::Leaving,
-                        Some(deadline) if now >= deadline.due => ShardCause::NotRenewed,
-                        Some(_) | None => ShardCause::Closed,
+                    let cause = match client.deadlines.as_mut().is_some_and(|of| of.close(now)) {
+                        true => ShardCause::NotRenewed,
+                        false if handle.check_running().is_err() => ShardCause::Leaving,
+                        false => ShardCause::Closed,
                     };
                     client.end(cause, handle);
                 }
@@ -227,12 +235,11 @@ impl Handle {
     /// later one by the time that the loop runs it.
     pub(crate) fn note_worker_read(&self, id: WorkerId, count: u64) {
         drop(self.on_drop(move |handle, now| {
-            let sent = handle
-                .feature::<Shards>()
-                .clients
-                .get(&id)
-                .map(|of| of.sent);
-            if sent == Some(count) {
+            let mut shards = handle.feature::<Shards>();
+            if let Some(client) = shards.clients.get_mut(&id).filter(|of| of.sent == count) {
+                if let Some(deadlines) = &mut client.deadlines {
+                    deadlines.note_read(now);
+                }
                 handle.change(|node| node.note_worker_read(id, now));
             }
         }));

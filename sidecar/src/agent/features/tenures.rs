@@ -33,20 +33,54 @@ pub(super) struct Tenures {
 
 struct Local {
     name: Name,
-    /// While it is held, the token, and the deadline in the last line that the program has read.
-    hold: Option<(Token, Deadline)>,
+    /// While it is held, the token and the deadlines.
+    hold: Option<(Token, Deadlines)>,
     /// When it was granted, counted from the boot.
     since: Option<Millis>,
+}
+
+/// What a program knows of its lease.
+#[derive(Clone, Copy)]
+pub(super) struct Deadlines {
+    /// The deadline in the last line that it has read.
+    pub(super) known: Deadline,
     /// The deadline in a line that it has not read yet.
-    offered: Option<Deadline>,
+    pub(super) offered: Option<Deadline>,
     /// A deadline whose renewal was read too late. A wrapper has begun to stop its command by then.
     missed: Option<Deadline>,
+}
+
+impl Deadlines {
+    pub(super) fn new(known: Deadline) -> Deadlines {
+        Deadlines {
+            known,
+            offered: None,
+            missed: None,
+        }
+    }
+
+    /// The program has read its last line.
+    pub(super) fn note_read(&mut self, now: Time) {
+        if let Some(offered) = self.offered.take() {
+            let earlier = std::mem::replace(&mut self.known, offered);
+            if earlier.due < now + RELAY {
+                self.missed = Some(earlier);
+            }
+        }
+    }
+
+    /// The program has closed its request. Returns whether its lease had run out.
+    pub(super) fn close(&mut self, now: Time) -> bool {
+        let missed = self.missed.filter(|missed| now <= missed.until + EXIT);
+        self.known = missed.unwrap_or(self.known);
+        now >= self.known.due
+    }
 }
 
 #[derive(Clone, Copy)]
 pub(super) struct Deadline {
     /// When the program must stop.
-    pub(super) due: Time,
+    due: Time,
     /// The end of the lease.
     until: Time,
 }
@@ -129,8 +163,6 @@ impl Tenures {
                 name,
                 hold: None,
                 since: None,
-                offered: None,
-                missed: None,
             },
         );
     }
@@ -140,8 +172,8 @@ impl Tenures {
         if let Some(local) = self.local.get_mut(&id)
             && let Some(lease) = handle.recorder().leases.resume(local.name.as_str(), None)
         {
-            let deadline = Deadline::resumed(until, &lease);
-            local.hold = lease.tokens.first().map(|token| (Token(*token), deadline));
+            let deadlines = Deadlines::new(Deadline::resumed(until, &lease));
+            local.hold = lease.tokens.first().map(|token| (Token(*token), deadlines));
             local.since = lease.since;
         }
     }
@@ -159,24 +191,19 @@ impl Tenures {
         let Some(mut local) = self.remove(id, handle) else {
             return;
         };
-        let missed = local.missed.filter(|missed| now <= missed.until + EXIT);
-        if let Some((_, deadline)) = &mut local.hold {
-            *deadline = missed.unwrap_or(*deadline);
-            if now >= deadline.due {
-                local.record_loss(LostCause::NotRenewed, handle);
-            }
+        if let Some((_, deadlines)) = &mut local.hold
+            && deadlines.close(now)
+        {
+            local.record_loss(LostCause::NotRenewed, handle);
         }
     }
 
     /// The program has read its last line.
     pub(super) fn note_read(&mut self, id: LockId, now: Time) {
         if let Some(local) = self.local.get_mut(&id)
-            && let Some(((_, known), offered)) = local.hold.as_mut().zip(local.offered.take())
+            && let Some((_, deadlines)) = &mut local.hold
         {
-            let earlier = std::mem::replace(known, offered);
-            if earlier.due < now + RELAY {
-                local.missed = Some(earlier);
-            }
+            deadlines.note_read(now);
         }
     }
 
@@ -190,9 +217,12 @@ impl Tenures {
             } => {
                 let deadline = Deadline::renewed(*until, *lease, handle);
                 match self.local.get_mut(lock) {
-                    Some(local) if local.hold.is_some() => local.offered = Some(deadline),
+                    Some(Local {
+                        hold: Some((_, deadlines)),
+                        ..
+                    }) => deadlines.offered = Some(deadline),
                     Some(local) => {
-                        local.hold = Some((*token, deadline));
+                        local.hold = Some((*token, Deadlines::new(deadline)));
                         local.since = Some(uptime(handle.clock().now(), handle.clock()));
                     }
                     None => {}
@@ -256,10 +286,12 @@ impl Tenures {
 
 impl Local {
     fn lease(&self, clock: &Clock) -> Option<Lease> {
-        let (token, deadline) = self.hold?;
+        let (token, deadlines) = self.hold?;
         Some(Lease {
             since: self.since,
-            ..deadline.lease(self.name.as_str(), vec![token.0], clock)
+            ..deadlines
+                .known
+                .lease(self.name.as_str(), vec![token.0], clock)
         })
     }
 

@@ -208,7 +208,7 @@ async fn supervise(
     match failure {
         Some(failure) => Run::Failed(failure),
         None if is_stopping => Run::Stopped,
-        // It restarts only if a late renewal saves the lease.
+        // It restarts only if the lease is still valid, as after the failure of its guard.
         None if outcome.was_aborted => {
             Run::Ended("stopped the command, because the lease was ending".to_owned())
         }

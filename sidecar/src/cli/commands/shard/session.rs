@@ -160,6 +160,11 @@ impl Session<'_, '_> {
         let detail = printable(&messages::in_cli_terms(detail.unwrap_or_default()));
         let shards = || shard_list(line.shards.iter().map(|shard| shard.shard));
         if line.until.is_some() {
+            // The guards have begun to stop the commands, and the agent must learn of that.
+            let is_renewal = !matches!(&*line.state, "lost" | "refused" | "left");
+            if is_renewal && !self.commands.is_empty() && self.lease.get().is_nearly_over() {
+                return self.lose("the lease was renewed too late");
+            }
             self.lease
                 .renew(Lease::of_shards(line, self.lines.get_mut()));
         }

@@ -53,7 +53,7 @@ impl SharedLease {
         }
     }
 
-    pub(super) fn get(&self) -> Lease {
+    pub(crate) fn get(&self) -> Lease {
         self.state().lease
     }
 
