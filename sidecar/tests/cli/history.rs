@@ -153,6 +153,19 @@ fn moves_of_a_lock_are_recorded_unwatched_and_are_not_events() {
 }
 
 #[test]
+fn the_successor_of_a_sole_voter_gets_its_records_when_it_returns() {
+    let dir = TestDir::new();
+    let first = start(&dir, "n1", None, &[]);
+    acquire_and_release(&first, "db");
+    let began = wait_for_incident(&first, "lock db acquired by n1");
+    let second = start(&dir, "n2", Some(&first), &[]);
+    stop(first);
+    let _first = start(&dir, "n1", Some(&second), &[]);
+    assert!(client(&second).member("n2").unwrap().voter);
+    assert_eq!(wait_for_incident(&second, "lock db acquired by n1"), began);
+}
+
+#[test]
 fn a_restarted_agent_records_only_the_leases_that_have_expired_without_it() {
     let dir = TestDir::new();
     let mut agent = start(&dir, "n1", None, &["--outage-tolerance=8s"]);

@@ -96,6 +96,8 @@ pub(super) struct Exchange {
     is_voter: bool,
     /// The voters of that view.
     last_voters: Vec<Name>,
+    /// The sole voter before this one, until it has sent its records. It sends none while it stops.
+    predecessor: Option<Name>,
     next_report: Option<Instant>,
     last_lookup: Option<Instant>,
     clock_changes: u64,
@@ -132,6 +134,8 @@ impl Feature for Exchange {
             let is_voter = handle.read(|node| node.me().voter);
             if std::mem::replace(&mut self.is_voter, is_voter) != is_voter {
                 self.keep_history(is_voter, handle);
+            } else if let Some(name) = self.predecessor.clone() {
+                self.ask(name, Need::Records, None, handle);
             }
             self.last_voters = voters(handle);
             let current = &self.last_voters;
@@ -151,6 +155,10 @@ impl Exchange {
         for record in [Handle::record_locks, Handle::record_shards] {
             drop(handle.on_drop(move |handle, now| record(handle, is_voter, now)));
         }
+        self.predecessor = match &self.last_voters[..] {
+            [sole] if is_voter => Some(sole.clone()),
+            _ => None,
+        };
         if is_voter {
             for name in [voters(handle), std::mem::take(&mut self.last_voters)].concat() {
                 self.ask(name, Need::Records, None, handle);
@@ -240,6 +248,8 @@ impl Exchange {
             };
             handle.recorder().import(&page, header.clock.now);
             voter.fetched = header.until;
+            self.predecessor
+                .take_if(|name| *name == from && !header.has_more);
             voter.coverage = (!header.has_more).then_some(header.coverage);
             has_more = header.has_more && voter.queue[0].0 == Need::Records;
         }
