@@ -140,6 +140,26 @@ def repeated_report(command: str, results: Results) -> str:
     return text
 
 
+def fleet(results: Results) -> str:
+    """The sizes count members: those that are present, or those that have come and gone."""
+    return repeated_report("tests/bench/fleet", results).replace(", this release |", " members |")
+
+
+def fleet_against_earlier(results: Results) -> str:
+    """Divides by the figures of the last release, because `fleet` has the absolute ones."""
+
+    def divided(found: re.Match[str]) -> str:
+        header, _, *rows = ([cell.strip() for cell in line.split("|")[1:-1]] for line in found[0].splitlines())
+        sizes = [f"{size.removesuffix(', this release')} members" for size in header[1:3]]
+        ratios = []
+        for label, *cells in rows:
+            small, large, _growth, earlier_small, earlier_large = (float(cell.replace(",", "")) for cell in cells[:5])
+            ratios.append([label.partition(" (")[0], f"{small / earlier_small:.2f}", f"{large / earlier_large:.2f}"])
+        return table(["", *sizes], ratios)
+
+    return re.sub(r"^\|.*(\n\|.*)+", divided, repeated_report("tests/bench/fleet", results), flags=re.MULTILINE)
+
+
 def shards(results: Results) -> str:
     """The manual shows only measurements, so this omits the column `Target` if the results have it."""
     text = repeated_report("tests/system/shards/run", results)
@@ -225,8 +245,8 @@ TABLES: dict[str, tuple[Callable[[Results], str], str]] = {
     "locks": (lambda results: failover_table("lock holder", results), "failover"),
     "calls": (calls, "calls"),
     "latency": (latency, "calls"),
-    "fleet": (lambda results: repeated_report("tests/bench/fleet", results), "fleet"),
-    "fleet-earlier": (lambda results: repeated_report("tests/bench/fleet", results), "fleet-earlier"),
+    "fleet": (fleet, "fleet"),
+    "fleet-earlier": (fleet_against_earlier, "fleet-earlier"),
     "clients": (lambda results: repeated_report("tests/bench/clients", results), "clients"),
     "thousand": (thousand, "thousand"),
     "forming": (lambda results: repeated_report("tests/bench/thousand", results), "forming"),

@@ -41,3 +41,9 @@ class Comparisons(unittest.TestCase):
         for note in "Repetitions: 2.", "":
             with self.assertRaisesRegex(ValueError, "needs 3 runs"):
                 tables.repeated_report("run", report(note))
+
+    def test_the_comparison_of_fleets_repeats_no_absolute_figure(self):
+        header = "|  | 5, this release | 50 | Ratio | 5, last release | 50 | Ratio |\n|---|"
+        results = Results(f"\n$ tests/bench/fleet\nRepetitions: 3.\n{header}\n| Join (ms) | 3 | 600 | 200 | 2 | 2,400 | 1,200 |\n")
+        compare, _ = tables.TABLES["fleet-earlier"]
+        self.assertIn("| | 5 members | 50 members |\n|---|---|---|\n| Join | 1.50 | 0.25 |", compare(results))
