@@ -254,6 +254,7 @@ CASES = {
             [fault("outage", 1.5, "h2", began=12.4)],
         ),
         ([terminated(13)], [entry("starved", 13, began=10)], [entry("starved", 13, began=12)]),
+        ([terminated(13), fault("outage", 9, "h3", began=9)], [entry("starved", 13, began=10)], []),
         ([*TOLERANT, terminated(13), fault("outage", 5, "h2")], [settings("h1", 2, 0, is_earlier=True)], []),
         (
             [settings("h2", 8), settings("h1", 8, is_earlier=True), terminated(13), fault("outage", 5, "h2")],

@@ -100,7 +100,7 @@ def disturbances(history: list[Entry]) -> list[Disturbance]:
     """In the order of their starts."""
     timeline, exits, found = Timeline(history), having("exited", history), list[Disturbance]()
     hosts = sorted({entry["host"] for entry in history})
-    everywhere = {"kind": "pause-host", "hosts": hosts, "members": hosts, "voters": [], "candidates": []}
+    everywhere = {"kind": "pause-host", "hosts": hosts, "members": hosts, "coordinator": None, "voters": [], "candidates": []}
     entries = having("disturbance", history) + [entry | everywhere for entry in having("starved", history)]
     for entry in sorted(entries, key=lambda entry: entry["began"]):
         span = entry["began"], entry["t"]
