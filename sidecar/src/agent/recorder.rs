@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use muster_swim::{AppHealth, AppState, EventKind, Instance, Listing, LostCause, Name, Node, Time};
+use muster_swim::{
+    AppHealth, AppState, EventKind, Instance, Listing, LostCause, Name, Node, Time,
+    UnreachableCause,
+};
 
 use crate::clock::{Clock, since_boot};
 use crate::history::{
@@ -330,9 +333,15 @@ impl Recorder {
             | EventKind::AppDown { .. }
             | EventKind::AppHealth { .. } => !(is_older && is_joining && is_recent(member.since)),
             EventKind::Reachable => self.troubled.remove(&member.name),
-            EventKind::Suspect { .. }
-            | EventKind::Unreachable { .. }
-            | EventKind::Degraded { .. } => {
+            // Until its admission, an agent replays the marks since its stored view.
+            EventKind::Degraded { .. }
+            | EventKind::Unreachable {
+                cause: UnreachableCause::Verdict,
+            } => {
+                self.troubled.insert(member.name.clone());
+                self.admitted.is_some()
+            }
+            EventKind::Suspect { .. } | EventKind::Unreachable { .. } => {
                 self.troubled.insert(member.name.clone());
                 true
             }
@@ -479,4 +488,42 @@ fn time_of_boot() -> i64 {
     history::millis_of(SystemTime::now())
         .wrapping_sub(uptime())
         .cast_signed()
+}
+
+#[cfg(all(test, feature = "cli"))]
+mod tests {
+    use muster_swim::sim::{Cluster, Launch, Options};
+
+    use super::*;
+
+    #[test]
+    fn marks_that_are_replayed_before_the_admission_are_not_recorded() {
+        let mut cluster = Cluster::new(1, Options::default());
+        let pid = cluster.launch(Launch::numbered(0));
+        let me = cluster.node(pid).me();
+        let event = |kind: &EventKind| muster_swim::Event {
+            time: Time::ZERO,
+            member: me.clone(),
+            kind: kind.clone(),
+            view: muster_swim::View(1),
+            epoch: muster_swim::Epoch(1),
+        };
+        let unreachable = |cause| EventKind::Unreachable { cause };
+        let marks = [
+            EventKind::Degraded { evidence: None },
+            unreachable(UnreachableCause::Verdict),
+        ];
+        let mut recorder = Recorder::new(me.instance);
+        assert!(
+            !marks
+                .iter()
+                .any(|mark| recorder.is_worth_keeping(&event(mark)))
+        );
+        assert!(recorder.is_worth_keeping(&event(&EventKind::Up)));
+        assert!(
+            marks
+                .iter()
+                .all(|mark| recorder.is_worth_keeping(&event(mark)))
+        );
+    }
 }
