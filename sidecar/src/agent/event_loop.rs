@@ -76,6 +76,8 @@ pub(crate) struct EventLoop {
     /// The clients that are waiting for the leave to complete.
     leaving: Vec<Answer>,
     stop: Option<Stop>,
+    /// Whether a signal has begun a stop. The node is still a member while it prepares to leave.
+    is_stopping: bool,
     second_signal: Option<Signal>,
     at_start: Settings,
     current: Settings,
@@ -154,6 +156,7 @@ impl EventLoop {
             asked: BTreeMap::new(),
             leaving: Vec::new(),
             stop: None,
+            is_stopping: false,
             second_signal: None,
             at_start: settings.clone(),
             current: settings,
@@ -426,6 +429,9 @@ impl EventLoop {
     fn on_signal(&mut self, signal: Signal, now: Time) {
         match signal {
             Signal::Reload => self.reload(Vec::new()),
+            Signal::Terminate | Signal::Interrupt if self.is_stopping => {
+                self.second_signal = Some(signal);
+            }
             Signal::Terminate | Signal::Interrupt | Signal::Leave => {
                 match self.handle.read(|node| node.lifecycle()) {
                     Lifecycle::Joining | Lifecycle::Member | Lifecycle::Removed => {
@@ -433,6 +439,7 @@ impl EventLoop {
                         if self.at_start.leave_on_terminate {
                             return self.handle.retire(now);
                         }
+                        self.is_stopping = true;
                         let grace = self.current.restart_grace;
                         self.handle.change(|node| node.reserve_ledgers(grace, now));
                         self.drain_once();
