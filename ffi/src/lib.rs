@@ -1,14 +1,6 @@
 //! libmuster: the C library, with a client for the local agent and an embedded agent. The C API is
 //! in `exports`, from which the header `include/muster.h` is generated.
 //!
-//! ```c
-//! muster_error *error; muster_client *client; muster_lock *lock;
-//! if (muster_client_open(NULL, 0, &client, &error) ||
-//!     muster_client_request_lock(client, "scheduler", NULL, &lock, &error) ||
-//!     muster_lock_wait(lock, -1, &error))
-//!     fprintf(stderr, "%s\n", muster_error_message(error));
-//! ```
-//!
 //! Start with `muster_client_open`, and then call `muster_client_members`, `muster_client_watch`
 //! or `muster_client_attach`. `muster_agent_start` runs a member in your process.
 //!
