@@ -203,7 +203,7 @@ fn a_restarted_agent_records_only_the_leases_that_have_expired_without_it() {
 #[test]
 fn a_shard_whose_renewal_is_read_too_late_is_recorded_as_lost() {
     let dir = TestDir::new();
-    let agent = start(&dir, "n1", None, &["--outage-tolerance=5s"]);
+    let agent = start(&dir, "n1", None, &[]);
     let mut command = agent.ask(&["shard", "g", "--count=1"]);
     command.args(["--", "sh", "-c", SERVER]);
     let worker = Running::start(command.env("TMPDIR", dir.path()));
