@@ -553,7 +553,8 @@ pub static TABLE: &[Setting] = &[
     ),
     duration!(
         leave_timeout,
-        "How long a leaving member waits for its buddies to receive its leave message"
+        "How long a leaving member waits for its buddies to receive its leave message. It waits \
+         less if leases depend on it"
     ),
     duration!(
         forget_after,
