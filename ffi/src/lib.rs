@@ -1,8 +1,8 @@
-//! libmuster: the C library, with a client for the local agent and an embedded agent. The C API is
-//! in `exports`, from which the header `include/muster.h` is generated.
+#![doc = include_str!("../README.md")]
 //!
-//! Start with `muster_client_open`, and then call `muster_client_members`, `muster_client_watch`
-//! or `muster_client_attach`. `muster_agent_start` runs a member in your process.
+//! ## Source
+//!
+//! The C API is in `exports`, from which the header `include/muster.h` is generated.
 //!
 //! Unsafe code is confined to four modules: `guard`, which checks the arguments of every exported
 //! function; `exports`, where its macro expands; `text`, which reads C strings; and `waiting`.
