@@ -4,7 +4,9 @@ use std::fs;
 
 use muster_client::shapes::History;
 use muster_client::{Client, WantedLock};
-use muster_tests::{Agent, Running, TestDir, output, signal, stdout, wait_for, wait_for_metrics};
+use muster_tests::{
+    Agent, Running, SHORT_TOLERANCE, TestDir, output, signal, stdout, wait_for, wait_for_metrics,
+};
 use rustix::process::Signal;
 
 use crate::pair::{SERVER, prints};
@@ -203,7 +205,7 @@ fn a_restarted_agent_records_only_the_leases_that_have_expired_without_it() {
 #[test]
 fn a_shard_whose_renewal_is_read_too_late_is_recorded_as_lost() {
     let dir = TestDir::new();
-    let agent = start(&dir, "n1", None, &[]);
+    let agent = start(&dir, "n1", None, &[SHORT_TOLERANCE]);
     let mut command = agent.ask(&["shard", "g", "--count=1"]);
     command.args(["--", "sh", "-c", SERVER]);
     let worker = Running::start(command.env("TMPDIR", dir.path()));
