@@ -131,7 +131,8 @@ fn operations_do_no_harm() {
 
 #[test]
 fn a_silent_member_does_not_make_the_restart_of_another_terminate_jobs() {
-    for seed in seeds(120..160) {
+    // With seed 92, a stop that waits for the silent member outlasts a lease.
+    for seed in seeds(120..160).into_iter().chain([92]) {
         let mut run = Run::new(seed);
         run.form();
         run.restart_beside_a_silent_host();

@@ -1,8 +1,9 @@
 //! Tests of gray failures: members that only some observers can reach.
 
 use super::harness::{Bench, Condition, INSTANCE, at, ms, name};
-use crate::base::{ProbeFailure, Time};
+use crate::base::{ProbeFailure, ProtocolSettings, Time};
 use crate::history::Reason;
+use crate::members::{Name, RoundTrip};
 
 /// Until `until_ms`, half of the members cannot reach member 20. Those that monitor it report every
 /// 4 s.
@@ -57,6 +58,24 @@ fn a_brief_dispute_degrades_nobody() {
     gray(&mut bench, 700);
     bench.run(at(60_000));
     assert!(bench.cuts.is_empty(), "{:?}", bench.cuts);
+}
+
+#[test]
+fn a_dispute_lasts_six_round_trips_of_its_slowest_accuser() {
+    let mut bench = Bench::new(50, 5);
+    let settings = ProtocolSettings::default();
+    let round_trip = |to: &Name| {
+        let mut measured = RoundTrip::default();
+        measured.sample(ms(if *to == name(17) { 1_000 } else { 1 }), Time::ZERO);
+        measured
+    };
+    gray(&mut bench, 10_000);
+    for now in (0..10_000).step_by(10) {
+        bench.arbitration.allow_for(round_trip, &settings);
+        bench.run(at(now));
+    }
+    let (since, _) = bench.degraded()[0];
+    assert!(since >= at(6_000) && since <= at(7_500), "{since:?}");
 }
 
 #[test]
