@@ -12,10 +12,13 @@
 
 static const char *folder;
 
+/* An agent whose timers are later than `probe_timeout_min` discards its probes, and so declares
+ * nobody dead. Under valgrind, they can always be later than the preset allows. */
 static muster_agent *start(const char *name, const char *more) {
     char settings[1024];
     snprintf(settings, sizeof settings,
              "name = \"%s\"\ncluster = \"test\"\nbind = \"127.0.0.1:0\"\npreset = \"local\"\n"
+             "probe_timeout_min = \"500ms\"\nprobe_timeout_max = \"500ms\"\n"
              "socket = \"%s/%s.sock\"\n%s",
              name, folder, name, more);
     muster_agent *agent = NULL;
