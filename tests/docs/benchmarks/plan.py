@@ -71,7 +71,7 @@ def measurements(smoke: bool) -> list[Measurement]:
             270,
             [
                 [FAILOVER_SETUP],
-                [failover("--presets lan", "killed", locks=7, stops=7, calm=1)],
+                [failover("--presets lan", "killed", stops=7, calm=1)],
                 [
                     *(failover(preset, end, kills=7, calm=10) for preset in presets for end in ("killed", "off")),
                     *(failover(preset, "off", locks=6, calm=7) for preset in 2 * presets),
@@ -84,6 +84,7 @@ def measurements(smoke: bool) -> list[Measurement]:
                     *(failover(etcd, end, locks=4, calm=1) for end in ("killed", "off")),
                     *(failover(store, "off", kills=5) for store in (consul, etcd)),
                     failover(consul, "off", locks=4, calm=1),
+                    failover("--presets lan", "killed", locks=7, calm=1),
                 ),
             ],
         ),
