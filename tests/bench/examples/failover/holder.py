@@ -24,6 +24,14 @@ def ask(server: str, method: str, path: str, body: object = None) -> Any:
     return json.load(connection.getresponse())
 
 
+def ask_etcd(server: str, path: str, body: object) -> Any:
+    """A server answers with an error while it has no leader, as after its return from a partition."""
+    while "error" in (answer := ask(server, "POST", path, body)):
+        print(f"etcd: {path}: {answer['error']}", file=sys.stderr)
+        time.sleep(RETRY)
+    return answer
+
+
 def repeat(renew: Callable[[], object], interval: float) -> None:
     def forever() -> None:
         while True:
@@ -35,9 +43,9 @@ def repeat(renew: Callable[[], object], interval: float) -> None:
 
 def hold_etcd(server: str, lock: str, seconds: int) -> None:
     """Locks with a lease that is kept alive, as `etcdctl lock` does."""
-    lease = ask(server, "POST", "/v3/lease/grant", {"TTL": seconds})["ID"]
+    lease = ask_etcd(server, "/v3/lease/grant", {"TTL": seconds})["ID"]
     repeat(lambda: ask(server, "POST", "/v3/lease/keepalive", {"ID": lease}), seconds / 3)
-    ask(server, "POST", "/v3/lock/lock", {"name": base64.b64encode(lock.encode()).decode(), "lease": lease})
+    ask_etcd(server, "/v3/lock/lock", {"name": base64.b64encode(lock.encode()).decode(), "lease": lease})
 
 
 def hold_consul(server: str, lock: str) -> None:
