@@ -108,7 +108,7 @@ on_loopback_only() {
 }
 
 # The quickstart creates a user for the systemd unit.
-needs_cluster() { need_root && need_packages "${CLUSTER_PACKAGES[@]}" systemd-sysusers:systemd pg_ctlcluster:postgresql; }
+needs_cluster() { need_root && need_packages "${CLUSTER_PACKAGES[@]}" systemd-sysusers:systemd; }
 step_cluster() { run_tests 'binary(cluster)' --test-threads "$WAITING_TESTS"; }
 
 needs_chaos() { need_root && need_chaos_tools; }

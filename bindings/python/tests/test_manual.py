@@ -1,6 +1,6 @@
 """Runs the manual's samples against a cluster of two members.
 
-The samples in `install.md`, `postgresql.md`, `python.md` and `quickstart.md` have their own tests,
+The samples in `install.md`, `python.md` and `quickstart.md` have their own tests,
 and so have the recipes in `locks.md`. The quickstart covers the commands in `cluster.md`. `containers.md`
 needs third-party Docker images or Kubernetes. The `dig` and `consul` commands in `services.md` are
 not run here. The tests of pages that use curl are marked `system`.
@@ -23,7 +23,7 @@ from support import Output, Programs, Sidecar, Web
 from testbed.wait import eventually
 
 DOCS = Path(os.environ["MUSTER_ROOT"]) / "docs"
-ELSEWHERE = {"cluster", "containers", "install", "postgresql", "python", "quickstart"}
+ELSEWHERE = {"cluster", "containers", "install", "python", "quickstart"}
 READY = "until muster status --quiet 2>/dev/null; do :; done"
 
 
@@ -209,7 +209,7 @@ def test_locks(hosts: Tuple[Host, Host]) -> None:
 def test_wrapped_commands(hosts: Tuple[Host, Host]) -> None:
     here, _ = hosts
     (lock,) = commands(*samples("wrapped-commands"))
-    here.start(lock).wait_for("server runs")
+    here.start(lock).wait_for("scheduler runs")
 
 
 @pytest.mark.system

@@ -28,7 +28,6 @@ mod monotonic_reads;
 mod operator_commands;
 mod partitions;
 mod pause;
-mod postgres;
 mod quickstart;
 mod quorum;
 mod releases;

@@ -19,9 +19,9 @@ use crate::shapes::{Lock, PastLock};
 const EXAMPLES: &str = "\
 Examples:
   muster locks                         list the holders and the number of waiters
-  muster locks --move db --to n2       stop its holder gracefully, and let the waiter on n2 go next
-  muster locks --pause db --for 2h     let no failed check or watchdog stop its holder
-  muster locks --resume db             end that pause
+  muster locks --move jobs --to n2     stop its holder gracefully, and let the waiter on n2 go next
+  muster locks --pause jobs --for 2h   let no failed check or watchdog stop its holder
+  muster locks --resume jobs           end that pause
   muster locks --take broker           revoke it; the next waiter gets it once the holder stops
   muster explain --lock broker         show the order of the waiters, and earlier holders";
 

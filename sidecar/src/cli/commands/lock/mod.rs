@@ -57,8 +57,8 @@ goes to a healthy waiter, unless `muster locks --pause` is in effect or all cand
 failed. With --port, the holder is the only endpoint of a service.
 
 Examples:
-  muster lock db --port 5432 --check 'exec:pg_isready -q' -- ./db
-  muster lock db --priority 10 --eligible exec:./caught-up --stop-signal INT -- ./lead
+  muster lock scheduler --port 8080 --check http:/healthz -- ./scheduler
+  muster lock orders --priority 10 --eligible exec:./ping-queue --stop-signal INT -- ./consume
   muster lock scheduler --watchdog 10s -- ./scheduler
   muster lock broker -- ./broker --port 5672
   muster lock migration --timeout 0s -- ./migrate     fail if the lock is held
