@@ -27,3 +27,7 @@ mod fcad40cd {
 mod v17fd188c {
     include!("releases/17fd188c/rust.txt");
 }
+
+mod v325d1d3a {
+    include!("releases/325d1d3a/rust.txt");
+}

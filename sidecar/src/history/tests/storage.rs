@@ -113,7 +113,12 @@ fn damage_to_any_byte_loses_only_the_record_that_has_it() {
 
 #[test]
 fn the_file_of_an_earlier_release_opens_whole() {
-    let stored = fs::read_to_string("../tests/compat/releases/17fd188c/history.log").unwrap();
+    assert_opens_whole("../tests/compat/releases/17fd188c/history.log");
+    assert_opens_whole("../tests/compat/releases/325d1d3a/history.log");
+}
+
+fn assert_opens_whole(path: &str) {
+    let stored = fs::read_to_string(path).unwrap();
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join(FILE), &stored).unwrap();
     let mut store = store_of([]);
