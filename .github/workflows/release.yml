@@ -11,14 +11,20 @@ on:
 permissions:
   contents: read
 
+env:
+  # Pinned, because a later version can add a lint.
+  RUSTUP_TOOLCHAIN: 1.95.0
+
 jobs:
   advisories:
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v4
+      - name: Install Rust
+        run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - name: Check the Rust dependencies
         run: |
-          cargo install --locked cargo-deny
+          cargo install --locked cargo-deny@0.20.2
           cargo deny --locked check advisories
       - name: Check the npm packages
         working-directory: bindings/node
@@ -29,12 +35,14 @@ jobs:
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v4
+      - name: Install Rust
+        run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - name: Install the tools
         run: |
           sudo apt-get update
           sudo apt-get install --yes gcc-aarch64-linux-gnu
           rustup target add aarch64-unknown-linux-gnu
-          cargo install --locked cargo-deb
+          cargo install --locked cargo-deb@3.8.0
       - name: Build the archives and the Debian packages
         run: sidecar/deploy/package
       - name: Build the crates

@@ -17,8 +17,12 @@ const RELAY = `
   const relay = (client) => pipeline(client, net.connect(port, "127.0.0.1"), client, () => {});
   net.createServer(relay).listen(path, () => console.log());`;
 
+/** Root gets no user namespace, in which it could not read another user's private checkout. */
+const IS_ROOT = process.geteuid() === 0;
+
 function enter({ pid }) {
-  return ["nsenter", `--target=${pid}`, "--user", "--net", "--preserve-credentials"];
+  const user = IS_ROOT ? [] : ["--user", "--preserve-credentials"];
+  return ["nsenter", `--target=${pid}`, "--net", ...user];
 }
 
 function shell([command, ...args], script) {
@@ -40,7 +44,8 @@ export class Network {
 
   async addHost() {
     if (!this.#bridge) {
-      this.#bridge = enter(await this.#start(["unshare", "--map-root-user", "--net"], HOLD));
+      const user = IS_ROOT ? [] : ["--map-root-user"];
+      this.#bridge = enter(await this.#start(["unshare", "--net", ...user], HOLD));
       await shell(this.#bridge, "ip link add switch up type bridge");
     }
     const number = ++this.#hosts;

@@ -2,7 +2,6 @@
 //!
 //! Each test has a mount namespace with an empty `/etc`, and so a loader cache of its own.
 
-use std::fs;
 use std::process::Command;
 
 use muster_tests::stdout;
@@ -15,7 +14,7 @@ const BEFORE: &str = r#"
     echo "$PWD/searched/lib" >/etc/ld.so.conf
     echo 'void muster_agent_free(void) {}' | gcc -fPIC -c -x c - -o stub.o
     ar rc libmuster.a stub.o
-    install="$INSTALL --built ."
+    install="ffi/install --built ."
 "#;
 
 /// Links a program with the installed library, and reports whether it starts.
@@ -30,13 +29,19 @@ const AFTER: &str = r#"
 /// Runs a shell command as root of new namespaces, and returns all that was printed.
 fn install(command: &str) -> String {
     let folder = TempDir::new().expect("write temporary files");
-    let script = fs::canonicalize("install").expect("tests run in their crate's directory");
+    // In a user namespace, root cannot read a checkout in another user's private directory.
+    stdout(
+        Command::new("cp")
+            .args(["-r", "--parents", "ffi", "bindings/c"])
+            .args(["Cargo.toml", "LICENSE-APACHE", "LICENSE-MIT"])
+            .arg(folder.path())
+            .current_dir(".."),
+    );
     stdout(
         Command::new("unshare")
             .args(["--mount", "--map-root-user", "bash", "-ec"])
             .arg([BEFORE, command, AFTER].concat())
             .current_dir(folder.path())
-            .env("INSTALL", script)
             .env("CC", "gcc")
             .env_remove("DESTDIR")
             .env_remove("LD_LIBRARY_PATH"),
