@@ -54,8 +54,8 @@ def node(_):
 
 
 #: Each returns the command that builds its driver at the given path, if there is one, and the command that runs it.
-LANGUAGES = [python, asyncio, rust, tokio, smol, c]
-LANGUAGES += [pytest.param(one, marks=pytest.mark.system) for one in (go, node)]
+LANGUAGES = [python, rust, c]
+LANGUAGES += [pytest.param(one, marks=pytest.mark.system) for one in (asyncio, tokio, smol, go, node)]
 
 
 @pytest.fixture(params=LANGUAGES, ids=lambda language: f"{language.__name__}_driver")

@@ -11,7 +11,8 @@ readonly WAITING_TESTS=$((3 * $(nproc)))
 cargo_of_suite() {
     local wrapper=
     ! clippy-driver --version >/dev/null 2>&1 || wrapper=$PWD/tests/lib/compile
-    RUSTC_WORKSPACE_WRAPPER=$wrapper cargo "$@"
+    # The compiler's allocator is faster with huge pages.
+    MALLOC_CONF=thp:always,metadata_thp:always RUSTC_WORKSPACE_WRAPPER=$wrapper cargo "$@"
 }
 
 build_targets() {
@@ -30,8 +31,11 @@ needs_build() { need_rust && need_nextest; }
 build_tests() {
     local lists="$TARGET/tests"
     rm -rf "$lists" && mkdir -p "$lists" && build_targets "${@:2}" && build_targets --test "$1" &&
-        { list_tests --tests && echo && list_tests --test "$1"; } | merge_lists >"$lists/all.json" &&
-        cargo metadata --all-features --locked --format-version 1 --filter-platform "$(rustc --print host-tuple)" >"$lists/packages.json"
+        { list_tests --tests && echo && list_tests --test "$1"; } | merge_lists >"$lists/all.json" && list_packages
+}
+
+list_packages() {
+    cargo metadata --all-features --locked --format-version 1 --filter-platform "$(rustc --print host-tuple)" >"$TARGET/tests/packages.json"
 }
 
 merge_lists() {
@@ -49,6 +53,8 @@ build_basic() {
     build_tests programs --lib --bins --tests "${examples[@]/#/--example=}"
 }
 
+# The benchmarks, `container` and `upgrade` are built only to lint them. `cargo check` would take longer, because it
+# cannot use the dependencies that are built.
 build_all() { build_tests '*' --all-targets; }
 
 # `run_tests FILTER ARGUMENT...`: runs the tests that have been built. It starts no compiler.

@@ -4,10 +4,12 @@
 # While $PLANNING is set, the `need_` functions change nothing. They print `install WHAT`, `apt PACKAGE` or `missing WHAT`
 # instead; see `install_all`.
 
-readonly NEXTEST_VERSION=0.9.148
-readonly DENY_VERSION=0.20.2
+# The oldest suitable versions of Cargo's tools. They must build with the oldest supported Rust.
+readonly NEXTEST_VERSION=0.9.114
+readonly DENY_VERSION=0.19.0
 readonly FUZZ_VERSION=0.13.2
 readonly DEB_VERSION=3.8.0
+
 readonly CONSUL_VERSION=1.7.3
 readonly GO_VERSION=1.26.3
 readonly HELM_VERSION=4.2.0
@@ -15,7 +17,8 @@ readonly TOOLS="${MUSTER_TOOLS:-${XDG_CACHE_HOME:-$HOME/.cache}/muster-tools}"
 readonly TARGET="${CARGO_TARGET_DIR:-target}"
 readonly CLUSTER_PACKAGES=(ip:iproute2 arping:iputils-arping nft:nftables tcpdump:tcpdump curl:curl jq:jq)
 
-export PATH="$TOOLS/bin:$PATH:/usr/sbin:/sbin"
+# Cargo prefers the subcommands in its own directory, unless the PATH gives that directory a place.
+export PATH="$TOOLS/bin:$PATH:${CARGO_HOME:-$HOME/.cargo}/bin:/usr/sbin:/sbin"
 export CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-never}"
 export CARGO_INCREMENTAL="${CARGO_INCREMENTAL:-0}"
 export PYTHONDONTWRITEBYTECODE=1 NODE_DISABLE_COMPILE_CACHE=1
@@ -165,9 +168,11 @@ need_linked() {
 
 need_helm() { need_linked "$HELM_VERSION" kubernetes-helm helm; }
 
-# Go never downloads anything with these settings.
+# Go never downloads anything with these settings. Its C compiler is set in a file, because a change of the variable CC
+# would make Cargo compile the agent again.
 need_go() {
-    export GOTOOLCHAIN=local GOPROXY=off GOFLAGS=-buildvcs=false GOCACHE=$TOOLS/go-cache CGO_ENABLED=1 CC=${CC:-cc}
+    export GOTOOLCHAIN=local GOPROXY=off GOFLAGS=-buildvcs=false GOCACHE=$TOOLS/go-cache CGO_ENABLED=1 GOENV=$TOOLS/go.env
+    planning || [ -s "$GOENV" ] || { mkdir -p "$TOOLS" && echo CC=cc >"$GOENV"; } || return
     need_linked "$GO_VERSION" go-nocgo go gofmt
 }
 
@@ -193,7 +198,8 @@ need_npm() {
         mkdir -p "$folder" && cp "$1"/package{,-lock}.json "$folder" && cd "$folder" &&
             npm ci --include=dev --ignore-scripts --no-audit --no-fund --loglevel=error && touch installed
     ) 9>"$TOOLS/npm.lock" || return
-    rm -rf "$1/node_modules" && ln -s "$folder/node_modules" "$1/node_modules"
+    # Another step may be using the link.
+    [ "$1/node_modules" -ef "$folder/node_modules" ] || { rm -rf "$1/node_modules" && ln -s "$folder/node_modules" "$1/node_modules"; }
 }
 
 # Compiles the TypeScript client, unless it is up to date.
@@ -232,30 +238,28 @@ need_chaos_tools() {
         { /usr/bin/python3 -c "import cffi" 2>/dev/null || need_packages no-program:python3-cffi; } && need_go && need_node_client
 }
 
-# `need_tool NAME VERSION`: installs a Cargo subcommand. Uses the prebuilt binary from PyPI if there is one for this
-# platform, and builds it otherwise.
-need_tool() {
-    [ "$("$TOOLS/bin/$1" "${1#cargo-}" --version 2>/dev/null | head -1 | cut -d' ' -f1,2)" = "$1 $2" ] && return
-    local MUSTER_PYTHON
-    if need_python "$1" "astral-dev-toolchain-$1==$2"; then
-        planning || { mkdir -p "$TOOLS/bin" && ln -sf "$MUSTER_PYTHON/$1" "$TOOLS/bin/$1"; }
-        return
-    fi
-    build_tool "$@"
+# `has_tool NAME VERSION`: whether this version of a Cargo subcommand, or a later one, is installed.
+has_tool() {
+    [[ $(cargo "${1#cargo-}" --version 2>/dev/null) =~ [0-9]+\.[0-9]+\.[0-9]+ ]] &&
+        printf '%s\n' "$2" "${BASH_REMATCH[0]}" | sort --check=quiet --version-sort
 }
 
-build_tool() {
-    installing "$1 $2, from source" || return 0
+# `need_tool NAME VERSION [CONDA_VERSION]`: uses an installed Cargo subcommand if it is recent enough. Otherwise it
+# installs the package of conda-forge if it can, or else builds the published crate.
+need_tool() {
+    has_tool "$1" "$2" && return
+    [ -n "${3:-}" ] && command -v micromamba >/dev/null && need_linked "$3" "$1" "$1" && return
+    installing "$1 $2, from source, which takes a few minutes" || return 0
     rm -f "$TOOLS/bin/$1"
     CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_LTO=false \
         CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 CARGO_PROFILE_RELEASE_DEBUG=0 \
         cargo install --quiet --locked --force --root "$TOOLS" --version "$2" "$1"
 }
 
-need_nextest() { need_tool cargo-nextest "$NEXTEST_VERSION"; }
-need_deny() { need_tool cargo-deny "$DENY_VERSION"; }
+need_nextest() { need_tool cargo-nextest "$NEXTEST_VERSION" 0.9.132; }
+need_deny() { need_tool cargo-deny "$DENY_VERSION" "$DENY_VERSION"; }
 need_fuzz() { need_tool cargo-fuzz "$FUZZ_VERSION"; }
-need_deb() { [ "$("$TOOLS/bin/cargo-deb" --version 2>/dev/null)" = "cargo-deb $DEB_VERSION" ] || build_tool cargo-deb "$DEB_VERSION"; }
+need_deb() { need_tool cargo-deb "$DEB_VERSION"; }
 
 debian_suite() { sed -n 's/^VERSION_CODENAME=//p' /etc/os-release; }
 

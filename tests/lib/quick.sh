@@ -1,6 +1,6 @@
 # `tests/run quick`: the checks to run before each commit. Sourced by tests/run.
 #
-# Builds are incremental.
+# It continues the build of `tests/run`, and compiles incrementally from the first edit on.
 
 readonly QUICK_STEPS=(
     "quick_lint:check the formatting and clippy's warnings"
@@ -33,6 +33,19 @@ changed_tests() {
     echo "$filter"
 }
 
+# Builds the tests that `quick_tests` runs. Another test or example is built only if it has been edited, to lint it.
+build_quick() {
+    local paths edited targets=(--lib --test=cli --test=corpus --test=tidy)
+    TESTS_INCREMENTAL=$(realpath -m "$TARGET/debug/incremental")
+    export TESTS_INCREMENTAL
+    mapfile -t paths < <(changed_paths)
+    mapfile -t edited < <(cargo metadata --no-deps --format-version 1 | python3 tests/lib/edited_targets.py "${paths[@]}")
+    mkdir -p "$TARGET/tests" &&
+        cargo_of_suite test --no-run --quiet "${WORKSPACE[@]}" "${targets[@]}" 2>&1 | tee "$TARGET/tests/warnings" &&
+        { [ ${#edited[@]} = 0 ] || build_targets "${edited[@]}"; } &&
+        list_tests "${targets[@]}" >"$TARGET/tests/all.json" && list_packages
+}
+
 needs_quick_lint() { need_rust_linters; }
 
 step_quick_lint() {
@@ -40,6 +53,6 @@ step_quick_lint() {
 }
 
 step_quick_tests() {
-    run_tests "($(changed_tests)) and (kind(lib) or binary(/^(cli|corpus|tidy)$/)) - $SYSTEM_TESTS" \
-        --profile quick --test-threads "$WAITING_TESTS"
+    run_tests "($(changed_tests)) and (kind(lib) or binary(/^(cli|corpus|tidy)$/)) - $SYSTEM_TESTS - $SLOW_TESTS - $LONG_SCENARIOS" \
+        --test-threads "$WAITING_TESTS"
 }

@@ -18,6 +18,8 @@ readonly RELEASE_STEPS=(
     "bench:run each benchmark once, and the experiments of the papers"
     "peers:short runs of the comparison with other programs and of the failover benchmark"
     "upgrade:mixed clusters with each earlier release"
+    "seeds:the scenarios with all their seeds"
+    "all_models:every execution of the models, even if they have not changed"
     "swarm:2,000 simulated clusters with random faults"
     "mutations:break each rule of the protocol, and check that a test fails"
 )
@@ -190,6 +192,11 @@ step_peers() {
 
 needs_upgrade() { needs_cluster; }
 step_upgrade() { tests/compat/upgrade; }
+
+step_seeds() { MUSTER_SIM_FULL=1 run_simulations seeds "binary(scenarios) - $EXPERIMENTS"; }
+
+needs_all_models() { needs_model; }
+step_all_models() { tests/model/run; }
 
 needs_swarm() { need_packages jq:jq; }
 step_swarm() { tests/simulation/swarm 0 2000; }

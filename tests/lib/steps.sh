@@ -5,10 +5,9 @@
 
 readonly PYTEST=(pytest==9.2.0 pytest-xdist==3.8.0 cffi==2.1.1)
 
-# `NAME:DESCRIPTION`. The steps run one after the other, so a test that is sensitive to timing never competes with a
-# compiler or a simulation.
+# `NAME:DESCRIPTION`. schedule.sh decides which steps run at the same time.
 readonly STEPS=(
-    "core:the core's unit tests, and its simulated clusters with a few seeds"
+    "core:the core's unit tests, and its short scenarios with a tenth of their seeds"
     "agent:the agent, the commands, the Rust client and the repository checks"
     "ffi:C programs with an installed libmuster"
     "conformance:the rules for client libraries, in Rust, C and Python"
@@ -17,6 +16,16 @@ readonly STEPS=(
 
 # The reproduction of the papers' results compares other protocols, so it is one of the benchmarks.
 readonly EXPERIMENTS='(binary(scenarios) and test(/^experiments::/))'
+
+# The simulations of large clusters, of long times, or of many random inputs. `tests/run system` runs them.
+readonly LONG_SCENARIOS='(package(muster-swim) and (
+    test(/^(bytes|churn|cost|detection_time|keys|ledgers|malicious|outcomes|partitions|preformed|replay|swarm)::/)
+    or test(/^(locks::(resume|scale)|shards::(observers|scale|trouble))::/) or test(/::tests::(monkey|random|retention)::/)))'
+
+# The same for the agent's tests that compute for seconds, or wait for half a minute.
+readonly SLOW_TESTS='(package(muster-cluster) and (
+    test(/^(idle|many_locks)::|a_slow_reader_gets_a_reset|a_full_buffer_takes|every_example_scenario|a_guard_that_fails/)
+    or binary(cli) and test(/^(history|problems)::/) or binary(allocations)))'
 
 # The tests that need root or other programs, in crates that also have ordinary tests.
 readonly SYSTEM_TESTS='(binary(system) or test(/(^|::)system::/))'
@@ -28,25 +37,31 @@ run_each() {
     return "$status"
 }
 
+# `run_simulations STEP FILTER`
+run_simulations() {
+    TESTS_CPU_TIMES=$(realpath "$results/$1.times") run_tests "$2" --profile background \
+        --config "target.'cfg(unix)'.runner = 'tests/lib/cpu-time'"
+}
+
 step_core() {
-    run_tests "package(muster-swim) - $EXPERIMENTS"
+    run_simulations core "package(muster-swim) - $EXPERIMENTS - $LONG_SCENARIOS"
 }
 
 step_agent() {
-    run_tests "not (package(muster-swim) or $SYSTEM_TESTS or binary(/^(cluster|container|deploy|programs|upgrade)$/))" \
+    run_tests "not (package(muster-swim) or $SLOW_TESTS or $SYSTEM_TESTS or binary(/^(cluster|container|deploy|programs|upgrade)$/))" \
         --test-threads "$WAITING_TESTS"
 }
 
 step_ffi() {
-    test_c_programs "$TARGET/debug" "not $SYSTEM_TESTS"
+    test_c_programs "$TARGET/debug" "not $SYSTEM_TESTS" --test-threads "$WAITING_TESTS"
 }
 
-# `test_c_programs DIRECTORY [FILTER]`: installs the libmuster that was built there, and tests it.
+# `test_c_programs DIRECTORY [FILTER ARGUMENT...]`: installs the libmuster that was built there, and tests it.
 test_c_programs() {
-    MUSTER_PREFIX=$(realpath -m "$TARGET/libmuster")
+    MUSTER_PREFIX=$(realpath -m "$TARGET/libmuster${MUSTER_SANITIZE:+-sanitizer}")
     export MUSTER_PREFIX
     rm -rf "$MUSTER_PREFIX" && ffi/install --prefix "$MUSTER_PREFIX" --built "$1" >/dev/null &&
-        run_tests "binary(programs) and ${2:-all()}"
+        run_tests "binary(programs) and ${2:-all()}" "${@:3}"
 }
 
 needs_conformance() { need_python pytest "${PYTEST[@]}"; }
@@ -57,14 +72,14 @@ test_conformance() {
 }
 
 needs_python() { need_python pytest "${PYTEST[@]}"; }
-step_python() { with_python_package test_python -m "not system"; }
+step_python() { with_python_package python test_python -m "not system"; }
 
-# Runs a command that can import the Python package, with the library that has been built.
+# `with_python_package DIRECTORY COMMAND...`: assembles the Python package there, and runs a command that can import it.
 with_python_package() {
     local package
-    package=$(realpath -m "$TARGET/python")
+    package=$(realpath -m "$TARGET/$1")
     rm -rf "$package" && "$MUSTER_PYTHON/python" tests/lib/python_package.py "$TARGET/debug/libmuster.so" "$package" &&
-        PYTHONPATH=$package "$@"
+        PYTHONPATH=$package "${@:2}"
 }
 
 test_python() {
@@ -76,5 +91,6 @@ run_pytest() (
     scratch=$(mktemp -d -t XXXX)
     trap 'rm -rf "$scratch"' EXIT
     export PYTHONPATH=$PWD/tests/lib${PYTHONPATH:+:$PYTHONPATH}
-    cd "$1" && "$MUSTER_PYTHON/python" -m pytest --basetemp "$scratch" --numprocesses "$WAITING_TESTS" --dist worksteal "${@:2}"
+    cd "$1" && "$MUSTER_PYTHON/python" -m pytest --basetemp "$scratch" --numprocesses "$WAITING_TESTS" --dist worksteal \
+        --durations 30 "${@:2}"
 )

@@ -11,14 +11,16 @@ readonly TEST_PYTHON=("${PYTEST[@]}" "celery[redis]==5.7.0" psycopg==3.3.11 guni
 
 readonly SYSTEM_STEPS=(
     "lint:formatting, clippy, the dependencies, and the linters and type checkers of Python, Go and JavaScript"
-    "seeds:the simulated clusters with all their seeds"
+    "scenarios:the long scenarios and the swarm, with a tenth of their seeds and those that once failed"
+    "slow:the agent's tests that take long"
     "doctests:the examples in Rust's doc comments"
-    "model:every execution of a model of the leases"
+    "model:every execution of the models of the leases, if they have changed"
     "promises:backward compatibility with earlier releases"
     "servers:the agent with nginx, HAProxy, Prometheus, Redis and Helm, with full disks, and with generated requests"
     "cluster:clusters of up to thirty real agents in network namespaces"
     "chaos:about a minute of random faults, judged by what the clients saw"
     "sanitizer:C and C++ programs under AddressSanitizer, with pkg-config and CMake"
+    "async:the conformance of the clients for asyncio, tokio and smol"
     "go:the Go module and its conformance, under the race detector"
     "node:the TypeScript package and its conformance"
     "examples:the examples that need Redis, PostgreSQL, web servers or other languages"
@@ -54,7 +56,7 @@ lint_dependencies() {
 
 lint_python() {
     "$MUSTER_PYTHON/ruff" check --no-cache && env --chdir tests/docs python3 -B -m unittest --quiet benchmarks.test_tables &&
-        "$MUSTER_PYTHON/mypy" --strict --cache-dir "$TARGET/mypy" tests/lib/testbed tests/lib/supervise.py &&
+        "$MUSTER_PYTHON/mypy" --strict --cache-dir "$TARGET/mypy" tests/lib/testbed tests/lib/{supervise,edited_targets}.py &&
         (cd bindings/python && "$MUSTER_PYTHON/mypy" && "$MUSTER_PYTHON/pyright" --pythonpath "$MUSTER_PYTHON/python")
 }
 
@@ -73,16 +75,18 @@ lint_mutations() {
     tests/simulation/mutate --check
 }
 
-step_seeds() {
-    MUSTER_SIM_FULL=1 run_tests "binary(scenarios) - $EXPERIMENTS"
+step_scenarios() {
+    run_simulations scenarios "$LONG_SCENARIOS"
 }
+
+step_slow() { run_tests "$SLOW_TESTS - $SYSTEM_TESTS" --test-threads "$WAITING_TESTS"; }
 
 step_doctests() {
     cargo_of_suite test --doc --quiet "${WORKSPACE[@]}"
 }
 
 needs_model() { need_packages spin:spin gcc:gcc; }
-step_model() { tests/model/run; }
+step_model() { tests/model/run --if-changed; }
 
 needs_promises() { need_go && need_node_client && need_python lint "${LINT_PYTHON[@]}"; }
 step_promises() { "$MUSTER_PYTHON/python" tests/compat/promises "$MUSTER_BIN"; }
@@ -123,17 +127,20 @@ step_chaos() {
 needs_sanitizer() { need_packages "${FFI_PACKAGES[@]}" && need_clang; }
 step_sanitizer() { MUSTER_SANITIZE=1 test_c_programs "$TARGET/debug"; }
 
+needs_async() { needs_conformance; }
+step_async() { test_conformance -m system -k "not go_driver and not node_driver"; }
+
 needs_go() { need_go && needs_conformance; }
-step_go() { go test -C bindings/go -race -count=1 ./... && test_conformance -m system -k go_driver; }
+step_go() { go test -C bindings/go -v -race -count=1 ./... && test_conformance -m system -k go_driver; }
 
 needs_node() { need_packages setpriv:util-linux && need_node_client && needs_conformance; }
-step_node() { npm test --silent --prefix bindings/node && test_conformance -m system -k "not go_driver"; }
+step_node() { npm test --silent --prefix bindings/node && test_conformance -m system -k node_driver; }
 
 needs_examples() {
     need_root && need_packages "${BINDINGS_PACKAGES[@]}" && need_node_client && need_go && need_python test "${TEST_PYTHON[@]}"
 }
 
-step_examples() { build_go_examples && with_python_package test_python -m system; }
+step_examples() { build_go_examples && with_python_package python-examples test_python -m system; }
 
 build_go_examples() {
     MUSTER_GO_EXAMPLES=$(realpath -m "$TARGET/go-examples")

@@ -157,14 +157,16 @@ fn the_tests_of_the_guarantees_exist() {
     let cells = rows.filter_map(|row| row.strip_suffix(" |")?.rsplit('|').next());
     let names = cells.flat_map(quoted).filter(|name| !name.contains('/'));
     let names: Vec<&str> = names.collect();
+    let lines = files.iter().flat_map(|file| file.text.lines());
+    let may_define = |line: &&str| ["fn ", "def ", "=> \""].iter().any(|of| line.contains(of));
+    let definitions: String = lines.filter(may_define).collect();
     let is_missing = |name: &&&str| {
         let forms = [
             format!("fn {name}("),
             format!("def {name}("),
             format!("=> \"{name}\","),
         ];
-        let defines = |file: &File| forms.iter().any(|form| file.text.contains(form));
-        !files.iter().any(defines)
+        !forms.iter().any(|form| definitions.contains(form))
     };
     let missing = names.iter().filter(is_missing).map(ToString::to_string);
     files::none(

@@ -232,6 +232,7 @@ def count_repeated(journal: Path, ended: Iterable[int]) -> int:
 
 
 @pytest.mark.short_timeouts
+@pytest.mark.system
 def test_a_pool_loses_no_job_and_repeats_only_interrupted_ones(
     cluster: Callable[..., Sidecar], programs: Programs, tmp_path: Path
 ) -> None:
@@ -256,6 +257,7 @@ def test_a_pool_loses_no_job_and_repeats_only_interrupted_ones(
 
 
 @pytest.mark.short_timeouts
+@pytest.mark.system
 def test_a_pool_runs_no_job_twice_while_its_agents_restart(
     trio: List[Sidecar], programs: Programs, tmp_path: Path
 ) -> None:

@@ -287,6 +287,7 @@ def test_shards(hosts: Tuple[Host, Host]) -> None:
     here.start(by_hand).wait_for('"state":"acquired"')
 
 
+@pytest.mark.system
 def test_simulations(hosts: Tuple[Host, Host], tmp_path: Path) -> None:
     here, _ = hosts
     rack, sooner, slow, long = samples("simulate", "toml")

@@ -1,6 +1,6 @@
 //! Whole clusters in virtual time. Each file is a theme, each test a behaviour.
 //!
-//! A test runs two of its seeds by default, and all of them with `MUSTER_SIM_FULL=1`.
+//! A test runs a tenth of its seeds by default, and all of them with `MUSTER_SIM_FULL=1`.
 //! `MUSTER_SIM_SEED=7` selects one seed, and `7..900` a range. `MUSTER_SIM_TRACE=1000` prints the
 //! last lines of the trace of a test that fails.
 

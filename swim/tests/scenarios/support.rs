@@ -17,18 +17,14 @@ pub(crate) const fn secs(count: u64) -> Duration {
 
 pub(crate) const HOUR: Duration = secs(3600);
 
-/// The first two of `cases`, or all of them with `MUSTER_SIM_FULL=1`.
-pub(crate) fn sample<T>(cases: impl IntoIterator<Item = T>) -> Vec<T> {
+/// The first tenth of `range`, rounded up, or all of it with `MUSTER_SIM_FULL=1`. `MUSTER_SIM_SEED`
+/// overrides both. A seed that has once failed belongs outside the range, so that it always runs.
+pub(crate) fn seeds(range: Range<u64>) -> Vec<u64> {
     let count = match setting::<u8>("MUSTER_SIM_FULL") {
         Some(1) => usize::MAX,
-        _ => 2,
+        _ => range.clone().count().div_ceil(10),
     };
-    cases.into_iter().take(count).collect()
-}
-
-/// The seeds to run: a [`sample`] of `range`, unless `MUSTER_SIM_SEED` overrides it.
-pub(crate) fn seeds(range: Range<u64>) -> Vec<u64> {
-    requested_seeds().unwrap_or_else(|| sample(range))
+    requested_seeds().unwrap_or_else(|| range.take(count).collect())
 }
 
 /// Like [`seeds`], for a test of a statistic, which needs the whole range.

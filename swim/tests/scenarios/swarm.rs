@@ -643,7 +643,7 @@ fn swarm(range: std::ops::Range<u64>) {
 
 #[test]
 fn regression_seeds_pass() {
-    for (seed, found) in sample(REGRESSIONS) {
+    for (seed, found) in REGRESSIONS {
         println!("seed {seed}: {found}");
         run(*seed);
     }

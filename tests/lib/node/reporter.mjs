@@ -5,7 +5,7 @@ export default async function* report(events) {
   for await (const { type, data } of events) {
     if (type === "test:stdout" || type === "test:stderr") yield data.message;
     if (type !== "test:pass" && type !== "test:fail") continue;
-    const name = `ui::${data.name}`;
+    const name = `js::${data.name}`;
     const { duration_ms, error } = data.details;
     if (data.skip) continue;
     if (error) {
