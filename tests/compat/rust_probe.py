@@ -262,7 +262,10 @@ class Crate:
         elif node["trait"]["path"].rpartition("::")[2] not in AUTOMATIC and not node["generics"]["params"]:
             if "'_" in self.type(node["for"]) + self.path(node["trait"]):
                 return
-            yield f"fn _is() where {self.type(node['for'])}: {self.path(node['trait'])} {{}}"
+            # A bound cannot elide the lifetime of a reference.
+            bound, elided = re.subn("&(?!')", "&'a ", self.path(node["trait"]))
+            bound = f"for<'a> {bound}" if elided else bound
+            yield f"fn _is() where {self.type(node['for'])}: {bound} {{}}"
 
 
 def generic(parameters: list[str]) -> str:
