@@ -119,9 +119,11 @@ needs_chaos() { need_root && need_chaos_tools; }
 
 # The first seed draws hosts with full tags. The second draws a non-voting member, and operations during the power cut.
 step_chaos() {
-    PYTHONPATH=$PWD/tests/lib env --chdir tests/system/chaos python3 -m unittest --quiet &&
-        MUSTER_EARLIER='' tests/chaos --once --seed 48 --steps reinstall-alone recover-twice mistaken-join &&
-        MUSTER_EARLIER='' tests/chaos --once --seed 42 --steps power-off reload-timing drain short-outages
+    local status=0
+    PYTHONPATH=$PWD/tests/lib env --chdir tests/system/chaos python3 -m unittest --quiet || return
+    MUSTER_EARLIER='' tests/chaos --once --seed 48 --steps reinstall-alone recover-twice mistaken-join &
+    MUSTER_EARLIER='' tests/chaos --once --seed 42 --steps power-off reload-timing drain short-outages || status=1
+    wait $! && return "$status"
 }
 
 needs_sanitizer() { need_packages "${FFI_PACKAGES[@]}" && need_clang; }
