@@ -43,8 +43,6 @@ pub struct Footprint {
 pub struct Release {
     /// The path of `muster`.
     pub program: PathBuf,
-    /// Restricts the agent to an earlier protocol version.
-    protocol: Option<u8>,
 }
 
 impl Release {
@@ -53,20 +51,9 @@ impl Release {
         Release::built(muster_binary())
     }
 
-    /// The binary under test, restricted to an earlier protocol version.
-    pub fn speaking(protocol: u8) -> Release {
-        Release {
-            protocol: Some(protocol),
-            ..Release::current()
-        }
-    }
-
     /// Another binary.
     pub fn built(program: PathBuf) -> Release {
-        Release {
-            program,
-            protocol: None,
-        }
+        Release { program }
     }
 }
 
@@ -149,9 +136,6 @@ impl Host {
             .args(arguments)
             .stdout(file)
             .stderr(copy);
-        if let Some(protocol) = self.release.protocol {
-            command.env("MUSTER_PROTOCOL", protocol.to_string());
-        }
         if let Some(disk) = &self.disk {
             disk.give(&mut command);
         }

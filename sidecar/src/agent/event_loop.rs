@@ -52,6 +52,7 @@ pub(crate) struct EventLoop {
     resolver: Resolver,
     seeds: SeedLog,
     conflict: report::ConflictLog,
+    unsupported: report::UnsupportedLog,
     waits: WaitLog,
     sending: SendErrorLog,
     rejections: RejectionLog,
@@ -137,6 +138,7 @@ impl EventLoop {
             resolver: Resolver::new(Rc::clone(&executor), sender.clone()),
             seeds: SeedLog::default(),
             conflict: report::ConflictLog::default(),
+            unsupported: report::UnsupportedLog::default(),
             waits: WaitLog::default(),
             sending: SendErrorLog::default(),
             rejections: RejectionLog::default(),
@@ -465,6 +467,7 @@ impl EventLoop {
         self.handle.read(|node| {
             self.seeds.observe(node.seed_errors());
             self.conflict.observe(node, now);
+            self.unsupported.observe(node.unsupported_peers(now));
             self.waits.observe(node.awaits(now), now);
         });
     }

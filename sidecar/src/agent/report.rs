@@ -1,7 +1,7 @@
 //! The agent's log messages, and the state that keeps them from repeating.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::mpsc;
 use std::time::Duration;
 use std::{io, thread};
@@ -152,6 +152,23 @@ impl SeedLog {
                 }
             }
         }
+    }
+}
+
+/// Logs each peer that is refused for its release, once for as long as it keeps trying.
+#[derive(Debug, Default)]
+pub(crate) struct UnsupportedLog(Vec<(IpAddr, Option<Name>)>);
+
+impl UnsupportedLog {
+    pub(crate) fn observe(&mut self, peers: Vec<(IpAddr, Option<Name>)>) {
+        for (host, name) in peers.iter().filter(|peer| !self.0.contains(peer)) {
+            let (peer, advice) = (
+                name.as_ref().map(Name::as_str),
+                crate::problems::UNSUPPORTED_ADVICE,
+            );
+            tracing::warn!(peer, %host, advice, "unsupported-release");
+        }
+        self.0 = peers;
     }
 }
 

@@ -1,7 +1,9 @@
 //! The problems that an agent's status and its table of members show.
 
+use std::net::IpAddr;
+
 use muster_client::shapes::OpenProblem;
-use muster_swim::SeedError;
+use muster_swim::{Name, SeedError};
 
 use super::{MEMBERS, problem};
 use crate::history::{Millis, Sentence, duration, parse_time};
@@ -12,6 +14,9 @@ const DESCRIBED: usize = 4;
 
 /// An agent whose seeds have failed for this long is not merely the first to start.
 const JOIN_MS: u64 = 60_000;
+
+pub(crate) const UNSUPPORTED_ADVICE: &str = "upgrade that peer to release 0.5 or later. If the cluster \
+    runs an older release, return to that here, and upgrade by one release at a time";
 
 fn plain(what: &str, text: String, advice: &str) -> OpenProblem {
     let mut sentence = Sentence::default();
@@ -66,6 +71,22 @@ pub(crate) fn of_agent(report: &StatusReport, unready: Option<&str>) -> Vec<Open
     all
 }
 
+/// The peers that this agent refuses for their release.
+pub(crate) fn of_unsupported(peers: &[(IpAddr, Option<Name>)]) -> Option<OpenProblem> {
+    let describe = |(host, name): &(IpAddr, Option<Name>)| match name {
+        Some(name) => format!("{name} at {host}"),
+        None => host.to_string(),
+    };
+    let all: Vec<String> = peers.iter().map(describe).collect();
+    let text = format!(
+        "this agent refuses peers that run a release before 0.5: {}",
+        all.join(", ")
+    );
+    let mut problem = plain("unsupported-release", text, UNSUPPORTED_ADVICE);
+    problem.count = all.len() as u64;
+    (problem.count > 0).then_some(problem)
+}
+
 fn of_membership(report: &StatusReport, unready: Option<&str>) -> Option<OpenProblem> {
     let (status, found) = (&report.status, describe_membership(report));
     if status.lifecycle == "removed" {
@@ -73,7 +94,12 @@ fn of_membership(report: &StatusReport, unready: Option<&str>) -> Option<OpenPro
             "stop the other member with this name, or restart this agent with another --name";
         return Some(plain("not-admitted", found, advice));
     }
-    let refusals = [SeedError::OtherKey, SeedError::OtherCluster].map(|of| of.to_string());
+    let refusals = [
+        SeedError::OtherKey,
+        SeedError::OtherCluster,
+        SeedError::Earlier,
+    ]
+    .map(|of| of.to_string());
     let is_alone = status.members.get("alive").is_none_or(|alive| *alive <= 1);
     let mut errors = status
         .seeds

@@ -399,6 +399,9 @@ impl Settings {
         doubts.extend(self.unread.iter().map(Problem::to_string));
         doubts.extend(self.given.doubts());
         doubts.extend(self.tolerance_doubts());
+        if self.swim.protocol < muster_swim::limits::PROTOCOL.into() {
+            doubts.push(format!("protocol: {} has no effect, because this release runs only with 0.5 and later; remove the setting", self.swim.protocol));
+        }
         doubts.extend(self.services.iter().filter_map(ServiceSpec::dns_warning));
         doubts
     }

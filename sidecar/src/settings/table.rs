@@ -595,7 +595,7 @@ pub static TABLE: &[Setting] = &[
     ),
     count!(
         protocol,
-        "Protocol version; 1 behaves like release 0.1, for testing a mixed cluster"
+        "Has no effect; a version below that of release 0.5 causes a warning"
     ),
 ];
 

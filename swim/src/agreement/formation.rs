@@ -94,9 +94,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a grant excludes other founders. It must outlast a round of requests.
 const GRANT: Duration = Duration::from_secs(2);
 
-/// The first protocol version that has [`CoordinatorMessage::Form`].
-pub(crate) const FORMS_BY_LIST: usize = 2;
-
 /// How long to look for a running cluster while a seed does not respond.
 const SEARCH: Duration = Duration::from_secs(10);
 
@@ -201,9 +198,6 @@ impl Formation {
             });
         }
         let hosts = seeds.hosts(cx.me.addr)?;
-        if hosts.len() > 1 && cx.config.protocol < FORMS_BY_LIST {
-            return None;
-        }
         Some(Founders {
             list: Some(SeedList::new(&hosts, cx, seeds)),
             present: self.candidates(|addr| hosts.contains(&addr.to_string()), cx),

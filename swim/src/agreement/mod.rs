@@ -39,7 +39,6 @@ pub(crate) use coordinator::SETTLED;
 pub(crate) use coordinator::encoded_size_bound;
 #[cfg(feature = "sim")]
 pub(crate) use coordinator::readmission_wait;
-pub(crate) use formation::FORMS_BY_LIST;
 #[cfg(test)]
 pub(crate) use learner::encode_roster;
 pub(crate) use learner::{Encounter, RosterParts, state_with_verdict};
@@ -49,7 +48,6 @@ pub(crate) use replica::{Input, Replica};
 pub(crate) use voter::ROSTER;
 #[cfg(feature = "sim")]
 pub(crate) use voter::VoterLog;
-pub(crate) use voter::{earlier_tolerance, lease_limit};
 
 use agenda::Timer;
 use client::Client;

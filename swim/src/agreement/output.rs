@@ -45,8 +45,6 @@ pub(crate) enum Output {
     Probe { name: Name },
     /// Ping a member, only to see the header of its ack.
     Ping { name: Name },
-    /// Ask a member for its protocol version.
-    AskProtocol { name: Name },
     /// Resolve the seeds again.
     ResolveSeeds,
     /// A cut was applied.

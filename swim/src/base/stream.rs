@@ -64,8 +64,6 @@ pub(crate) enum Role {
     LinkIn,
     /// Offers the keyring, encrypted with the key at this position in it.
     KeyOffer(usize),
-    /// Asks a voter for its protocol version.
-    Version,
     /// Carries this member's calls.
     CallsOut,
     /// Carries a peer's calls.

@@ -25,7 +25,6 @@ use self::shards::Shards;
 use crate::agreement::Ticket;
 use crate::base::{Binding, CallOutcome, NotDone, OfferId, Time, Token};
 use crate::members::{Instance, Name};
-use crate::protocol::versions::Versions;
 use crate::runtime::{Answer, Change, Context, Deadline, ToFeatures, ToParticipation, Topic};
 
 /// The part of a node that holds its features.
@@ -76,17 +75,12 @@ impl Features {
     pub(crate) fn command<F: Feature, T>(
         &mut self,
         command: impl FnOnce(&mut F, &mut feature::FeatureContext<'_>) -> T,
-        versions: &Versions,
         cx: &mut Context<'_>,
     ) -> T {
         self.last_run = cx.now;
         let feature: &mut F = self.list.get_mut();
-        let mut cx = feature::FeatureContext::new(
-            cx.reborrow(),
-            versions,
-            feature.topic(),
-            &mut self.pending,
-        );
+        let mut cx =
+            feature::FeatureContext::new(cx.reborrow(), feature.topic(), &mut self.pending);
         command(feature, &mut cx)
     }
 
@@ -111,14 +105,12 @@ impl Features {
         self.calls.poll_news(cx)
     }
 
-    pub(crate) fn handle(&mut self, input: ToFeatures, versions: &Versions, cx: &mut Context<'_>) {
+    pub(crate) fn handle(&mut self, input: ToFeatures, cx: &mut Context<'_>) {
         match input {
-            ToFeatures::Change(change @ Change::Resigned(_)) => self.resign(&change, versions, cx),
+            ToFeatures::Change(change @ Change::Resigned(_)) => self.resign(&change, cx),
             // The features first: a request to a member that is gone then fails for a known reason.
             ToFeatures::Change(change) => {
-                self.for_each(None, versions, cx, |feature, cx| {
-                    feature.handle_change(&change, cx)
-                });
+                self.for_each(None, cx, |feature, cx| feature.handle_change(&change, cx));
                 self.calls(|calls, cx| calls.handle_change(&change, cx), cx);
             }
             ToFeatures::Request(request) => self.calls(|calls, cx| calls.request(*request, cx), cx),
@@ -128,10 +120,10 @@ impl Features {
             ToFeatures::Loopback(message) => {
                 self.calls(|calls, cx| calls.handle_loopback(*message, cx), cx)
             }
-            ToFeatures::Requested(topic, offer, body) => {
-                self.for_each(Some(topic), versions, cx, |feature, cx| {
-                    if let Some(response) = feature.handle_request(offer, &body, cx) {
-                        cx.respond(offer, response);
+            ToFeatures::Requested(topic, from, body) => {
+                self.for_each(Some(topic), cx, |feature, cx| {
+                    if let Some(response) = feature.handle_request(&from, &body, cx) {
+                        cx.respond(from.offer, response);
                     }
                 })
             }
@@ -140,14 +132,12 @@ impl Features {
                     cx.emit(ToParticipation::HandsOver(false));
                 }
                 if let Some(topic) = self.pending.remove(&ticket) {
-                    self.for_each(Some(topic), versions, cx, |feature, cx| {
+                    self.for_each(Some(topic), cx, |feature, cx| {
                         feature.handle_response(ticket, &outcome, cx)
                     });
                 }
             }
-            ToFeatures::Acked(seq) => {
-                self.command(|of: &mut Latency, cx| of.on_ack(seq, cx), versions, cx)
-            }
+            ToFeatures::Acked(seq) => self.command(|of: &mut Latency, cx| of.on_ack(seq, cx), cx),
             ToFeatures::Answered(ticket, answer) if self.pending.contains_key(&ticket) => {
                 let outcome = match answer {
                     Answer::Failed(_) => CallOutcome::NotDone(NotDone::Unreached),
@@ -156,18 +146,16 @@ impl Features {
                     | Answer::Keys(_)
                     | Answer::Protocols(_) => CallOutcome::Told,
                 };
-                self.handle(ToFeatures::Responded(ticket, outcome), versions, cx);
+                self.handle(ToFeatures::Responded(ticket, outcome), cx);
             }
             ToFeatures::Answered(ticket, answer) => cx.answer(ticket, answer),
         }
     }
 
     /// Lets the features send their tables, and keeps the member from leaving until they arrive.
-    fn resign(&mut self, change: &Change, versions: &Versions, cx: &mut Context<'_>) {
+    fn resign(&mut self, change: &Change, cx: &mut Context<'_>) {
         let earlier: BTreeSet<Ticket> = self.pending.keys().copied().collect();
-        self.for_each(None, versions, cx, |feature, cx| {
-            feature.handle_change(change, cx)
-        });
+        self.for_each(None, cx, |feature, cx| feature.handle_change(change, cx));
         let sent = self
             .pending
             .keys()
@@ -194,9 +182,9 @@ impl Features {
         })
     }
 
-    pub(crate) fn handle_timeout(&mut self, versions: &Versions, cx: &mut Context<'_>) {
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
         self.calls(Calls::handle_timeout, cx);
-        self.for_each(None, versions, cx, |feature, cx| feature.handle_timeout(cx));
+        self.for_each(None, cx, |feature, cx| feature.handle_timeout(cx));
     }
 
     /// See [`Feature::drain_time`].
@@ -217,19 +205,14 @@ impl Features {
     fn for_each(
         &mut self,
         topic: Option<Topic>,
-        versions: &Versions,
         cx: &mut Context<'_>,
         mut act: impl FnMut(&mut dyn Feature, &mut feature::FeatureContext<'_>),
     ) {
         self.last_run = cx.now;
         for feature in &mut self.list.0 {
             if topic.is_none_or(|topic| topic == feature.topic()) {
-                let mut cx = feature::FeatureContext::new(
-                    cx.reborrow(),
-                    versions,
-                    feature.topic(),
-                    &mut self.pending,
-                );
+                let mut cx =
+                    feature::FeatureContext::new(cx.reborrow(), feature.topic(), &mut self.pending);
                 act(&mut **feature, &mut cx);
             }
         }
@@ -247,10 +230,9 @@ impl List {
 }
 
 impl calls::Host for List {
-    fn feature(&self, topic: &Name, protocol: u8) -> Option<Topic> {
+    fn feature(&self, topic: &Name) -> Option<Topic> {
         self.0
             .iter()
-            .filter(|feature| feature.since() <= protocol)
             .map(|feature| feature.topic())
             .find(|known| known.0 == topic.as_str())
     }

@@ -10,10 +10,7 @@ use crate::base::{Time, limits};
 use crate::features::calls::{CallOutcome, OfferId};
 use crate::features::feature::{Feature, FeatureContext};
 use crate::members::Name;
-use crate::runtime::Topic;
-
-/// The first protocol version whose members store a history.
-const SINCE: u8 = 6;
+use crate::runtime::{Sender, Topic};
 
 /// How long a member may take to respond.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -24,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 pub enum RecordsMessage {
     /// Another member's request, which [`Node::send_records`](crate::Node::send_records) answers.
     Request(OfferId, Vec<u8>),
-    /// A member's response. `None` if it did not respond, or runs an earlier release.
+    /// A member's response. `None` if it did not respond.
     Response(Name, Option<Vec<u8>>),
 }
 
@@ -50,13 +47,9 @@ impl Feature for RecordsExchange {
         Topic("muster.history")
     }
 
-    fn since(&self) -> u8 {
-        SINCE
-    }
-
     fn handle_request(
         &mut self,
-        from: OfferId,
+        from: &Sender,
         body: &[u8],
         _: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>> {
@@ -64,7 +57,7 @@ impl Feature for RecordsExchange {
         if self.messages.len() >= limits::QUESTIONS {
             return Some(Vec::new());
         }
-        let request = RecordsMessage::Request(from, body.to_vec());
+        let request = RecordsMessage::Request(from.offer, body.to_vec());
         self.messages.push_back(request);
         None
     }

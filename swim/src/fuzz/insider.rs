@@ -25,6 +25,8 @@ pub(super) struct Insider {
     view_header: ViewHeader,
     /// Its streams by host and stream id, each with the bytes that are still to be sent.
     streams: BTreeMap<(usize, StreamId), (Channel, Vec<u8>)>,
+    /// The greeting, or its answer, that is still to be sent on each stream.
+    openings: BTreeMap<(usize, StreamId), wire::Frame>,
     decrypted: Vec<u8>,
 }
 
@@ -36,6 +38,7 @@ impl Insider {
             seal,
             view_header: ViewHeader::default(),
             streams: BTreeMap::new(),
+            openings: BTreeMap::new(),
             decrypted: Vec::new(),
         }
     }
@@ -62,6 +65,7 @@ impl Insider {
     /// A node opened a stream to the insider.
     pub(super) fn called(&mut self, at: usize, stream: StreamId) {
         self.keep(at, stream, Channel::called(), Vec::new());
+        self.openings.insert((at, stream), wire::checks::welcome());
     }
 
     fn keep(&mut self, at: usize, stream: StreamId, channel: Channel, first: Vec<u8>) {
@@ -200,6 +204,9 @@ impl World {
         if let Some(Some(stream)) = stream {
             let (channel, first) = Channel::call(&mut self.insider.seal, None);
             self.insider.keep(at, stream, channel, first);
+            self.insider
+                .openings
+                .insert((at, stream), wire::checks::greeting(&cluster()));
         }
     }
 
@@ -209,7 +216,17 @@ impl World {
             return;
         };
         self.shake_hands(at, stream);
-        let (kind, body) = (script.byte() % 16, script.bytes());
+        let (choice, body) = (script.byte(), script.bytes());
+        let kind = choice % 16;
+        // One stream in 16 begins like that of an unsupported release.
+        if let Some(opening) = self
+            .insider
+            .openings
+            .remove(&(at, stream))
+            .filter(|_| choice < 240)
+        {
+            self.greet(at, stream, &opening);
+        }
         let length = u32::try_from(body.len()).expect("an input is short");
         let mut frame = length.to_le_bytes().to_vec();
         frame.extend_from_slice(&[VERSION, kind]);
@@ -218,6 +235,16 @@ impl World {
             return;
         };
         let bytes = channel.seal(frame.into());
+        self.say(at, stream, &bytes);
+    }
+
+    /// Sends a greeting or its answer, without which a node refuses most frames.
+    pub(super) fn greet(&mut self, at: usize, stream: StreamId, opening: &wire::Frame) {
+        let frame = wire::encode_frame(opening);
+        let bytes = match self.insider.streams.get_mut(&(at, stream)) {
+            Some((channel, _)) => channel.seal(frame).to_vec(),
+            None => frame.to_vec(),
+        };
         self.say(at, stream, &bytes);
     }
 

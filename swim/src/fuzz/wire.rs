@@ -73,6 +73,11 @@ pub fn stream(input: &[u8]) {
     let mut world = pair(false);
     let accepted = world.call(0, |node, now| node.handle_stream_accepted(address(8), now));
     if let Some(Some(stream)) = accepted {
+        world.greet(
+            0,
+            stream,
+            &crate::wire::checks::greeting(&super::world::cluster()),
+        );
         feed(&mut world, stream, input);
     }
     // No node has this address, so the input serves as the seed's response.
@@ -80,6 +85,7 @@ pub fn stream(input: &[u8]) {
     world.call(0, |node, now| drop(node.join(&[seed], now)));
     world.live(Duration::from_millis(5));
     if let Some((_, stream)) = world.insider.stream(&mut super::script::Script(&[])) {
+        world.greet(0, stream, &crate::wire::checks::welcome());
         feed(&mut world, stream, input);
     }
     world.live(Duration::from_millis(20));

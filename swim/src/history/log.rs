@@ -208,11 +208,7 @@ impl History {
             }
         }
         if before != Epoch(0) && self.roster.epoch() > before.next() {
-            // A member of a release before 0.4 rejects this cut. It gets the roster instead.
             self.skipped = Some((before, self.roster.epoch()));
-            self.cuts.clear();
-            self.bytes = 0;
-            return transitions;
         }
         self.bytes += bytes.len();
         self.cuts.push_back(((cut, signature), bytes.len()));

@@ -14,9 +14,6 @@ use super::service::Service;
 use crate::base::bounded::at_most;
 use crate::base::limits;
 
-/// The protocol version that introduced manifests.
-pub(crate) const SINCE: usize = 5;
-
 /// Whether an endpoint is ready, and why not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -25,7 +25,7 @@ pub(crate) use apps::{AppChange, check_note};
 #[cfg(test)]
 pub(crate) use digest::bucket;
 pub use manifest::EndpointState;
-pub(crate) use manifest::{Contents, Manifest, SINCE as MANIFESTS_SINCE, Slot, SlotState, Summary};
+pub(crate) use manifest::{Contents, Manifest, Slot, SlotState, Summary};
 pub use name::{Name, NameError};
 pub(crate) use name::{NameHash, NameRef, check as check_name};
 pub(crate) use profile::{Intent, Profile};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::config::Timing;
-use crate::base::{Epoch, ProtocolSettings};
+use crate::base::{Epoch, ProtocolSettings, limits};
 
 /// A member's protocol version, and the settings that other members must know. Members of releases
 /// before 0.4 publish none. One whose tags leave no room sends it to the coordinator instead.
@@ -30,19 +30,11 @@ pub(crate) enum Intent {
 }
 
 impl Profile {
-    /// The first protocol version whose members publish a profile.
-    pub(crate) const SINCE: u8 = 6;
-
-    /// The first whose members follow the agreed timing.
-    const AGREES_SINCE: u8 = 7;
+    /// The protocol version of release 0.5, which is the oldest that may be a member.
+    const OLDEST: u8 = 7;
 
     /// Its text is never longer.
     pub(crate) const BYTES: usize = 48;
-
-    /// Whether a member with these settings follows the agreed timing.
-    pub(crate) fn agrees(settings: &ProtocolSettings) -> bool {
-        settings.protocol >= Profile::AGREES_SINCE.into()
-    }
 
     /// The profile of a member with these settings, which have been checked.
     pub(crate) fn of(
@@ -50,16 +42,15 @@ impl Profile {
         abandoned: Option<Epoch>,
         intent: Intent,
     ) -> Option<Arc<Profile>> {
-        let (protocol, timing) = (settings.protocol, settings.own_timing());
+        let (protocol, timing) = (limits::PROTOCOL, settings.own_timing());
         let ([tolerance, grace, lease], bound) =
             (timing.millis(), timing.longest_lease().as_millis());
         let epoch = abandoned.map_or_else(String::new, |epoch| epoch.to_string());
-        let mut text = format!("{protocol},{tolerance},{bound},{epoch}");
-        if Profile::agrees(settings) {
-            text = format!("{text},{grace},{lease},{}", intent as u8);
-        }
-        let profile = Profile::parse(text.trim_end_matches(','))?;
-        (profile.protocol >= Profile::SINCE && settings.parts.verdicts).then(|| Arc::new(profile))
+        let intent = intent as u8;
+        let text = format!("{protocol},{tolerance},{bound},{epoch},{grace},{lease},{intent}");
+        Profile::parse(&text)
+            .filter(|_| settings.parts.verdicts)
+            .map(Arc::new)
     }
 
     pub(crate) fn parse(text: &str) -> Option<Profile> {
@@ -90,8 +81,8 @@ impl Profile {
     }
 
     /// Whether the member runs release 0.5 or later.
-    pub(crate) fn follows_agreed_timing(&self) -> bool {
-        self.protocol >= Profile::AGREES_SINCE
+    pub(super) fn is_supported(&self) -> bool {
+        self.protocol >= Profile::OLDEST
     }
 
     pub(crate) fn timing(&self) -> Timing {

@@ -138,9 +138,11 @@ impl Tags {
             || self.on_wire().count() >= limits::TAGS
     }
 
-    /// Whether they show that their member runs a release before 0.4.
-    pub(crate) fn predate_profiles(&self) -> bool {
-        self.profile.is_none() && !self.may_hide_profile()
+    /// Whether they show that their member's release is too old (design: Releases).
+    pub(crate) fn show_unsupported_release(&self) -> bool {
+        !self
+            .profile()
+            .map_or_else(|| self.may_hide_profile(), Profile::is_supported)
     }
 
     /// Returns a copy with another summary and no profile, or an error if that does not fit.
@@ -165,6 +167,12 @@ impl Tags {
             profile: None,
             ..self
         })
+    }
+
+    /// The tags of a member that publishes only a profile with this protocol version.
+    #[cfg(test)]
+    pub(crate) fn of_protocol(version: u8) -> Tags {
+        Tags::default().with_profile(Profile::parse(&format!("{version},0,0")).map(Arc::new))
     }
 
     /// The tags as users see them.

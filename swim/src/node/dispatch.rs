@@ -7,7 +7,7 @@ use crate::agreement::{self, Input as ToReplica, Output, Replica};
 use crate::base::queue;
 use crate::members::{NameHash, Record};
 use crate::runtime::{
-    Action, Change, Effect, EventKind, Recheck, StreamEvent, ToDetection, ToFeatures, ToGossip,
+    Action, Change, Effect, EventKind, StreamEvent, ToDetection, ToFeatures, ToGossip,
     ToMembership, ToParticipation, ToReplication, WitnessRequest,
 };
 use crate::wire::Message;
@@ -71,10 +71,9 @@ impl Node {
             Effect::Participation(input) => deliver!(self.participation.handle(input)),
             Effect::Replica(input) => self.with_replica(|replica, cx| replica.handle(input, cx)),
             Effect::Replication(input) => deliver!(self.replication.handle(input)),
-            Effect::Features(input) => deliver!(self.features.handle(input, &self.versions)),
-            Effect::Links(input) => deliver!(self.links.handle(input, &self.versions)),
+            Effect::Features(input) => deliver!(self.features.handle(input)),
+            Effect::Links(input) => deliver!(self.links.handle(input)),
             Effect::KeyRejected(addr) => deliver!(self.keys.handle_rejected_key(addr)),
-            Effect::Versions(whom) => deliver!(self.versions.handle(whom)),
             Effect::StreamClosed(stream, role, end) => {
                 self.deliver_to_owner(stream, role, StreamEvent::Closed(end))
             }
@@ -90,7 +89,6 @@ impl Node {
             }
             Effect::Halt(stop) => {
                 deliver!(self.keys.halt());
-                deliver!(self.versions.halt());
                 deliver!(self.links.halt());
                 self.with_replica(|replica, cx| replica.handle(ToReplica::Halt, cx));
                 context!(self).streams().halt();
@@ -139,7 +137,6 @@ impl Node {
                     cx.send(to, Message::Ping { seq, target });
                 }
             }
-            Output::AskProtocol { name } => self.queue(Recheck::Member(name)),
             Output::Approach(addr) => self.queue(ToParticipation::Approach(addr)),
             Output::ResolveSeeds => self.queue(ToParticipation::ResolveSeeds),
             Output::Applied(applied) => {

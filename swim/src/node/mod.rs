@@ -75,7 +75,6 @@ use crate::protocol::participation::Participation;
 pub use crate::protocol::participation::{Awaited, SeedError, SeedInfo};
 use crate::protocol::replication::Replication;
 use crate::protocol::sync::TableSync;
-use crate::protocol::versions::Versions;
 use crate::runtime::Event;
 use crate::runtime::Outputs;
 pub use crate::runtime::key_change::{KeyChange, KeyHolder, KeyRefusal, KeyReport, KeyTicket};
@@ -147,7 +146,6 @@ pub struct Node {
     sync: TableSync,
     participation: Participation,
     keys: Keys,
-    versions: Versions,
     replica: Replica,
     agenda: Agenda,
     replication: Replication,
@@ -240,7 +238,6 @@ impl Node {
             sync: TableSync::new(&shared.config, &mut shared.rng, now),
             participation: Participation::new(),
             keys: Keys::default(),
-            versions: Versions::default(),
             replica: Replica::new(&memory, now),
             agenda: Agenda::default(),
             replication: Replication::default(),
@@ -391,7 +388,7 @@ impl Node {
                 deliver!(node.keys.handle_timeout())
             }),
             (self.features.next_timer(), |node| {
-                deliver!(node.features.handle_timeout(&node.versions))
+                deliver!(node.features.handle_timeout())
             }),
             (
                 self.agenda

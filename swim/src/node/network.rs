@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 
 use super::Node;
 use crate::base::{Role, StreamEnd, StreamId, Time};
-use crate::members::{Name, NameHash, Profile, RecordRef, Status};
+use crate::members::{Name, NameHash, RecordRef, Status};
 use crate::protocol::entrance::Passage;
 use crate::protocol::sync::{self, TablePart, TableSync};
-use crate::protocol::{detection, replication, versions};
+use crate::protocol::{detection, replication};
 use crate::runtime::{Endpoints, StreamEvent, inbound};
 use crate::wire::encryption::{Fault, Origin};
 use crate::wire::{
@@ -260,10 +260,7 @@ impl Node {
         }
         let rosters = self.replica.rosters();
         while let Some(role) = self.shared.transport.role(stream) {
-            match received
-                .reader
-                .next_of(&rosters, self.shared.config.protocol)
-            {
+            match received.reader.next_of(&rosters) {
                 Ok(Some(frame)) => self.admit_frame(stream, role, frame),
                 Ok(None) => break,
                 Err(reason) => context!(self).streams().drop_for(stream, reason),
@@ -316,7 +313,6 @@ impl Node {
                 &event,
                 self.participation.seeds()
             )),
-            Role::Version => deliver!(self.versions.handle_stream(stream, event)),
             Role::CallsOut | Role::CallsIn => deliver!(
                 self.features
                     .calls(|calls, cx| calls.handle_stream(role, stream, event, cx))
@@ -379,7 +375,7 @@ impl Node {
                 });
             }
         } else if let Message::Call(part) = datagram.message {
-            if !is_superseded && self.shared.config.protocol >= Profile::SINCE.into() {
+            if !is_superseded {
                 self.on_call_part(*part, header, from);
             }
         } else {
@@ -453,6 +449,7 @@ impl Node {
             Passage::Refusal => {
                 self.on_stream(stream, StreamEvent::Frame(Frame::Refuse(Refusal::Cluster)))
             }
+            Passage::Unsupported => step!(self.participation.end_with_unsupported(stream)),
             Passage::Nothing => {}
         }
     }
@@ -547,7 +544,11 @@ impl Node {
                 replication::answer_catch_up(stream, &cluster, (lineage, view), &mut context!(self))
             }
             Frame::Speaks { cluster, .. } if cluster == self.shared.cluster => {
-                versions::send_own(stream, &mut context!(self))
+                // Release 0.5 grants no new lease until it has asked each voter.
+                let protocol = self.protocol();
+                context!(self)
+                    .streams()
+                    .send(stream, &Frame::Speaks { cluster, protocol })
             }
             Frame::Link {
                 cluster,

@@ -25,7 +25,7 @@ mod streams;
 mod suspicion;
 mod sync;
 mod traffic;
-mod versions;
+mod unsupported;
 mod views;
 
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Node;
-use crate::agreement::{self, Input as ToReplica, RecoverError};
+use crate::agreement::{Input as ToReplica, RecoverError};
 use crate::base::config::TIMING_SETTINGS;
 use crate::base::{ConfigError, LockTiming, ProtocolSettings, Time};
 use crate::history::ShortName;
@@ -51,10 +51,7 @@ impl Node {
     /// The settings on which the cluster agrees. See the example of [`AgreedSetting`].
     pub fn agreed_settings(&self) -> Vec<AgreedSetting> {
         let (own, effective) = (self.settings.timing(), self.shared.config.timing());
-        let agreed = self
-            .replica
-            .agreed_timing(&self.around(self.shared.now))
-            .unwrap_or_default();
+        let agreed = self.replica.agreed_timing().unwrap_or_default();
         let describe = |(at, name): (usize, &'static str)| {
             let (own, effective) = (own.values[at], effective.values[at]);
             let roster = self.replica.roster().filter(|_| own != effective);
@@ -84,21 +81,16 @@ impl Node {
             .collect()
     }
 
-    /// The longest lease that a voter of an earlier release allows, and its name, if that is less
-    /// than the effective settings need. See the example of [`AgreedSetting`].
-    pub fn lease_limit(&self, now: Time) -> Option<(Duration, Name)> {
-        agreement::lease_limit(&self.replica, &self.around(now))
+    /// Always `None`, because no supported release limits the leases. See the example of
+    /// [`AgreedSetting`].
+    pub fn lease_limit(&self, _now: Time) -> Option<(Duration, Name)> {
+        None
     }
 
     /// How long before the end of a lease of this length its holder must begin to stop. See the
     /// example of [`AgreedSetting`].
     pub fn grace_of(&self, lease: Duration) -> Duration {
-        let timing = LockTiming::of(&self.shared.config);
-        let cx = self.around(self.shared.now);
-        match agreement::earlier_tolerance(&self.replica, &cx) {
-            Some(tolerance) => timing.tolerating(tolerance).grace_within(lease),
-            None => timing.agreed_grace_within(lease),
-        }
+        LockTiming::of(&self.shared.config).agreed_grace_within(lease)
     }
 
     /// Takes `outage_tolerance`, `termination_grace`, `lease`, `stall_timeout` and `suspicion` from
@@ -142,7 +134,7 @@ impl Node {
     }
 
     pub(super) fn follow_agreed_timing(&mut self) {
-        let agreed = self.replica.agreed_timing(&self.around(self.shared.now));
+        let agreed = self.replica.agreed_timing();
         self.shared.config = self.settings.raised_to(agreed.unwrap_or_default().timing);
         self.shared.transport.slowest_answer = self.shared.config.slowest_answer();
     }

@@ -9,4 +9,3 @@ pub(crate) mod membership;
 pub(crate) mod participation;
 pub(crate) mod replication;
 pub(crate) mod sync;
-pub(crate) mod versions;

@@ -30,7 +30,6 @@ pub(crate) enum Effect {
     Links(ToLinks),
     /// The member at this address cannot decrypt our primary key. Offer it our keyring.
     KeyRejected(SocketAddr),
-    Versions(Recheck),
     /// For the part that owns the stream.
     StreamClosed(StreamId, Role, StreamEnd),
     /// Probe the next member of the random order, which the member table keeps.
@@ -221,19 +220,17 @@ pub(crate) enum ToReplication {
 pub(crate) enum ToLinks {
     /// Open and close links so that they match the rings and the voters.
     Tend,
-    /// A link is up, or more is known about the voters' protocol versions.
+    /// A link is up.
     SendEndpoints,
 }
 
-/// Which members to ask for their protocol version.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Recheck {
-    /// The voters whose current instance has not answered.
-    Unknown,
-    /// Also those that are assumed to run the first release.
-    Doubtful,
-    /// A member that may become a voter.
-    Member(Name),
+/// Where a request to a feature came from.
+#[derive(Clone, Debug)]
+pub(crate) struct Sender {
+    /// The member that made the request, also if a relay has delivered it.
+    pub(crate) member: Name,
+    /// Identifies the request, to respond to it.
+    pub(crate) offer: OfferId,
 }
 
 #[derive(Debug)]
@@ -245,7 +242,7 @@ pub(crate) enum ToFeatures {
     /// A feature's response to such a request.
     Respond(OfferId, Vec<u8>),
     /// Another member's request to a feature.
-    Requested(Topic, OfferId, Vec<u8>),
+    Requested(Topic, Sender, Vec<u8>),
     /// The outcome of a feature's request.
     Responded(Ticket, CallOutcome),
     /// The answer to a question for the coordinator, from a feature or from the caller.
@@ -340,8 +337,7 @@ effects!(
     Replica(ToReplica),
     Replication(ToReplication),
     Features(ToFeatures),
-    Links(ToLinks),
-    Versions(Recheck)
+    Links(ToLinks)
 );
 
 impl From<Change> for Effect {

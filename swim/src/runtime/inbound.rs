@@ -2,11 +2,10 @@
 
 use std::net::SocketAddr;
 
-use crate::agreement::FORMS_BY_LIST;
 use crate::members::{Instance, NameHash, Rank, Status, Table};
 use crate::runtime::Context;
 use crate::wire::encryption::Origin;
-use crate::wire::{self, ClusterId, CoordinatorMessage, Datagram, DropReason, Header, Message};
+use crate::wire::{self, ClusterId, Datagram, DropReason, Header};
 
 /// Decrypts a datagram into `plain`, and decodes it.
 pub(crate) fn decode<'a>(
@@ -17,13 +16,6 @@ pub(crate) fn decode<'a>(
     let me = NameHash::of(cx.me.name.as_str());
     let origin = cx.crypto.decrypt_datagram(me, datagram, plain)?;
     let decoded = wire::decode(plain, ClusterId::of(cx.cluster))?;
-    let is_form = matches!(
-        decoded.message,
-        Message::Coordinator(CoordinatorMessage::Form { .. })
-    );
-    if is_form && cx.config.protocol < FORMS_BY_LIST {
-        return Err(DropReason::Malformed);
-    }
     let header = &decoded.header;
     // Before the replay check, so that an impossible instance cannot lock out a real one.
     if Rank::new(header.instance, header.incarnation, Status::Alive).is_implausible(None) {

@@ -14,7 +14,7 @@ pub(crate) mod transport;
 pub(crate) use action::{Action, Answer, Deadline, Stop, VoterProtocol};
 pub(crate) use context::{Context, Local, Shared};
 pub(crate) use effect::{
-    Change, Effect, LinkBreak, Priority, PullEnd, Recheck, Request, ToDetection, ToFeatures,
+    Change, Effect, LinkBreak, Priority, PullEnd, Request, Sender, ToDetection, ToFeatures,
     ToGossip, ToLinks, ToMembership, ToParticipation, ToReplication, ToSync, Topic, Urgency,
     WitnessRequest,
 };

@@ -61,8 +61,7 @@ pub(crate) enum CallMessage {
     },
 }
 
-/// A part of an urgent internal call, or of its answer, in a datagram (design: Outages). It is sent
-/// only to members that publish a profile.
+/// A part of an urgent internal call, or of its answer, in a datagram (design: Outages).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CallPart {
     pub(crate) route: Route,

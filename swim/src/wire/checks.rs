@@ -69,7 +69,7 @@ pub(crate) fn frames_in_pieces(bytes: &[u8], piece: usize) -> (Vec<Frame>, Optio
     for piece in bytes.chunks(piece) {
         reader.push(piece);
         loop {
-            match reader.next_of(&RosterCache::default(), limits::PROTOCOL.into()) {
+            match reader.next_of(&RosterCache::default()) {
                 Ok(Some(frame)) => frames.push(owned_frame(frame)),
                 Ok(None) => break,
                 Err(reason) => return (frames, Some(reason)),
@@ -320,5 +320,28 @@ fn assert_frame_within_limits(frame: &Frame) {
                 assert_record_within_limits(&member.record);
             }
         }
+    }
+}
+
+/// The greeting of a peer that belongs to no cluster yet, which every node accepts.
+pub(crate) fn greeting(cluster: &crate::members::Name) -> Frame {
+    super::Greeting {
+        tag: super::LineageTag::NONE,
+        is_to_seed: false,
+    }
+    .frame(cluster)
+}
+
+/// The answer of such a peer to a greeting.
+pub(crate) fn welcome() -> Frame {
+    let position = super::Position {
+        instance: crate::members::Instance(1),
+        view_header: Default::default(),
+        configuration: 0,
+        coordinator: None,
+    };
+    Frame::Welcome {
+        position,
+        is_accepted: true,
     }
 }

@@ -24,7 +24,7 @@ pub(crate) enum CoordinatorMessage {
     /// From the coordinator: acknowledges a report.
     Reported { seq: u32 },
     /// Asks a witness to probe `subject` immediately and to report the result. To the coordinator,
-    /// it is the notice of a missed ack. One of release 0.2 then only probes the subject itself.
+    /// it is the notice of a missed ack.
     ProbeRequest {
         subject: Name,
         instance: Instance,
@@ -70,8 +70,7 @@ pub(crate) enum CoordinatorMessage {
     /// Asks for permission to form the cluster, from members with the same seed list. `list` is the
     /// hash of the set of hosts made up of the seeds and the sender. Answered with `Grant`.
     Form { seq: u32, list: u64 },
-    /// The profile of a member whose tags leave no room for it. Answered with `Reported`. It
-    /// requires protocol 7.
+    /// The profile of a member whose tags leave no room for it. Answered with `Reported`.
     Profile {
         seq: u32,
         instance: Instance,

@@ -394,10 +394,10 @@ impl FrameReader {
         }
     }
 
-    /// Like [`FrameReader::next_of`], with the latest protocol and no shared rosters.
+    /// Like [`FrameReader::next_of`], with no shared rosters.
     #[cfg(test)]
     pub(crate) fn next(&mut self) -> Result<Option<Frame<RecordRef<'_>>>, DropReason> {
-        self.next_of(&RosterCache::default(), limits::PROTOCOL.into())
+        self.next_of(&RosterCache::default())
     }
 
     /// Returns the next complete frame, or `Ok(None)` if there is none yet. After an error, the
@@ -405,7 +405,6 @@ impl FrameReader {
     pub(crate) fn next_of(
         &mut self,
         rosters: &RosterCache,
-        protocol: usize,
     ) -> Result<Option<Frame<RecordRef<'_>>>, DropReason> {
         let bytes = &self.buffer[self.start..];
         let Some((head, rest)) = bytes.split_first_chunk::<HEAD>() else {
@@ -415,10 +414,6 @@ impl FrameReader {
         if version != VERSION {
             return Err(DropReason::Version);
         }
-        let is_known = |kind: &FrameKind| kind.since() <= protocol;
-        FrameKind::of(kind)
-            .filter(is_known)
-            .ok_or(DropReason::Malformed)?;
         let limit = limit(kind).ok_or(DropReason::Malformed)?;
         let length = u32::from_le_bytes([l0, l1, l2, l3]) as usize;
         if length > limit {

@@ -8,8 +8,8 @@ use super::{Frame, LineageTag, ViewHeader};
 use crate::history::Lineage;
 use crate::members::{Instance, Name};
 
-/// The first frame of a stream. It has the form of a ping for an instance that cannot exist, so an
-/// earlier release refuses it, and then serves the request that follows.
+/// The first frame of a stream. It has the form of a ping for an instance that cannot exist, which
+/// a release before 0.5 refuses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Greeting {
     pub(crate) tag: LineageTag,

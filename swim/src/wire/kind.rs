@@ -53,29 +53,6 @@ impl FrameKind {
             _ => return None,
         })
     }
-
-    /// The protocol version that introduced this kind.
-    pub(crate) fn since(self) -> usize {
-        match self {
-            FrameKind::Ping
-            | FrameKind::Ack
-            | FrameKind::Pull
-            | FrameKind::State
-            | FrameKind::Refuse
-            | FrameKind::Catch
-            | FrameKind::Cuts
-            | FrameKind::Roster
-            | FrameKind::Consensus
-            | FrameKind::Link
-            | FrameKind::Linked
-            | FrameKind::Unlink
-            | FrameKind::Keys
-            | FrameKind::KeysHeld => 1,
-            FrameKind::WhoHas | FrameKind::Speaks | FrameKind::Call => 2,
-            FrameKind::LinkEnd => 3,
-            FrameKind::Welcome | FrameKind::Meet => 7,
-        }
-    }
 }
 
 pub(super) const PING: u8 = 1;
@@ -115,10 +92,10 @@ pub(super) fn limit(kind: u8) -> Option<usize> {
 
 /// Whether a joining node asks its seeds which member has its name.
 pub(crate) fn checks_names(config: &crate::base::config::Config) -> bool {
-    config.parts.verdicts && config.protocol >= FrameKind::WhoHas.since()
+    config.parts.verdicts
 }
 
 /// Whether a node begins its streams with a greeting, and answers one.
 pub(crate) fn greets(config: &crate::base::config::Config) -> bool {
-    config.parts.verdicts && config.protocol >= FrameKind::Welcome.since()
+    config.parts.verdicts
 }

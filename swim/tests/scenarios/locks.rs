@@ -2,8 +2,7 @@
 
 use muster_swim::sim::{ClockJump, Cluster, Keeping, Launch, Pid};
 use muster_swim::{
-    Config, LockAnswer, LockError, LockId, LockInfo, LockUpdate, LostCause, Name, NewLock, Time,
-    Token,
+    LockAnswer, LockError, LockId, LockInfo, LockUpdate, LostCause, Name, NewLock, Time, Token,
 };
 
 use crate::support::*;
@@ -118,26 +117,6 @@ fn coordinator(cluster: &Cluster, pids: &[Pid]) -> Pid {
         cluster.node(**pid).agreement(now).coordinator.as_ref() == Some(name)
     };
     *pids.iter().find(leads).expect("there is a coordinator")
-}
-
-#[test]
-fn a_member_that_is_set_to_an_earlier_protocol_names_itself() {
-    let (mut cluster, pids) = crate::verdicts::agreed_with(1, 4, |at| {
-        let mut launch = Launch::numbered(at);
-        if at > 0 {
-            launch.config.protocol = at;
-        }
-        launch
-    });
-    for &pid in &pids[1..] {
-        let name = cluster.launched(pid).name.clone();
-        let error = LockError::TooOld(name.clone());
-        assert_eq!(cluster.lock(pid, new(None)), Err(error.clone()));
-        let asked = cluster.list_locks(pid, None);
-        assert_eq!(cluster.take_lock_answer(pid, asked), Some(Err(error)));
-        let joined = cluster.join_group(pid, crate::shards::worker("orders", 4), 7);
-        assert_eq!(joined, Err(muster_swim::ShardError::TooOld(name)));
-    }
 }
 
 #[test]
@@ -279,46 +258,6 @@ fn a_member_that_leaves_keeps_no_lock() {
         let took = cluster.now() - before;
         assert!(later > token && took < ms(1000), "seed {seed}: {took:?}");
     }
-}
-
-/// The older voter could become the coordinator, and would not know about any locks.
-#[test]
-fn no_lock_is_granted_while_a_voter_does_not_support_locks() {
-    let mut cluster = Cluster::new(1, options());
-    let pids = cluster.grow(5, |at| {
-        let mut launch = Launch::numbered(at + 1);
-        launch.config.voters = 5;
-        if at == 3 {
-            launch.config.protocol = 3;
-        }
-        launch
-    });
-    must(&mut cluster, secs(30), "all agree", Cluster::is_unanimous);
-    must(&mut cluster, secs(30), "all vote", |cluster| {
-        let agreement = cluster.node(pids[0]).agreement(cluster.clock(pids[0]));
-        agreement.voters.len() == 5
-    });
-    let early = cluster.lock(pids[0], new(None)).expect("a valid request");
-    let error = LockError::TooOld(cluster.launched(pids[3]).name.clone());
-    let lock = early;
-    let mut notice = next_news(&mut cluster, pids[0], early, 5000);
-    while matches!(notice, Some(LockUpdate::Waits { .. })) {
-        notice = next_news(&mut cluster, pids[0], early, 5000);
-    }
-    assert_eq!(notice, Some(LockUpdate::Refused { lock, error }));
-    let mut launch = cluster.launched(pids[3]).clone();
-    cluster.crash(pids[3]);
-    launch.config.protocol = Config::lan().protocol;
-    cluster.launch(launch);
-    cluster.run_for(secs(2));
-    must(
-        &mut cluster,
-        secs(30),
-        "the member is back",
-        Cluster::is_unanimous,
-    );
-    let lock = cluster.lock(pids[0], new(None)).expect("a valid request");
-    assert!(until_held(&mut cluster, pids[0], lock, 5000).is_some());
 }
 
 /// Leases use monotonic clocks. A holder that was suspended learns that it has lost its lock before

@@ -254,36 +254,6 @@ fn a_lowered_tolerance_does_not_cut_an_outstanding_lease_short() {
     }
 }
 
-/// After a restart, a voter would assume no more than its own settings allow.
-#[test]
-fn leases_follow_the_voter_with_the_lowest_tolerance() {
-    for (protocol, published) in [(5, None), (6, Some(secs(2)))] {
-        let mut cluster = Cluster::new(1, options());
-        cluster.set_tolerance(tolerating(secs(10)));
-        let pids = agree(&mut cluster, 2, Launch::numbered);
-        let mut jobs = Jobs::on(cluster, pids.clone());
-        let mut launch = Launch::numbered(2).seed(Launch::numbered(0).addr);
-        launch.config.protocol = protocol;
-        jobs.cluster.set_tolerance(ProtocolSettings::default());
-        let third = jobs.cluster.launch(launch);
-        jobs.run(secs(7));
-        assert!(
-            !is_voter(&jobs.cluster, third),
-            "a longer lease is outstanding"
-        );
-        jobs.run(secs(3));
-        assert!(is_voter(&jobs.cluster, third));
-        assert_eq!(jobs.effects, [""; 0]);
-        let name = jobs.cluster.launched(third).name.clone();
-        assert_eq!(
-            jobs.cluster.node(pids[0]).other_tolerances(),
-            [(name, published)]
-        );
-        jobs.outage(&pids[1..], secs(6), false);
-        assert!(!jobs.effects.is_empty(), "the leases are short now");
-    }
-}
-
 #[test]
 fn voters_resume_when_their_disks_work_again() {
     for seed in seeds(0..12) {

@@ -390,15 +390,8 @@ fn without_a_quorum_unreachable_endpoints_are_left_out_unless_none_would_remain(
 }
 
 #[test]
-fn a_member_has_64_apps_with_events_and_older_members_see_8() {
-    let launch = |at| {
-        let mut launch = Launch::numbered(at);
-        if at == 3 {
-            launch.config.protocol = 4;
-        }
-        launch
-    };
-    let (mut cluster, pids) = settled_with(1, options(), 4, launch);
+fn a_member_has_64_apps_with_events() {
+    let (mut cluster, pids) = settled_with(1, options(), 4, Launch::numbered);
     for number in 0..limits::MEMBER_APPS {
         let app = format!("app{number}");
         match number % 2 {
@@ -419,7 +412,7 @@ fn a_member_has_64_apps_with_events_and_older_members_see_8() {
             .expect("it is known")
             .apps
     };
-    assert_eq!([apps(0).len(), apps(3).len()], [64, 8]);
+    assert_eq!([apps(0).len(), apps(3).len()], [64, 64]);
     let state = apps(3).get("app0").map(|app| format!("{:?}", app.state));
     assert!(
         state.is_some_and(|state| state.contains("Failing")),

@@ -13,7 +13,6 @@ use workers::Workers;
 mod deploys;
 mod failures;
 mod observers;
-mod releases;
 mod scale;
 mod trouble;
 pub(crate) mod workers;

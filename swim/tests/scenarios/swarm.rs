@@ -56,8 +56,6 @@ pub(crate) struct Swarm {
     known: Vec<SocketAddr>,
     /// The initial keyring, if the cluster is encrypted.
     keys: Option<Keyring>,
-    /// In a mixed cluster, draws which processes use the protocol of release 0.1.
-    earlier: Option<Dice>,
     /// The programs that acquire and release locks, if this run has any.
     programs: Option<Programs>,
     /// The workers of shard groups, if this run has any.
@@ -106,7 +104,6 @@ impl Swarm {
             hangs: false,
             known: Vec::new(),
             keys: outsiders::keys(seed),
-            earlier: draws::earlier(seed),
             programs: draws::programs(seed),
             copies: services::Copies::default(),
             churn: shards::Churn::new(seed),
@@ -129,11 +126,10 @@ impl Swarm {
     fn drawn(&mut self) -> String {
         let words: Vec<&str> = self.actions.iter().map(Action::name).collect();
         format!(
-            "seed {}: {} members{}{} storage {:?}, faults for {:?}: {words:?}, {:?}, {:?}",
+            "seed {}: {} members{} storage {:?}, faults for {:?}: {words:?}, {:?}, {:?}",
             self.seed,
             self.size,
             self.keys.as_ref().map_or("", |_| ", encrypted,"),
-            self.earlier.as_ref().map_or("", |_| " of two releases,"),
             self.keeping,
             self.length,
             self.cluster.network().faults(),
@@ -145,10 +141,6 @@ impl Swarm {
         let mut launch = Launch::numbered(at).config(self.config.clone());
         launch.clock_ppm = *self.drift.pick(&[0, 0, 50, -50, 10_000, -10_000]);
         launch.keeping = self.keeping[at];
-        let earlier = self.earlier.as_mut();
-        if earlier.is_some_and(|dice| dice.chance(0.5)) {
-            launch.config.protocol = 1;
-        }
         let launch = outsiders::with_keys(self, launch);
         let first = at == 0 && self.config.expect == 1;
         if first && (self.seedless || !std::mem::replace(&mut self.begun, true)) {
@@ -254,7 +246,6 @@ impl Swarm {
                 self.regain_quorum();
             }
         }
-        self.stop_refused_namesakes();
         self.converge(secs(300), "all agree when the faults end");
         if self.config.parts.verdicts {
             self.decide();
@@ -279,34 +270,9 @@ impl Swarm {
         self.cluster.check();
     }
 
-    /// Release 0.1 has no check of names, so a duplicate is refused again and again.
-    fn stop_refused_namesakes(&mut self) {
-        for pid in self.cluster.up() {
-            let (cluster, launch) = (&self.cluster, self.cluster.launched(pid));
-            let instance = |pid| cluster.node(pid).identity().instance;
-            let keeps_name = |other: Pid| {
-                cluster.launched(other).name == launch.name && instance(other) < instance(pid)
-            };
-            let is_unchecked = |of: Pid| {
-                let other = cluster.launched(of);
-                other.config.protocol == 1
-                    && (of == pid || launch.seeds.contains(&other.addr.to_string()))
-            };
-            if cluster.up().into_iter().any(is_unchecked)
-                && cluster.up().into_iter().any(keeps_name)
-            {
-                self.cluster.crash(pid);
-            }
-        }
-    }
-
     /// Tokens derive from epochs, so no member may have seen a higher epoch in another history.
     fn check_epochs(&self) {
         let up = self.cluster.up();
-        let is_older = |pid: &Pid| self.cluster.launched(*pid).config.protocol < 6;
-        if up.iter().any(is_older) {
-            return;
-        }
         for pid in up {
             let current = self.cluster.node(pid).mark().map(|mark| mark.epoch);
             let seen = self.cluster.events(pid).iter().map(|event| event.epoch);

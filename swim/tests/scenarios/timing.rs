@@ -5,9 +5,9 @@ use std::time::Duration;
 use muster_swim::sim::{Cluster, Launch, Pid};
 use muster_swim::{Lifecycle, LockUpdate, ProtocolSettings, Time, limits};
 
-use crate::jobs::{Jobs, lock_of};
+use crate::jobs::lock_of;
 use crate::support::*;
-use crate::verdicts::{agree, agreed, agreed_with, agreed_with_three_voters, coordinator};
+use crate::verdicts::{agree, agreed, coordinator};
 
 fn set_tolerance(cluster: &mut Cluster, pids: &[Pid], seconds: u64) {
     let settings = ProtocolSettings::default().with_outage_tolerance(secs(seconds));
@@ -143,46 +143,6 @@ fn a_recovery_waits_for_the_agreed_bound_or_for_a_longer_time_that_is_given() {
 }
 
 #[test]
-fn voters_of_an_earlier_release_limit_the_leases_even_without_a_profile() {
-    for tags in [1, limits::TAGS_BYTES - 1] {
-        let (mut cluster, pids) = agreed_with(1, 3, |at| {
-            let mut launch = Launch::numbered(at);
-            launch.config.protocol = if at == 0 { 7 } else { 6 };
-            launch.tags = launch.tags.with("f", &"x".repeat(tags)).expect("it fits");
-            launch
-        });
-        set_tolerance(&mut cluster, &pids[..1], 31);
-        assert!(acquire(&mut cluster, pids[0]) < cluster.now() + secs(7));
-    }
-}
-
-#[test]
-fn a_lease_that_an_earlier_release_sizes_keeps_its_grace_beside_a_higher_tolerance() {
-    for earlier in [0, 1] {
-        let mut settings = ProtocolSettings::default();
-        settings.termination_grace = secs(6);
-        let (mut cluster, pids) = agreed(1, 3);
-        pids.iter()
-            .for_each(|pid| cluster.set_timing(*pid, &settings));
-        let patient = settings.clone().with_outage_tolerance(secs(20));
-        cluster.set_timing(pids[2], &patient);
-        cluster.run_for(secs(1));
-        cluster.crash(pids[earlier]);
-        let mut launch = cluster.launched(pids[earlier]).clone();
-        launch.config.protocol = 6;
-        let restarted = cluster.launch(launch);
-        cluster.set_timing(restarted, &settings);
-        cluster.run_for(secs(40));
-        let holder = cluster.node(pids[2]);
-        let (lease, _) = holder
-            .lease_limit(cluster.clock(pids[2]))
-            .expect("the earlier release limits the leases");
-        assert!(holder.effective_settings().grace_within(lease) < secs(4));
-        assert_eq!(holder.grace_of(lease), secs(6));
-    }
-}
-
-#[test]
 fn a_voter_whose_votes_do_not_arrive_adds_no_fault_tolerance() {
     let (mut cluster, pids) = agreed(1, 4);
     let all_show = |expected| {
@@ -233,57 +193,11 @@ fn a_holder_on_a_coordinator_that_is_cut_off_keeps_its_grace() {
 }
 
 #[test]
-fn a_handover_right_after_a_downgrade_does_not_wait() {
-    let (mut cluster, pids) = agreed(1, 3);
-    cluster.crash(pids[1]);
-    let mut launch = cluster.launched(pids[1]).clone();
-    launch.config.protocol = 5;
-    cluster.launch(launch);
-    cluster.run_for(ms(500));
-    cluster.leave(pids[0]);
-    must(&mut cluster, ms(300), "a successor decides", |cluster| {
-        coordinator(cluster).is_some_and(|pid| pid != pids[0])
-    });
-}
-
-#[test]
-fn a_coordinator_whose_handover_must_wait_keeps_renewing() {
-    // A job on the coordinator itself would delay its leave in any case.
-    let (mut cluster, pids) = agreed_with_three_voters(1, 4);
-    cluster.run_for(ProtocolSettings::default().lock_lease());
-    let mut jobs = Jobs::on(cluster, vec![pids[3]]);
-    let first = jobs.coordinator();
-    jobs.may_fail(first);
-    jobs.cluster.leave(first);
-    while jobs.cluster.up().contains(&first) {
-        jobs.run(ms(10));
-    }
-    let mut launch = jobs.cluster.launched(first).clone();
-    launch.config.protocol = 5;
-    jobs.cluster.launch(launch);
-    jobs.run(ms(200));
-    let second = jobs.coordinator();
-    jobs.may_fail(second);
-    jobs.cluster.leave(second);
-    jobs.run(secs(1));
-    let me = jobs.cluster.node(second).me();
-    assert_eq!(
-        me.state,
-        muster_swim::State::Alive,
-        "it can still be called"
-    );
-    jobs.run(secs(8));
-    assert_ne!(jobs.coordinator(), second);
-    jobs.assert_no_harm("after the handover");
-}
-
-#[test]
-fn a_handover_to_an_earlier_release_with_full_tags_leaves_no_gap() {
+fn a_handover_to_a_voter_with_full_tags_leaves_no_gap() {
     let mut cluster = Cluster::new(1, options());
     cluster.set_tolerance(ProtocolSettings::default().with_outage_tolerance(secs(4)));
     let pids = agree(&mut cluster, 3, |at| {
         let mut launch = Launch::numbered(at);
-        launch.config.protocol = if at == 0 { 7 } else { 6 };
         let filler = "x".repeat(if at == 2 { limits::TAGS_BYTES - 1 } else { 1 });
         launch.tags = launch.tags.with("f", &filler).expect("it fits");
         launch

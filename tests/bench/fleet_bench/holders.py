@@ -8,6 +8,7 @@ from testbed.report import Failure
 from .crowd import CLUSTER, Address, Member
 from .wire import Call, Frame, Reader, blob, frame, numbers, sequence, take_frame, texts
 
+GREETING = 1 << 62
 WANT, RENEW = 0, 1
 STAND, RENEWED = 2, 3
 
@@ -16,6 +17,7 @@ class Stream:
     def __init__(self, agent: Address) -> None:
         self.socket, self.received = socket.create_connection(agent, timeout=30), bytearray()
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.ask(frame(Frame.PING, texts(CLUSTER) + numbers(GREETING, 0)))
 
     def ask(self, request: bytes) -> Reader:
         self.socket.sendall(request)

@@ -19,11 +19,11 @@ class Message(IntEnum):
 
 class Frame(IntEnum):
     PING = 1
-    REFUSE = 5
     CATCH = 6
     LINK = 10
     LINKED = 11
     CALL = 17
+    WELCOME = 19
 
 
 class Call(IntEnum):

@@ -1,8 +1,11 @@
 //! Two releases in one cluster. `tests/compat/upgrade` builds the earlier one, and passes its
 //! path in `MUSTER_EARLIER`.
 
+mod jobs;
 mod mixed;
+mod previous;
 mod services;
+mod unsupported;
 
 use std::env;
 use std::path::PathBuf;
@@ -15,27 +18,18 @@ fn earlier() -> Release {
 }
 
 #[test]
-fn members_are_upgraded_one_by_one_and_one_is_downgraded() {
-    mixed::one_by_one(&earlier(), &Release::current());
-}
-
-#[test]
-fn an_app_keeps_its_health_over_restarts_of_both_releases() {
-    let (old, new) = (earlier(), Release::current());
-    mixed::app_is_attached_again(&[&old, &old, &new, &old]);
-}
-
-#[test]
-fn a_newer_coordinator_has_a_successor_among_two_releases() {
-    mixed::coordinator_dies(&Release::current(), &earlier());
-}
-
-#[test]
-fn an_older_coordinator_has_a_successor_among_two_releases() {
-    mixed::coordinator_dies(&earlier(), &Release::current());
-}
-
-#[test]
-fn upgraded_members_share_services_while_the_others_are_older() {
-    services::among_older_members(&earlier(), &Release::current());
+fn a_stopped_cluster_continues_its_history_on_the_current_release() {
+    let mut cluster = mixed::five(&earlier());
+    let before = cluster.lineages();
+    (1..=5).for_each(|number| cluster.host_mut(number).kill());
+    for number in 1..=5 {
+        cluster.host_mut(number).run_release(&Release::current());
+        cluster.start(number);
+    }
+    cluster.wait_all_agree();
+    assert_eq!(cluster.lineages(), before);
+    let lock = ["lock", "job", "--timeout", "60s", "--", "true"];
+    muster_tests::stdout(
+        muster_tests::muster(&lock).env("MUSTER_SOCKET", cluster.host(1).socket()),
+    );
 }

@@ -203,12 +203,6 @@ impl Handle {
         outcome.map(drop)
     }
 
-    /// This member or the coordinator, if it is too old to move locks.
-    pub(crate) async fn member_without_moves(&self) -> Result<Option<Name>, CommandError> {
-        let ask = |handle: &Handle, now| Ok(handle.change(|node| node.member_without_moves(now)));
-        self.run_in_loop(ask).await
-    }
-
     /// Requests a lock. With a resumption, it stays held while the agent restarts.
     pub(crate) async fn request_lock(
         &self,

@@ -13,7 +13,7 @@ use smol::future::zip;
 use super::handler::{Handler, Result, empty, json, unknown_parameter};
 use super::handler::{RequestBody, lines};
 use super::leases::ResumeParameters;
-use super::succession::{LONGEST_STOP, duration, too_old};
+use super::succession::{LONGEST_STOP, duration};
 use crate::agent::{Command, CommandError, LockCommand, Outcome, Watching};
 use crate::api::body::ResponseBody;
 use crate::api::body::lock::LockBody;
@@ -65,7 +65,7 @@ impl Handler {
                 }
             }
         }
-        let (has_priority, is_ineligible) = (options.priority != 0, options.ineligible.is_some());
+        let is_ineligible = options.ineligible.is_some();
         let may_wait = !options.answer_timeout.is_zero();
         let _waiting = may_wait.then(|| self.start_waiting()).transpose()?;
         let resumption = self.resumption(&resume, &head.headers, client.clock)?;
@@ -85,12 +85,6 @@ impl Handler {
                 ..
             }) if is_ineligible => {
                 return Err(Problem::new(Kind::LockHeld, shapes::INELIGIBLE));
-            }
-            Ok(LockUpdate::Refused {
-                error: LockError::TooOld(old),
-                ..
-            }) if has_priority => {
-                return Err(too_old(&old, "order waiters by priority"));
             }
             Ok(LockUpdate::Refused { error, .. }) => return Err(CommandError::Lock(error).into()),
             Ok(first) => first,

@@ -211,7 +211,7 @@ impl Handler {
             no_parameters(&query)?;
         }
         match endpoint {
-            Endpoint::Status => self.status_with_protocols(caller.class(&self.rules)).await,
+            Endpoint::Status => self.status_for(StatusCode::OK, Some(caller.class(&self.rules))),
             Endpoint::Members => self.members(&query).await,
             Endpoint::Member if deletes => self.remove(argument, &query).await,
             Endpoint::Member => self.member(&argument, &query).await,

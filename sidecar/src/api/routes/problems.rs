@@ -55,6 +55,9 @@ pub(in crate::api) fn open_problems(
             &report,
             why_not_ready(node, clock.now()).as_deref(),
         ));
+        all.extend(problems::of_unsupported(
+            &node.unsupported_peers(clock.now()),
+        ));
         let troubled = not_alive.iter().filter(|of| {
             !matches!(of.state, State::Alive | State::Left) && !shapes::is_removed(of, node)
         });

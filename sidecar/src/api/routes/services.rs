@@ -121,9 +121,6 @@ impl Handler {
                 _ => return Err(unknown_parameter(key, "locks")),
             }
         }
-        if drain == Drain::WithLocks {
-            self.require_moves().await?;
-        }
         self.handle.drain_member(drain).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }

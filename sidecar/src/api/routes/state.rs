@@ -12,16 +12,13 @@ use super::handler::{Handler, Result, json, unknown_parameter, whole, with_type}
 use super::version::Version;
 use super::waiting::{self, Freshness};
 use crate::access::Class;
+use crate::agent::Paths;
 use crate::agent::events::Types;
-use crate::agent::{Command, Paths};
 use crate::api::body::member_list::MemberList;
 use crate::api::body::{Chunked, EventStream, ResponseBody};
 use crate::api::problem::{Kind, Problem};
 use crate::clock::Clock;
 use crate::shapes::{self, Cursor, STATES};
-
-/// How long a status request waits for new voters to report their protocol versions.
-const VOTERS: Duration = Duration::from_millis(300);
 
 /// Until how long after a new view a list of the members waits for their records.
 const RECORDS: Duration = Duration::from_millis(1_500);
@@ -30,28 +27,15 @@ const RECORDS: Duration = Duration::from_millis(1_500);
 const WATCH_START: std::time::Duration = std::time::Duration::from_millis(800);
 
 impl Handler {
-    /// Returns the status, including the voters' protocol versions. Each instance of a voter is
-    /// queried only once.
-    pub(super) async fn status_with_protocols(
-        &self,
-        class: Class,
-    ) -> Result<Response<ResponseBody>> {
-        if self.handle.read(Node::has_new_voters) {
-            let late = || Problem::new(Kind::Unanswered, "not all voters answered in time");
-            // Voters that do not respond in time are left out.
-            drop(
-                self.wait(VOTERS, self.command(Command::Protocols), late)
-                    .await,
-            );
-        }
-        self.status_for(StatusCode::OK, Some(class))
-    }
-
     pub(super) fn status(&self, code: StatusCode) -> Result<Response<ResponseBody>> {
         self.status_for(code, None)
     }
 
-    fn status_for(&self, code: StatusCode, class: Option<Class>) -> Result<Response<ResponseBody>> {
+    pub(super) fn status_for(
+        &self,
+        code: StatusCode,
+        class: Option<Class>,
+    ) -> Result<Response<ResponseBody>> {
         let clock = self.handle.clock();
         json(
             code,

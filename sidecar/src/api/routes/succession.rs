@@ -45,7 +45,6 @@ impl Handler {
                 .await?,
         )?;
         self.handle.record_failed_holder(token, &failure);
-        self.require_moves().await?;
         let fail = move |node: &mut Node, now| node.fail_lock(name, token, failure, now);
         self.handle.operate_on_lock(fail).await?;
         Ok(empty(StatusCode::NO_CONTENT))
@@ -65,7 +64,6 @@ impl Handler {
                 _ => return Err(unknown_parameter(key, "to, timeout")),
             }
         }
-        self.require_moves().await?;
         let list = async || self.list_locks(LockCommand::List(Some(of.clone()))).await;
         let token_of = |locks: &[LockInfo]| Some(locks.first()?.holder.as_ref()?.token);
         let before = list().await?;
@@ -97,18 +95,6 @@ impl Handler {
             }
             Err(error) => Err(error.into()),
         }
-    }
-
-    /// Refuses a request that this member or the coordinator is too old for.
-    pub(super) async fn require_moves(&self) -> Result<()> {
-        let Some(old) = self.handle.member_without_moves().await? else {
-            return Ok(());
-        };
-        let detail = format!(
-            "{old} runs an earlier release that can neither move locks nor record failures: \
-             upgrade all voters to release 0.4 first"
-        );
-        Err(Problem::new(Kind::EarlierRelease, detail))
     }
 
     /// Records the failure, unless the holder should keep its lock.
@@ -171,9 +157,6 @@ impl Handler {
                     limits::PAUSED_LOCKS
                 ),
             )),
-            Err(CommandError::Lock(LockError::TooOld(old))) => {
-                Err(too_old(&old, "pause a failover"))
-            }
             Err(error) => Err(error.into()),
         }
     }
@@ -182,13 +165,6 @@ impl Handler {
         let succession = self.handle.lock_succession(name("lock name", of)?).await?;
         json(StatusCode::OK, &shapes::lock_waiters(&succession))
     }
-}
-
-pub(super) fn too_old(member: &muster_swim::Name, what: &str) -> Problem {
-    let detail = format!(
-        "{member} runs an earlier release that cannot {what}: upgrade all voters to release 0.5 first"
-    );
-    Problem::new(Kind::EarlierRelease, detail)
 }
 
 /// The token, and how long the failure has lasted.

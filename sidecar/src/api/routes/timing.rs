@@ -20,18 +20,6 @@ pub(super) fn describe(report: &mut StatusReport, node: &Node, now: Time) {
             .insert(setting.name.to_owned(), millis(setting.effective));
         report.timing_differences.extend(difference(&setting));
     }
-    report
-        .tolerance_warnings
-        .extend(node.lease_limit(now).map(|(longest, voter)| {
-            format!(
-                "the voter {voter} runs an earlier release, and limits leases to {}, which is too \
-             short for outage_tolerance ({}) and termination_grace ({}). As the coordinator, it \
-             also times verdicts by its own settings; upgrade it",
-                human(longest),
-                human(effective.outage_tolerance),
-                human(effective.termination_grace)
-            )
-        }));
 }
 
 fn difference(setting: &AgreedSetting) -> Option<String> {

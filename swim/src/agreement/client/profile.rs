@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use super::Client;
 use crate::agreement::{Learner, RoleContext, Timer};
-use crate::members::{Profile, Tags};
+use crate::members::Profile;
 use crate::wire::CoordinatorMessage;
 
-/// The first pause between attempts. It doubles up to 32 s, because a coordinator of an earlier
-/// release never answers.
+/// The first pause between attempts. It doubles up to 32 s.
 const PAUSE: Duration = Duration::from_millis(125);
 const DOUBLINGS: u32 = 8;
 
@@ -48,25 +47,15 @@ impl Client {
         else {
             return;
         };
-        let understands = |tags: &Tags| {
-            tags.profile()
-                .map_or(tags.may_hide_profile(), Profile::follows_agreed_timing)
-        };
-        if cx
-            .members
-            .get(leader.as_str())
-            .is_some_and(|of| understands(&of.statement.record.tags))
-        {
-            let (instance, text) = (cx.me.instance, profile.as_str().to_owned());
-            cx.send_to(
-                &leader,
-                CoordinatorMessage::Profile {
-                    seq,
-                    instance,
-                    text,
-                },
-            );
-        }
+        let (instance, text) = (cx.me.instance, profile.as_str().to_owned());
+        cx.send_to(
+            &leader,
+            CoordinatorMessage::Profile {
+                seq,
+                instance,
+                text,
+            },
+        );
         cx.set_timer(
             Timer::Profile,
             cx.now + PAUSE * 2u32.pow(self.displaced.attempts),

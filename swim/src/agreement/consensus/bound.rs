@@ -1,7 +1,7 @@
 //! A voter's bound: the lock lease that it assumes to be outstanding after a restart, or when it is
 //! new (design: Agreed timing).
 //!
-//! It is on the disk before the voter grants a longer time, where release 0.4 reads it too. It
+//! It is on the disk before the voter grants a longer time. It
 //! falls only when no lease that the voter has recorded lasts longer.
 
 use std::time::Duration;

@@ -292,7 +292,7 @@ impl Leases {
             true => self.lock_leases.length_for(self.longest, round_trip),
             false => Duration::ZERO,
         };
-        self.lock_leases.record_own(lock_window, now);
+        self.lock_leases.record(Some(lock_window), now);
         self.rounds.push_back(Round {
             number: self.last_round,
             asked: now,
@@ -309,13 +309,6 @@ impl Leases {
         // The instance does not matter: this voter never learns of its own exit.
         self.grant_to(ballot, Instance(0), true, now);
         self.last_round
-    }
-
-    /// A voter that grants this round would assume no more than `bound` after a restart.
-    pub(super) fn limit_lock_window(&mut self, round: u32, bound: Duration) {
-        if let Some(round) = self.rounds.iter_mut().find(|known| known.number == round) {
-            round.lock_window = round.lock_window.min(bound);
-        }
     }
 
     /// Records another voter's grant of length `lasts` for a round.

@@ -95,7 +95,7 @@ impl Consensus {
                 .max(trailer.lock_expiry.unwrap_or_default()),
         );
         let trailer = Trailer {
-            is_stored: self.settings.confirms_bound,
+            is_stored: true,
             lock_expiry: Some(self.leases.lock_leases.left(now)),
             pacing: None,
         };
@@ -118,14 +118,11 @@ impl Consensus {
         now: Time,
     ) {
         self.leases.lock_leases.record(trailer.lock_expiry, now);
-        if self.leading != Some(ballot) {
+        // A voter of an unsupported release would forget the lock leases in a restart.
+        if self.leading != Some(ballot) || !trailer.is_stored {
             return;
         }
         self.last_grants[from.place()] = now;
-        if !trailer.is_stored {
-            self.leases
-                .limit_lock_window(round, self.assumed_bounds[from.place()]);
-        }
         let begins = self.leases.left(now).is_none();
         self.leases.on_grant(from.0, round, lasts, now);
         // The new lease may be shorter than the previous ones.

@@ -35,8 +35,6 @@ pub(super) struct LockLeases {
     former: Time,
     /// As the leader, the time by which the lock leases that it grants now must expire.
     ends: Option<Time>,
-    /// The latest such time that it has requested.
-    requested: Time,
     /// When `ends` last moved.
     extended: Time,
     /// When the last lease that was requested from this voter expires.
@@ -57,7 +55,6 @@ impl LockLeases {
             former: now,
             ends: None,
             extended: now,
-            requested: now,
             in_use_until: now,
             farthest_holder: (Duration::ZERO, now),
         };
@@ -95,12 +92,6 @@ impl LockLeases {
         });
         let margin = lock_expiry.min(self.timing.longest_of_coordinator()) / DRIFT;
         self.lock_expiry = self.lock_expiry.max(now + lock_expiry + margin);
-    }
-
-    /// Records this voter's own request, under which it may grant leases for this long.
-    pub(super) fn record_own(&mut self, window: Duration, now: Time) {
-        self.record(Some(window), now);
-        self.requested = self.requested.max(now + window);
     }
 
     /// The time until all lock leases have expired.
@@ -198,24 +189,6 @@ impl Consensus {
         match leases.bound <= bound {
             true => Duration::ZERO,
             false => leases.left(now).saturating_sub(bound + bound / DRIFT),
-        }
-    }
-
-    /// The same for the holder of the lease. It knows what has been granted in its term, and need
-    /// not count what a restarted voter assumes.
-    pub(crate) fn until_granted_within(&self, bound: Duration, now: Time) -> Duration {
-        let (leases, recorded) = (
-            &self.leases.lock_leases,
-            self.until_locks_within(bound, now),
-        );
-        match self.paxos {
-            Some(_) => leases
-                .former
-                .max(leases.requested)
-                .since(now)
-                .saturating_sub(bound)
-                .min(recorded),
-            None => recorded,
         }
     }
 

@@ -72,8 +72,6 @@ pub(crate) struct ConsensusSettings {
     pub(crate) locks: LockTiming,
     /// No lock lease has more time left than this. Zero if the cluster has agreed on none.
     pub(crate) agreed_bound: Duration,
-    /// Whether grants state that the requested time is stored, as they do from protocol 7.
-    pub(crate) confirms_bound: bool,
     /// Whether the caller has persistent storage.
     pub(crate) durable: bool,
 }
@@ -91,8 +89,6 @@ pub(crate) struct Consensus {
     sessions: [Session; limits::VOTERS],
     /// The round-trip time to each voter, if it was measured.
     round_trips: [Option<Duration>; limits::VOTERS],
-    /// What each voter assumes after a restart, if its grants do not confirm more.
-    assumed_bounds: [Duration; limits::VOTERS],
     /// When each voter's last grant arrived.
     last_grants: [Time; limits::VOTERS],
     /// The save of the last change of the bound, and the bound that is durable until then.
@@ -198,7 +194,6 @@ impl Consensus {
             lease_length: LeaseLength::new(settings.lease),
             sessions: Default::default(),
             round_trips: Default::default(),
-            assumed_bounds: Default::default(),
             last_grants: [now; limits::VOTERS],
             bound_save: (0, bound),
             leading: None,
@@ -264,16 +259,9 @@ impl Consensus {
         self.leases.set_grant_length(self.lease_length.lasts());
     }
 
-    /// Records the round-trip time to another voter, if it was measured, and the bound of its own
-    /// settings.
-    pub(crate) fn note_peer(
-        &mut self,
-        to: VoterNumber,
-        round_trip: Option<Duration>,
-        bound: Duration,
-    ) {
+    /// Records the round-trip time to another voter, if it was measured.
+    pub(crate) fn note_peer(&mut self, to: VoterNumber, round_trip: Option<Duration>) {
         self.round_trips[to.place()] = round_trip;
-        self.assumed_bounds[to.place()] = bound;
     }
 
     /// Handles the exit of a voter's process, which ends any lease that it held.

@@ -491,7 +491,6 @@ fn settings(lease: Duration) -> ConsensusSettings {
         lease,
         locks: crate::base::config::LockTiming::of(&config.into()),
         agreed_bound: Duration::ZERO,
-        confirms_bound: true,
         durable: true,
     }
 }

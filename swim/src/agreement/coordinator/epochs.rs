@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::{ActiveTerm, Coordinator};
-use crate::agreement::{Learner, LocalVoter, NodeState, Output, RoleContext};
+use crate::agreement::{Learner, LocalVoter, NodeState, RoleContext};
 use crate::base::{ProtocolSettings, Time, limits};
 use crate::history::{Cut, Epoch, Leader, Roster};
 use crate::members::{Instance, Intent, Name, Profile};
@@ -97,44 +97,21 @@ fn may_be_restored(roster: &Roster, cx: &NodeState<'_>) -> bool {
         .leader
         .as_ref()
         .map_or(Instance(0), |of| of.instance);
-    Profile::agrees(cx.config)
-        && ![Instance(0), cx.me.instance].contains(&leader)
+    ![Instance(0), cx.me.instance].contains(&leader)
         && !roster
             .head
             .voters
             .voters
             .iter()
             .any(|of| has_survived(&of.name))
-        && !has_member_that_cannot_skip(roster, cx)
-}
-
-fn has_member_that_cannot_skip(roster: &Roster, cx: &NodeState<'_>) -> bool {
-    cx.members.iter().map(|of| &of.statement).any(|held| {
-        held.record.tags.predate_profiles()
-            && (held.status.is_present() || roster.is_voter(held.record.name.as_str()))
-    })
 }
 
 impl Coordinator {
     /// Whether this member has merged, and the coordinator is about to pass the epoch that it has
     /// left. A lease that it requested before that would have a lower token than its earlier ones.
-    pub(crate) fn awaits_higher_epoch(&self, learner: &Learner, cx: &NodeState<'_>) -> bool {
+    pub(crate) fn awaits_higher_epoch(&self, learner: &Learner) -> bool {
         let is_ahead = |epoch: Epoch| (learner.epoch().0..limits::EPOCHS).contains(&epoch.0);
-        let Some(roster) = learner
-            .roster()
-            .filter(|_| self.epochs.abandoned.is_some_and(is_ahead))
-        else {
-            return false;
-        };
-        let leader = learner
-            .leader_name()
-            .and_then(|name| cx.members.get(name.as_str()));
-        // A coordinator of release 0.4 reads a profile only from the tags.
-        let learns_of_it = leader.is_some_and(|of| {
-            let theirs = of.statement.record.tags.profile();
-            cx.me.tags.profile().is_some() || theirs.is_none_or(Profile::follows_agreed_timing)
-        });
-        learns_of_it && !has_member_that_cannot_skip(roster, cx)
+        learner.roster().is_some() && self.epochs.abandoned.is_some_and(is_ahead)
     }
 
     /// What this member publishes about itself.
@@ -216,44 +193,7 @@ impl ActiveTerm<'_> {
         let Some(abandoned) = abandoned.filter(is_ahead) else {
             return false;
         };
-        if abandoned == self.learner.epoch() || self.may_skip_epochs(cx) {
-            self.epochs.wanted_after = self.epochs.wanted_after.max(Some(abandoned));
-        }
+        self.epochs.wanted_after = self.epochs.wanted_after.max(Some(abandoned));
         true
-    }
-
-    /// Releases before 0.4 reject a cut that skips an epoch. Their members have no profile, but
-    /// neither has one whose tags leave no room. So they are asked, one at a time.
-    fn may_skip_epochs(&mut self, cx: &mut RoleContext<'_>) -> bool {
-        let mut all = cx.members.iter().map(|member| &member.statement);
-        let is_voter = |name: &Name| {
-            self.learner
-                .roster()
-                .is_some_and(|of| of.is_voter(name.as_str()))
-        };
-        let doubtful = all.find(|held| {
-            let (name, instance) = (&held.record.name, held.record.instance);
-            let counts =
-                held.status.is_present() || is_voter(name) && held.record.tags.predate_profiles();
-            let version = match *name == cx.me.name {
-                true => u8::try_from(cx.config.protocol).ok(),
-                false => self.floor.version(name, instance, cx.now),
-            };
-            counts
-                && self.learner.profile_of(&held.record).is_none()
-                && version < Some(Profile::SINCE)
-        });
-        let Some(held) = doubtful else {
-            return true;
-        };
-        let (name, instance) = (held.record.name.clone(), held.record.instance);
-        if held.status.is_present()
-            && !self.floor.has_answered(&name, instance)
-            && name != cx.me.name
-            && self.floor.must_ask(&name, instance, cx.now)
-        {
-            cx.emit(Output::AskProtocol { name });
-        }
-        false
     }
 }

@@ -10,7 +10,7 @@ use super::ActiveTerm;
 use crate::agreement::{Output, RoleContext};
 use crate::base::Time;
 use crate::history::is_alone;
-use crate::members::{Name, Profile};
+use crate::members::Name;
 use crate::wire::LineageTag;
 
 /// How often a member is asked until it has answered.
@@ -90,7 +90,7 @@ impl ActiveTerm<'_> {
         let record = cx.members.get(name.as_str()).map(|of| &of.statement.record);
         let is_missing = record
             .is_some_and(|of| of.tags.may_hide_profile() && self.learner.profile_of(of).is_none());
-        if !(asks || is_missing) || *name == cx.me.name || !Profile::agrees(cx.config) {
+        if !(asks || is_missing) || *name == cx.me.name {
             return false;
         }
         let until = self.term.prospects.entry(name, cx.now).since + ANSWER_TIMEOUT;

@@ -8,7 +8,6 @@ mod flapping;
 mod history_check;
 mod link;
 mod next_cut;
-mod protocol_floor;
 mod reports;
 mod silent_voters;
 mod term;
@@ -24,7 +23,6 @@ use self::arbitration::{Arbitration, Ruling};
 use self::epochs::Epochs;
 use self::flapping::Flapping;
 use self::history_check::Prospects;
-use self::protocol_floor::ProtocolFloor;
 use self::term::all_names;
 use self::timing::TimingReview;
 use self::voter_slots::VotersChecked;
@@ -50,7 +48,6 @@ pub(crate) struct Coordinator {
     /// Set while this node is the coordinator.
     term: Option<Term>,
     epochs: Epochs,
-    floor: ProtocolFloor,
     /// The members that agreed to this node forming the cluster.
     partners: BTreeSet<Name>,
     /// Members that an operator abandoned in a recovery.
@@ -132,7 +129,6 @@ struct Window {
 pub(crate) struct ActiveTerm<'a> {
     term: &'a mut Term,
     epochs: &'a mut Epochs,
-    floor: &'a mut ProtocolFloor,
     partners: &'a BTreeSet<Name>,
     learner: &'a Learner,
 }
@@ -142,7 +138,6 @@ impl Coordinator {
         Coordinator {
             term: None,
             epochs: Epochs::new(now),
-            floor: ProtocolFloor::default(),
             partners: BTreeSet::new(),
             abandoned: Vec::new(),
             announced_epoch: None,
@@ -154,7 +149,6 @@ impl Coordinator {
         Some(ActiveTerm {
             term: self.term.as_mut()?,
             epochs: &mut self.epochs,
-            floor: &mut self.floor,
             partners: &self.partners,
             learner,
         })

@@ -9,7 +9,7 @@ use crate::base::limits;
 use crate::history::{
     Change, Cut, Evidence, History, Impairment, Note, Reason, ShortName, is_note,
 };
-use crate::members::{Instance, Name, Profile, Status};
+use crate::members::{Instance, Name, Status};
 
 /// Every cut has room for one note, which takes this many changes.
 const NOTE_CHANGES: usize = 2;
@@ -57,11 +57,7 @@ pub(crate) fn encoded_size_bound(change: &Change) -> usize {
 
 impl ActiveTerm<'_> {
     /// The next cut to propose, if anything needs deciding.
-    pub(crate) fn next_cut(
-        &mut self,
-        voter: &mut LocalVoter,
-        cx: &mut RoleContext<'_>,
-    ) -> Option<Cut> {
+    pub(crate) fn next_cut(&mut self, voter: &LocalVoter, cx: &mut RoleContext<'_>) -> Option<Cut> {
         let mut changes = self.next_changes(cx);
         self.add_note(&mut changes, voter, cx);
         if !changes.is_empty() {
@@ -81,7 +77,7 @@ impl ActiveTerm<'_> {
     /// A note needs a place in the view for a moment.
     fn add_note(&mut self, changes: &mut Vec<Change>, voter: &LocalVoter, cx: &NodeState<'_>) {
         let members = self.learner.roster().map_or(0, |of| of.entries().len());
-        if Profile::agrees(cx.config) && members < limits::MEMBERS {
+        if members < limits::MEMBERS {
             let note = self
                 .next_timing(changes, voter, cx)
                 .or_else(|| {
@@ -284,6 +280,7 @@ impl ActiveTerm<'_> {
                     .map(|member| &member.statement);
                 let present = held.is_some_and(|held| {
                     held.record.instance == instance
+                        && !held.record.tags.show_unsupported_release()
                         && matches!(held.status, Status::Alive | Status::Suspect)
                 });
                 present

@@ -7,7 +7,7 @@ use super::arbitration::{Order, ProbePlan, Report, Ruling};
 use crate::agreement::{Output, RoleContext, Timer};
 use crate::base::ProbeFailure;
 use crate::history::{Change, Evidence, Finding, Reason};
-use crate::members::{Instance, Name, Profile, Status};
+use crate::members::{Instance, Name, Status};
 use crate::wire::{CoordinatorMessage, Reply};
 
 /// The number of witnesses in addition to the buddies (design: Verdicts).
@@ -215,7 +215,7 @@ impl ActiveTerm<'_> {
             self.dismiss_timing_of(name);
             cx.schedule_work();
             let removal = roster.removal(name.as_str());
-            if Profile::agrees(cx.config) && removal.is_some_and(|of| !roster.is_dismissed(of)) {
+            if removal.is_some_and(|of| !roster.is_dismissed(of)) {
                 self.term.dismissed.insert(name.clone());
                 return None;
             }

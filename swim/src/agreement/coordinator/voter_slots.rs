@@ -100,7 +100,7 @@ impl ActiveTerm<'_> {
     /// the log has grown long.
     pub(super) fn next_voters(
         &mut self,
-        voter: &mut LocalVoter,
+        voter: &LocalVoter,
         cx: &mut RoleContext<'_>,
     ) -> Option<Voters> {
         let voting = voter.voting();
@@ -136,32 +136,13 @@ impl ActiveTerm<'_> {
         let successor = next.last().filter(|last| last.name != cx.me.name);
         let successor = successor.filter(|_| self.gives_up_the_lead(cx));
         let changes = !next.is_empty() && (old != new || successor.is_some());
-        let appointed = match (changes, long) {
-            (true, _) => &next[..],
-            (false, true) => &present.voters,
-            (false, false) => &[],
-        };
-        let wait = voter.prepare_lock_leases(appointed, self.learner, cx);
-        if !wait.is_zero() {
-            self.term.voters_checked = VotersChecked {
-                with: Some(choice),
-                until: Some(cx.now + wait.max(PROBE_INTERVAL)),
-            };
-            return None;
-        }
         if let Some(successor) = successor {
             self.resign(&successor.name, cx);
         }
         if !changes && !long {
             self.term.voters_checked = VotersChecked {
                 with: Some(choice),
-                until: [
-                    self.term.reconsider_at(cx.now),
-                    self.floor.next_change(cx.now),
-                ]
-                .into_iter()
-                .flatten()
-                .min(),
+                until: self.term.reconsider_at(cx.now),
             };
             return None;
         }
@@ -191,7 +172,7 @@ impl ActiveTerm<'_> {
         })
     }
 
-    /// Whether a new voter has yet to show its history, or its protocol version. Asks it for that.
+    /// Whether a new voter has yet to show its history. Asks it for that.
     fn awaits_prospects(
         &mut self,
         next: &[Voter],
@@ -207,16 +188,8 @@ impl ActiveTerm<'_> {
         let new = next.iter().filter(is_new).map(|voter| &voter.name);
         let is_pending =
             |name: &&Name| self.term.prospects.check(name, ours, cx.now) == Check::Pending;
-        let mut pending: Vec<Name> = new.clone().filter(is_pending).cloned().collect();
-        let records =
-            new.filter_map(|name| Some(&*cx.members.get(name.as_str())?.statement.record));
-        let is_unknown = |of: &&Record| {
-            self.floor
-                .allows(of, self.learner.profile_of(of), cx.now)
-                .is_none()
-        };
-        let unknown: Vec<&Record> = records.filter(is_unknown).collect();
-        if pending.is_empty() && unknown.is_empty() {
+        let mut pending: Vec<Name> = new.filter(is_pending).cloned().collect();
+        if pending.is_empty() {
             return false;
         }
         self.term.voters_checked = VotersChecked {
@@ -226,11 +199,6 @@ impl ActiveTerm<'_> {
         pending.retain(|name| self.term.prospects.consider(name, cx.now));
         for name in pending {
             cx.emit(Output::Probe { name });
-        }
-        for Record { name, instance, .. } in unknown {
-            if self.floor.must_ask(name, *instance, cx.now) {
-                cx.emit(Output::AskProtocol { name: name.clone() });
-            }
         }
         true
     }
@@ -347,14 +315,8 @@ impl ActiveTerm<'_> {
         if check == Some(Check::Unanswered) {
             return None;
         }
-        if !votes && entry.name != cx.me.name {
-            let allowed =
-                self.floor
-                    .allows(&held.record, self.learner.profile_of(&held.record), cx.now);
-            // A handover cannot wait for the answer.
-            if !allowed.unwrap_or(!self.gives_up_the_lead(cx)) {
-                return None;
-            }
+        if !votes && held.record.tags.show_unsupported_release() {
+            return None;
         }
         let admitted = self.term.admitted.get(&entry.name);
         let formed = self.partners.contains(&entry.name);

@@ -71,10 +71,7 @@ impl Learner {
         cx: &NodeState<'_>,
     ) -> Option<Meeting> {
         let is_free = self.is_deserted(cx) && self.seeks_cluster(vote, cx);
-        // A member of an earlier release does not state it, but shares its member table.
-        let is_gone = met.is_deserted
-            || met.lineage.is_none() && cx.config.expect > 1 && is_deserted(theirs, cx);
-        match (is_free, is_gone) {
+        match (is_free, met.is_deserted) {
             (true, false) => Some(Meeting::Yields),
             (true, true) if self.lineage() < Some(theirs.head.lineage) => Some(Meeting::Yields),
             (_, true) => Some(Meeting::Stays),

@@ -23,7 +23,7 @@ const COPY_CONFIRMED: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Encounter {
     pub(crate) tag: LineageTag,
-    pub(crate) lineage: Option<Lineage>,
+    pub(crate) lineage: Lineage,
     pub(crate) addr: SocketAddr,
     /// Whether the seeds of either member name the other, or that one has merged from this cluster.
     pub(crate) is_asked: bool,
@@ -33,26 +33,6 @@ pub(crate) struct Encounter {
     pub(crate) is_deserted: bool,
     /// Whether either cluster remembers a member at the address of the other's.
     pub(crate) shares_address: bool,
-}
-
-impl Encounter {
-    /// Such a member does not show its seeds, so they may ask for a merge.
-    pub(crate) fn with_earlier_release(
-        tag: LineageTag,
-        addr: SocketAddr,
-        is_own_seed: bool,
-    ) -> Encounter {
-        Encounter {
-            tag,
-            lineage: None,
-            addr,
-            is_asked: true,
-            is_own_seed,
-            has_quorum: false,
-            is_deserted: false,
-            shares_address: true,
-        }
-    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -138,15 +118,15 @@ impl Learner {
         };
         let (may_merge, is_conflict) = match met.lineage {
             _ if met.tag == self.tag() || met.tag.is_none() => return,
-            Some(theirs) if self.others.separate == Some(theirs) => (false, true),
-            Some(theirs) if theirs.family == ours.family => (theirs > ours, met.has_quorum),
-            Some(_) | None => (met.is_asked, !met.is_deserted && !self.is_deserted(cx)),
+            theirs if self.others.separate == Some(theirs) => (false, true),
+            theirs if theirs.family == ours.family => (theirs > ours, met.has_quorum),
+            _ => (met.is_asked, !met.is_deserted && !self.is_deserted(cx)),
         };
         if may_merge {
             self.others.pending = Some(met);
             self.catch_up(met.addr, Duration::ZERO, cx);
-        } else if let Some(theirs) = met.lineage.filter(|_| is_conflict) {
-            self.report_conflict(theirs, met.addr, cx.now);
+        } else if is_conflict {
+            self.report_conflict(met.lineage, met.addr, cx.now);
         }
     }
 

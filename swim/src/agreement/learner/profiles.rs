@@ -45,10 +45,7 @@ impl Learner {
         Some(record.name.clone())
     }
 
-    /// The agreed timing, if there is one and this member's protocol version follows it.
-    pub(crate) fn agreed_timing(&self, cx: &NodeState<'_>) -> Option<AgreedTiming> {
-        self.roster()?
-            .timing()
-            .filter(|_| Profile::agrees(cx.config))
+    pub(crate) fn agreed_timing(&self) -> Option<AgreedTiming> {
+        self.roster()?.timing()
     }
 }

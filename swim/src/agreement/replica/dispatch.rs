@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::Replica;
 use crate::agreement::{Encounter, Output, RoleContext, SaveTicket, Ticket, Timer};
-use crate::base::{ProbeFailure, StreamId, Time, limits};
+use crate::base::{ProbeFailure, StreamId, limits};
 use crate::history::{Cut, Finding, Lineage, MessageId, Roster, Signature, Signed, View, VoterId};
 use crate::members::{Instance, Name, NameHash, Profile};
 use crate::wire::{CoordinatorMessage, CoordinatorRequest, LineageTag, ViewHeader};
@@ -38,8 +38,6 @@ pub(crate) enum Input {
     NewInstance,
     /// This member's timing settings have changed.
     NewSettings,
-    /// This member is about to leave, and its leases are too long for a handover.
-    PrepareHandover,
     /// This member's profile, if its record has no room for it.
     DisplacedProfile(Option<Arc<Profile>>),
     /// Once a period: check whether a majority of the voters is present.
@@ -79,10 +77,6 @@ pub(crate) enum Input {
     NewEpoch,
     /// As the coordinator, this member has answered a request for the lease of a lock or shard.
     LeaseRequested { round_trip: std::time::Duration },
-    /// Until this time, only members that support this protocol version may become voters.
-    RequireProtocol(u8, Time),
-    /// The answer to [`Output::AskProtocol`], if there was one.
-    Protocol(Name, Instance, Option<u8>),
     /// The caller has stored the writes of [`Output::Save`], or failed to.
     Saved(SaveTicket, bool),
     /// The node has halted: decide nothing more, and fail all questions.
@@ -138,7 +132,6 @@ impl Replica {
                 voter.wake(cx);
             }
             Input::NewSettings => voter.wake(cx),
-            Input::PrepareHandover => voter.prepare_handover(learner, cx),
             Input::DisplacedProfile(profile) => client.set_displaced_profile(profile, cx),
             Input::Sending(to, stream) => voter.on_stream_message_opened(to, stream),
             Input::Sent(stream) => voter.on_stream_message_closed(stream, learner, cx),
@@ -146,12 +139,6 @@ impl Replica {
             Input::Saved(ticket, is_stored) => self
                 .change_vote(|voter, learner| voter.handle_saved(ticket, is_stored, learner, cx)),
             Input::NewEpoch => coordinator.begin_epoch(learner, cx),
-            Input::RequireProtocol(version, until) => {
-                coordinator.require_protocol(version, until, cx)
-            }
-            Input::Protocol(name, instance, version) => {
-                coordinator.observe_protocol(name, instance, version, cx)
-            }
             Input::MemberChanged(name) => self.in_term(|term| term.schedule_review(&name, cx)),
             Input::Refuted(name) => self.in_term(|term| term.note_refutation(&name, cx)),
             Input::LookForFounders => cx.set_timer(Timer::Found, cx.now),

@@ -30,7 +30,7 @@ fn record(of: usize) -> Record {
         addr: addr(of),
         instance: Instance(1000 + of as u64),
         incarnation: Incarnation::default(),
-        tags: Tags::default(),
+        tags: Tags::of_protocol(crate::limits::PROTOCOL),
         voter: key_of(NAMES[of]).id(),
         returns: 0,
         apps: Apps::default(),
@@ -220,7 +220,6 @@ impl Cluster {
                 | Output::Save { .. }
                 | Output::Answered { .. }
                 | Output::Probe { .. }
-                | Output::AskProtocol { .. }
                 | Output::Approach(_)
                 | Output::ResolveSeeds
                 | Output::VoterId(_)
@@ -257,7 +256,7 @@ impl Cluster {
             reader.push(&frame);
         }
         let rosters = self.members[of].replica.rosters();
-        while let Ok(Some(frame)) = reader.next_of(&rosters, self.config.protocol) {
+        while let Ok(Some(frame)) = reader.next_of(&rosters) {
             match frame {
                 Frame::Cuts {
                     lineage,

@@ -87,12 +87,10 @@ proptest! {
     ) {
         let from = from.index(cuts.len() + 1);
         let mut history = History::new(genesis());
-        let (mut behind, mut misses_a_skip) = (genesis(), false);
+        let mut behind = genesis();
         for (at, cut) in cuts.iter().enumerate() {
             let signed = (Arc::new(cut.clone()), Signature::invalid());
-            let before = history.roster().epoch();
             history.apply(signed, &cut.encoded(), Time::ZERO);
-            misses_a_skip |= at >= from && before.0 > 0 && history.roster().epoch() > before.next();
             history.check_invariants();
             if at < from {
                 behind.apply(cut);
@@ -101,14 +99,10 @@ proptest! {
         match history.catch_up(Some(LINEAGE), behind.head.view) {
             CatchUp::Nothing => prop_assert_eq!(from, cuts.len()),
             CatchUp::Cuts(missing) => {
-                prop_assert!(!misses_a_skip, "an earlier release would reject one of the cuts");
                 prop_assert_eq!(missing.len(), cuts.len() - from);
                 missing.iter().for_each(|(cut, _)| drop(behind.apply(cut)));
             }
-            CatchUp::Roster => {
-                prop_assert!(misses_a_skip, "fewer than {} cuts were retained", limits::CUTS);
-                behind = history.roster().clone();
-            }
+            CatchUp::Roster => prop_assert!(false, "fewer than {} cuts were kept", limits::CUTS),
         }
         prop_assert_eq!(&behind, history.roster());
     }

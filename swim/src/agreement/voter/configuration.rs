@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use super::storage::CONSENSUS;
-use super::{LocalVoter, Participation, earlier_releases};
+use super::{LocalVoter, Participation};
 use crate::agreement::consensus::Output as ConsensusOutput;
 use crate::agreement::{
     Consensus, ConsensusSettings, Learner, NodeState, RoleContext, Timer, VoterNumber, Write,
 };
 use crate::base::{Lifecycle, LockTiming, Time, limits};
 use crate::history::{Cut, View, Voter, VoterId, Voters};
-use crate::members::{Instance, Name, Profile};
+use crate::members::{Instance, Name};
 
 /// This node's part in one configuration of voters.
 #[derive(Debug)]
@@ -26,10 +26,6 @@ pub(crate) struct Voting {
     bytes: usize,
     pub(crate) voters: Vec<Voter>,
     pub(crate) consensus: Consensus,
-    /// The longest lock lease that all voters of the planned next configuration allow.
-    pub(super) next_lock_bound: Duration,
-    /// The same for the present voters, once this node waits to hand over to them.
-    pub(super) handover_lock_bound: Duration,
 }
 
 impl Voting {
@@ -42,8 +38,6 @@ impl Voting {
             bytes: 0,
             voters: voters.voters,
             consensus,
-            next_lock_bound: Duration::MAX,
-            handover_lock_bound: Duration::MAX,
         }
     }
 
@@ -94,7 +88,6 @@ impl LocalVoter {
             lease: cx.config.lease,
             locks: LockTiming::of(cx.config),
             agreed_bound: agreed.unwrap_or_default().bound,
-            confirms_bound: Profile::agrees(cx.config),
             durable: self.saves.durable,
         }
     }
@@ -104,15 +97,11 @@ impl LocalVoter {
         let settings = self.consensus_settings(learner, cx);
         if let Some(voting) = &mut self.voting {
             let timing = learner
-                .agreed_timing(cx)
+                .agreed_timing()
                 .map_or_else(|| cx.config.timing(), |of| of.timing);
-            let earlier = earlier_releases::ceiling(learner, cx).map_or(Duration::MAX, |of| of.0);
-            let ceiling = timing
-                .longest_lease()
-                .min(earlier)
-                .min(voting.next_lock_bound)
-                .min(voting.handover_lock_bound);
-            voting.consensus.follow(settings, ceiling, cx.now);
+            voting
+                .consensus
+                .follow(settings, timing.longest_lease(), cx.now);
         }
     }
 

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::{LocalVoter, earlier_releases};
+use super::LocalVoter;
 use crate::agreement::{Learner, Outgoing, Output, RoleContext, VoterNumber};
 use crate::base::{StreamId, limits};
 use crate::history::{MessageId, Signature, SignedHash, VoterId};
@@ -178,9 +178,7 @@ impl LocalVoter {
         let current = current.map(|member| member.statement.record.instance);
         let instances = (message_id.instance, current);
         let round_trip = cx.members.round_trip_of(from, cx.config, cx.now).estimate();
-        voting
-            .consensus
-            .note_peer(number, round_trip, earlier_releases::bound_of(from, cx));
+        voting.consensus.note_peer(number, round_trip);
         let heard = &mut self.replay_windows[usize::from(message_id.by_stream)];
         let by = NameHash::from(signature.voter().0.to_le_bytes());
         if !heard.hear(by, instance, instances, message_id.number) {

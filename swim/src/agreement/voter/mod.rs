@@ -1,7 +1,6 @@
 //! The voter: this member's part in the consensus, and the storage that its promises depend on.
 
 mod configuration;
-mod earlier_releases;
 mod handover;
 mod messages;
 mod storage;
@@ -18,7 +17,6 @@ use crate::wire::encryption::Windows;
 pub(crate) use configuration::Performed;
 #[cfg(feature = "sim")]
 pub(crate) use configuration::VoterLog;
-pub(crate) use earlier_releases::{earlier_tolerance, lease_limit};
 #[cfg(test)]
 pub(crate) use storage::ROSTER;
 

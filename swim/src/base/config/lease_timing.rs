@@ -111,12 +111,6 @@ impl LockTiming {
         whole_millis(lease / 3)
     }
 
-    /// The same, with at most this tolerance.
-    pub(crate) fn tolerating(self, most: Duration) -> LockTiming {
-        let tolerance = self.tolerance.min(most);
-        LockTiming { tolerance, ..self }
-    }
-
     /// The interval at which a member renews its leases.
     pub(crate) fn renewal(self) -> Duration {
         self.pace().renewal
@@ -172,15 +166,10 @@ impl LockTiming {
         )
     }
 
-    /// The maximum without that addition, which releases before 0.5 do not make.
+    /// The maximum without that addition.
     pub(crate) fn longest_nearby(self) -> Duration {
         let tolerant = self.over_outage(self.tolerance);
         longest_by_lease(self.setting).max(tolerant)
-    }
-
-    /// The maximum that a member of an earlier release assumes, with the same `lease` setting.
-    pub(crate) fn longest_by_lease(self) -> Duration {
-        longest_by_lease(self.setting)
     }
 
     /// The longest lease of the coordinator, within which it grants lock leases.
@@ -304,11 +293,9 @@ mod tests {
         assert_eq!(settings.grace_within(ms(3_000)), ms(1_000));
     }
 
-    /// Voters of earlier releases need not know the default tolerance.
     #[test]
-    fn the_default_leases_are_within_the_bound_of_earlier_releases() {
+    fn the_default_leases_have_their_documented_lengths() {
         let timing = LockTiming::of(&Config::lan().into());
-        assert_eq!(timing.longest_nearby(), timing.longest_by_lease());
         assert_eq!(timing.longest_nearby(), ms(4_410));
         assert_eq!(LockTiming::of(&Config::fast().into()).usual(), ms(1_000));
     }

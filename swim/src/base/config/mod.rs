@@ -88,8 +88,8 @@ pub struct Config {
     /// How long a removed member must be reachable before it is readmitted for the first time.
     /// Later readmissions take 6, 24 and 60 times as long. 100 ms to 10 min.
     pub readmission: Duration,
-    /// The protocol version of this member, from 1 (the first release) to [`limits::PROTOCOL`]. It
-    /// neither sends nor accepts messages of a later version.
+    /// Has no effect: a member always supports [`limits::PROTOCOL`]. Any version up to that one is
+    /// accepted.
     pub protocol: usize,
     /// Parts of the protocol that can be disabled for comparison with other protocols.
     pub parts: Mechanisms,

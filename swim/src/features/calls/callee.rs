@@ -11,7 +11,7 @@ use super::{CallOutcome, CallUpdate, Calls, ConsumerId, NotDone, OfferId, Unknow
 use crate::base::{Binding, StreamId, Time, Timers, Token, limits};
 use crate::features::calls::CallContext;
 use crate::members::{Instance, Name};
-use crate::runtime::ToFeatures;
+use crate::runtime::{Sender, ToFeatures};
 use crate::wire::CallMessage;
 
 /// Identifies a calling process: its member's name and its session.
@@ -161,13 +161,22 @@ impl Callee {
         self.timers.first().map(|(at, _)| at)
     }
 
-    /// Begins an internal call, which this member serves itself. Returns its topic and body.
-    pub(super) fn begin_internal(&mut self, id: OfferId) -> Option<(Name, Vec<u8>)> {
+    /// Begins an internal call, which this member serves itself. Returns its topic, sender and
+    /// body.
+    pub(super) fn begin_internal(&mut self, id: OfferId) -> Option<(Name, Sender, Vec<u8>)> {
         let offer = self.offers.get_mut(&id)?;
         offer.stage = Stage::Begun(internal::INTERNAL_CONSUMER);
         offer.begins += 1;
         self.bytes -= offer.body.len();
-        Some((offer.topic.name.clone(), std::mem::take(&mut offer.body)))
+        let from = Sender {
+            member: offer.from.clone(),
+            offer: id,
+        };
+        Some((
+            offer.topic.name.clone(),
+            from,
+            std::mem::take(&mut offer.body),
+        ))
     }
 
     /// The outcome of an internal call that the caller's stream has delivered or passed over.

@@ -9,8 +9,8 @@ use crate::wire::{CallMessage, Frame};
 
 /// What calls need to know about the features that are built on them.
 pub(crate) trait Host {
-    /// The feature that serves a reserved topic in this protocol version.
-    fn feature(&self, topic: &Name, protocol: u8) -> Option<Topic>;
+    /// The feature that serves a reserved topic.
+    fn feature(&self, topic: &Name) -> Option<Topic>;
 
     /// The consumers of the local program that holds the lock with this token, if there is one.
     fn holder(&self, lock: &Name, token: Token, now: Time) -> Option<Binding>;
@@ -27,8 +27,7 @@ impl<'a> CallContext<'a> {
     }
 
     pub(super) fn feature(&self, topic: &Name) -> Option<Topic> {
-        self.host
-            .feature(topic, crate::protocol::versions::own(self.config))
+        self.host.feature(topic)
     }
 
     /// The consumers of a call that may require a lock. `None` if no local program holds it.

@@ -60,10 +60,10 @@ impl Calls {
 
     /// Passes an incoming internal call to its feature.
     pub(super) fn serve_internal(&mut self, id: OfferId, cx: &mut CallContext<'_>) {
-        if let Some((topic, body)) = self.callee.begin_internal(id)
+        if let Some((topic, from, body)) = self.callee.begin_internal(id)
             && let Some(topic) = cx.feature(&topic)
         {
-            cx.emit(ToFeatures::Requested(topic, id, body));
+            cx.emit(ToFeatures::Requested(topic, from, body));
         }
     }
 }

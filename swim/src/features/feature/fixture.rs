@@ -6,7 +6,6 @@ use super::FeatureContext;
 use crate::agreement::{PersistentState, Replica};
 use crate::base::{Config, Lifecycle, Time};
 use crate::members::{Instance, Name, Record, Statement, Status, Table};
-use crate::protocol::versions::Versions;
 use crate::runtime::{Local, Shared, Topic};
 
 pub(crate) struct Fixture {
@@ -51,7 +50,6 @@ impl Fixture {
             .context((&self.me, &self.members), &self.replica, local);
         act(&mut FeatureContext::new(
             node,
-            &Versions::default(),
             Topic("test"),
             &mut BTreeMap::new(),
         ))

@@ -18,8 +18,7 @@ use crate::agreement::{Input as ToReplica, Ticket};
 use crate::base::{Binding, CallOutcome, OfferId, Time, Token};
 use crate::history::Leader;
 use crate::members::{Instance, Name};
-use crate::protocol::versions::Versions;
-use crate::runtime::{Change, Deadline, Request, ToFeatures, Topic, Urgency};
+use crate::runtime::{Change, Deadline, Request, Sender, ToFeatures, Topic, Urgency};
 use crate::wire::CoordinatorRequest;
 #[cfg(test)]
 pub(crate) mod fixture;
@@ -32,16 +31,11 @@ const CALL_ROUND_TRIPS: u32 = 5;
 pub(crate) trait Feature: Any + Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
     fn topic(&self) -> Topic;
 
-    /// The first protocol version whose members serve the topic.
-    fn since(&self) -> u8 {
-        1
-    }
-
     /// A counterpart's request. Returns the response, or `None` to
     /// [respond](FeatureContext::respond) later.
     fn handle_request(
         &mut self,
-        from: OfferId,
+        from: &Sender,
         body: &[u8],
         cx: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>>;
@@ -82,7 +76,6 @@ pub(crate) trait Feature: Any + Debug + Send + Sync + UnwindSafe + RefUnwindSafe
 /// The context of the node's parts, and the means to reach other members.
 pub(crate) struct FeatureContext<'a> {
     node: crate::runtime::Context<'a>,
-    versions: &'a Versions,
     topic: Topic,
     /// The feature that waits for each response.
     pending: &'a mut BTreeMap<Ticket, Topic>,
@@ -91,13 +84,11 @@ pub(crate) struct FeatureContext<'a> {
 impl<'a> FeatureContext<'a> {
     pub(crate) fn new(
         node: crate::runtime::Context<'a>,
-        versions: &'a Versions,
         topic: Topic,
         pending: &'a mut BTreeMap<Ticket, Topic>,
     ) -> FeatureContext<'a> {
         FeatureContext {
             node,
-            versions,
             topic,
             pending,
         }
@@ -105,12 +96,7 @@ impl<'a> FeatureContext<'a> {
 
     /// The same context, for a shorter time.
     pub(crate) fn reborrow(&mut self) -> FeatureContext<'_> {
-        FeatureContext::new(
-            self.node.reborrow(),
-            self.versions,
-            self.topic,
-            self.pending,
-        )
+        FeatureContext::new(self.node.reborrow(), self.topic, self.pending)
     }
 
     /// Sends a request to a member, or to one instance of it. It may be delivered more than once.
@@ -182,20 +168,6 @@ impl<'a> FeatureContext<'a> {
     /// Identifies the cluster's history, across recoveries.
     pub(crate) fn family(&self) -> Option<u64> {
         Some(self.agreed.lineage()?.family)
-    }
-
-    /// A voter that is known to support only older protocol versions than this one.
-    pub(crate) fn voter_before(&self, version: u8) -> Option<&'a Name> {
-        let voters = self.versions.voters(self.node.agreed, &self.around());
-        voters
-            .filter(|(_, known)| known.is_some_and(|known| known < version))
-            .map(|(name, _)| name)
-            .min()
-    }
-
-    /// Whether some voter has not been asked for its version yet.
-    pub(crate) fn has_new_voters(&self) -> bool {
-        self.versions.has_new_voters(self.agreed, &self.around())
     }
 
     fn expect_response(&mut self) -> Ticket {

@@ -16,11 +16,8 @@ use crate::base::{Time, limits};
 use crate::features::calls::{CallOutcome, NotDone, OfferId};
 use crate::features::feature::{Feature, FeatureContext, decode, encode};
 use crate::members::Name;
-use crate::runtime::{Change, Deadline, Topic};
+use crate::runtime::{Change, Deadline, Sender, Topic};
 use pinger::Pinger;
-
-/// The first protocol version whose members measure on request. All versions answer the pings.
-const SINCE: u8 = 5;
 
 /// How long a member may take to measure. It needs two seconds if a ping is lost.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -80,13 +77,9 @@ impl Feature for Latency {
         Topic("muster.latency")
     }
 
-    fn since(&self) -> u8 {
-        SINCE
-    }
-
     fn handle_request(
         &mut self,
-        from: OfferId,
+        from: &Sender,
         body: &[u8],
         cx: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>> {
@@ -94,7 +87,7 @@ impl Feature for Latency {
         let Some(request) = request.filter(|of| self.pinger.measure(&of.targets, cx)) else {
             return Some(encode(&Response::Busy));
         };
-        self.asked.push((from, request.targets));
+        self.asked.push((from.offer, request.targets));
         self.respond(cx);
         None
     }

@@ -3,15 +3,13 @@
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use serde::Serialize;
-
 use super::{DRIFT_DIVISOR, RESPONSE_TIMEOUT, Requester};
 use crate::agreement::{Input as ToReplica, LockLimits};
-use crate::base::{CallOutcome, LockTiming, NotDone, Time, limits};
-use crate::features::feature::{FeatureContext, encode};
+use crate::base::{LockTiming, Time, limits};
+use crate::features::feature::FeatureContext;
 use crate::history::{Epoch, Verdict};
-use crate::members::{Instance, Name, Profile};
-use crate::runtime::{Recheck, Urgency};
+use crate::members::{Instance, Name};
+use crate::runtime::Urgency;
 
 pub(crate) struct LeaseContext<'a> {
     feature: FeatureContext<'a>,
@@ -32,23 +30,12 @@ pub(crate) struct Leading {
     pub(crate) limits: LockLimits,
 }
 
-/// Why the coordinator must not grant a new lease.
-#[derive(Clone, Debug)]
-pub(crate) enum Barrier {
-    /// The protocol version of some voter is still unknown.
-    Unchecked,
-    /// This voter lacks the feature.
-    TooOld(Name),
-}
-
 impl LeaseContext<'_> {
     pub(crate) fn new<'a>(cx: &'a mut FeatureContext<'_>) -> LeaseContext<'a> {
         let agreed = cx.agreed;
-        let leader = cx.coordinator().filter(|_| {
-            !agreed
-                .coordinator()
-                .awaits_higher_epoch(agreed, &cx.around())
-        });
+        let leader = cx
+            .coordinator()
+            .filter(|_| !agreed.coordinator().awaits_higher_epoch(agreed));
         let limits = agreed
             .coordinator()
             .lock_limits(agreed, agreed.voter(), &cx.around());
@@ -127,17 +114,6 @@ impl LeaseContext<'_> {
         until.min(self.now + limits::LOCK_LEASE)
     }
 
-    /// Checks that all voters support this protocol version. One that does not could become the
-    /// coordinator, and all holders would then lose their leases.
-    pub(crate) fn barrier(&mut self, version: u8) -> Option<Barrier> {
-        let barrier = match self.has_new_voters() {
-            true => Barrier::Unchecked,
-            false => Barrier::TooOld(self.voter_before(version)?.clone()),
-        };
-        self.emit(Recheck::Doubtful);
-        Some(barrier)
-    }
-
     /// Whether the voters have neither declared this member dead nor marked it as unreachable. Its
     /// endpoints would not be listed otherwise.
     pub(crate) fn can_serve(&self, name: &Name) -> bool {
@@ -150,56 +126,10 @@ impl LeaseContext<'_> {
             && admitted.is_none_or(|of| !self.agreed.is_unreachable(name.as_str(), of))
     }
 
-    /// This member, if it is set to use an earlier protocol version than this one.
-    pub(crate) fn too_old_for(&self, version: u8) -> Option<Name> {
-        (crate::protocol::versions::own(self.config) < version).then(|| self.me.name.clone())
-    }
-
-    /// This member or the coordinator, if its release is before 0.4. It then knows nothing of
-    /// failures and planned moves.
-    pub(crate) fn member_before_failures(&self) -> Option<Name> {
-        let is_old = |name: &&Name| {
-            self.record(name)
-                .is_none_or(|of| of.tags.predate_profiles())
-        };
-        let leader = self.leader.as_ref().map(|(name, ..)| name);
-        self.too_old_for(Profile::SINCE)
-            .or_else(|| leader.filter(is_old).cloned())
-    }
-
-    /// Whether a member knows the options and pauses of locks; `None` if its record does not show
-    /// it.
-    pub(crate) fn knows_lock_options(&self, name: &Name) -> Option<bool> {
-        if !Profile::agrees(self.config) || *name == self.me.name {
-            return Some(Profile::agrees(self.config));
-        }
-        let record = self.record(name)?;
-        let profile = self.agreed.profile_of(record);
-        (profile.map(Profile::follows_agreed_timing))
-            .or(record.tags.predate_profiles().then_some(false))
-    }
-
-    /// This member or a voter, if it is known to lack those.
-    pub(crate) fn member_before_lock_options(&self) -> Option<Name> {
-        let mut all = std::iter::once(&self.me.name).chain(self.agreed.voter_names());
-        all.find(|name| self.knows_lock_options(name) == Some(false))
-            .cloned()
-    }
-
-    /// The coordinator, if a request failed because its release lacks the feature.
-    pub(crate) fn old_coordinator(&self, outcome: &CallOutcome) -> Option<Name> {
-        let is_old = matches!(
-            outcome,
-            CallOutcome::NotDone(NotDone::NoConsumer | NotDone::Earlier)
-        );
-        let leader = self.leader.as_ref().filter(|_| is_old);
-        leader.map(|(name, ..)| name.clone())
-    }
-
     /// Sends a part of a table to the next coordinator. As an ordinary request, it would be refused
     /// if a change of this member's own leases overtook it.
-    pub(crate) fn hand_over(&mut self, successor: &Name, request: &impl Serialize) {
-        let change = (encode(request), Urgency::Change);
+    pub(crate) fn hand_over(&mut self, successor: &Name, request: Vec<u8>) {
+        let change = (request, Urgency::Change);
         self.request_urgently(successor, change, RESPONSE_TIMEOUT);
     }
 }

@@ -20,7 +20,7 @@ use crate::base::Time;
 use crate::features::feature::{decode, encode};
 use crate::members::{Instance, Name};
 
-pub(crate) use context::{Barrier, Leading, LeaseContext};
+pub(crate) use context::{Leading, LeaseContext};
 pub(crate) use failure::one_line;
 pub use failure::{Failure, FailureKind};
 pub(crate) use long_poll::{LongPoll, PendingPolls};

@@ -52,23 +52,6 @@ pub(super) enum Request {
     },
 }
 
-impl Request {
-    /// Whether the request requires protocol version [`SINCE`](super::resume::SINCE).
-    pub(super) fn is_about_restarts(&self) -> bool {
-        match self {
-            Request::Keep(_)
-            | Request::Witness { .. }
-            | Request::Find { .. }
-            | Request::Fetch { .. }
-            | Request::Done { .. } => false,
-            Request::Reserve { .. }
-            | Request::Claim { .. }
-            | Request::Replace { .. }
-            | Request::Release { .. } => true,
-        }
-    }
-}
-
 /// A copy of a ledger, as it is sent to a holder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Keep {
@@ -112,17 +95,6 @@ pub(super) enum Response {
         votes: Vec<Vote>,
         copy: Option<Keep>,
     },
-}
-
-impl Response {
-    /// See [`Request::is_about_restarts`].
-    pub(super) fn is_about_restarts(&self) -> bool {
-        match self {
-            Response::Done | Response::Refused(_) | Response::Body { .. } => false,
-            Response::Found { entries, .. } => entries.iter().any(|one| one.part == Part::Reserved),
-            Response::Votes { .. } => true,
-        }
-    }
 }
 
 /// A member's answer to a claim.

@@ -27,10 +27,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::agreement::Ticket;
 use crate::base::{Time, Timers, limits};
-use crate::features::calls::{CallOutcome, OfferId};
+use crate::features::calls::CallOutcome;
 use crate::features::feature::{Feature, FeatureContext};
 use crate::members::{Attachment, Instance, Name, Record};
-use crate::runtime::{Change, Deadline, Topic};
+use crate::runtime::{Change, Deadline, Sender, Topic};
 use crate::wire::stats::Stats;
 use holder::Held;
 use message::{Request, Response};
@@ -359,7 +359,7 @@ impl Avoided {
     }
 }
 
-const OLD_RELEASE: &str = "runs an earlier release without ledgers";
+const OLD_RELEASE: &str = "runs an unsupported release";
 const NO_ROOM: &str = "has no room for it";
 const NO_ANSWER: &str = "does not answer";
 
@@ -414,12 +414,11 @@ impl Feature for Ledgers {
 
     fn handle_request(
         &mut self,
-        _: OfferId,
+        _: &Sender,
         body: &[u8],
         cx: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>> {
-        let is_known = |request: &Request| is_supported(request.is_about_restarts(), cx);
-        let response = match message::decode(body).filter(is_known) {
+        let response = match message::decode(body) {
             Some(request) => self.respond(request, cx),
             None => Response::Refused(message::Refusal::None),
         };
@@ -531,8 +530,7 @@ impl Ledgers {
             CallOutcome::Answered { body, .. } => message::decode(body),
             CallOutcome::Told | CallOutcome::NotDone(_) | CallOutcome::Unknown(_) => None,
         };
-        let is_known = |response: &Response| is_supported(response.is_about_restarts(), cx);
-        let result = response.filter(is_known).ok_or(outcome);
+        let result = response.ok_or(outcome);
         match purpose {
             CallPurpose::Write { id, version } => self.on_written(&id, version, &to, result, cx),
             CallPurpose::Witness => {}
@@ -637,11 +635,6 @@ impl Ledgers {
         self.avoided.insert(name.clone(), Avoided { why, until });
         self.wake_at(until);
     }
-}
-
-/// Whether the protocol version of this member includes a message.
-fn is_supported(is_about_restarts: bool, cx: &FeatureContext<'_>) -> bool {
-    !is_about_restarts || cx.config.protocol >= resume::SINCE
 }
 
 /// Why a call failed, as a phrase that follows the member's name in an error message.

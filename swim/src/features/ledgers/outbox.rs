@@ -3,7 +3,7 @@
 use super::message::{Request, Response};
 use super::{CallPurpose, Holder, Ledgers, RETRY_DELAY};
 use crate::base::Time;
-use crate::features::calls::{CallOutcome, NotDone};
+use crate::features::calls::CallOutcome;
 use crate::features::feature::FeatureContext;
 use crate::members::Attachment;
 
@@ -63,11 +63,6 @@ impl Ledgers {
         };
         let response = match result {
             Ok(response) => response,
-            // The receiver's release does not support ledgers.
-            Err(CallOutcome::NotDone(NotDone::Earlier)) => Response::Found {
-                entries: Vec::new(),
-                more: false,
-            },
             Err(_) => {
                 outgoing.due = Some(now + RETRY_DELAY);
                 self.outbox.insert(number, outgoing);

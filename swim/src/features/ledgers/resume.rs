@@ -19,9 +19,6 @@ use claim::Claim;
 
 pub(super) use claim::Replaced;
 
-/// The first protocol version that has reservations and claims.
-pub(super) const SINCE: usize = 5;
-
 /// How long a stopping agent waits for holders to confirm. Locks survive only a short restart.
 const STOP_DELAY: Duration = Duration::from_millis(300);
 
@@ -87,7 +84,7 @@ impl Ledgers {
     /// Asks the holders to withhold the ledgers of attached apps for `grace` after this instance
     /// ends.
     pub(crate) fn reserve_own(&mut self, grace: Duration, cx: &mut FeatureContext<'_>) {
-        if !grace.is_zero() && cx.config.protocol >= SINCE && self.stopping.is_none() {
+        if !grace.is_zero() && self.stopping.is_none() {
             self.stopping = Some(Stopping {
                 grace,
                 until: cx.now + STOP_DELAY,
@@ -118,7 +115,6 @@ impl Ledgers {
     fn resume_ledger(&mut self, id: LedgerId, history: LedgerHistory, cx: &mut FeatureContext<'_>) {
         let mut earlier = history.owners;
         let can_claim = history.member.as_ref() == Some(&id.member)
-            && cx.config.protocol >= SINCE
             && history.unsettled + 2 < limits::LEDGER_OWNERS
             && self.claims().count() < MAX_CLAIMS;
         let attachment = id.attachment;

@@ -15,7 +15,7 @@ use super::{
     LedgerTicket, Ledgers, NO_QUORUM_TIMEOUT, RETRY_DELAY, TIMEOUT, Timer,
 };
 use crate::base::Time;
-use crate::features::calls::{CallOutcome, NotDone};
+use crate::features::calls::CallOutcome;
 use crate::features::feature::FeatureContext;
 use crate::members::{Instance, Name};
 use selection::{Wanted, has_writer};
@@ -326,15 +326,7 @@ impl Ledgers {
         let Some(search) = search.filter(|search| search.step_number == step_number) else {
             return;
         };
-        let response = match result {
-            Ok(response) => Some(response),
-            // The member's release does not support ledgers.
-            Err(CallOutcome::NotDone(NotDone::Earlier)) => Some(Response::Found {
-                entries: Vec::new(),
-                more: false,
-            }),
-            Err(_) => None,
-        };
+        let response = result.ok();
         match (&mut search.step, response) {
             (Step::Asking, Some(response)) => search.on_found(to, response),
             (Step::Fetching { .. }, Some(response)) => search.on_fetched(to, response),

@@ -4,18 +4,13 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::handover::Inherited;
-use super::message::{ITEMS, Refusal, Request, Requester, Response, Stand, Terms, Value, Want};
+use super::message::{Refusal, Request, Requester, Response, Stand, Terms, Value, Want};
 use super::table::{Holder, REPORT_TIME, Sender, Table, Waiter};
-use super::{
-    Locks, LostCause, Purpose, RESPONSE_TIMEOUT, RETRY, SINCE, Timer, Token, WaiterStanding,
-};
+use super::{Locks, LostCause, Purpose, RESPONSE_TIMEOUT, RETRY, Timer, Token};
 use crate::base::limits;
 use crate::features::calls::CallOutcome;
-use crate::features::leases::{Barrier, LeaseContext, millis};
+use crate::features::leases::{LeaseContext, millis};
 use crate::members::Name;
-
-/// The first protocol version whose coordinators check the secret of a resumed lock.
-const RESUME_SINCE: u8 = 5;
 
 /// A waiter that is offered a lock acquires it by renewing it. If it does not within this time, the
 /// lock goes to the next waiter.
@@ -79,19 +74,15 @@ impl Locks {
             cx.note_request(requester);
         }
         let lease_ms = millis(cx.lease());
-        let plain = |wants: Vec<Want>| wants.into_iter().map(|of| (of, Terms::default())).collect();
         match request {
-            Request::Want { from, wants } => self.on_wants((&from, false), plain(wants), cx),
-            Request::WantDrained { from, wants } => self.on_wants((&from, true), plain(wants), cx),
-            Request::WantOnTerms {
+            Request::Want {
                 from,
                 is_drained,
                 wants,
             } => self.on_wants((&from, is_drained), wants, cx),
             Request::Resume { from, wants } => {
                 self.share_pauses(&from, wants.iter(), cx);
-                let is_allowed = cx.voter_before(RESUME_SINCE).is_none();
-                let stand = |want: Want| match want.token.filter(|_| is_allowed) {
+                let stand = |want: Want| match want.token {
                     Some(token) => {
                         self.on_claim((&from, false), token, (want, Terms::default()), cx)
                     }
@@ -119,13 +110,6 @@ impl Locks {
             }
             Request::Publish { name, token, value } => self.on_publish(&name, token, value, cx),
             Request::Take { name, token } => self.on_take(&name, token),
-            Request::Waiters { name } => {
-                let queue = self.table().queue(&name, cx).into_iter();
-                let waiters = queue.filter(|of| of.standing != WaiterStanding::Unavailable);
-                Response::Waiters {
-                    waiters: waiters.map(Into::into).collect(),
-                }
-            }
             Request::Succession { name } => Response::Succession {
                 waiters: self.table().queue(&name, cx),
                 stop_ms: self
@@ -157,17 +141,12 @@ impl Locks {
                 failure,
             } => self.table().fail(&name, token, failure),
             Request::Offer { .. }
-            | Request::Moving { .. }
             | Request::Pauses(_)
-            | Request::MovingTo { .. }
+            | Request::Moving { .. }
             | Request::Confirm { .. }
             | Request::Move { .. }
-            | Request::WatchExplained { .. }
             | Request::Published { .. }
             | Request::HandOver { .. }
-            | Request::HandOverEarly { .. }
-            | Request::HandOverPart { .. }
-            | Request::Follow { .. }
             | Request::Watch { .. } => {
                 unreachable!("`handle_request` answers these itself")
             }
@@ -180,9 +159,6 @@ impl Locks {
         wants: Vec<(Want, Terms)>,
         cx: &mut LeaseContext<'_>,
     ) -> Response {
-        if let Some(refusal) = self.refuses_new(&wants, cx) {
-            return Response::Refused(refusal);
-        }
         self.share_pauses(sender.0, wants.iter().map(|(want, _)| want), cx);
         let lease_ms = millis(cx.lease());
         let stands = wants.into_iter().map(|want| {
@@ -208,21 +184,6 @@ impl Locks {
         self.notify_of_pauses(&to.name, pauses.collect(), cx);
     }
 
-    /// Refuses new locks while a voter runs a release without locks.
-    fn refuses_new(
-        &mut self,
-        wants: &[(Want, Terms)],
-        cx: &mut LeaseContext<'_>,
-    ) -> Option<Refusal> {
-        if wants.iter().all(|(want, _)| want.token.is_some()) {
-            return None;
-        }
-        Some(match cx.barrier(SINCE)? {
-            Barrier::Unchecked => Refusal::NotLeading,
-            Barrier::TooOld(voter) => Refusal::TooOld(voter),
-        })
-    }
-
     pub(super) fn table(&mut self) -> &mut Table {
         self.table
             .as_mut()
@@ -240,12 +201,8 @@ impl Locks {
             return self.on_claim(sender, token, (want, terms), cx);
         }
         let table = self.table();
-        let most = match table.locks.len() >= ITEMS && cx.member_before_lock_options().is_some() {
-            true => ITEMS,
-            false => limits::LOCKS,
-        };
         // A waiter of an earlier coordinator is not displaced by a new request that was faster.
-        let most = most * if want.place.is_some() { 2 } else { 1 };
+        let most = limits::LOCKS * if want.place.is_some() { 2 } else { 1 };
         if !table.locks.contains_key(&name) && table.locks.len() >= most {
             return Stand::TooManyLocks;
         }

@@ -1,5 +1,4 @@
-//! The failures and moves that ended earlier holders. Members of releases before 0.4 cannot decode
-//! them, so they are added to a response only on request.
+//! The failures and moves that ended earlier holders.
 
 use std::collections::VecDeque;
 

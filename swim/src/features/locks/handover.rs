@@ -54,25 +54,15 @@ impl Locks {
         let parts = table.parts(wait_ms > 0);
         let count = u32::try_from(parts.len()).unwrap_or(u32::MAX);
         for (index, Part { held, free }) in (0..).zip(parts) {
-            let request = match (count, wait_ms) {
-                (1, 0) => Request::HandOver { epoch, held },
-                (1, _) => Request::HandOverEarly {
-                    epoch,
-                    held,
-                    free,
-                    wait_ms,
-                },
-                // An earlier release refuses these, and waits for the leases.
-                _ => Request::HandOverPart {
-                    epoch,
-                    index,
-                    count,
-                    held,
-                    free,
-                    wait_ms,
-                },
+            let request = Request::HandOver {
+                epoch,
+                index,
+                count,
+                held,
+                free,
+                wait_ms,
             };
-            cx.hand_over(successor, &request);
+            cx.hand_over(successor, request.encode());
         }
     }
 

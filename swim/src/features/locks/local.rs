@@ -3,14 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::message::{
-    Refusal, Request, Response, Stand, Value, WANTS, WANTS_ON_TERMS, Want, encode,
-};
+use super::message::{Refusal, Request, Response, Stand, Value, WANTS, WANTS_ON_TERMS, Want};
 use super::request::{Form, Freed, Hold, LocalRequest, Reported, Sent, Stage, WAITS};
 use super::resume::RESUMABLE;
 use super::{
     LockError, LockId, LockOptions, LockUpdate, Locks, LostCause, NewLock, Purpose,
-    RESPONSE_TIMEOUT, RETRY, SINCE, Timer, Token,
+    RESPONSE_TIMEOUT, RETRY, Timer, Token,
 };
 use crate::base::{Time, limits};
 use crate::features::calls::CallOutcome;
@@ -76,9 +74,6 @@ impl Local {
 impl Locks {
     /// Whether one more lock may be requested here.
     pub(super) fn check_room(&self, cx: &LeaseContext<'_>) -> Result<(), LockError> {
-        if let Some(me) = cx.too_old_for(SINCE) {
-            return Err(LockError::TooOld(me));
-        }
         if !cx.local.lifecycle.stays() || self.local.is_stopping {
             return Err(LockError::Stopped);
         }
@@ -194,11 +189,6 @@ impl Locks {
         }
     }
 
-    /// Whether the requests to the present coordinator say that this member's locks are drained.
-    fn reports_drain(&self, cx: &LeaseContext<'_>) -> bool {
-        self.local.is_drained && cx.member_before_failures().is_none()
-    }
-
     fn forget(&mut self, id: LockId) -> Option<LocalRequest> {
         self.timers.cancel(&Timer::Lost(id));
         self.timers.cancel(&Timer::Timeout(id));
@@ -207,10 +197,7 @@ impl Locks {
 
     /// Sends the coordinator all requests and releases that it does not know yet.
     pub(super) fn send_requests(&mut self, cx: &mut LeaseContext<'_>) {
-        let understands = self.understands_terms(cx);
-        let has_terms = |wanted| self.has_terms(wanted, cx.now);
-        let needs_answer = understands.is_none() && self.local.wanted.values().any(has_terms);
-        self.send_pauses(needs_answer, cx);
+        self.send_pauses(cx);
         if self.local.is_idle() {
             return;
         }
@@ -249,12 +236,8 @@ impl Locks {
         if self.local.asking > 0 {
             return;
         }
-        if understands != Some(true) || cx.member_before_lock_options().is_some() {
-            self.withhold(understands, cx);
-        }
         // Send the requests in queue order.
         let unknown = self.local.wanted.iter();
-        let unknown = unknown.filter(|(_, wanted)| !wanted.is_withheld(understands));
         let unknown =
             unknown.filter(|(_, held)| !held.is_known && !matches!(held.stage, Stage::Lost));
         // Resumed locks have little time left, so they go first, in a separate request.
@@ -271,16 +254,10 @@ impl Locks {
             .partition(|id| matches!(self.local.wanted[id].stage, Stage::Held(_)));
         let has_terms = |id: &LockId| self.has_terms(&self.local.wanted[id], cx.now);
         let form = Form {
-            is_drained: !resumes && self.reports_drain(cx),
-            has_terms: !resumes
-                && understands == Some(true)
-                && holders.iter().chain(&waiters).any(has_terms),
+            is_drained: !resumes && self.local.is_drained,
+            has_terms: !resumes && holders.iter().chain(&waiters).any(has_terms),
         };
-        let most = if form.has_terms {
-            WANTS_ON_TERMS
-        } else {
-            WANTS
-        };
+        let most = if resumes { WANTS } else { WANTS_ON_TERMS };
         for (at, ids) in holders.chunks(most).enumerate() {
             let urgency = if at == 0 {
                 Urgency::Change
@@ -294,38 +271,6 @@ impl Locks {
         if !waiters.is_empty() {
             self.send_wants(waiters, (resumes, form), Urgency::Change, cx);
         }
-    }
-
-    /// Refuses a new waiter whose priority an earlier release would ignore, and notifies those that
-    /// such a coordinator must not see.
-    fn withhold(&mut self, understands: Option<bool>, cx: &LeaseContext<'_>) {
-        let coordinator = cx.leader.as_ref().filter(|_| understands == Some(false));
-        let old = (cx.member_before_lock_options()).or(coordinator.map(|(name, ..)| name.clone()));
-        let is_new = |of: &LocalRequest| !of.is_sent && of.token().is_none();
-        let new = self.local.wanted.iter().filter(|(_, of)| is_new(of));
-        for id in new.map(|(id, _)| *id).collect::<Vec<_>>() {
-            let wanted = &self.local.wanted[&id];
-            match &old {
-                Some(old) if wanted.options.priority != 0 => {
-                    self.refuse(id, LockError::TooOld(old.clone()));
-                }
-                Some(_) if wanted.is_withheld(understands) => self.notify_no_coordinator(&[id]),
-                Some(_) | None => {}
-            }
-        }
-    }
-
-    /// The coordinator has turned out to understand terms, or not to.
-    pub(super) fn repeat_requests_with_terms(&mut self, cx: &mut LeaseContext<'_>) {
-        let all = self.local.wanted.iter();
-        let with_terms = all.filter_map(|(id, of)| self.has_terms(of, cx.now).then_some(*id));
-        for id in with_terms.collect::<Vec<_>>() {
-            self.local
-                .wanted
-                .entry(id)
-                .and_modify(|of| of.is_known = false);
-        }
-        self.send_requests(cx);
     }
 
     fn send_wants(
@@ -344,19 +289,17 @@ impl Locks {
         self.local.asking += 1;
         let request = match (resumes, form.is_drained) {
             (true, _) => Request::Resume { from, wants },
-            (false, is_drained) if form.has_terms => {
+            (false, is_drained) => {
                 let terms = ids
                     .iter()
                     .map(|id| self.terms_of(&self.local.wanted[id], cx.now));
                 let wants = wants.into_iter().zip(terms).collect();
-                Request::WantOnTerms {
+                Request::Want {
                     from,
                     is_drained,
                     wants,
                 }
             }
-            (false, true) => Request::WantDrained { from, wants },
-            (false, false) => Request::Want { from, wants },
         };
         let sent = Sent::Wants(ids, cx.now, form);
         self.send_to_coordinator(sent, (&request, urgency), cx);
@@ -426,7 +369,7 @@ impl Locks {
                 Sent::Wants(ids, ..) if ids.iter().any(is_held) => cx.lease_timeout(),
                 Sent::Wants(..) | Sent::Free(_) => RESPONSE_TIMEOUT,
             };
-            let ticket = cx.request_urgently(to, (encode(request), urgency), timeout);
+            let ticket = cx.request_urgently(to, (request.encode(), urgency), timeout);
             self.pending_calls.insert(ticket, Purpose::Local(sent));
         }
     }
@@ -484,12 +427,8 @@ impl Locks {
                 let lease = Lease::new(asked, lease_ms);
                 for (id, stand) in ids.into_iter().zip(stands) {
                     self.on_status(id, stand, lease, cx);
-                    let lacks_terms = |wanted| {
-                        !form.has_terms
-                            && self.has_terms(wanted, cx.now)
-                            && self.understands_terms(cx) == Some(true)
-                    };
-                    let is_current = form.is_drained == self.reports_drain(cx)
+                    let lacks_terms = |wanted| !form.has_terms && self.has_terms(wanted, cx.now);
+                    let is_current = form.is_drained == self.local.is_drained
                         && !self.local.wanted.get(&id).is_some_and(lacks_terms);
                     if let Some(wanted) = self.local.wanted.get_mut(&id) {
                         wanted.is_known &= is_current;
@@ -504,9 +443,8 @@ impl Locks {
             (Sent::Free(id), Ok(Response::Done | Response::Refused(Refusal::Free))) => {
                 self.local.freed.remove(&id);
             }
-            (Sent::Wants(ids, ..), response) => {
+            (Sent::Wants(ids, ..), _) => {
                 self.local.asking -= 1;
-                self.refuse_old(&ids, response, cx);
                 self.notify_no_coordinator(&ids);
                 self.try_again(cx);
             }
@@ -530,29 +468,6 @@ impl Locks {
     fn try_again(&mut self, cx: &mut LeaseContext<'_>) {
         if !self.local.is_idle() {
             self.timers.set(Timer::Retry, cx.now + RETRY);
-        }
-    }
-
-    /// Fails the waiting requests if the coordinator or a voter does not support locks.
-    fn refuse_old(
-        &mut self,
-        ids: &[LockId],
-        response: Result<Response, &CallOutcome>,
-        cx: &mut LeaseContext<'_>,
-    ) {
-        let too_old = match response {
-            Ok(Response::Refused(Refusal::TooOld(name))) => Some(name),
-            Ok(_) => None,
-            Err(outcome) => cx.old_coordinator(outcome),
-        };
-        let Some(too_old) = too_old else {
-            return;
-        };
-        for id in ids {
-            let wanted = self.local.wanted.get(id);
-            if wanted.is_some_and(|wanted| wanted.token().is_none()) {
-                self.refuse(*id, LockError::TooOld(too_old.clone()));
-            }
         }
     }
 

@@ -1,6 +1,7 @@
 //! Lock messages, which are sent as the bodies of internal calls. The order of variants and fields
-//! is the wire format: append, never reorder.
+//! is the wire format: append, never reorder. A new request also needs a number in [`NUMBERS`].
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -17,12 +18,6 @@ use crate::members::Name;
 /// A request from a member to the coordinator, or from the coordinator to a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// Local programs request or hold these locks. Sent again to each new coordinator.
-    Want {
-        from: Requester,
-        #[serde(deserialize_with = "at_most::<{ WANTS }, _, _>")]
-        wants: Vec<Want>,
-    },
     /// Renews all of the sender's locks.
     Renew {
         from: Requester,
@@ -60,25 +55,8 @@ pub(super) enum Request {
         name: Option<Name>,
         after: Option<Name>,
     },
-    /// From a resigning coordinator to its successor: the complete list of held locks.
-    HandOver {
-        epoch: Epoch,
-        #[serde(deserialize_with = "at_most::<ITEMS, _, _>")]
-        held: Vec<Held>,
-    },
-    /// Asks for the changes after `since`. The response is delayed until there are any.
-    Watch { since: Option<(Epoch, u64)> },
-    /// Resumes locks that were held through an earlier process of this member. Requires protocol 5,
-    /// because an earlier coordinator would not compare the request numbers.
+    /// Resumes locks that were held through an earlier process of this member.
     Resume {
-        from: Requester,
-        #[serde(deserialize_with = "at_most::<{ WANTS }, _, _>")]
-        wants: Vec<Want>,
-    },
-    /// Lists the first waiters of a lock. Requires protocol 5.
-    Waiters { name: Name },
-    /// `Want`, from a member whose locks are drained. This and the following require protocol 6.
-    WantDrained {
         from: Requester,
         #[serde(deserialize_with = "at_most::<{ WANTS }, _, _>")]
         wants: Vec<Want>,
@@ -96,39 +74,26 @@ pub(super) enum Request {
         to: Option<Name>,
         timeout_ms: u32,
     },
-    /// From the coordinator to the holder's member: the lock is being moved.
-    Moving { name: Name, token: Token },
     /// `List` of one lock, with an `Explained` response.
     Explain { name: Name },
-    /// `Watch`, with an `Explained` response.
-    WatchExplained { since: Option<(Epoch, u64)> },
     /// Asks a member whether this request still waits, to move the lock to it from the holder with
-    /// this token. This and the following require protocol 7.
+    /// this token.
     Confirm {
         name: Name,
         request: u64,
         token: Token,
         timeout_ms: u32,
     },
-    /// `Moving`, with the successor and the time until the lock is revoked.
-    MovingTo {
+    /// From the coordinator to the holder's member: the lock is being moved, and is revoked after
+    /// `left_ms`.
+    Moving {
         name: Name,
         token: Token,
         to: Option<Name>,
         left_ms: u32,
     },
-    /// `HandOver`, from a coordinator that still waits for earlier leases. A lock that is in
-    /// neither list may be held for `wait_ms`.
-    HandOverEarly {
-        epoch: Epoch,
-        #[serde(deserialize_with = "at_most::<ITEMS, _, _>")]
-        held: Vec<Held>,
-        #[serde(deserialize_with = "at_most::<ITEMS, _, _>")]
-        free: Vec<Name>,
-        wait_ms: u32,
-    },
-    /// `Want` or `WantDrained`, with what decides the turn of each request.
-    WantOnTerms {
+    /// Local programs request or hold these locks. Sent again to each new coordinator.
+    Want {
         from: Requester,
         is_drained: bool,
         #[serde(deserialize_with = "at_most::<{ WANTS_ON_TERMS }, _, _>")]
@@ -146,16 +111,17 @@ pub(super) enum Request {
     Pause { name: Name, for_ms: u32 },
     /// To any member: some pauses that the sender knows. The response has all of the receiver's.
     Pauses(#[serde(deserialize_with = "at_most::<{ limits::PAUSED_LOCKS }, _, _>")] Vec<Pause>),
-    /// `Waiters`, with a `Succession` response.
+    /// Lists the first waiters of a lock.
     Succession { name: Name },
-    /// `WatchExplained`, with a `Page` in the response. With `after`, it asks for the held locks
-    /// that follow that name, and is answered immediately.
-    Follow {
+    /// Asks for the changes after `since`, and waits until there are any. With `after`, it asks for
+    /// the held locks that follow that name, and is answered immediately.
+    Watch {
         since: Option<(Epoch, u64)>,
         after: Option<Name>,
     },
-    /// One of the `count` parts of a `HandOverEarly` that does not fit into a call.
-    HandOverPart {
+    /// From a resigning coordinator to its successor: one of the `count` parts of its table. A lock
+    /// that is in neither list may be held for `wait_ms`.
+    HandOver {
         epoch: Epoch,
         index: u32,
         count: u32,
@@ -167,13 +133,38 @@ pub(super) enum Request {
     },
 }
 
+/// The number of each variant of [`Request`] on the wire. The gaps belong to the
+/// [forms of release 0.5](super::previous_release), and must never be reused.
+const NUMBERS: [u8; 20] = [
+    1, 2, 3, 4, 5, 6, 7, 10, 13, 14, 16, 18, 19, 21, 22, 23, 24, 25, 26, 27,
+];
+
+/// Encodes an enum whose variants have these numbers, which are below 128.
+pub(super) fn encode_numbered(message: &impl Serialize, numbers: &[u8]) -> Vec<u8> {
+    let mut bytes = encode(message);
+    bytes[0] = numbers[usize::from(bytes[0])];
+    bytes
+}
+
+pub(super) fn decode_numbered<T: DeserializeOwned>(bytes: &[u8], numbers: &[u8]) -> Option<T> {
+    let (number, fields) = bytes.split_first()?;
+    let variant = numbers.iter().position(|known| known == number)?;
+    decode(&[&[u8::try_from(variant).ok()?], fields].concat())
+}
+
 impl Request {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        encode_numbered(self, &NUMBERS)
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Option<Request> {
+        decode_numbered(bytes, &NUMBERS)
+    }
+
     /// The sender, if the request is made for one of its local programs.
     pub(super) fn requester(&self) -> Option<&Requester> {
         match self {
             Request::Want { from, .. }
-            | Request::WantDrained { from, .. }
-            | Request::WantOnTerms { from, .. }
             | Request::Resume { from, .. }
             | Request::Renew { from, .. }
             | Request::Free { from, .. } => Some(from),
@@ -182,11 +173,8 @@ impl Request {
             | Request::Published { .. }
             | Request::Take { .. }
             | Request::List { .. }
-            | Request::Waiters { .. }
             | Request::HandOver { .. }
-            | Request::HandOverEarly { .. }
-            | Request::HandOverPart { .. }
-            | Request::Follow { .. }
+            | Request::Watch { .. }
             | Request::Fail { .. }
             | Request::Failing { .. }
             | Request::Pause { .. }
@@ -194,11 +182,8 @@ impl Request {
             | Request::Succession { .. }
             | Request::Move { .. }
             | Request::Moving { .. }
-            | Request::MovingTo { .. }
             | Request::Confirm { .. }
-            | Request::Explain { .. }
-            | Request::WatchExplained { .. }
-            | Request::Watch { .. } => None,
+            | Request::Explain { .. } => None,
         }
     }
 }
@@ -348,7 +333,7 @@ pub(super) enum Response {
     Page(Page),
 }
 
-/// Maximum number of locks in one message. Releases before 0.5 allow no more in a cluster.
+/// Maximum number of locks in one message.
 pub(super) const ITEMS: usize = 1024;
 
 /// As much of the answer to a watcher as fits into a call.
@@ -386,10 +371,12 @@ pub(super) enum Refusal {
     Free,
     /// The waiter no longer exists.
     Gone,
-    /// This voter does not support locks.
+    /// From release 0.5: this voter does not support locks.
     TooOld(Name),
     /// Too many locks are paused.
     Full,
+    /// The request is unknown or malformed, or claims to come from another member.
+    Invalid,
 }
 
 /// The status of one program's request for a lock.

@@ -19,6 +19,7 @@ mod order;
 mod pages;
 mod pauses;
 mod planned;
+mod previous_release;
 mod request;
 mod resume;
 mod succession;
@@ -35,22 +36,23 @@ use std::time::Duration;
 
 use crate::agreement::Ticket;
 use crate::base::{Binding, Time, Timers};
-use crate::features::calls::{CallOutcome, OfferId};
+use crate::features::calls::CallOutcome;
 use crate::features::feature::{Feature, FeatureContext};
 use crate::features::leases::{LeaseContext, RELEASE_TIME, RESPONSE_TIMEOUT, RETRY};
 use crate::history::Epoch;
 use crate::members::{Instance, Name};
-use crate::runtime::{Change, Deadline, Topic, Urgency};
+use crate::runtime::{Change, Deadline, Sender, Topic, Urgency};
 use crate::wire::stats::Stats;
 use endings::Endings;
 use handover::{Inherited, Part};
 use local::Local;
-use message::{Request, Response};
+use message::{Refusal, Request, Response};
 use moves::Order;
 use operations::Operation;
 use pages::Form;
 use pauses::Pauses;
 use planned::PlannedMove;
+use previous_release::ShortRequest;
 use request::Sent;
 use table::Table;
 use terms::Failures;
@@ -150,9 +152,6 @@ pub(crate) struct Locks {
     deferrals: VecDeque<(LockTicket, Result<Option<Deferral>, LockError>)>,
 }
 
-/// The first protocol version that has locks.
-const SINCE: u8 = 4;
-
 impl Feature for Locks {
     fn topic(&self) -> Topic {
         Topic("muster.locks")
@@ -160,11 +159,18 @@ impl Feature for Locks {
 
     fn handle_request(
         &mut self,
-        from: OfferId,
+        from: &Sender,
         body: &[u8],
         cx: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>> {
-        self.on_message(from, body, &mut LeaseContext::new(cx))
+        let cx = &mut LeaseContext::new(cx);
+        if let Some(request) = Request::decode(body) {
+            self.on_message(from, request, cx)
+        } else if let Some(request) = ShortRequest::decode(body) {
+            self.on_short_request(from, request, cx)
+        } else {
+            Some(message::encode(&Response::Refused(Refusal::Invalid)))
+        }
     }
 
     fn handle_response(
@@ -303,38 +309,32 @@ impl Locks {
     /// Handles a request from a member. Returns the response, or `None` if it is deferred.
     fn on_message(
         &mut self,
-        offer: OfferId,
-        body: &[u8],
+        from: &Sender,
+        request: Request,
         cx: &mut LeaseContext<'_>,
     ) -> Option<Vec<u8>> {
-        let response = match message::decode(body) {
-            Some(Request::Offer {
+        let offer = from.offer;
+        #[allow(
+            clippy::wildcard_enum_match_arm,
+            reason = "`on_request` matches all others"
+        )]
+        let response = match request {
+            _ if request.requester().is_some_and(|of| of.name != from.member) => {
+                Response::Refused(Refusal::Invalid)
+            }
+            Request::Offer {
                 name,
                 request,
                 token,
-            }) => self.on_offer(&name, request, token, cx),
-            Some(Request::HandOver { epoch, held }) => {
-                let free = Vec::new();
-                self.on_handover(epoch, (0, 1), (Part { held, free }, 0), cx.now);
-                Response::Done
-            }
-            Some(Request::HandOverEarly {
-                epoch,
-                held,
-                free,
-                wait_ms,
-            }) => {
-                self.on_handover(epoch, (0, 1), (Part { held, free }, wait_ms), cx.now);
-                Response::Done
-            }
-            Some(Request::HandOverPart {
+            } => self.on_offer(&name, request, token, cx),
+            Request::HandOver {
                 epoch,
                 index,
                 count,
                 held,
                 free,
                 wait_ms,
-            }) => {
+            } => {
                 self.on_handover(
                     epoch,
                     (index, count),
@@ -343,37 +343,33 @@ impl Locks {
                 );
                 Response::Done
             }
-            Some(Request::Published { name, token, value }) => {
+            Request::Published { name, token, value } => {
                 self.note_value(&name, token, &value.0);
                 Response::Done
             }
-            Some(Request::Moving { name, token }) => {
-                self.note_move(&name, token);
-                Response::Done
-            }
-            Some(Request::MovingTo {
+            Request::Moving {
                 name,
                 token,
                 to,
                 left_ms,
-            }) => {
+            } => {
                 self.note_move(&name, token);
                 self.plan_move((name, token), to, left_ms, cx);
                 Response::Done
             }
-            Some(Request::Confirm {
+            Request::Confirm {
                 name,
                 request,
                 token,
                 timeout_ms,
-            }) => self.on_confirm((&name, request), (token, timeout_ms), cx),
-            Some(Request::Pauses(all)) => self.on_pauses(all, cx.now),
-            Some(Request::Move {
+            } => self.on_confirm((&name, request), (token, timeout_ms), cx),
+            Request::Pauses(all) => self.on_pauses(all, cx.now),
+            Request::Move {
                 name,
                 token,
                 to,
                 timeout_ms,
-            }) => {
+            } => {
                 let (timeout, asked) = (Duration::from_millis(timeout_ms.into()), Some(offer));
                 self.find_successor(
                     Order {
@@ -387,21 +383,14 @@ impl Locks {
                 );
                 return None;
             }
-            Some(Request::Watch { since }) => {
-                return self.on_watch((offer, Form::Plain), since, cx);
-            }
-            Some(Request::WatchExplained { since }) => {
-                return self.on_watch((offer, Form::Explained), since, cx);
-            }
-            Some(Request::Follow { since, after: None }) => {
+            Request::Watch { since, after: None } => {
                 return self.on_watch((offer, Form::Paged), since, cx);
             }
-            Some(Request::Follow { after, .. }) => match self.active_table(cx) {
+            Request::Watch { after, .. } => match self.active_table(cx) {
                 Ok(table) => return Some(table.encode_page(table.held_page(after), Form::Paged)),
                 Err(refusal) => Response::Refused(refusal),
             },
-            Some(request) => self.on_request(request, cx),
-            None => Response::Refused(message::Refusal::NotLeading),
+            request => self.on_request(request, cx),
         };
         Some(message::encode(&response))
     }
@@ -434,11 +423,7 @@ impl Locks {
         request: &Request,
         cx: &mut LeaseContext<'_>,
     ) {
-        let ticket = cx.request_urgently(
-            to,
-            (message::encode(request), Urgency::Claim),
-            RESPONSE_TIMEOUT,
-        );
+        let ticket = cx.request_urgently(to, (request.encode(), Urgency::Claim), RESPONSE_TIMEOUT);
         self.pending_calls.insert(ticket, purpose);
     }
 
@@ -450,7 +435,7 @@ impl Locks {
         timeout: Duration,
         cx: &mut LeaseContext<'_>,
     ) {
-        let ticket = cx.request((to, None), message::encode(request), timeout);
+        let ticket = cx.request((to, None), request.encode(), timeout);
         self.pending_calls.insert(ticket, purpose);
     }
 }

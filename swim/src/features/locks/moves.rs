@@ -7,7 +7,7 @@ use super::message::{Refusal, Request, Response, encode};
 use super::{LockEnding, Locks, Purpose, Token};
 use crate::features::calls::{CallOutcome, OfferId};
 use crate::features::leases::{LeaseContext, millis};
-use crate::members::{Name, Profile};
+use crate::members::Name;
 
 /// How long a holder on a drained member may take to stop, unless it or the grace needs longer.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -72,8 +72,6 @@ impl Locks {
         self.call_by_any_path(Purpose::Confirm(order, place), &to, &confirm, cx);
     }
 
-    /// A member of an earlier release does not know the question, but its answer shows that it is
-    /// alive.
     pub(super) fn on_confirmed(
         &mut self,
         (order, place): (Order, u64),
@@ -116,20 +114,13 @@ impl Locks {
             .undelivered
             .or(holder.release_by.map(|at| at.since(cx.now)));
         let successor = lock.successor.and_then(|place| lock.waiting.get(&place));
-        let profile = cx
-            .record(&member)
-            .and_then(|record| cx.agreed.profile_of(record));
         let purpose = Purpose::Notice(name.clone(), token);
-        let notice =
-            match member == cx.me.name || profile.is_some_and(Profile::follows_agreed_timing) {
-                true => Request::MovingTo {
-                    name,
-                    token,
-                    to: successor.map(|of| of.requester.name.clone()),
-                    left_ms: millis(left.unwrap_or_default()),
-                },
-                false => Request::Moving { name, token },
-            };
+        let notice = Request::Moving {
+            name,
+            token,
+            to: successor.map(|of| of.requester.name.clone()),
+            left_ms: millis(left.unwrap_or_default()),
+        };
         self.call_by_any_path(purpose, &member, &notice, cx);
     }
 

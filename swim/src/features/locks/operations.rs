@@ -6,10 +6,10 @@ use std::time::Duration;
 use super::message::{Listed, Refusal, Request, Response, Value};
 use super::{
     LockAnswer, LockError, LockInfo, LockSuccession, LockTicket, Locks, Purpose, RESPONSE_TIMEOUT,
-    RETRY, SINCE, Timer, Token,
+    RETRY, Timer, Token,
 };
 use crate::base::{Time, limits};
-use crate::features::calls::{CallOutcome, NotDone};
+use crate::features::calls::CallOutcome;
 use crate::features::leases::{COORDINATOR_TIMEOUT, Failure, LeaseContext, millis};
 use crate::members::Name;
 
@@ -27,7 +27,7 @@ impl Locks {
     }
 
     pub(crate) fn list_waiters(&mut self, name: Name, cx: &mut LeaseContext<'_>) -> LockTicket {
-        self.ask(Request::Waiters { name }, cx)
+        self.ask(Request::Succession { name }, cx)
     }
 
     /// Changes the value that a lock's holder publishes.
@@ -138,50 +138,13 @@ impl Locks {
         let Some(operation) = self.operations.get(&ticket) else {
             return;
         };
-        if let Some(me) = cx.too_old_for(SINCE) {
-            return self.answer(ticket, Err(LockError::TooOld(me)));
+        let mut request = operation.request.clone();
+        if let Request::List {
+            name: Some(name), ..
+        } = request
+        {
+            request = Request::Explain { name };
         }
-        let request = match (operation.request.clone(), self.understands_terms(cx)) {
-            (Request::Waiters { .. } | Request::Failing { .. } | Request::Pause { .. }, None) => {
-                self.send_pauses(true, cx);
-                return self.retry_operation(ticket, cx);
-            }
-            (Request::Waiters { name }, Some(true)) => Request::Succession { name },
-            (
-                Request::Failing {
-                    name,
-                    token,
-                    failure,
-                    ..
-                },
-                Some(false),
-            ) => Request::Fail {
-                name,
-                token,
-                failure,
-            },
-            (Request::Pauses(_), Some(false)) => return self.answer(ticket, Ok(LockAnswer::Done)),
-            (request @ Request::Pause { for_ms, .. }, Some(understands)) => {
-                let coordinator = cx.leader.clone().filter(|_| !understands).map(|of| of.0);
-                match coordinator.or(cx.member_before_lock_options().filter(|_| for_ms > 0)) {
-                    Some(old) => return self.answer(ticket, Err(LockError::TooOld(old))),
-                    None => request,
-                }
-            }
-            (request, _) => request,
-        };
-        let request = match (request, cx.member_before_failures()) {
-            (Request::Fail { .. } | Request::Move { .. }, Some(old)) => {
-                return self.answer(ticket, Err(LockError::TooOld(old)));
-            }
-            (
-                Request::List {
-                    name: Some(name), ..
-                },
-                None,
-            ) => Request::Explain { name },
-            (request, _) => request,
-        };
         match &cx.leader.clone() {
             Some((to, ..)) if matches!(request, Request::Move { .. } | Request::Failing { .. }) => {
                 self.call_by_any_path(Purpose::Operation(ticket), to, &request, cx)
@@ -208,7 +171,7 @@ impl Locks {
     fn answer(&mut self, ticket: LockTicket, result: Result<LockAnswer, LockError>) {
         let request = self.operations.remove(&ticket).map(|of| of.request);
         match (request, result) {
-            (Some(Request::Waiters { .. }), result) => {
+            (Some(Request::Succession { .. }), result) => {
                 let result = result.map(|_| LockSuccession::default());
                 self.successions.push_back((ticket, result));
             }
@@ -237,25 +200,17 @@ impl Locks {
             | Request::Move { name, .. } => Some(name.clone()),
             Request::List { name, .. } => name.clone(),
             Request::Want { .. }
-            | Request::WantDrained { .. }
-            | Request::WantOnTerms { .. }
             | Request::Pauses(_)
             | Request::Succession { .. }
             | Request::Moving { .. }
-            | Request::MovingTo { .. }
             | Request::Confirm { .. }
             | Request::Explain { .. }
-            | Request::WatchExplained { .. }
             | Request::Resume { .. }
             | Request::Renew { .. }
-            | Request::Waiters { .. }
             | Request::Free { .. }
             | Request::Offer { .. }
             | Request::Published { .. }
             | Request::HandOver { .. }
-            | Request::HandOverEarly { .. }
-            | Request::HandOverPart { .. }
-            | Request::Follow { .. }
             | Request::Watch { .. } => None,
         };
         let refused = |error: fn(Name) -> LockError| match name.clone() {
@@ -280,14 +235,6 @@ impl Locks {
                 }
                 Ok(LockAnswer::Done)
             }
-            Ok(Response::Waiters { waiters }) => {
-                self.operations.remove(&ticket);
-                let succession = LockSuccession {
-                    waiters,
-                    stop_timeout: None,
-                };
-                return self.successions.push_back((ticket, Ok(succession)));
-            }
             Ok(Response::Succession { waiters, stop_ms }) => {
                 self.operations.remove(&ticket);
                 let succession = LockSuccession {
@@ -304,10 +251,6 @@ impl Locks {
                 self.merge_pauses(all, cx.now);
                 Ok(LockAnswer::Done)
             }
-            // An earlier release has no pauses, and cannot decode the question.
-            Ok(Response::Refused(_)) if matches!(operation.request, Request::Pauses(_)) => {
-                Ok(LockAnswer::Done)
-            }
             Ok(Response::Refused(Refusal::Full)) => Err(LockError::TooManyLocks),
             Ok(Response::Listed { locks, more }) => {
                 operation.found.extend(locks.into_iter().map(info));
@@ -321,7 +264,7 @@ impl Locks {
             Ok(Response::Refused(Refusal::Stale)) => refused(LockError::Stale),
             Ok(Response::Refused(Refusal::Free)) => refused(LockError::Free),
             Ok(Response::Refused(Refusal::TooOld(name))) => Err(LockError::TooOld(name)),
-            Err(CallOutcome::NotDone(NotDone::NoConsumer | NotDone::Earlier)) => {
+            Ok(Response::Refused(Refusal::Invalid)) => {
                 let leader = cx.leader.as_ref().map(|(name, ..)| name.clone());
                 Err(leader.map_or(LockError::NoCoordinator, LockError::TooOld))
             }
@@ -331,6 +274,7 @@ impl Locks {
                 | Response::Renewed { .. }
                 | Response::Explained { .. }
                 | Response::Page(_)
+                | Response::Waiters { .. }
                 | Response::Changed { .. },
             )
             | Err(_) => return self.retry_operation(ticket, cx),

@@ -19,10 +19,8 @@ const HEAD_BYTES: usize = 64 + ENDINGS * (limits::FAILURE_BYTES + 16);
 /// The responses that a watcher understands.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Form {
-    /// Before release 0.4.
-    Plain,
-    /// Release 0.4. It gets the endings, but only the first page of the held locks.
-    Explained,
+    /// For [release 0.5](super::previous_release): only the first page of the held locks.
+    Unpaged,
     #[default]
     Paged,
 }
@@ -125,19 +123,14 @@ impl Table {
     pub(super) fn encode_page(&self, page: Page, form: Form) -> Vec<u8> {
         let response = match form {
             Form::Paged => Response::Page(page.clone()),
-            Form::Plain | Form::Explained => Response::Changed {
+            Form::Unpaged => Response::Changed {
                 at: page.at,
                 whole: page.scope == Scope::AllHeld && !page.has_more,
                 changes: page.changes.clone(),
             },
         };
         let ended = page.changes.iter().filter(|change| !change.is_held);
-        match form {
-            Form::Plain => encode(&response),
-            Form::Explained | Form::Paged => {
-                encode(&self.explain(&response, ended.map(|of| (&of.name, of.token))))
-            }
-        }
+        encode(&self.explain(&response, ended.map(|of| (&of.name, of.token))))
     }
 }
 

@@ -52,8 +52,8 @@ struct Entry {
 #[derive(Debug, Default)]
 pub(super) struct Pauses {
     all: BTreeMap<Name, Entry>,
-    /// The coordinator to which they were sent, and whether it has understood them.
-    sent: Option<(Epoch, Option<bool>)>,
+    /// The epoch of the coordinator to which they were sent.
+    sent: Option<Epoch>,
 }
 
 impl Pauses {
@@ -127,27 +127,17 @@ impl Locks {
         entry.is_some_and(|of| now < of.until)
     }
 
-    /// Whether the coordinator understands terms and pauses. A member with full tags publishes no
-    /// version, so only its answer to [`Locks::send_pauses`] shows that.
-    pub(super) fn understands_terms(&self, cx: &LeaseContext<'_>) -> Option<bool> {
-        let (coordinator, _, epoch) = cx.leader.as_ref()?;
-        let answered = self.pauses.sent.filter(|(of, _)| of == epoch);
-        (cx.knows_lock_options(coordinator)).or(answered.and_then(|(_, answer)| answer))
-    }
-
-    /// Sends the pauses to a coordinator that has not received them. With `needs_answer`, that also
-    /// happens without any.
-    pub(super) fn send_pauses(&mut self, needs_answer: bool, cx: &mut LeaseContext<'_>) {
+    /// Sends the pauses to a coordinator that has not received them.
+    pub(super) fn send_pauses(&mut self, cx: &mut LeaseContext<'_>) {
         let Some((to, _, epoch)) = cx.leader.clone() else {
             return;
         };
-        let is_sent = self.pauses.sent.is_some_and(|(of, _)| of == epoch);
-        if is_sent || self.understands_terms(cx) == Some(false) {
+        if self.pauses.sent == Some(epoch) {
             return;
         }
         let all = self.pauses.list(cx.now);
-        if needs_answer || !all.is_empty() {
-            self.pauses.sent = Some((epoch, None));
+        if !all.is_empty() {
+            self.pauses.sent = Some(epoch);
             self.call_by_any_path(Purpose::Pauses(epoch), &to, &Request::Pauses(all), cx);
         }
     }
@@ -158,19 +148,16 @@ impl Locks {
         response: Result<Response, &CallOutcome>,
         cx: &mut LeaseContext<'_>,
     ) {
-        if self.pauses.sent != Some((epoch, None)) {
+        if self.pauses.sent != Some(epoch) {
             return;
         }
-        self.pauses.sent = Some((epoch, Some(matches!(response, Ok(Response::Pauses(_))))));
         match response {
             Ok(Response::Pauses(all)) => self.merge_pauses(all, cx.now),
-            Err(outcome) if cx.old_coordinator(outcome).is_none() => {
+            Ok(_) | Err(_) => {
                 self.pauses.sent = None;
-                return self.timers.set(Timer::Retry, cx.now + RETRY);
+                self.timers.set(Timer::Retry, cx.now + RETRY);
             }
-            Ok(_) | Err(_) => {}
         }
-        self.repeat_requests_with_terms(cx);
     }
 
     pub(super) fn merge_pauses(&mut self, all: Vec<Pause>, now: Time) {

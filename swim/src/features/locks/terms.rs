@@ -96,15 +96,3 @@ impl Locks {
         Response::Done
     }
 }
-
-impl LocalRequest {
-    /// Whether it must not be sent, given whether the coordinator is known to understand terms.
-    pub(super) fn is_withheld(&self, understands: Option<bool>) -> bool {
-        let needs_terms = match understands {
-            Some(true) => false,
-            Some(false) => self.options.ineligible.is_some(),
-            None => self.options.ineligible.is_some() || self.options.priority != 0,
-        };
-        needs_terms && self.token().is_none()
-    }
-}

@@ -2,8 +2,9 @@
 
 use super::message::{
     Change, Held, Listed, Page, Pause, Queued, Reason, Refusal, Request, Requester, Response,
-    Scope, Stand, Terms, Value, WANTS, WANTS_ON_TERMS, Want, decode, encode,
+    Scope, Stand, Terms, Value, WANTS, WANTS_ON_TERMS, Want, decode, encode, encode_numbered,
 };
+use super::previous_release::{NUMBERS, ShortRequest};
 use super::{
     Deferral, LockEnding, LockHolder, LockWaiter, LostCause, PastHolder, Token, WaiterStanding,
 };
@@ -30,8 +31,8 @@ fn requester() -> Requester {
     }
 }
 
-fn wants(count: usize) -> Request {
-    let want = Want {
+fn want() -> Want {
+    Want {
         name: name("broker"),
         request: 5,
         place: Some(3),
@@ -40,11 +41,55 @@ fn wants(count: usize) -> Request {
         value: Value("10.0.0.1:5672".to_owned()),
         held_ms: 70_000,
         left_ms: 2_500,
-    };
-    Request::Want {
-        from: requester(),
-        wants: vec![want; count],
     }
+}
+
+fn resumes(count: usize) -> Request {
+    Request::Resume {
+        from: requester(),
+        wants: vec![want(); count],
+    }
+}
+
+fn held() -> Vec<Held> {
+    vec![Held {
+        name: name("broker"),
+        by: requester(),
+        request: 5,
+        token: TOKEN,
+    }]
+}
+
+fn short_requests() -> [ShortRequest; NUMBERS.len()] {
+    let (epoch, lock) = (Epoch(1_767_225_601), || name("broker"));
+    let since = Some((epoch, 9));
+    [
+        ShortRequest::Want {
+            from: requester(),
+            wants: vec![want()],
+        },
+        ShortRequest::HandOver {
+            epoch,
+            held: held(),
+        },
+        ShortRequest::Watch { since },
+        ShortRequest::Waiters { name: lock() },
+        ShortRequest::WantDrained {
+            from: requester(),
+            wants: vec![want()],
+        },
+        ShortRequest::Moving {
+            name: lock(),
+            token: TOKEN,
+        },
+        ShortRequest::WatchExplained { since },
+        ShortRequest::HandOverEarly {
+            epoch: Epoch(7),
+            held: Vec::new(),
+            free: vec![lock()],
+            wait_ms: 2_500,
+        },
+    ]
 }
 
 fn terms(why: &str) -> Terms {
@@ -71,7 +116,7 @@ fn request_after(request: &Request) -> Option<Request> {
     let lock = name("broker");
     let value = Value("here".to_owned());
     Some(match request {
-        Request::Want { .. } => Request::Renew {
+        Request::Resume { .. } => Request::Renew {
             from: requester(),
             tokens: vec![TOKEN],
         },
@@ -103,34 +148,7 @@ fn request_after(request: &Request) -> Option<Request> {
             name: None,
             after: Some(lock),
         },
-        Request::List { .. } => Request::HandOver {
-            epoch: Epoch(1_767_225_601),
-            held: vec![Held {
-                name: lock,
-                by: requester(),
-                request: 5,
-                token: TOKEN,
-            }],
-        },
-        Request::HandOver { .. } => Request::Watch {
-            since: Some((Epoch(1_767_225_601), 9)),
-        },
-        Request::Watch { .. } => {
-            let Request::Want { from, wants } = wants(1) else {
-                unreachable!("that is what it returns");
-            };
-            Request::Resume { from, wants }
-        }
-        Request::Resume { .. } => Request::Waiters {
-            name: name("broker"),
-        },
-        Request::Waiters { .. } => {
-            let Request::Want { from, wants } = wants(1) else {
-                unreachable!("that is what it returns");
-            };
-            Request::WantDrained { from, wants }
-        }
-        Request::WantDrained { .. } => Request::Fail {
+        Request::List { .. } => Request::Fail {
             name: lock,
             token: TOKEN,
             failure: Failure::new(FailureKind::CheckFailed, "HTTP 500"),
@@ -141,44 +159,25 @@ fn request_after(request: &Request) -> Option<Request> {
             to: Some(name("m1")),
             timeout_ms: 30_000,
         },
-        Request::Move { .. } => Request::Moving {
-            name: lock,
-            token: TOKEN,
-        },
-        Request::Moving { .. } => Request::Explain { name: lock },
-        Request::Explain { .. } => Request::WatchExplained {
-            since: Some((Epoch(1_767_225_601), 9)),
-        },
-        Request::WatchExplained { .. } => Request::Confirm {
+        Request::Move { .. } => Request::Explain { name: lock },
+        Request::Explain { .. } => Request::Confirm {
             name: lock,
             request: 7,
             token: TOKEN,
             timeout_ms: 30_000,
         },
-        Request::Confirm { .. } => Request::MovingTo {
+        Request::Confirm { .. } => Request::Moving {
             to: Some(lock.clone()),
             name: lock,
             token: TOKEN,
             left_ms: 30_000,
         },
-        Request::MovingTo { .. } => Request::HandOverEarly {
-            epoch: Epoch(7),
-            held: Vec::new(),
-            free: vec![lock],
-            wait_ms: 2_500,
+        Request::Moving { .. } => Request::Want {
+            from: requester(),
+            is_drained: true,
+            wants: vec![(want(), terms("behind"))],
         },
-        Request::HandOverEarly { .. } => {
-            let Request::Want { from, mut wants } = wants(1) else {
-                unreachable!("that is what it returns");
-            };
-            let wants = vec![(wants.remove(0), terms("behind"))];
-            Request::WantOnTerms {
-                from,
-                is_drained: true,
-                wants,
-            }
-        }
-        Request::WantOnTerms { .. } => Request::Failing {
+        Request::Want { .. } => Request::Failing {
             name: lock,
             token: TOKEN,
             failure: Failure::new(FailureKind::CheckFailed, "HTTP 500"),
@@ -191,24 +190,19 @@ fn request_after(request: &Request) -> Option<Request> {
         },
         Request::Pause { .. } => Request::Pauses(vec![pause()]),
         Request::Pauses(_) => Request::Succession { name: lock },
-        Request::Succession { .. } => Request::Follow {
+        Request::Succession { .. } => Request::Watch {
             since: Some((Epoch(1_767_225_601), 41)),
             after: Some(lock),
         },
-        Request::Follow { .. } => Request::HandOverPart {
+        Request::Watch { .. } => Request::HandOver {
             epoch: Epoch(1_767_225_601),
             index: 1,
             count: 3,
-            held: vec![Held {
-                name: lock,
-                by: requester(),
-                request: 5,
-                token: TOKEN,
-            }],
+            held: held(),
             free: vec![name("cron")],
             wait_ms: 1_200,
         },
-        Request::HandOverPart { .. } => return None,
+        Request::HandOver { .. } => return None,
     })
 }
 
@@ -330,11 +324,27 @@ fn word(shown: &str) -> String {
 /// Every message for the golden files, as (file name, description, bytes).
 pub(crate) fn samples() -> Vec<(String, String, Vec<u8>)> {
     let mut samples = Vec::new();
-    let mut next = Some(wants(1));
-    while let Some(request) = next {
+    for request in short_requests() {
         let shown = format!("{request:?}");
         let file = format!("ask-{}", word(&shown));
-        samples.push((file, format!("about locks: {shown}"), encode(&request)));
+        samples.push((
+            file,
+            format!("about locks: {shown}"),
+            encode_numbered(&request, &NUMBERS),
+        ));
+    }
+    let mut next = Some(resumes(1));
+    while let Some(request) = next {
+        let shown = format!("{request:?}");
+        // The files keep the names under which the releases have recorded them.
+        let file = match &*word(&shown) {
+            "want" => "ask-wantonterms".to_owned(),
+            "moving" => "ask-movingto".to_owned(),
+            "handover" => "ask-handoverpart".to_owned(),
+            "watch" => "ask-follow".to_owned(),
+            other => format!("ask-{other}"),
+        };
+        samples.push((file, format!("about locks: {shown}"), request.encode()));
         next = request_after(&request);
     }
     let mut next = Some(Response::Done);
@@ -351,7 +361,7 @@ pub(crate) fn samples() -> Vec<(String, String, Vec<u8>)> {
 fn truncated_and_oversized_messages_are_rejected() {
     for (file, _, bytes) in samples() {
         let is_one = |bytes: &[u8]| match file.starts_with("ask") {
-            true => decode::<Request>(bytes).is_some(),
+            true => Request::decode(bytes).is_some() != ShortRequest::decode(bytes).is_some(),
             false => decode::<Response>(bytes).is_some(),
         };
         assert!(is_one(&bytes), "{file}");
@@ -360,8 +370,8 @@ fn truncated_and_oversized_messages_are_rejected() {
         }
         assert!(!is_one(&[&bytes[..], b"x"].concat()), "{file}");
     }
-    assert!(decode::<Request>(&encode(&wants(WANTS))).is_some());
-    assert_eq!(decode::<Request>(&encode(&wants(WANTS + 1))), None);
+    assert!(decode::<Request>(&encode(&resumes(WANTS))).is_some());
+    assert_eq!(decode::<Request>(&encode(&resumes(WANTS + 1))), None);
     let publish = |length| Request::Publish {
         name: name("broker"),
         token: TOKEN,
@@ -386,7 +396,7 @@ fn the_longest_requests_on_terms_and_all_pauses_fit_into_a_call() {
         left_ms: u32::MAX,
     };
     let wants = vec![(want, terms(&"w".repeat(limits::FAILURE_BYTES))); WANTS_ON_TERMS];
-    let on_terms = Request::WantOnTerms {
+    let on_terms = Request::Want {
         from: requester(),
         is_drained: false,
         wants,

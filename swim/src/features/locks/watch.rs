@@ -65,13 +65,9 @@ impl Locks {
             let since = self.watching.seen;
             let after = &mut self.watching.known.after;
             after.take_if(|_| since.is_none_or(|(of, _)| of != epoch));
-            let watch = match cx.member_before_failures() {
-                Some(_) => Request::Watch { since },
-                None if cx.knows_lock_options(&to) == Some(true) => Request::Follow {
-                    since,
-                    after: after.clone(),
-                },
-                None => Request::WatchExplained { since },
+            let watch = Request::Watch {
+                since,
+                after: after.clone(),
             };
             self.call(Purpose::Watch(epoch), &to, &watch, POLL_TIMEOUT, cx);
         }
@@ -86,23 +82,8 @@ impl Locks {
         if !self.watching.end(of) {
             return;
         }
-        let page = match response {
-            Ok(Response::Page(page)) => page,
-            Ok(Response::Changed { at, whole, changes }) => {
-                self.watching.known.after = None;
-                let scope = if whole {
-                    Scope::AllHeld
-                } else {
-                    Scope::Changes
-                };
-                Page {
-                    at,
-                    scope,
-                    has_more: false,
-                    changes,
-                }
-            }
-            _ => return self.timers.set(Timer::Watch, cx.now + RETRY),
+        let Ok(Response::Page(page)) = response else {
+            return self.timers.set(Timer::Watch, cx.now + RETRY);
         };
         let has_more = page.has_more;
         match page.scope {

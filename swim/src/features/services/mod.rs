@@ -17,10 +17,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::agreement::Ticket;
-use crate::base::{CallOutcome, OfferId, Time};
+use crate::base::{CallOutcome, Time};
 use crate::features::feature::{Feature, FeatureContext, decode, encode};
-use crate::members::{MANIFESTS_SINCE, Manifest, Name};
-use crate::runtime::{Change, Deadline, Topic};
+use crate::members::{Manifest, Name};
+use crate::runtime::{Change, Deadline, Sender, Topic};
 use catalog::Catalog;
 pub use endpoint::{CatalogState, Endpoint, Listing, ServiceUpdate};
 use fetch::Fetches;
@@ -93,11 +93,11 @@ impl Feature for Services {
 
     fn handle_request(
         &mut self,
-        _: OfferId,
+        _: &Sender,
         body: &[u8],
         cx: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>> {
-        let response = match decode(body).filter(|_| cx.config.protocol >= MANIFESTS_SINCE) {
+        let response = match decode(body) {
             Some(Request::Manifests(wanted)) => fetch::serve(&wanted, &self.catalog),
             Some(Request::Retained(request)) => self.startup.serve(&request, &self.catalog, cx),
             None => Response::Unsupported,
@@ -128,7 +128,6 @@ impl Feature for Services {
 
     fn handle_change(&mut self, change: &Change, cx: &mut FeatureContext<'_>) {
         match change {
-            _ if cx.config.protocol < MANIFESTS_SINCE => {}
             Change::Summary { member, from } => {
                 self.refresh(member, None, cx);
                 if let Some(from) = from {

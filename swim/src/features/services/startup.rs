@@ -15,7 +15,7 @@ use super::message::{
 use crate::agreement::{Quorum, Ticket};
 use crate::base::{Lifecycle, Time, limits};
 use crate::features::feature::{FeatureContext, encode};
-use crate::members::{App, MANIFESTS_SINCE, Member, Name};
+use crate::members::{App, Member, Name};
 
 /// How many peers are asked. In a new cluster, none of them is synchronized.
 const ATTEMPTS: u32 = 4;
@@ -267,7 +267,7 @@ impl Startup {
 
 /// Every other attempt prefers a member with services, which cannot run an older release.
 fn choose_peer(attempts: u32, cx: &mut FeatureContext<'_>) -> Option<Name> {
-    if attempts >= ATTEMPTS || cx.config.protocol < MANIFESTS_SINCE {
+    if attempts >= ATTEMPTS {
         return None;
     }
     let is_preferred = |member: &Member| {

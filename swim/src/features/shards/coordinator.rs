@@ -6,18 +6,13 @@ use std::time::Duration;
 use super::message::{Failed, Report, Request, Reservation, Response, Room, Status, Version};
 use super::spread::Extras;
 use super::table::{IDLE_KEPT, Table};
-use super::{SINCE, ShardCause, Shards, Timer, WorkerId, notify};
+use super::{ShardCause, Shards, Timer, WorkerId, notify};
 use crate::agreement::Input as ToReplica;
 use crate::base::{Time, limits};
-use crate::features::leases::{Barrier, LeaseContext, RETRY, Requester, millis};
+use crate::features::feature::encode;
+use crate::features::leases::{LeaseContext, RETRY, Requester, millis};
 use crate::history::Epoch;
 use crate::members::Name;
-
-/// How often the voters are reminded that there are workers.
-const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(5);
-
-/// How long after the last reminder a voter assumes that there are workers.
-const IN_USE: Duration = Duration::from_secs(15);
 
 /// How long the previous coordinator's reservations are kept for groups that have not reported.
 const INHERITED_KEPT: Duration = Duration::from_secs(60);
@@ -69,7 +64,7 @@ impl Shards {
         while all.peek().is_some() {
             let mut room = Room::after(16);
             let reservations = std::iter::from_fn(|| all.next_if(|one| room.fits(one))).collect();
-            cx.hand_over(successor, &Request::HandOver { reservations });
+            cx.hand_over(successor, encode(&Request::HandOver { reservations }));
         }
     }
 
@@ -130,7 +125,6 @@ impl Shards {
             own.retain(|id| reports.iter().all(|report| report.id != *id));
         }
         self.publish(changed, cx);
-        self.announce_use(cx);
         cx.note_request(from);
         let lease_ms = millis(cx.lease());
         Some(Response::Reported { lease_ms, statuses })
@@ -159,7 +153,6 @@ impl Shards {
                 None => stale.push(id),
             }
         }
-        self.announce_use(cx);
         cx.note_request(from);
         let lease_ms = millis(lease);
         Some(Response::Renewed { lease_ms, stale })
@@ -268,28 +261,6 @@ impl Shards {
         }
         self.notify_watchers(cx);
     }
-
-    /// Keeps members without shards from becoming voters, under this coordinator and the next.
-    fn announce_use(&mut self, cx: &mut LeaseContext<'_>) {
-        let table = self.table.as_mut().filter(|of| !of.members.is_empty());
-        let Some((table, roster)) = table.zip(cx.agreed.roster()) else {
-            return;
-        };
-        let voters = &roster.head.voters;
-        let is_recent =
-            |(of, at): (u32, Time)| of == voters.configuration && cx.now < at + ANNOUNCE_INTERVAL;
-        if !table.announced.is_some_and(is_recent) {
-            table.announced = Some((voters.configuration, cx.now));
-            for voter in &voters.voters {
-                notify(&voter.name, &Request::InUse, cx);
-            }
-        }
-    }
-
-    pub(super) fn on_in_use(cx: &mut LeaseContext<'_>) {
-        let until = cx.now + IN_USE;
-        cx.emit(ToReplica::RequireProtocol(SINCE, until));
-    }
 }
 
 /// Admits or updates one worker, and extends its lease.
@@ -300,12 +271,7 @@ fn apply_report(
     cx: &mut LeaseContext<'_>,
 ) -> Result<(), Status> {
     if table.find(&from.name, report.id).is_none() {
-        let barrier = report.shards.is_empty().then(|| cx.barrier(SINCE));
-        match barrier.flatten() {
-            Some(Barrier::Unchecked) => return Err(Status::Retry),
-            Some(Barrier::TooOld(voter)) => return Err(Status::TooOld(voter)),
-            None => table.admit(from, report, cx.now)?,
-        }
+        table.admit(from, report, cx.now)?;
         table.unplanned.insert(report.spec.group.clone());
     }
     let (group, serial) = table.find(&from.name, report.id).ok_or(Status::Lost)?;

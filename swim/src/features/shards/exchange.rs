@@ -44,7 +44,7 @@ impl Shards {
             at: cx.now,
         };
         let from = cx.requester(&mut self.session);
-        let request = match failures.is_empty() || cx.member_before_failures().is_some() {
+        let request = match failures.is_empty() {
             true => Request::Report {
                 from,
                 epoch,
@@ -189,15 +189,6 @@ impl Shards {
             }
         } else {
             must_pause = true;
-            if let Some(old) = response.err().and_then(|of| cx.old_coordinator(of)) {
-                self.local.closed.clear();
-                for id in workers.clone() {
-                    let worker = self.local.workers.get(&id);
-                    if worker.is_some_and(|worker| worker.shards.is_empty()) {
-                        self.refuse(id, ShardError::TooOld(old.clone()));
-                    }
-                }
-            }
         }
         workers.for_each(|id| self.mark_stale(id));
         if must_pause {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::message::Owned;
 use super::worker::{Stage, Worker};
 use super::{
-    NewWorker, SINCE, ShardCause, ShardError, ShardLimit, Shards, Timer, WaitReason, WorkerId,
+    NewWorker, ShardCause, ShardError, ShardLimit, Shards, Timer, WaitReason, WorkerId,
     WorkerSecret, WorkerUpdate,
 };
 use crate::base::{Time, Token, limits};
@@ -70,9 +70,6 @@ impl Shards {
         cx: &LeaseContext<'_>,
     ) -> Result<(), ShardError> {
         new.check()?;
-        if let Some(me) = cx.too_old_for(SINCE) {
-            return Err(ShardError::TooOld(me));
-        }
         if !cx.local.lifecycle.stays() || self.local.is_stopping {
             return Err(ShardError::Stopped);
         }

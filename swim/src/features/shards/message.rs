@@ -44,12 +44,11 @@ pub(super) enum Request {
     Query { query: ShardQuery, from: u32 },
     /// Asks for the changes after `since`. The response is delayed until there are any.
     Watch { since: Option<(Epoch, u64)> },
-    /// From the coordinator to the voters: there are workers.
+    /// From a coordinator of release 0.5 to the voters. It has no effect.
     InUse,
     /// From a resigning coordinator to its successor: the shards that are in a grace period.
     HandOver { reservations: Vec<Reservation> },
-    /// `Report`, with the shards that the workers released because their work failed. This and the
-    /// following require protocol 6.
+    /// `Report`, with the shards that the workers released because their work failed.
     ReportFailures {
         from: Requester,
         epoch: Epoch,

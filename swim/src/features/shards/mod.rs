@@ -32,12 +32,12 @@ use std::time::Duration;
 
 use crate::agreement::Ticket;
 use crate::base::{Binding, Time, Timers, Token};
-use crate::features::calls::{CallOutcome, OfferId};
+use crate::features::calls::CallOutcome;
 use crate::features::feature::{Feature, FeatureContext, decode, encode};
 use crate::features::leases::{FailureKind, LeaseContext, RELEASE_TIME, RESPONSE_TIMEOUT};
 use crate::history::Epoch;
 use crate::members::{Instance, Name};
-use crate::runtime::{Change, Deadline, Topic};
+use crate::runtime::{Change, Deadline, Sender, Topic};
 use exchange::SentReport;
 use local::Local;
 use message::{Request, Reservation, Response, Version};
@@ -54,9 +54,6 @@ pub(crate) use tests::samples;
 pub use types::{
     NewWorker, ShardCause, ShardError, ShardLimit, WaitReason, WorkerId, WorkerUpdate,
 };
-
-/// The first protocol version that has shards.
-const SINCE: u8 = 5;
 
 /// The local and the coordinator's side of a member's shards.
 #[derive(Debug, Default)]
@@ -129,13 +126,9 @@ impl Feature for Shards {
         Topic("muster.shards")
     }
 
-    fn since(&self) -> u8 {
-        SINCE
-    }
-
     fn handle_request(
         &mut self,
-        offer: OfferId,
+        sender: &Sender,
         body: &[u8],
         cx: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>> {
@@ -168,11 +161,10 @@ impl Feature for Shards {
                 let table = self.active_table(cx);
                 table.map(|table| table.list(&query, from, cx.now))
             }
-            Some(Request::Watch { since }) if self.on_watch(offer, since, cx) => return None,
-            Some(Request::InUse) => {
-                Shards::on_in_use(cx);
-                Some(Response::Done)
+            Some(Request::Watch { since }) if self.on_watch(sender.offer, since, cx) => {
+                return None;
             }
+            Some(Request::InUse) => Some(Response::Done),
             Some(Request::HandOver { reservations }) => {
                 self.inherit(reservations, cx.now);
                 Some(Response::Done)

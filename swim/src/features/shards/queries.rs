@@ -79,17 +79,13 @@ impl Shards {
             return;
         };
         let (found, answer) = (pending.found.take(), pending.answer.take());
-        let old = response
-            .as_ref()
-            .err()
-            .and_then(|of| cx.old_coordinator(of));
         let result = match (response, answer, &pending.query) {
             (Ok(Response::Listed { answer, next }), ..) => match (merge(found, answer), next) {
                 (ShardAnswer::Table(table), Some(next)) => {
                     pending.found = Some((table, next));
                     return self.send_query(ticket, cx);
                 }
-                (answer, _) if pending.with_failures && cx.member_before_failures().is_none() => {
+                (answer, _) if pending.with_failures => {
                     pending.answer = Some((answer, 0));
                     return self.send_query(ticket, cx);
                 }
@@ -126,10 +122,10 @@ impl Shards {
             (Ok(Response::NoSuchShard { count }), _, &ShardQuery::Shard(_, shard)) => {
                 Err(ShardError::NoSuchShard { shard, count })
             }
-            _ if old.is_none() && cx.now.since(pending.since) < COORDINATOR_TIMEOUT => {
+            _ if cx.now.since(pending.since) < COORDINATOR_TIMEOUT => {
                 return self.timers.set(Timer::Query(ticket), cx.now + RETRY);
             }
-            _ => Err(old.map_or(ShardError::NoCoordinator, ShardError::TooOld)),
+            _ => Err(ShardError::NoCoordinator),
         };
         self.queries.remove(&ticket);
         self.answers.push_back((ticket, result));

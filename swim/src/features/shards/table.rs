@@ -28,8 +28,6 @@ pub(super) struct Table {
     pub(super) last_change: u64,
     /// The pending long polls, each with the last change that it has seen.
     pub(super) watchers: PendingPolls<()>,
-    /// The voter configuration that was last notified that there are workers, and when.
-    pub(super) announced: Option<(u32, Time)>,
 }
 
 impl Table {
@@ -42,7 +40,6 @@ impl Table {
             is_complete: false,
             last_change: 0,
             watchers: PendingPolls::default(),
-            announced: None,
         }
     }
 

@@ -1,14 +1,13 @@
-//! The public methods about keys and protocol versions.
+//! The public methods about keys.
 
 use crate::agreement::Ticket;
 use crate::base::Time;
 use crate::members::Name;
 use crate::node::Node;
-use crate::protocol::versions;
-use crate::runtime::{KeyChange, KeyTicket, VoterProtocol};
+use crate::runtime::{KeyChange, KeyTicket};
 use crate::wire::encryption::{Keyring, Plaintext};
 
-/// Keys and protocol versions.
+/// Keys.
 impl Node {
     /// Sets the keyring, or removes it. Call this at startup and when the key file changes.
     ///
@@ -91,43 +90,5 @@ impl Node {
     pub fn handle_keys_kept(&mut self, ticket: KeyTicket, done: bool, now: Time) {
         self.enter(now);
         step!(self.keys.handle_stored(ticket, done));
-    }
-
-    /// The newest protocol version that this node supports. See the example of [`VoterProtocol`].
-    pub fn protocol(&self) -> u8 {
-        versions::own(&self.shared.config)
-    }
-
-    /// The protocol version of each voter, as far as it is known. See the example of
-    /// [`VoterProtocol`].
-    pub fn speakers(&self) -> Vec<VoterProtocol> {
-        self.versions
-            .list(&self.replica, &self.around(self.shared.now))
-    }
-
-    /// Whether the current instance of some voter has never been queried. See the example of
-    /// [`Node::ask_protocols`].
-    pub fn has_new_voters(&self) -> bool {
-        self.versions
-            .has_new_voters(&self.replica, &self.around(self.shared.now))
-    }
-
-    /// Queries each voter's protocol version, once per instance. Answered by
-    /// [`Action::Answered`](crate::Action) with an [`Answer::Protocols`](crate::Answer::Protocols).
-    ///
-    /// ```
-    /// # use muster_swim::doctest::*;
-    /// # let (mut node, mut now) = founder()?;
-    /// use muster_swim::{Action, Answer};
-    ///
-    /// assert!(!node.has_new_voters(), "it votes alone");
-    /// let ticket = node.ask_protocols(now);
-    /// let answer = Answer::Protocols(node.speakers());
-    /// assert_eq!(node.poll_action(), Some(Action::Answered { ticket, answer }));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn ask_protocols(&mut self, now: Time) -> Ticket {
-        self.enter(now);
-        step!(self.versions.ask())
     }
 }

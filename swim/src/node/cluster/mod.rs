@@ -4,6 +4,7 @@ mod agreed;
 mod joining;
 mod keys;
 mod members;
+mod releases;
 mod this_member;
 
 pub use members::RingPlace;

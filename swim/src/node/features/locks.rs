@@ -204,7 +204,7 @@ impl Node {
     }
 
     /// Records why the holder with this token is about to give up its lock. For ten minutes, the
-    /// waiters on its member then yield to all others. It requires a coordinator of release 0.4.
+    /// waiters on its member then yield to all others.
     pub fn fail_lock(
         &mut self,
         name: Name,
@@ -240,7 +240,7 @@ impl Node {
 
     /// Defers every [proposed failover](Node::propose_failover) of a lock for this time, whoever
     /// holds it. Zero ends the pause. It fails with [`LockError::Free`] if the lock is neither held
-    /// nor awaited, and requires voters of release 0.5.
+    /// nor awaited.
     ///
     /// ```
     /// # use muster_swim::doctest::*;
@@ -280,8 +280,7 @@ impl Node {
     /// Asks the holder with this token to release its lock, and revokes it after `timeout`. The
     /// next holder is a waiter on `to`, or by default preferably on another member.
     ///
-    /// It fails with [`LockError::Stale`] also if there is no such waiter, and requires a
-    /// coordinator of release 0.4.
+    /// It fails with [`LockError::Stale`] also if there is no such waiter.
     pub fn move_lock(
         &mut self,
         (name, token): (Name, Token),
@@ -357,9 +356,9 @@ impl Node {
         self.features.get::<Locks>().is_drained()
     }
 
-    /// This member or the coordinator, if it is too old for failures, moves and drained locks.
-    pub fn member_without_moves(&mut self, now: Time) -> Option<Name> {
-        self.on_leases(now, |_: &mut Locks, cx| cx.member_before_failures())
+    /// Always `None`, because all supported releases know failures, moves and drained locks.
+    pub fn member_without_moves(&mut self, _now: Time) -> Option<Name> {
+        None
     }
 
     /// The next answer to a list, publish or revoke request. See the example of

@@ -46,6 +46,6 @@ impl Node {
         &mut self,
         command: impl FnOnce(&mut F, &mut feature::FeatureContext<'_>) -> T,
     ) -> T {
-        step!(self.features.command(command, &self.versions))
+        step!(self.features.command(command))
     }
 }

@@ -129,17 +129,11 @@ fn an_invalid_request_is_refused_and_changes_nothing() {
 
 #[test]
 fn ended_apps_are_evicted_oldest_first_and_running_ones_never() {
-    // Without a manifest, all apps must fit into the record.
-    let config = crate::Config {
-        protocol: 4,
-        ..crate::Config::lan()
-    };
-    let mut node = TestNode::with(config, super::harness::identity("me", 1, 100));
+    let mut node = TestNode::new();
     let names: Vec<String> = (0..limits::APPS).map(|n| format!("app{n}")).collect();
     for name in &names {
         node.attach(name).expect("there is room");
     }
-    assert_eq!(node.attach("one-more"), Err(AppError::TooMany));
     node.end("app5", None, EXITED).expect("it runs");
     node.end("app2", None, Ending::Lost).expect("it runs");
     node.events();
@@ -153,8 +147,8 @@ fn ended_apps_are_evicted_oldest_first_and_running_ones_never() {
     );
     // The app is running again, so there is no ended app left to evict.
     node.attach("app2").expect("it ended");
-    assert_eq!(node.attach("one-more"), Err(AppError::TooMany));
-    assert_eq!(node.node.apps().len(), limits::APPS);
+    node.attach("one-more").expect("the manifest has room");
+    assert_eq!(node.node.apps().len(), limits::APPS + 1);
 }
 
 #[test]

@@ -95,7 +95,28 @@ pub(super) fn start_catch_up(
     };
     if node.node.replica.cluster_tag() != view_header.lineage {
         // The meeting comes first.
-        connect(node);
+        let meeting = connect(node);
+        let generations = (0..10).chain([u32::MAX]).map(|generation| Lineage {
+            generation,
+            ..LINEAGE
+        });
+        let theirs = crate::wire::Introduction {
+            name: name(from.name),
+            position: crate::wire::Position {
+                instance: Instance(from.instance),
+                view_header,
+                configuration: 1,
+                coordinator: None,
+            },
+            addr: from.addr,
+            lineage: generations
+                .into_iter()
+                .find(|of| LineageTag::of(*of) == view_header.lineage),
+            is_to_seed: false,
+            knows_address: true,
+            is_deserted: false,
+        };
+        node.read(meeting, &Frame::Meet(Box::new(theirs)));
     }
     let stream = connect(node);
     let asked = node.frames(stream).0.pop().expect("it asks");

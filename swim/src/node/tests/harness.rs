@@ -13,8 +13,8 @@ use crate::runtime::{
     DeadCause, Effect, Event, EventKind, RemovedCause, ToDetection, UnreachableCause,
     WitnessRequest,
 };
-use crate::wire::checks::{owned_frame, owned_update};
-use crate::wire::{ClusterId, Frame, FrameReader, Greeting, Message, Refusal, Update, decode};
+use crate::wire::checks::{owned_frame, owned_update, welcome};
+use crate::wire::{ClusterId, Frame, FrameReader, Greeting, Message, Update, decode};
 
 /// A datagram that the node sent.
 #[derive(Clone, Debug, PartialEq)]
@@ -35,6 +35,7 @@ pub(super) struct TestNode {
     pub(super) events: Vec<Event>,
     /// Why the node stopped.
     pub(super) stop: Option<Stop>,
+    pub(super) answer_to_greetings: Frame,
 }
 
 pub(super) fn cluster() -> ClusterId {
@@ -88,6 +89,7 @@ impl TestNode {
             actions: vec![],
             events: vec![],
             stop: None,
+            answer_to_greetings: welcome(),
         }
     }
 
@@ -175,9 +177,8 @@ impl TestNode {
             self.events.push(event);
         }
         self.node.check_invariants();
-        // The scripted peers answer as an earlier release does. The scenarios test the entrance.
         for stream in greeted {
-            self.read(stream, &Frame::Refuse(Refusal::Instance));
+            self.read(stream, &self.answer_to_greetings.clone());
         }
         result
     }

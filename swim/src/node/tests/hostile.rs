@@ -10,18 +10,13 @@ use super::{claim, ms, secs};
 use crate::base::{Config, Time, limits};
 use crate::history::View;
 use crate::members::{Incarnation, Instance, Status};
-use crate::node::{Node, PersistentState, StreamEnd, StreamId};
+use crate::node::{Node, PersistentState, StreamEnd};
 use crate::wire::{CoordinatorMessage, CoordinatorRequest, Frame, Message, Refusal, Update};
-
-fn open(node: &mut TestNode, from: SocketAddr) -> StreamId {
-    let stream = node.call(|node, now| node.handle_stream_accepted(from, now));
-    stream.expect("there is room")
-}
 
 /// Receives this frame on a new stream. Returns the response, and whether the stream was closed.
 fn response_to(node: &mut TestNode, from: SocketAddr, frame: &Frame) -> (Vec<Frame>, bool) {
     node.actions();
-    let stream = open(node, from);
+    let stream = node.accept_from(from);
     node.read(stream, frame);
     let answer = node.frames(stream);
     if !answer.1 {

@@ -124,7 +124,9 @@ fn a_call_to_a_member_with_too_many_callers_is_not_done() {
 #[test]
 fn the_oldest_unauthenticated_stream_is_evicted() {
     let mut node = TestNode::new();
-    let streams: Vec<_> = (0..=limits::STRANGERS).map(|_| node.accept()).collect();
+    let streams: Vec<_> = (0..=limits::STRANGERS)
+        .map(|_| node.accept_silent(address(99)))
+        .collect();
     assert_eq!(node.frames(streams[0]), (vec![], true));
     assert_eq!(node.frames(streams[1]), (vec![], false));
     assert_eq!(node.node.stats().dropped.busy, 1);

@@ -58,9 +58,12 @@ impl Monkey {
             } => self.answer(*back, *with, updates),
             Step::Accept => {
                 let from = address(99);
-                let _ = self
+                if let Some(stream) = self
                     .harness
-                    .call(|node, now| node.handle_stream_accepted(from, now));
+                    .call(|node, now| node.handle_stream_accepted(from, now))
+                {
+                    self.harness.greet(stream);
+                }
             }
             Step::Read {
                 stream,

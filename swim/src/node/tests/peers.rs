@@ -53,7 +53,7 @@ impl Peer {
             addr: self.addr,
             instance: Instance(self.instance),
             incarnation: Incarnation(self.incarnation),
-            tags: Tags::default(),
+            tags: Tags::of_protocol(crate::limits::PROTOCOL),
             voter: VoterId::NEVER,
             returns: 0,
             apps: Apps::default(),
@@ -159,11 +159,28 @@ impl TestNode {
         self.call(|node, now| node.handle_stream_data(stream, &bytes, now));
     }
 
-    /// Accepts an inbound stream.
+    /// Accepts an inbound stream, and its greeting.
     pub(super) fn accept(&mut self) -> StreamId {
-        let from = address(99);
+        self.accept_from(address(99))
+    }
+
+    pub(super) fn accept_from(&mut self, from: SocketAddr) -> StreamId {
+        let stream = self.accept_silent(from);
+        self.greet(stream);
+        stream
+    }
+
+    /// Accepts an inbound stream on which nothing has arrived yet.
+    pub(super) fn accept_silent(&mut self, from: SocketAddr) -> StreamId {
         self.call(|node, now| node.handle_stream_accepted(from, now))
             .expect("there is room")
+    }
+
+    /// Receives a greeting, and discards the answer.
+    pub(super) fn greet(&mut self, stream: StreamId) {
+        let before = self.actions.len();
+        self.read(stream, &wire::checks::greeting(&name("test")));
+        self.actions.truncate(before);
     }
 
     /// Reports that an outbound stream has connected.
@@ -308,6 +325,7 @@ impl Network {
         };
         self.streams.insert((at, stream), (other, theirs));
         self.streams.insert((other, theirs), (at, stream));
+        self.nodes[other].greet(theirs);
         self.nodes[at].connected(stream);
     }
 

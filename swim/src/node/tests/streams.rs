@@ -103,7 +103,7 @@ fn a_stream_ping_is_answered_for_this_instance_only() {
 #[test]
 fn a_stream_without_progress_is_closed() {
     let mut node = TestNode::new();
-    let stranger = node.accept();
+    let stranger = node.accept_silent(super::harness::address(99));
     node.wait(limits::STRANGER - ms(1));
     node.call(|node, now| node.handle_stream_data(stranger, &[0], now));
     assert_eq!(node.frames(stranger), (vec![], false));

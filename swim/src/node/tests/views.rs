@@ -452,7 +452,16 @@ fn of_another_history(family: u64, founder: &str, members: &[&Peer]) -> Roster {
 /// A seed leads the node to the cluster of this roster.
 fn meet_cluster(node: &mut TestNode, roster: Roster) {
     let (tag, at) = (LineageTag::of(roster.head.lineage), peer("a", 11).addr);
-    node.send(Input::Met(Encounter::with_earlier_release(tag, at, true)));
+    node.send(Input::Met(Encounter {
+        tag,
+        lineage: roster.head.lineage,
+        addr: at,
+        is_asked: true,
+        is_own_seed: true,
+        has_quorum: false,
+        is_deserted: false,
+        shares_address: true,
+    }));
     node.send(Input::Roster(Box::new((roster, None))));
 }
 

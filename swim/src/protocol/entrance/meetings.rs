@@ -11,7 +11,7 @@ use crate::base::{Role, StreamId, Time};
 use crate::protocol::participation::Seeds;
 use crate::runtime::{Action, Affiliation, Change, Context, StreamEvent};
 use crate::wire::rates::RateKey;
-use crate::wire::{self, Frame, FrameKind, Introduction, LineageTag};
+use crate::wire::{Frame, FrameKind, Introduction, LineageTag};
 
 /// This node starts at most `MOST` meetings in this time, and one of each kind with one cluster.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -21,7 +21,7 @@ const MOST: usize = 8;
 pub(super) struct Meetings {
     /// Each with whether it might lead to a merge, which no other meeting may hold up.
     recent: Vec<(Time, LineageTag, bool)>,
-    open: BTreeMap<StreamId, (LineageTag, SocketAddr)>,
+    open: BTreeMap<StreamId, SocketAddr>,
 }
 
 impl Meetings {
@@ -45,15 +45,8 @@ impl Meetings {
             return;
         }
         self.recent.push((cx.now, tag, may_merge));
-        if !wire::greets(cx.config) {
-            return cx.emit(ToReplica::Met(Encounter::with_earlier_release(
-                tag,
-                at,
-                seeds.name(at, cx.now),
-            )));
-        }
         let stream = cx.connect(at, Role::Meeting);
-        self.open.extend(stream.map(|stream| (stream, (tag, at))));
+        self.open.extend(stream.map(|stream| (stream, at)));
     }
 
     pub(super) fn on_introduction(
@@ -71,7 +64,7 @@ impl Meetings {
         if !peer.is_some_and(|peer| cx.may_ask(RateKey::Requests(peer.ip()))) {
             return cx.streams().reject(stream);
         }
-        let addr = self.open.get(&stream).map_or(theirs.addr, |(_, at)| *at);
+        let addr = self.open.get(&stream).map_or(theirs.addr, |at| *at);
         if role == Role::Inbound {
             introduce(stream, addr, seeds, cx);
         }
@@ -101,7 +94,7 @@ impl Meetings {
         }
         cx.emit(ToReplica::Met(Encounter {
             tag: LineageTag::of(lineage),
-            lineage: Some(lineage),
+            lineage,
             addr,
             is_asked,
             is_own_seed: seeds.name(addr, cx.now),
@@ -121,19 +114,11 @@ impl Entrance {
         seeds: &Seeds,
         cx: &mut Context<'_>,
     ) {
-        let Some(&(tag, at)) = self.meetings.open.get(&stream) else {
+        let Some(&at) = self.meetings.open.get(&stream) else {
             return;
         };
         match event {
             StreamEvent::Connected | StreamEvent::KeyRejected => {}
-            StreamEvent::Ready if cx.transport().affiliation(stream) == Affiliation::Unstated => {
-                cx.emit(ToReplica::Met(Encounter::with_earlier_release(
-                    tag,
-                    at,
-                    seeds.name(at, cx.now),
-                )));
-                cx.streams().close(stream);
-            }
             StreamEvent::Ready => introduce(stream, at, seeds, cx),
             StreamEvent::Frame(_) => cx.streams().reject(stream),
             StreamEvent::Closed(_) => drop(self.meetings.open.remove(&stream)),

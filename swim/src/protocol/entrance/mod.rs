@@ -4,25 +4,55 @@
 //! member, from another process at another address, only has that member probed.
 
 mod meetings;
+mod rules;
 mod streams;
+mod unsupported;
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use self::meetings::Meetings;
+use self::rules::{DatagramFacts, DatagramRuling, Relation};
+use self::unsupported::UnsupportedPeers;
 use super::participation::Seeds;
-use crate::agreement::Input as ToReplica;
-use crate::members::{Instance, Record};
+use crate::agreement::{Input as ToReplica, NodeState};
+use crate::members::{Instance, Name, Record};
 use crate::runtime::{Context, ToDetection, inbound};
-use crate::wire::{Datagram, DropReason, Header, Message};
+use crate::wire::{CoordinatorMessage, Datagram, DropReason, Header, Message};
 pub(crate) use streams::Passage;
 
-/// The part of a node that keeps other clusters out.
+/// The part of a node that keeps other clusters and unsupported releases out.
 #[derive(Debug, Default)]
 pub(crate) struct Entrance {
     meetings: Meetings,
+    unsupported: UnsupportedPeers,
 }
 
 impl Entrance {
+    pub(crate) fn unsupported_peers(&self, cx: &NodeState<'_>) -> Vec<(IpAddr, Option<Name>)> {
+        let peers = self.unsupported.current(cx);
+        peers.map(|of| (of.addr.ip(), of.name.clone())).collect()
+    }
+
+    /// Whether a datagram is refused for the release of its sender (design: Releases).
+    fn is_unsupported(&mut self, datagram: &Datagram<'_>, cx: &Context<'_>) -> bool {
+        let header = &datagram.header;
+        if !self.unsupported.is_empty() {
+            self.unsupported.forget_past(&cx.around());
+            // Gossip must not make this node a member of a cluster whose streams it has refused.
+            let is_admitted = cx.agreed.admitted_instance(&cx.me.name) == Some(cx.me.instance);
+            if !is_admitted && cx.members.get(header.from).is_none() {
+                return true;
+            }
+        }
+        matches!(
+            datagram.message,
+            Message::Call(_) | Message::Coordinator(CoordinatorMessage::Consensus { .. })
+        ) && cx.members.get(header.from).is_some_and(|held| {
+            let record = &held.statement.record;
+            record.instance == header.instance && record.tags.show_unsupported_release()
+        })
+    }
+
     pub(crate) fn check_datagram(
         &mut self,
         datagram: &Datagram<'_>,
@@ -30,30 +60,41 @@ impl Entrance {
         seeds: &Seeds,
         cx: &mut Context<'_>,
     ) -> Result<(), DropReason> {
+        if self.is_unsupported(datagram, cx) {
+            return Err(DropReason::Version);
+        }
         let header = &datagram.header;
-        let (theirs, ours) = (header.view_header.lineage, cx.agreed.cluster_tag());
+        let theirs = header.view_header.lineage;
+        let relation = Relation::between(cx.agreed.cluster_tag(), theirs);
         let target = target_of(&datagram.message);
         let knows_me = target == Some(cx.me.instance);
         let must_meet = target.is_some() || cx.agreed.may_be_restored();
-        if theirs == ours && !knows_me && may_be_copy(header, must_meet, cx) {
-            cx.emit(ToReplica::Sighted(from, header.view_header, None));
-            if must_meet {
-                self.meetings.start((theirs, from), false, seeds, cx);
-            }
-            return Err(DropReason::Unexpected);
-        }
-        if theirs != ours && !theirs.is_none() {
-            // Members that are joining must not tie each other to a cluster that may be gone.
-            if header.view_header.history().is_none() {
-                return Err(DropReason::Unexpected);
-            }
-            let is_known = is_known(header.from, header.instance, cx);
-            if !(ours.is_none() && (knows_me || is_known || seeds.name(from, cx.now))) {
+        // The usual datagram needs no lookup.
+        let is_known = relation != Relation::Same && is_known(header.from, header.instance, cx);
+        let facts = DatagramFacts {
+            is_joining: header.view_header.history().is_none(),
+            is_acquainted: relation == Relation::Same
+                || knows_me
+                || is_known
+                || seeds.name(from, cx.now),
+            may_be_copy: !knows_me && may_be_copy(header, must_meet, cx),
+        };
+        match rules::on_datagram(relation, facts) {
+            DatagramRuling::Pass => {}
+            DatagramRuling::Join => cx.emit(ToReplica::Expect(theirs)),
+            DatagramRuling::Drop => return Err(DropReason::Unexpected),
+            DatagramRuling::Meet => {
                 let at = inbound::stream_address(header, from, cx.members);
                 self.meetings.start((theirs, at), is_known, seeds, cx);
                 return Err(DropReason::Unexpected);
             }
-            cx.emit(ToReplica::Expect(theirs));
+            DatagramRuling::Doubt => {
+                cx.emit(ToReplica::Sighted(from, header.view_header, None));
+                if must_meet {
+                    self.meetings.start((theirs, from), false, seeds, cx);
+                }
+                return Err(DropReason::Unexpected);
+            }
         }
         match is_namesake((header.from, header.instance), |of| of.addr == from, cx) {
             true => Err(DropReason::Unexpected),

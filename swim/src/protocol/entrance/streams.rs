@@ -1,10 +1,11 @@
 //! The check of streams. Each begins with a greeting and its answer, which tie it to one cluster.
 //! The request follows the greeting immediately, unless it would disclose something.
 
+use super::rules::{self, Relation, StreamRuling, WelcomeFacts};
 use super::{Entrance, is_namesake};
 use crate::agreement::Input as ToReplica;
 use crate::base::{Role, StreamId};
-use crate::members::{Instance, RecordRef};
+use crate::members::{Instance, Name, RecordRef};
 use crate::protocol::participation::Seeds;
 use crate::runtime::{Affiliation, Context};
 use crate::wire::{self, CallMessage, DropReason, Frame, Greeting, Refusal, ViewHeader};
@@ -18,6 +19,8 @@ pub(crate) enum Passage {
     Ready,
     /// The peer belongs to another cluster.
     Refusal,
+    /// The peer's release is too old, so the stream must be closed.
+    Unsupported,
 }
 
 impl Entrance {
@@ -63,6 +66,9 @@ impl Entrance {
             {
                 return Passage::Nothing;
             }
+            Affiliation::Unstated if role == Role::Inbound && wire::greets(cx.config) => {
+                return self.on_ungreeted(stream, frame, cx);
+            }
             Affiliation::Unstated => true,
             // A link carries nothing of the cluster, so it may outlast a formation or a merge.
             Affiliation::Cluster(tag) => {
@@ -76,8 +82,7 @@ impl Entrance {
             return Passage::Nothing;
         }
         let may_pass = if let Frame::Ack { view_header, .. } = frame {
-            let theirs = view_header.lineage;
-            theirs == ours || theirs.is_none() || ours.is_none()
+            Relation::between(ours, view_header.lineage).allows(true)
         } else {
             // These change nothing: cuts and rosters name their history, which the replica checks.
             is_ours
@@ -95,6 +100,40 @@ impl Entrance {
             return Passage::Nothing;
         }
         check_name(stream, frame, cx)
+    }
+
+    /// Only an unsupported release sends a request without a greeting. It may monitor this member,
+    /// which it would otherwise accuse.
+    fn on_ungreeted(
+        &mut self,
+        stream: StreamId,
+        frame: &Frame<RecordRef<'_>>,
+        cx: &mut Context<'_>,
+    ) -> Passage {
+        let name = if let Frame::WhoHas { name, .. } = frame {
+            Some(name.clone())
+        } else if let Frame::Pull { record, .. } = frame {
+            Some(record.name.to_name())
+        } else {
+            sender(frame).and_then(|(name, _)| Name::new(name).ok())
+        };
+        if name.is_some() {
+            self.note_unsupported(stream, name, cx);
+        }
+        if matches!(frame, Frame::Ping { .. } | Frame::Link { .. }) {
+            return check_name(stream, frame, cx);
+        }
+        // Those releases take a stream that only closes for a sign of release 0.1, and carry on.
+        cx.stats.dropped.count(DropReason::Version);
+        cx.streams().refuse(stream, Refusal::Full);
+        Passage::Nothing
+    }
+
+    fn note_unsupported(&mut self, stream: StreamId, name: Option<Name>, cx: &Context<'_>) {
+        if let Some(peer) = cx.transport().peer(stream) {
+            self.unsupported.forget_past(&cx.around());
+            self.unsupported.add(peer, name, &cx.around());
+        }
     }
 
     fn on_answer(
@@ -119,44 +158,48 @@ impl Entrance {
         ) = (frame, cx.transport().peer(stream))
         else {
             cx.streams().affiliate(stream, Affiliation::Unstated);
-            let is_earlier_release = matches!(frame, Frame::Refuse(Refusal::Instance));
-            return if is_earlier_release {
-                proceeds
-            } else {
-                Passage::Frame
+            if !matches!(frame, Frame::Refuse(Refusal::Instance)) {
+                return Passage::Frame;
+            }
+            self.note_unsupported(stream, None, cx);
+            return match matches!(role, Role::Probe(_) | Role::NameCheck | Role::LinkOut) {
+                true => proceeds,
+                false => Passage::Unsupported,
             };
         };
         let view_header = position.view_header;
-        let (theirs, ours) = (view_header.lineage, cx.agreed.cluster_tag());
-        let may_join = role == Role::Seed || !view_header.history().is_none();
-        let is_same = theirs == ours || theirs.is_none() || ours.is_none() && may_join;
-        // The peer may have merged meanwhile, but has yet to join.
-        let is_meeting = role == Role::Meeting || role == Role::CatchUp && cx.agreed.has_met(peer);
-        let is_copy = role == Role::Seed && cx.agreed.is_copy(position, &cx.around());
         cx.emit(ToReplica::Sighted(
             peer,
             view_header,
             Some(position.configuration),
         ));
-        let has_diverged = cx.agreed.has_diverged(position);
-        if is_accepted && is_same && !has_diverged && !is_meeting && !is_copy {
+        let facts = WelcomeFacts {
+            is_refused: !is_accepted,
+            is_joining: view_header.history().is_none(),
+            is_copy: role == Role::Seed && cx.agreed.is_copy(position, &cx.around()),
+            has_diverged: cx.agreed.has_diverged(position),
+            was_met: cx.agreed.has_met(peer),
+        };
+        let relation = Relation::between(cx.agreed.cluster_tag(), view_header.lineage);
+        let ruling = rules::on_welcome(role, relation, facts);
+        if ruling == StreamRuling::Accept {
             accept(stream, view_header, cx);
             return proceeds;
         }
         cx.streams().affiliate(stream, Affiliation::Foreign);
-        if role == Role::Meeting || role == Role::CatchUp && !has_diverged {
+        if ruling == StreamRuling::Visit {
             return proceeds;
         }
         cx.streams().meet_under_key_of(stream);
-        self.meetings.start((theirs, peer), false, seeds, cx);
-        if matches!(role, Role::Seed | Role::Pull) {
-            return Passage::Refusal;
-        }
-        // The answer to a probe shows whether its target has merged, or has been replaced.
-        if !matches!(role, Role::Probe(_)) {
+        self.meetings
+            .start((view_header.lineage, peer), false, seeds, cx);
+        if ruling == StreamRuling::Drop {
             cx.streams().drop_for(stream, DropReason::Unexpected);
         }
-        Passage::Nothing
+        match ruling == StreamRuling::Refuse {
+            true => Passage::Refusal,
+            false => Passage::Nothing,
+        }
     }
 }
 
@@ -183,7 +226,7 @@ fn answer_greeting(stream: StreamId, frame: &Frame<RecordRef<'_>>, cx: &mut Cont
         return false;
     };
     let ours = cx.agreed.cluster_tag();
-    let is_accepted = theirs == ours || theirs.is_none() || ours.is_none() && is_to_seed;
+    let is_accepted = Relation::between(ours, theirs).allows(is_to_seed);
     let affiliation = if is_accepted {
         if ours.is_none() {
             cx.emit(ToReplica::Expect(theirs));

@@ -20,11 +20,8 @@ use smallvec::SmallVec;
 
 use crate::base::{Role, StreamEnd, StreamId, Time, limits};
 use crate::members::{Instance, Name, Record};
-use crate::protocol::versions::Versions;
-use crate::runtime::{
-    Context, Endpoints, LinkBreak, Recheck, StreamEvent, ToDetection, ToLinks, Transport,
-};
-use crate::wire::{Frame, FrameKind, Refusal};
+use crate::runtime::{Context, Endpoints, LinkBreak, StreamEvent, ToDetection, ToLinks, Transport};
+use crate::wire::{Frame, Refusal};
 pub use info::{LinkInfo, LinkState};
 
 /// The pause before a broken link is opened again. It doubles with each break.
@@ -103,9 +100,9 @@ impl Links {
         all.map(info).collect()
     }
 
-    pub(crate) fn handle(&mut self, input: ToLinks, versions: &Versions, cx: &mut Context<'_>) {
+    pub(crate) fn handle(&mut self, input: ToLinks, cx: &mut Context<'_>) {
         if cx.config.parts.links {
-            self.send_endpoints(versions, cx);
+            self.send_endpoints(cx);
             if matches!(input, ToLinks::Tend) {
                 self.tend(cx);
             }
@@ -292,8 +289,8 @@ impl Links {
         }
     }
 
-    /// Sends the endpoints on links between voters, once the peer is known to understand them.
-    fn send_endpoints(&mut self, versions: &Versions, cx: &mut Context<'_>) {
+    /// Sends the endpoints on links between voters.
+    fn send_endpoints(&mut self, cx: &mut Context<'_>) {
         let agreed = cx.agreed;
         let is_due = |name: &Name, link: &Link| {
             !link.sent_endpoints
@@ -301,17 +298,8 @@ impl Links {
                 && agreed.voter_names().any(|voter| voter == name)
         };
         let links = self.outgoing.iter_mut().chain(&mut self.incoming);
-        for (name, link) in links.filter(|(name, link)| agreed.votes() && is_due(name, link)) {
-            if versions.has_new_voters(agreed, &cx.around()) {
-                return cx.emit(Recheck::Unknown);
-            }
-            let version = versions
-                .of(name)
-                .map_or(0, usize::from)
-                .min(cx.config.protocol);
-            if let Some(stream) = link
-                .stream
-                .filter(|_| version >= FrameKind::LinkEnd.since())
+        for (_, link) in links.filter(|(name, link)| agreed.votes() && is_due(name, link)) {
+            if let Some(stream) = link.stream
                 && let Some(Endpoints { own, other }) = cx.transport().endpoints(stream)
             {
                 cx.streams().send(stream, &Frame::LinkEnd { own, other });

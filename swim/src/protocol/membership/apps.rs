@@ -15,8 +15,8 @@ use crate::agreement::{Replica, VisibleState};
 use crate::base::Token;
 use crate::history::Verdict;
 use crate::members::{
-    AppChange, AppError, AppHealth, Apps, Attachment, Ending, Instance, MANIFESTS_SINCE, MemberId,
-    Name, Record, ServiceError,
+    AppChange, AppError, AppHealth, Apps, Attachment, Ending, Instance, MemberId, Name, Record,
+    ServiceError,
 };
 use crate::runtime::{AppDownCause, Change, EventKind, MemberInfo, State};
 
@@ -39,9 +39,8 @@ impl Membership {
         if !self.stays(cx) {
             return Err(AppError::Leaving);
         }
-        let may_overflow = cx.config.protocol >= MANIFESTS_SINCE;
         let mut draft = self.local_apps.clone();
-        let attachment = draft.attach(app, (health, note), may_overflow)?;
+        let attachment = draft.attach(app, (health, note))?;
         self.publish_apps(draft, cx)
             .map_err(|_| AppError::TooLarge)?;
         Ok(attachment)
@@ -55,9 +54,6 @@ impl Membership {
     ) -> Result<Attachment, ServiceError> {
         if !self.stays(cx) {
             return Err(AppError::Leaving.into());
-        }
-        if cx.config.protocol < MANIFESTS_SINCE {
-            return Err(ServiceError::Protocol);
         }
         let mut draft = self.local_apps.clone();
         let attachment = draft.attach_service(app, registration)?;

@@ -8,7 +8,7 @@ use super::{Context, Membership, Timer, apps, notify_catalog, notify_coordinator
 use crate::agreement::Input as ToReplica;
 use crate::base::Lifecycle;
 use crate::members::{
-    Apps, Incarnation, Instance, Intent, Name, Profile, Rank, Record, Statement, Status, Tags,
+    Apps, Incarnation, Instance, Intent, Name, Rank, Record, Statement, Status, Tags,
 };
 use crate::runtime::{
     AppDownCause, Change, EventKind, Priority, RemovedCause, ToDetection, ToParticipation,
@@ -52,7 +52,7 @@ impl Membership {
         };
         let profile = cx.agreed.coordinator().profile(cx.config, intent);
         let tags = tags.with_profile(profile.clone());
-        let is_displaced = tags.profile().is_none() && Profile::agrees(cx.config);
+        let is_displaced = tags.profile().is_none();
         cx.emit(ToReplica::DisplacedProfile(
             profile.filter(|_| is_displaced),
         ));

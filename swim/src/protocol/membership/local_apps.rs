@@ -93,14 +93,13 @@ impl LocalEndpoint {
 }
 
 impl LocalApps {
-    /// Attaches an app without a port. With `may_overflow`, it need not fit into the record.
+    /// Attaches an app without a port. It need not fit into the record.
     pub(super) fn attach(
         &mut self,
         name: &str,
         (health, note): (AppHealth, &str),
-        may_overflow: bool,
     ) -> Result<Attachment, AppError> {
-        let attachment = self.add(name, (health, note), may_overflow)?;
+        let attachment = self.add(name, (health, note))?;
         self.free_slots(|app| app == name);
         if self.apps.is_unrecorded(name) {
             self.take_slot(name, None);
@@ -115,7 +114,7 @@ impl LocalApps {
     ) -> Result<Attachment, ServiceError> {
         registration.service.check()?;
         check_note(&registration.note)?;
-        let attachment = self.add(name, (AppHealth::Failing, ""), true)?;
+        let attachment = self.add(name, (AppHealth::Failing, ""))?;
         let endpoint = LocalEndpoint {
             service: Arc::new(registration.service.clone()),
             check: registration.check.map(CheckState::new),
@@ -289,7 +288,6 @@ impl LocalApps {
         &mut self,
         name: &str,
         (health, note): (AppHealth, &str),
-        may_overflow: bool,
     ) -> Result<Attachment, AppError> {
         if self.is_up(name) {
             return Err(AppError::Attached(name.to_owned()));
@@ -306,7 +304,7 @@ impl LocalApps {
         match self.put_in_record(name, &app) {
             // The caller can try again without the note, which older members then prefer.
             Err(AppError::TooLarge) if !note.is_empty() => return Err(AppError::TooLarge),
-            Err(AppError::TooMany | AppError::TooLarge) if may_overflow => {
+            Err(AppError::TooMany | AppError::TooLarge) => {
                 self.apps = self.apps.with_unrecorded(name, app)?;
             }
             result => result?,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::name::Claim;
 use super::{Participation, Timer};
-use crate::agreement::{Input as ToReplica, SETTLED};
+use crate::agreement::SETTLED;
 use crate::base::{Lifecycle, Time};
 use crate::history::VoterId;
 use crate::members::{Member, Name, Status};
@@ -87,14 +87,10 @@ impl Participation {
             return;
         };
         let waited = cx.now.since(since);
-        let must_lead = cx.agreed.voter().must_keep_leading(cx.agreed, &cx.around());
-        if must_lead {
-            cx.emit(ToReplica::PrepareHandover);
-        }
         let may_return = self.departure.retires_until.is_none();
         let may_probe = may_return && waited < cx.config.leave_timeout / 2;
         let awaits_successor = may_probe && self.probe_successors(cx);
-        let is_busy = waited < needed || must_lead || awaits_successor || self.departure.hands_over;
+        let is_busy = waited < needed || awaits_successor || self.departure.hands_over;
         if is_busy && waited < cx.config.leave_timeout {
             return self.set_timer(Timer::Leave, cx.now + POLL);
         }

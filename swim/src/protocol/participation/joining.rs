@@ -263,6 +263,11 @@ impl Participation {
         cx.emit(ToSync::PullOn(stream));
     }
 
+    /// Closes a stream to a peer whose release is too old, which is the error if that is a seed.
+    pub(crate) fn end_with_unsupported(&mut self, stream: StreamId, cx: &mut Context<'_>) {
+        self.end_attempt(stream, Outcome::Failed(SeedError::Earlier), cx);
+    }
+
     pub(super) fn end_attempt(&mut self, stream: StreamId, outcome: Outcome, cx: &mut Context<'_>) {
         if let Some(attempt) = self.attempts.get_mut(&stream) {
             attempt.outcome = Some(outcome);
@@ -282,13 +287,6 @@ impl Participation {
             (None, PullEnd::Complete) => Outcome::Joined,
             (None, PullEnd::Myself) => Outcome::Myself,
             (None, PullEnd::Refused(refusal)) => Outcome::Failed(refusal.into()),
-            // The first release closes the stream when it is asked for a name.
-            (None, PullEnd::Broken(StreamEnd::Closed)) if attempt.asks_name => {
-                if self.skip_name_check() {
-                    return self.set_timer(Timer::Seed(attempt.seed), cx.now);
-                }
-                Outcome::Failed(SeedError::Earlier)
-            }
             (None, PullEnd::Broken(StreamEnd::Refused)) => Outcome::Failed(SeedError::Refused),
             (None, PullEnd::Broken(StreamEnd::Failed)) if attempt.was_ready => {
                 Outcome::Failed(SeedError::Stalled)

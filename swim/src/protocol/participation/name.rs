@@ -129,15 +129,6 @@ impl Participation {
         }
     }
 
-    /// A seed cannot say who has the name. Returns whether to join regardless. A node that lost its
-    /// name does not: three processes of one name would take it from each other in turn.
-    pub(super) fn skip_name_check(&mut self) -> bool {
-        if !self.insists && self.claim == Claim::Open {
-            self.claim = Claim::Own;
-        }
-        !self.insists
-    }
-
     /// The check is an ordinary stream probe, which does not reveal who asks.
     pub(super) fn on_name_check(
         &mut self,

@@ -76,10 +76,9 @@ pub enum SeedError {
          set --advertise to an address that it can reach, or use --bind [::] on both"
     )]
     NoWayBack,
-    /// Its release cannot check whether this node's name is in use.
+    /// Its release is too old to be in one cluster with this node.
     #[error(
-        "it runs an earlier release, which cannot check whether this member's name is in use: \
-         upgrade it, or restart this member to take over the name"
+        "it runs a release before 0.5, which this one does not support: upgrade it to 0.5 first"
     )]
     Earlier,
     /// It belongs to another cluster.

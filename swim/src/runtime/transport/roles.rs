@@ -32,7 +32,6 @@ impl Role {
             Role::LinkOut => &[Kind::Linked, Kind::Unlink, Kind::LinkEnd, Kind::Refuse],
             Role::LinkIn => &[Kind::Unlink, Kind::LinkEnd],
             Role::KeyOffer(_) => &[Kind::Keys, Kind::KeysHeld],
-            Role::Version => &[Kind::Speaks],
             Role::CallsOut => &[Kind::Call, Kind::Refuse],
             Role::CallsIn => &[Kind::Call],
         };
@@ -45,8 +44,6 @@ impl Role {
             limits::KEY_TIMEOUT.max(slowest_answer)
         } else if self == Role::NameCheck {
             limits::HOLDER_TIMEOUT
-        } else if self == Role::Version {
-            limits::HOLDER_TIMEOUT.max(slowest_answer)
         } else {
             limits::STREAM_IDLE.max(slowest_answer * 2)
         }

@@ -134,35 +134,29 @@ fn an_app_keeps_its_ledger_and_its_pins_over_many_restarts() {
 
 #[test]
 fn a_read_waits_for_the_grace_period_if_the_app_does_not_return() {
-    for protocol in [4, 5] {
-        let (mut cluster, pids) = agreed_with(2, 12, |at| {
-            let mut launch = Launch::numbered(at);
-            launch.config.protocol = if at == 0 { protocol } else { 5 };
-            launch
-        });
-        let mut worker = Worker::start(&mut cluster, pids[5], 2);
-        write(
-            &mut cluster,
-            pids[5],
-            NewLedger {
-                name: worker.first.member.clone(),
-                ..new(b"its own", 2)
-            },
-        )
-        .expect("all are there");
-        worker.stop_agent(&mut cluster, Stop::Graceful);
-        let stopped = cluster.now();
-        cluster.run_for(secs(1));
-        let listed = left(&mut cluster, pids[0]);
-        assert!(
-            listed.len() == 1 && listed[0].id.attachment.0 == 0,
-            "only the member's own: {listed:?}"
-        );
-        let body = read(&mut cluster, pids[0], &exactly(&worker.first));
-        assert_eq!(body, Ok(b"job 1".to_vec()), "protocol {protocol}");
-        let waited = cluster.now().since(stopped);
-        assert!((secs(9)..secs(11)).contains(&waited), "{waited:?}");
-    }
+    let (mut cluster, pids) = agreed_with(2, 12, Launch::numbered);
+    let mut worker = Worker::start(&mut cluster, pids[5], 2);
+    write(
+        &mut cluster,
+        pids[5],
+        NewLedger {
+            name: worker.first.member.clone(),
+            ..new(b"its own", 2)
+        },
+    )
+    .expect("all are there");
+    worker.stop_agent(&mut cluster, Stop::Graceful);
+    let stopped = cluster.now();
+    cluster.run_for(secs(1));
+    let listed = left(&mut cluster, pids[0]);
+    assert!(
+        listed.len() == 1 && listed[0].id.attachment.0 == 0,
+        "only the member's own: {listed:?}"
+    );
+    let body = read(&mut cluster, pids[0], &exactly(&worker.first));
+    assert_eq!(body, Ok(b"job 1".to_vec()));
+    let waited = cluster.now().since(stopped);
+    assert!((secs(9)..secs(11)).contains(&waited), "{waited:?}");
 }
 
 #[test]
@@ -309,12 +303,7 @@ fn an_interrupted_claim_neither_loses_nor_duplicates_the_ledger() {
 fn exactly_one_of_the_app_and_a_taker_wins() {
     let (mut app_wins, mut taker_wins) = (0, 0);
     for seed in seeds(0..12) {
-        let is_old = |at: usize| seed % 3 == 0 && at % 3 == 1;
-        let (mut cluster, mut pids) = agreed_with(seed, 12, |at| {
-            let mut launch = Launch::numbered(at);
-            launch.config.protocol = if is_old(at) { 4 } else { 5 };
-            launch
-        });
+        let (mut cluster, mut pids) = agreed_with(seed, 12, Launch::numbered);
         for round in 0..10 {
             let context = format!("seed {seed}, round {round}");
             let mut worker = Worker::start(&mut cluster, pids[11], 2);
@@ -372,27 +361,4 @@ fn exactly_one_of_the_app_and_a_taker_wins() {
         cluster.check();
     }
     assert!(app_wins > 0 && taker_wins > 0, "{app_wins} to {taker_wins}");
-}
-
-#[test]
-fn one_holder_of_this_release_is_enough() {
-    for old_holders in [1, 2] {
-        let (mut cluster, pids) = agreed_with(8, 3, |at| {
-            let mut launch = Launch::numbered(at);
-            launch.config.protocol = if at < old_holders { 4 } else { 5 };
-            launch
-        });
-        let mut worker = Worker::start(&mut cluster, pids[2], 2);
-        worker.stop_agent(&mut cluster, Stop::Graceful);
-        // What a client of an agent of release 0.2 knows.
-        worker.history.is_replicated = false;
-        cluster.run_for(secs(1));
-        let is_listed = !left(&mut cluster, pids[0]).is_empty();
-        worker.restart_agent(&mut cluster);
-        let is_closed = worker.write(&mut cluster, b"job 2") == Err(LedgerError::Closed);
-        assert_eq!((is_listed, is_closed), (old_holders == 2, old_holders == 2));
-        worker.die(&mut cluster);
-        let expected = if is_closed { "job 1" } else { "job 2" };
-        assert_eq!(take_over(&mut cluster, pids[0]), [expected]);
-    }
 }

@@ -1,12 +1,12 @@
 //! Locks survive a restart of their holder's agent.
 
-use muster_swim::sim::{Cluster, Condition, Launch, Pid};
+use muster_swim::sim::{Cluster, Condition, Pid};
 use muster_swim::{LockError, LockId, LockSecret, LockUpdate, LostCause, Time, Token};
 
 use super::programs::Programs;
 use super::{new, next_news, read_for, until_held};
 use crate::support::*;
-use crate::verdicts::{agreed, agreed_with, coordinator};
+use crate::verdicts::{agreed, coordinator};
 
 /// What the holder of a resumable lock knows.
 struct Holder {
@@ -179,22 +179,6 @@ fn a_member_that_leaves_permanently_keeps_no_lock() {
         next_news(&mut cluster, at, lock, 100),
         Some(LockUpdate::Lost { lock, cause })
     );
-}
-
-#[test]
-fn with_a_voter_of_release_0_2_the_lock_is_lost() {
-    let (mut cluster, pids) = agreed_with(1, 3, |at| {
-        let mut launch = Launch::numbered(at);
-        if at == 1 {
-            launch.config.protocol = 4;
-        }
-        launch
-    });
-    let holder = acquire(&mut cluster, pids[2]);
-    stop(&mut cluster, pids[2], true);
-    let again = cluster.restart(pids[2]);
-    let news = resume(&mut cluster, again, &holder);
-    assert!(matches!(news, Some(LockUpdate::Lost { .. })), "{news:?}");
 }
 
 /// Checks mutual exclusion while agents restart at every point of a renewal, and before, during and

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use muster_swim::sim::{Cluster, Launch, Pid};
 use muster_swim::{
-    Deferral, Failure, FailureKind, LockAnswer, LockError, LockId, LockOptions, LockUpdate, Tags,
-    Token, WaiterStanding, limits,
+    Deferral, Failure, FailureKind, LockAnswer, LockError, LockId, LockOptions, Tags, Token,
+    WaiterStanding, limits,
 };
 
-use super::{ask, leads, new, next_news, read_for, until_held};
+use super::{ask, leads, new, read_for, until_held};
 use crate::support::*;
 use crate::verdicts::{agreed, agreed_with, coordinator};
 
@@ -308,33 +308,4 @@ fn a_coordinator_whose_tags_hide_its_version_gets_the_priorities() {
     }));
     (1..3).for_each(|at| race.wait(at, &priority(at as i16)));
     assert_eq!(race.release(0), Some(2));
-}
-
-#[test]
-fn voters_of_release_0_4_refuse_priorities_and_pauses_and_never_see_an_ineligible_waiter() {
-    let mut race = Race::of(agreed_with(1, 3, |at| {
-        let mut launch = Launch::numbered(at);
-        if at == 0 {
-            launch.config.protocol = 6;
-        }
-        launch
-    }));
-    let too_old = LockError::TooOld(Launch::numbered(0).name);
-    assert_eq!(race.pause(HOUR), Err(too_old.clone()));
-    let lock = race
-        .cluster
-        .lock_with(race.pids[1], new(None), &priority(1), 1)
-        .unwrap();
-    let refused = next_news(&mut race.cluster, race.pids[1], lock, 100);
-    assert_eq!(
-        refused,
-        Some(LockUpdate::Refused {
-            lock,
-            error: too_old
-        })
-    );
-    let mut options = ineligible();
-    options.priority = 0;
-    race.wait(1, &options);
-    assert_eq!(race.release(0), None);
 }

@@ -191,26 +191,6 @@ fn a_drain_stops_no_holder_for_a_program_that_does_not_wait() {
 }
 
 #[test]
-fn a_coordinator_of_release_0_3_is_named_and_still_grants_locks() {
-    let (mut cluster, pids) = agreed_with(1, 3, |at| {
-        let mut launch = Launch::numbered(at);
-        if at == 0 {
-            launch.config.protocol = 5;
-        }
-        launch
-    });
-    cluster.drain_locks(pids[1]);
-    let id = cluster.lock(pids[1], new(None)).expect("there is room");
-    let token = until_held(&mut cluster, pids[1], id, 5_000).expect("it is free");
-    let ticket = cluster.move_lock(pids[1], (leads(), token), None, secs(1));
-    let too_old = LockError::TooOld(Launch::numbered(0).name);
-    assert_eq!(
-        cluster.take_lock_answer(pids[1], ticket),
-        Some(Err(too_old))
-    );
-}
-
-#[test]
 fn no_member_ever_lists_two_holders() {
     type Fault = fn(&mut Race);
     let faults: [Fault; 4] = [

@@ -23,16 +23,6 @@ fn recover_alone(cluster: &mut Cluster, pid: Pid) {
     }
 }
 
-/// Starts a member that forms its own cluster and grants the lock, and joins it to `seed`.
-fn merge_a_younger_cluster(cluster: &mut Cluster, seed: Pid) -> Token {
-    let alone = cluster.launch(Launch::numbered(20));
-    let token = token(cluster, alone);
-    let addr = cluster.launched(seed).addr.to_string();
-    cluster.join(alone, &[addr]);
-    must(cluster, secs(30), "all agree", Cluster::is_unanimous);
-    token
-}
-
 #[test]
 fn tokens_increase_after_a_merge_and_held_locks_stay_held() {
     for seed in seeds(0..10) {
@@ -56,28 +46,6 @@ fn tokens_increase_after_a_merge_and_held_locks_stay_held() {
         assert!(token(&mut cluster, pids[2]) > before, "seed {seed}");
         cluster.check();
     }
-}
-
-#[test]
-fn epochs_are_skipped_only_when_no_member_of_an_earlier_release_is_left() {
-    let (mut cluster, pids) = agreed_with(1, 4, |at| {
-        let mut launch = if at == 3 {
-            non_voting(at)
-        } else {
-            Launch::numbered(at)
-        };
-        if at == 3 {
-            launch.config.protocol = 5;
-        }
-        launch
-    });
-    cluster.run_for(secs(60));
-    let before = merge_a_younger_cluster(&mut cluster, pids[1]);
-    cluster.run_for(secs(10));
-    assert!(token(&mut cluster, pids[2]) < before);
-    cluster.crash(pids[3]);
-    cluster.run_for(secs(10));
-    assert!(token(&mut cluster, pids[2]) > before);
 }
 
 #[test]

@@ -5,17 +5,9 @@ use std::time::Duration;
 use muster_swim::Config;
 use muster_swim::sim::{Bandwidth, Burst, Dice, Faults, Keeping, Latency, Quantiles};
 
-use super::regressions::{REGRESSIONS, SINGLE_RELEASE_REGRESSIONS};
+use super::regressions::REGRESSIONS;
 use crate::locks::programs::Programs;
 use crate::support::*;
-
-/// For a mixed cluster, the generator that decides which processes use the protocol of release 0.1.
-pub(super) fn earlier(seed: u64) -> Option<Dice> {
-    let mut kept = REGRESSIONS[..SINGLE_RELEASE_REGRESSIONS].iter();
-    let mut dice = Dice::of_topic(seed, "releases");
-    let mixed = dice.chance(0.25) && !kept.any(|(kept, _)| *kept == seed);
-    mixed.then_some(dice)
-}
 
 /// Draws link faults. Every field is always drawn, in this order, so that seeds keep their meaning.
 pub(super) fn faults(dice: &mut Dice) -> Faults {

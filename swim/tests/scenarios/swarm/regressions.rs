@@ -239,6 +239,3 @@ pub(super) const REGRESSIONS: &[(u64, &str)] = &[
 
 /// The first this many seeds only reproduce their bugs without encryption.
 pub(super) const UNENCRYPTED_REGRESSIONS: usize = 27;
-
-/// The first this many seeds only reproduce their bugs without mixed releases.
-pub(super) const SINGLE_RELEASE_REGRESSIONS: usize = 32;

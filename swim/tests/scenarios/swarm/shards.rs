@@ -1,7 +1,7 @@
 //! Shard groups under random faults.
 
+use muster_swim::Name;
 use muster_swim::sim::{Cluster, Condition, Dice, Pid};
-use muster_swim::{Name, limits};
 
 use super::regressions::REGRESSIONS;
 use crate::shards::worker;
@@ -16,12 +16,9 @@ pub(super) struct Churn {
     workers: Workers,
 }
 
-/// The members that run, and whose release has shards.
+/// The members that run.
 fn hosts(cluster: &Cluster) -> Vec<Pid> {
-    let is_host = |pid: &Pid| {
-        *cluster.condition(*pid) == Condition::Running
-            && cluster.node(*pid).protocol() == limits::PROTOCOL
-    };
+    let is_host = |pid: &Pid| *cluster.condition(*pid) == Condition::Running;
     cluster.up().into_iter().filter(is_host).collect()
 }
 

@@ -87,7 +87,12 @@ fn check_of(problem: &OpenProblem, me: &str) -> Option<&'static str> {
     match &*problem.what {
         "storage-failed" => None,
         "app-failing" if problem.members == [me] => None,
-        "quorum-lost" | "cannot-join" | "forming" | "not-admitted" | "conflict" => Some("cluster"),
+        "quorum-lost"
+        | "cannot-join"
+        | "forming"
+        | "not-admitted"
+        | "conflict"
+        | "unsupported-release" => Some("cluster"),
         "fault-tolerance" => Some("voters"),
         what if what.starts_with("members-") => Some("members"),
         _ => Some("work"),

@@ -518,3 +518,19 @@ fn a_grant_that_is_shorter_than_a_round_trip_causes_no_flood_of_requests() {
     cluster.loses = Box::new(|_, _, _| false);
     cluster.elect();
 }
+
+#[test]
+fn a_grant_whose_time_is_not_stored_gives_no_lease() {
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.elect();
+    let end = cluster.now + 2 * LEASE;
+    while cluster.now < end {
+        for packet in &mut cluster.packets {
+            let (message, mut trailer) = ConsensusMessage::read(&packet.message).unwrap();
+            trailer.is_stored = false;
+            packet.message = message.write(trailer);
+        }
+        cluster.step();
+    }
+    assert!(!cluster.leads(leader));
+}

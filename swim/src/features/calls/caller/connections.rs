@@ -14,7 +14,7 @@ const RETRY: Duration = Duration::from_millis(20);
 /// The maximum of that delay.
 const RETRY_MAX: Duration = Duration::from_secs(1);
 
-/// A member that closes this many streams without sending anything does not support calls.
+/// After this many closed streams, the calls to a member of an unsupported release fail.
 const MAX_SILENT_CLOSES: u32 = 3;
 
 impl Calls {
@@ -149,9 +149,11 @@ impl Calls {
         };
         let closed_silently =
             matches!(connection.stage, Stage::Opening(_)) && end == StreamEnd::Closed;
-        // A member with a profile knows calls. It closes a stream whose greeting is too slow.
-        let may_be_earlier = cx.record(&name).is_none_or(|of| of.tags.predate_profiles());
-        if closed_silently && may_be_earlier && connection.fails + 1 >= MAX_SILENT_CLOSES {
+        // Any other member closes a stream whose greeting is too slow.
+        let is_unsupported = cx
+            .record(&name)
+            .is_some_and(|of| of.tags.show_unsupported_release());
+        if closed_silently && is_unsupported && connection.fails + 1 >= MAX_SILENT_CLOSES {
             connection.stage = Stage::Down;
             for number in std::mem::take(&mut connection.numbers) {
                 self.finish(number, CallOutcome::NotDone(NotDone::Earlier), cx);

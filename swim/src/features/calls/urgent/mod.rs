@@ -15,7 +15,7 @@ use super::callee::{CallerId, SILENT_CALLERS};
 use super::{CallContext, CallOutcome, Calls, NotDone, OfferId};
 use crate::base::{Time, limits};
 use crate::members::{Member, Name, NameHash};
-use crate::runtime::{ToFeatures, Urgency};
+use crate::runtime::{Sender, ToFeatures, Urgency};
 use crate::wire::{CallPart, Message, PartKind, Route};
 use parts::Incomplete;
 
@@ -288,8 +288,12 @@ impl Calls {
         if self.urgent.serving.len() >= limits::CALLERS {
             self.urgent.serving.pop_first();
         }
+        let from = Sender {
+            member: request.caller.0.clone(),
+            offer: id,
+        };
         self.urgent.serving.insert(id, request);
-        cx.emit(ToFeatures::Requested(feature, id, body));
+        cx.emit(ToFeatures::Requested(feature, from, body));
     }
 
     /// Sends a feature's response, if the request arrived in datagrams. Otherwise returns it.
@@ -341,7 +345,7 @@ fn answered(body: Vec<u8>) -> CallOutcome {
 }
 
 fn takes_datagrams(member: &Member) -> bool {
-    !member.statement.record.tags.predate_profiles()
+    !member.statement.record.tags.show_unsupported_release()
 }
 
 /// Where to send datagrams for another member, if it understands them.

@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use super::{name, requester};
 use crate::agreement::LockLimits;
+use crate::base::OfferId;
 use crate::base::{Config, LockTiming, Time, limits};
 use crate::features::feature::fixture::Fixture;
+use crate::features::feature::{Feature, decode};
 use crate::features::leases::{Leading, LeaseContext};
 use crate::features::locks::handover::Part;
 use crate::features::locks::message::{
@@ -15,6 +17,7 @@ use crate::features::locks::pages::Form;
 use crate::features::locks::{Locks, LostCause, Token};
 use crate::history::Epoch;
 use crate::members::Instance;
+use crate::runtime::Sender;
 
 const EPOCH: Epoch = Epoch(1_767_225_601);
 
@@ -65,7 +68,7 @@ impl Coordinator {
 
     fn want(&mut self, from: Requester) -> Response {
         let wants = vec![want()];
-        self.ask(Request::Want { from, wants })
+        self.ask(wanting(from, false, wants))
     }
 
     /// Advances the time, and returns whether another member can then acquire the lock.
@@ -131,7 +134,7 @@ fn a_claim_is_kept_while_the_previous_coordinator_may_have_renewed_it() {
     coordinator.former_until = coordinator.now + Duration::from_secs(6);
     let (from, token) = (requester(), Some(Token(7)));
     let wants = vec![Want { token, ..want() }];
-    assert_eq!(held(&coordinator.ask(Request::Want { from, wants })), token);
+    assert_eq!(held(&coordinator.ask(wanting(from, false, wants))), token);
     assert!(!coordinator.other_has_it(Duration::from_secs(5)));
     assert!(coordinator.other_has_it(Duration::from_secs(1)));
 }
@@ -179,7 +182,7 @@ fn a_new_coordinator_learns_how_long_a_lock_was_held() {
         held_ms: 3_600_000,
         ..want()
     }];
-    let stands = coordinator.ask(Request::Want { from, wants });
+    let stands = coordinator.ask(wanting(from, false, wants));
     assert_eq!(held(&stands), token);
     coordinator.now += Duration::from_secs(1);
     let from = requester();
@@ -234,10 +237,7 @@ fn a_lock_is_vacant_while_its_waiters_do_not_get_it() {
         let vacant = |of: &Coordinator| of.locks.vacant(of.now);
         held(&coordinator.want(requester())).expect("it is free");
         let (from, wants) = (other.clone(), vec![want()]);
-        coordinator.ask(match is_drained {
-            true => Request::WantDrained { from, wants },
-            false => Request::Want { from, wants },
-        });
+        coordinator.ask(wanting(from, is_drained, wants));
         assert_eq!(vacant(&coordinator), [], "it is held");
         let table = coordinator.locks.table.as_mut().expect("it leads");
         table.end(&name("broker"), LostCause::Taken, coordinator.now);
@@ -294,5 +294,51 @@ fn a_handover_counts_only_with_all_its_parts() {
             is_free,
             "{parts:?}"
         );
+    }
+}
+
+fn wanting(from: Requester, is_drained: bool, wants: Vec<Want>) -> Request {
+    let wants = wants
+        .into_iter()
+        .map(|of| (of, Default::default()))
+        .collect();
+    Request::Want {
+        from,
+        is_drained,
+        wants,
+    }
+}
+
+fn sender(member: &str) -> Sender {
+    Sender {
+        member: name(member),
+        offer: OfferId(1),
+    }
+}
+
+#[test]
+fn an_unknown_request_and_one_in_the_name_of_another_member_are_invalid() {
+    let mut coordinator = Coordinator::new();
+    let invalid = Some(Response::Refused(Refusal::Invalid));
+    let unknown = coordinator.does(|locks, cx| locks.handle_request(&sender("m3"), &[127], cx));
+    assert_eq!(decode(&unknown.unwrap()), invalid);
+    let request = wanting(requester(), false, vec![want()]);
+    let foreign = coordinator.does(|locks, cx| locks.on_message(&sender("m4"), request, cx));
+    assert_eq!(decode(&foreign.unwrap()), invalid);
+}
+
+#[test]
+fn the_short_requests_of_release_0_5_acquire_a_lock_and_keep_their_drain() {
+    use crate::features::locks::previous_release::ShortRequest;
+    for is_drained in [false, true] {
+        let (from, wants) = (requester(), vec![want()]);
+        let request = match is_drained {
+            true => ShortRequest::WantDrained { from, wants },
+            false => ShortRequest::Want { from, wants },
+        };
+        let response =
+            Coordinator::new().does(|locks, cx| locks.on_short_request(&sender("m3"), request, cx));
+        let response = decode(&response.unwrap()).unwrap();
+        assert_eq!(held(&response).is_none(), is_drained);
     }
 }

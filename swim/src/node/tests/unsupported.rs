@@ -1,0 +1,121 @@
+//! Peers of a release before 0.5. `tests/compat/upgrade` tests the real ones.
+
+use super::harness::{TestNode, identity};
+use super::peers::peer;
+use super::{name, secs};
+use crate::members::{Instance, Record, Tags};
+use crate::wire::{CallPart, Frame, Message, PartKind, Refusal, Route, Update};
+use crate::{Config, PersistentState, SeedError, VoterKey};
+
+#[test]
+fn a_request_without_a_greeting_is_refused_and_its_sender_is_named_until_it_is_upgraded() {
+    let (mut node, old) = (TestNode::new(), peer("old", 11));
+    let pull = Frame::Pull {
+        cluster: name("test"),
+        record: old.record(),
+        buckets: vec![0],
+    };
+    let stream = node.accept_silent(old.addr);
+    node.read(stream, &pull);
+    assert_eq!(
+        node.frames(stream),
+        (vec![Frame::Refuse(Refusal::Full)], true)
+    );
+    assert_eq!(node.state("old"), "none");
+    assert_eq!(
+        node.node.unsupported_peers(node.now),
+        [(old.addr.ip(), Some(name("old")))]
+    );
+
+    let stream = node.accept_from(old.addr);
+    node.read(stream, &pull);
+    assert_eq!(node.state("old"), "alive");
+    assert_eq!(node.node.unsupported_peers(node.now), []);
+}
+
+#[test]
+fn an_unsupported_seed_is_reported_and_its_gossip_is_dropped() {
+    let (mut node, old) = (TestNode::new(), peer("old", 11));
+    node.answer_to_greetings = Frame::Refuse(Refusal::Instance);
+    let seeds = ["old:7946".to_owned()];
+    node.call(|node, now| node.join(&seeds, now)).unwrap();
+    node.call(|node, now| node.handle_resolved(&seeds[0], &[old.addr], now));
+    let (stream, _) = node.connects()[0];
+    node.connected(stream);
+    assert_eq!(node.node.seeds()[0].last_error, Some(SeedError::Earlier));
+    assert_eq!(
+        node.node.unsupported_peers(node.now),
+        [(old.addr.ip(), None)]
+    );
+    node.receive(&old, Message::Gossip, &[Update::Record(old.record())]);
+    assert_eq!(node.state("old"), "none");
+    assert_eq!(node.node.unsupported_peers(node.now + secs(100)), []);
+}
+
+#[test]
+fn an_unsupported_member_may_probe_but_not_call() {
+    let (mut node, old) = (TestNode::new(), peer("old", 11));
+    let record = Record {
+        tags: Tags::of_protocol(6),
+        ..old.record()
+    };
+    node.receive(&peer("a", 12), Message::Gossip, &[Update::Record(record)]);
+    let (seq, target) = (5, Instance(100));
+    node.receive(&old, Message::Ping { seq, target }, &[]);
+    assert!(node.messages_to(old.addr).contains(&Message::Ack { seq }));
+    let stream = node.accept_silent(old.addr);
+    node.read(
+        stream,
+        &Frame::Ping {
+            cluster: name("test"),
+            target,
+            seq,
+        },
+    );
+    assert!(matches!(node.frames(stream).0[..], [Frame::Ack { .. }]));
+
+    let part = CallPart {
+        route: Route::Direct,
+        kind: PartKind::Renewal(name("muster.locks")),
+        session: Instance(1),
+        number: 1,
+        hash: [0; 8],
+        index: 0,
+        count: 1,
+        bytes: Vec::new(),
+    };
+    node.receive(&old, Message::Call(Box::new(part)), &[]);
+    assert_eq!(node.node.stats().dropped.version, 1);
+}
+
+#[test]
+fn the_version_query_of_release_0_5_is_answered() {
+    let mut node = TestNode::new();
+    let speaks = |protocol| Frame::Speaks {
+        cluster: name("test"),
+        protocol,
+    };
+    let stream = node.accept();
+    node.read(stream, &speaks(7));
+    assert_eq!(node.frames(stream).0, [speaks(crate::limits::PROTOCOL)]);
+}
+
+#[test]
+fn the_coordinator_admits_only_members_of_a_supported_release() {
+    for (protocol, is_admitted) in [(6, false), (7, true)] {
+        let memory = PersistentState::volatile(VoterKey::from_seed(&[7; 32]));
+        let mut node = TestNode::with_memory(Config::lan(), identity("me", 1, 100), memory);
+        node.wait(secs(1));
+        let other = peer("other", 11);
+        let record = Record {
+            tags: Tags::of_protocol(protocol),
+            ..other.record()
+        };
+        node.receive(&other, Message::Gossip, &[Update::Record(record)]);
+        node.wait_among(&[&other], secs(5));
+        assert_eq!(
+            node.node.member("other").unwrap().verdict.is_some(),
+            is_admitted
+        );
+    }
+}
