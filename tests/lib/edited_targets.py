@@ -8,6 +8,6 @@ edited: list[Path] = [Path(path).resolve() for path in sys.argv[1:] if path.ends
 for package in json.load(sys.stdin)["packages"]:
     for target in package["targets"]:
         kind, root = target["kind"][0], Path(target["src_path"]).resolve()
-        sources = root.parent if root.name == "main.rs" else root
-        if kind in ("test", "example") and any(path.is_relative_to(sources) for path in edited):
+        # Any file in the target's directory may be one of its modules.
+        if kind in ("test", "example") and any(path.is_relative_to(root.parent) for path in edited):
             print(f"--{kind}={target['name']}")

@@ -33,7 +33,7 @@ changed_tests() {
     echo "$filter"
 }
 
-# Builds the tests that `quick_tests` runs. Another test or example is built only if it has been edited, to lint it.
+# Builds the tests that `quick_tests` runs. Another test or example is built only after an edit in its directory, to lint it.
 build_quick() {
     local paths edited targets=(--lib --test=cli --test=corpus --test=tidy)
     TESTS_INCREMENTAL=$(realpath -m "$TARGET/debug/incremental")

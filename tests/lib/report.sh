@@ -39,7 +39,7 @@ durations() {
         step=$(basename "$log" .log)
         [ ! -e "$results/$step.times" ] || log=$results/$step.times
         sed -nE "s/\x1b\[[0-9;]*m//g
-            s/^ *(PASS|FAIL|TIMEOUT) \[ *([0-9.]+)s\].* ([^ ]+)$/\2 $step \3/p
+            s/^ *(PASS|FAIL|TIMEOUT) \[ *([0-9.]+)s\].* ([^ ]+ [^ ]+)$/\2 $step \3/p
             s/^([0-9.]+)s call +(.*)/\1 $step \2/p
             s/^(--- PASS:|--- FAIL:|PASSED) (.*) \(([0-9.]+) ?s\)$/\3 $step \2/p" "$log"
     done | sort -u

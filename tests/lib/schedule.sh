@@ -4,8 +4,11 @@
 # steps leave unused.
 readonly COMPUTING=(core lint scenarios doctests model)
 
-# These mostly wait for real processes, so two run at a time, the longest first. All other steps follow, one at a time.
+# These mostly wait for real processes, so two run at a time, the longest first.
 readonly WAITING=(agent go ui servers async slow conformance node python examples sanitizer ffi promises)
+
+# These follow one at a time, because other real processes could delay theirs. All remaining steps run last, and alone.
+readonly SENSITIVE=(cluster chaos)
 
 # Prints the names of the functions that install the tools of these steps.
 needs_of() { declare -F "${@/#/needs_}"; }
@@ -35,6 +38,8 @@ run_step() {
     local name=$1 start=$SECONDS status TIMEFORMAT='%0U + %0S' priority=()
     ! is_among "$name" "${COMPUTING[@]}" || priority=(nice -n 19)
     printf '%s\n' "$BUILD_STEP" "${ALL_STEPS[@]}" | sed -n "s/^$name:/==== $name: /p"
+    # The step counts as failed unless it reaches its end.
+    echo 1 >"$results/$name.status" && echo 0 >"$results/$name.seconds"
     { time "${priority[@]}" python3 tests/lib/supervise.py step tests/run --supervised-step "$@" 2>&1 </dev/null; } \
         2>"$results/$name.cpu" | tee "$results/$name.log" | sed -uE "/$PROGRESS/d; s/^/$name | /"
     status=${PIPESTATUS[0]}
@@ -63,6 +68,7 @@ run_steps() {
     take_steps "${WAITING[@]}" &
     take_steps "${WAITING[@]}"
     wait $!
-    for name in "${ALL_STEPS[@]%%:*}"; do is_among "$name" "${COMPUTING[@]}" || take_steps "$name"; done
+    take_steps "${SENSITIVE[@]}"
     wait
+    take_steps "${ALL_STEPS[@]%%:*}"
 }

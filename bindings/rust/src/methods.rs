@@ -284,7 +284,7 @@ methods! {
     /// Like `fail_lock`, for a failure that has `lasted` this long and may still pass. If the
     /// failover is deferred, nothing is recorded: keep the lock, and ask again in a second.
     [
-        r#"client.propose_failover("db", 17, &muster_client::shapes::Failure::stalled("hangs"), Default::default())"#
+        r#"client.propose_failover("jobs", 17, &muster_client::shapes::Failure::stalled("hangs"), Default::default())"#
     ]
     fn propose_failover(name: &str, token: u64, failure: &Failure, lasted: Duration) -> Failover {
         operations::propose_failover(name, token, failure, lasted)

@@ -84,7 +84,7 @@ fn an_immediate_restart_of_the_coordinator_does_not_delay_the_election() {
 /// undetected. The dead one may be the coordinator, its intended successor, or the third voter.
 #[test]
 fn a_graceful_stop_right_after_another_voter_died_keeps_the_quorum() {
-    for (seed, off) in seeds(0..24)
+    for (seed, off) in seeds_for_cases(0..24, 6)
         .into_iter()
         .flat_map(|seed| [(seed, false), (seed, true)])
     {

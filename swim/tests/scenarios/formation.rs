@@ -11,7 +11,7 @@ use crate::verdicts_under_faults::{all_but, voting};
 /// Three hosts have the same seed names. One is powered off, and another cannot resolve its name.
 #[test]
 fn a_cluster_forms_although_one_host_cannot_resolve_a_seed() {
-    for seed in seeds(0..20) {
+    for seed in seeds_for_cases(0..20, 6) {
         let mut cluster = Cluster::new(seed, options());
         let names = ["one:7946", "two:7946", "three:7946"];
         for (at, name) in names.into_iter().enumerate() {
@@ -68,7 +68,7 @@ fn three(seed: u64) -> (Cluster, Vec<Pid>) {
 
 #[test]
 fn hosts_with_one_list_of_seeds_form_one_cluster() {
-    for seed in seeds(0..30) {
+    for seed in seeds_for_cases(0..30, 4) {
         let count = [2, 3, 5, 7][seed as usize % 4];
         let mut cluster = Cluster::new(seed, options());
         let mut pids = Vec::new();
@@ -225,7 +225,7 @@ fn members_that_lost_their_storage_abandon_their_new_cluster() {
 
 #[test]
 fn any_two_voters_have_a_quorum_after_all_three_stopped_together() {
-    for seed in seeds(0..30) {
+    for seed in seeds_for_cases(0..30, 5) {
         let (mut cluster, pids) = three(seed);
         let known = cluster.last_view();
         for pid in &pids {
@@ -283,7 +283,7 @@ fn after_voters_stopped_one_by_one_the_last_is_needed() {
 
 #[test]
 fn the_slot_of_a_long_dead_voter_stays_reserved() {
-    for seed in seeds(0..10) {
+    for seed in seeds_for_cases(0..10, 3) {
         let (mut cluster, pids) = three(seed);
         let (away, dies) = (pids[seed as usize % 3], pids[(seed as usize + 1) % 3]);
         cluster.crash(away);
@@ -330,7 +330,7 @@ fn a_slot_goes_to_a_spare_when_its_owner_dies_and_not_when_it_restarts_quickly()
 
 #[test]
 fn a_voter_with_a_failed_disk_keeps_its_slot_if_there_is_no_spare() {
-    for seed in seeds(0..12) {
+    for seed in seeds_for_cases(0..12, 3) {
         let (mut cluster, pids) = three(seed);
         let bad = pids[seed as usize % 3];
         cluster.hang_disk(bad, true);

@@ -236,7 +236,7 @@ fn a_waiter_is_notified_when_the_coordinator_is_unreachable() {
 /// Its programs are notified first, and a lock that they release promptly goes to the next waiter.
 #[test]
 fn a_member_that_leaves_keeps_no_lock() {
-    for seed in seeds(0..12) {
+    for seed in seeds_for_cases(0..12, 6) {
         let (mut cluster, pids) = agreed(seed, 6);
         cluster.run_for(secs(5));
         let (leaver, successor) = (pids[seed as usize % 6], pids[(seed as usize + 1) % 6]);

@@ -167,7 +167,7 @@ fn a_newcomer_with_seeds_in_both_clusters_joins_one_and_is_no_bridge() {
 
 #[test]
 fn wiped_hosts_merge_back_only_once_a_seed_asks_for_it() {
-    for seed in seeds(0..10) {
+    for seed in seeds_for_cases(0..10, 2) {
         let (mut cluster, pids) = agreed(seed, 6);
         for pid in &pids[3..] {
             cluster.crash_host(*pid);
@@ -201,7 +201,7 @@ fn wiped_hosts_merge_back_only_once_a_seed_asks_for_it() {
 
 #[test]
 fn a_copy_of_a_voters_disk_takes_neither_its_name_nor_its_vote() {
-    for seed in seeds(0..6) {
+    for seed in seeds_for_cases(0..6, 3) {
         let mut jobs = Jobs::new(seed, 3, &ProtocolSettings::default());
         let at = seed as usize % 3;
         let (original, launch) = (jobs.pids[at], namesake(at).seed(address((at + 1) % 3)));
@@ -250,7 +250,7 @@ fn a_single_member_does_not_merge_into_a_cluster_that_uses_its_name() {
 
 #[test]
 fn a_cluster_that_was_started_from_copies_of_all_disks_stays_separate() {
-    for seed in seeds(0..6) {
+    for seed in seeds_for_cases(0..6, 3) {
         let (cluster, pids) = with_diverging_copies(seed, 3);
         let mut jobs = Jobs::on(cluster, pids);
         let (cluster, ours) = (&mut jobs.cluster, &jobs.pids);
@@ -286,7 +286,7 @@ fn a_cluster_that_was_started_from_copies_of_all_disks_stays_separate() {
 
 #[test]
 fn a_restored_sole_voter_that_has_decided_in_isolation_yields_to_the_quorum() {
-    for seed in seeds(0..24) {
+    for seed in seeds_for_cases(0..24, 4) {
         let has_seed = seed % 2 == 0;
         let (mut cluster, pids) = with_diverging_copies(seed, 1);
         let image = cluster.copy_disk(pids[0]);

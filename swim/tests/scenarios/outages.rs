@@ -69,7 +69,7 @@ fn the_presets_tolerate_their_own_outages() {
 
 #[test]
 fn a_dead_host_is_unreachable_early_and_loses_its_work_soon_after_the_tolerance() {
-    for seed in seeds(0..12) {
+    for seed in seeds_for_cases(0..12, 4) {
         let tolerance = [secs(2), secs(10)][seed as usize / 2 % 2];
         let mut jobs = Jobs::new(seed, 9, &tolerating(tolerance));
         let leader = jobs.coordinator();
@@ -98,7 +98,7 @@ fn a_dead_host_is_unreachable_early_and_loses_its_work_soon_after_the_tolerance(
 
 #[test]
 fn the_endpoint_of_a_flapping_host_is_unlisted_in_each_outage() {
-    for seed in seeds(0..8) {
+    for seed in seeds_for_cases(0..8, 2) {
         let (mut cluster, pids) = crate::services::serving(seed, [3, 20][seed as usize % 2]);
         let since = cluster.now();
         for limit in [2_200, 1_000, 1_000, 1_000, 1_000, 1_000].map(ms) {
@@ -163,7 +163,7 @@ fn a_single_observer_waits_for_the_whole_tolerance() {
 
 #[test]
 fn jobs_outlast_dropped_streams_a_broken_path_and_heavy_loss() {
-    for seed in seeds(0..18) {
+    for seed in seeds_for_cases(0..18, 3) {
         let mut jobs = Jobs::new(seed, 5, &ProtocolSettings::default());
         let leader = jobs.coordinator();
         let holder = jobs.others(leader)[0];
@@ -230,7 +230,7 @@ fn a_request_that_datagrams_have_overtaken_does_not_run_again() {
 /// The voters are restarted with the default while a lease of 12 s is outstanding.
 #[test]
 fn a_lowered_tolerance_does_not_cut_an_outstanding_lease_short() {
-    for seed in seeds(0..4) {
+    for seed in seeds_for_cases(0..4, 2) {
         let mut cluster = Cluster::new(seed, options());
         cluster.set_tolerance(tolerating(secs(10)));
         let voters = [1, 3][seed as usize % 2];
@@ -256,7 +256,7 @@ fn a_lowered_tolerance_does_not_cut_an_outstanding_lease_short() {
 
 #[test]
 fn voters_resume_when_their_disks_work_again() {
-    for seed in seeds(0..12) {
+    for seed in seeds_for_cases(0..12, 6) {
         let (mut cluster, pids) = agreed(seed, [1, 3, 7][seed as usize % 3]);
         let fault = [Cluster::hang_disk, Cluster::fill_disk][seed as usize / 3 % 2];
         pids.iter().for_each(|pid| fault(&mut cluster, *pid, true));

@@ -51,7 +51,8 @@ fn a_member_that_starts_without_a_quorum_reports_the_loss_and_the_return() {
 
 #[test]
 fn formation_joins_and_restarts_are_no_loss_of_the_quorum() {
-    for (seed, count) in std::iter::zip(seeds(0..24), [1, 3, 5, 8].into_iter().cycle()) {
+    for (seed, count) in std::iter::zip(seeds_for_cases(0..24, 8), [1, 3, 5, 8].into_iter().cycle())
+    {
         let mut cluster = Cluster::new(seed, options());
         cluster.grow(count, |at| {
             let mut launch = Launch::numbered(at);

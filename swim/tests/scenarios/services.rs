@@ -211,7 +211,7 @@ fn endpoints_go_with_the_verdict_on_their_host_and_with_a_permanent_leave() {
 
 #[test]
 fn a_member_that_returns_from_an_outage_starts_no_grace_period_for_what_it_has_missed() {
-    for seed in seeds(0..16) {
+    for seed in seeds_for_cases(0..16, 8) {
         let (mut cluster, pids) = serving(seed, 7);
         let set_away = [Cluster::set_frozen, Cluster::set_silent][seed as usize % 2];
         let stop = [Cluster::retire, Cluster::leave][seed as usize / 2 % 2];
@@ -233,7 +233,7 @@ fn a_member_that_returns_from_an_outage_starts_no_grace_period_for_what_it_has_m
 
 #[test]
 fn endpoints_outlive_their_agent_for_the_grace_period_only() {
-    for seed in seeds(0..6) {
+    for seed in seeds_for_cases(0..6, 2) {
         let (mut cluster, pids) = serving(seed, 7);
         [Cluster::leave, Cluster::crash][seed as usize % 2](&mut cluster, pids[1]);
         stays(&mut cluster, secs(3), "n1 n2");
@@ -286,7 +286,7 @@ fn clusters_in_conflict_neither_list_nor_call_each_others_members() {
 
 #[test]
 fn restarting_every_agent_in_turn_never_changes_a_list() {
-    for seed in seeds(0..12) {
+    for seed in seeds_for_cases(0..12, 3) {
         let (mut cluster, mut pids) = serving(seed, 5);
         for at in 0..pids.len() {
             [Cluster::leave, Cluster::crash][seed as usize % 2](&mut cluster, pids[at]);

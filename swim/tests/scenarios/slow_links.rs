@@ -9,7 +9,7 @@ use crate::verdicts::{agree, agreed};
 
 #[test]
 fn a_coordinator_is_replaced_only_if_the_others_are_much_faster() {
-    for seed in seeds(0..6) {
+    for seed in seeds_for_cases(0..6, 2) {
         for (own, all, is_replaced) in [(200, 0, true), (90, 0, false), (0, 200, false)] {
             let size = [3, 5][seed as usize % 2];
             let mut jobs = Jobs::new(seed, size, &ProtocolSettings::default());

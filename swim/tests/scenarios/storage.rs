@@ -47,7 +47,7 @@ fn non_voting_members_form_no_new_cluster_without_the_voters() {
 
 #[test]
 fn a_lone_survivor_recovers_the_quorum_and_removes_the_others() {
-    for seed in seeds(0..10) {
+    for seed in seeds_for_cases(0..10, 2) {
         let (mut cluster, pids) = agreed_with(seed, 3, Launch::numbered);
         let survivor = *cluster
             .dice()
@@ -88,7 +88,7 @@ fn a_lone_survivor_recovers_the_quorum_and_removes_the_others() {
 /// retains. In half of the runs it also restarts, and loads its old roster from disk.
 #[test]
 fn a_member_rejoins_after_all_voters_were_replaced() {
-    for seed in seeds(0..4) {
+    for seed in seeds_for_cases(0..4, 2) {
         let (mut cluster, pids) = agreed_with_three_voters(seed, 9);
         let away = all_but(&pids, &voting(&cluster, &pids))[0];
         cluster.partition(&[away]);

@@ -20,9 +20,14 @@ pub(crate) const HOUR: Duration = secs(3600);
 /// The first tenth of `range`, rounded up, or all of it with `MUSTER_SIM_FULL=1`. `MUSTER_SIM_SEED`
 /// overrides both. A seed that has once failed belongs outside the range, so that it always runs.
 pub(crate) fn seeds(range: Range<u64>) -> Vec<u64> {
+    seeds_for_cases(range, 1)
+}
+
+/// Like [`seeds`], for a test in which `seed % cases` selects the case. Each case gets a seed.
+pub(crate) fn seeds_for_cases(range: Range<u64>, cases: usize) -> Vec<u64> {
     let count = match setting::<u8>("MUSTER_SIM_FULL") {
         Some(1) => usize::MAX,
-        _ => range.clone().count().div_ceil(10),
+        _ => range.clone().count().div_ceil(10).max(cases),
     };
     requested_seeds().unwrap_or_else(|| range.take(count).collect())
 }

@@ -615,6 +615,13 @@ fn regression_seeds_pass() {
     }
 }
 
+#[test]
+fn the_seeds_that_detect_mutations_pass() {
+    for seed in [15, 28, 99] {
+        swarm(seed..seed + 1);
+    }
+}
+
 // Split into parts that run in parallel. `tests/simulation/swarm` runs more seeds. After a
 // change to the protocol logic in `swim`, run at least the first 2,000.
 

@@ -43,7 +43,7 @@ pub(crate) fn has_all_voters(cluster: &Cluster) -> bool {
 #[test]
 fn a_spare_votes_within_seconds_however_a_voter_goes() {
     let ways: [fn(&mut Cluster, Pid); 3] = [Cluster::leave, Cluster::crash, Cluster::retire];
-    for seed in seeds(0..12) {
+    for seed in seeds_for_cases(0..12, 4) {
         let (size, expected) = [(4, 1), (6, 2)][seed as usize % 2];
         let (mut cluster, _) = agreed(seed, size);
         let leader = coordinator(&cluster).expect("there is a coordinator");

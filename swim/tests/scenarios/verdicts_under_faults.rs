@@ -180,7 +180,7 @@ fn the_coordinator_shows_the_evidence_against_a_stalled_member() {
 
 #[test]
 fn a_partition_of_five_voters_leaves_the_quorum_with_three() {
-    for seed in seeds(0..10) {
+    for seed in seeds_for_cases(0..10, 5) {
         let (mut cluster, pids) = agreed_with(seed, 5, |at| {
             let mut launch = Launch::numbered(at);
             launch.config.voters = 5;
@@ -253,7 +253,7 @@ fn a_minute_of_packet_loss_removes_nobody() {
 /// This must work in an idle cluster too, so that a failed disk is found before it is needed.
 #[test]
 fn a_voter_whose_disk_is_full_or_hangs_is_replaced_and_stays_a_member() {
-    for seed in seeds(0..10) {
+    for seed in seeds_for_cases(0..10, 3) {
         let (mut cluster, pids) = agreed(seed, 6);
         let voting = voting(&cluster, &pids);
         let bad = voting[seed as usize % 3];

@@ -286,7 +286,7 @@ pub fn dismiss(id: &str) -> Operation<'static, ()> {
 ///
 /// ```
 /// # use muster_client::operations;
-/// assert_eq!(operations::history(&[("lock", "db")]).request().target(), "/v1/history?lock=db");
+/// assert_eq!(operations::history(&[("lock", "jobs")]).request().target(), "/v1/history?lock=jobs");
 /// ```
 pub fn history(parameters: &[(&str, &str)]) -> Operation<'static, History> {
     let target = target("/v1/history", &query(parameters));

@@ -42,7 +42,7 @@ fn the_lease_setting_determines_the_lease_of_locks() {
 
 #[test]
 fn with_short_leases_a_lock_passes_on_a_second_after_its_host_fails() {
-    for seed in seeds(0..10) {
+    for seed in seeds_for_cases(0..10, 5) {
         let (mut cluster, pids) =
             agreed_with(seed, 5, |at| Launch::numbered(at).config(Config::fast()));
         // One of the five is the coordinator.

@@ -62,7 +62,7 @@ fn follower(cluster: &Cluster, pids: &[Pid]) -> Pid {
 
 #[test]
 fn a_lock_survives_a_restart_of_any_agent_and_nobody_else_gets_it() {
-    for seed in seeds(0..24) {
+    for seed in seeds_for_cases(0..24, 6) {
         let (mut cluster, pids) = agreed(seed, [3, 5, 6][seed as usize % 3]);
         let (gracefully, at_coordinator) = (seed / 3 % 2 == 0, seed / 6 % 2 == 0);
         let leader = coordinator(&cluster).expect("there is a coordinator");

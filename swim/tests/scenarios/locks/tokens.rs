@@ -50,7 +50,7 @@ fn tokens_increase_after_a_merge_and_held_locks_stay_held() {
 
 #[test]
 fn tokens_increase_over_two_recoveries_and_a_new_formation() {
-    for seed in seeds(0..6) {
+    for seed in seeds_for_cases(0..6, 3) {
         let (mut cluster, mut pids) = agreed_with(seed, 3, Launch::numbered);
         pids.rotate_left(seed as usize % 3);
         cluster.run_for(secs(5));

@@ -24,7 +24,7 @@ fn the_shards_of_a_host_that_is_switched_off_move_after_their_lease() {
 
 #[test]
 fn a_change_of_coordinator_moves_nothing_and_the_next_join_need_not_wait() {
-    for seed in seeds(0..12) {
+    for seed in seeds_for_cases(0..12, 3) {
         let mut world = World::new(seed, 6, 64);
         let (before, old) = (world.table(), world.pids[6]);
         match seed % 3 {
@@ -184,7 +184,7 @@ fn without_a_quorum_owners_are_notified_in_time_and_nothing_is_granted() {
 
 #[test]
 fn restarting_every_agent_in_turn_moves_nothing() {
-    for seed in seeds(0..6) {
+    for seed in seeds_for_cases(0..6, 2) {
         let mut world = World::new(seed, 7, 64);
         let before = world.table();
         for pid in world.pids.clone() {
