@@ -2,6 +2,7 @@
 
 import json
 import os
+import select
 import subprocess
 import threading
 import time
@@ -35,9 +36,32 @@ class Driver(Child):
     def __init__(self, command, socket_path):
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "encoding": "utf-8", "bufsize": 1}
         self.process = subprocess.Popen(command, env=os.environ | {"MUSTER_SOCKET": socket_path}, **pipes)
-        self.lines, self.taken = [], set()
-        self.reader = threading.Thread(target=lambda: self.lines.extend(map(str.split, self.process.stdout)))
+        os.set_blocking(self.process.stdout.fileno(), False)
+        self.parsed, self.partial, self.taken, self.reading = [], b"", set(), threading.Lock()
+        self.reader = threading.Thread(target=self.read_to_end)
         self.reader.start()
+
+    def read_available(self):
+        """Returns whether more output may follow."""
+        with self.reading:
+            try:
+                while data := os.read(self.process.stdout.fileno(), 65536):
+                    *complete, self.partial = (self.partial + data).split(b"\n")
+                    self.parsed += [line.decode().split() for line in complete]
+            except BlockingIOError:
+                return True
+            return False
+
+    def read_to_end(self):
+        while self.read_available():
+            select.select([self.process.stdout], [], [])
+
+    @property
+    def lines(self):
+        """The words of every line that the driver has written, even if the reader thread is behind."""
+        if self.reader.is_alive():
+            self.read_available()
+        return self.parsed
 
     def send(self, line):
         self.process.stdin.write(f"{line}\n")
