@@ -84,7 +84,10 @@ def cluster():
         def add(*flags):
             number = len(members.agents) + 1
             role = ["--non-voting"] if number > 1 else []
-            return members.start(f"n{number}", f"--bind={HOST}:{7000 + number}", *role, *flags)
+            member = members.start(f"n{number}", f"--bind={HOST}:{7000 + number}", *role, *flags)
+            if number > 1:
+                member.await_links()
+            return member
 
         yield lambda count, *flags: [add(*flags) for _ in range(count)]
 

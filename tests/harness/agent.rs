@@ -88,6 +88,23 @@ impl Agent {
         self.fetch("/readyz");
     }
 
+    /// Kills it once a buddy monitors it, so that the verdict does not wait for the tolerance.
+    pub fn crash(&mut self) {
+        let ring = || {
+            let response = self
+                .client()
+                .request(&muster_client::Request::new("GET", "/v1/ring"));
+            String::from_utf8_lossy(response.expect("it answers").body()).into_owned()
+        };
+        crate::wait_for("its links", ring, || {
+            let ring: Value = serde_json::from_str(&ring()).ok()?;
+            let links = ring["links"].as_array()?;
+            let is_up = links.iter().all(|link| link["state"] == "up");
+            (is_up && links.iter().any(|link| link["ours"] == false)).then_some(())
+        });
+        self.running.kill();
+    }
+
     /// The agent's status.
     pub fn status(&self) -> Value {
         serde_json::from_str(&self.fetch("/v1/status")).expect("valid JSON")

@@ -99,6 +99,7 @@ def test_the_first_example_of_the_readme(
     first.await_subscribers(1)
     second = cluster("last", "--tag=role=worker")
     output.wait_for("last is a new worker")
+    second.await_links()
     second.kill()
     output.wait_for("last is dead, agreed as view")
     assert started.poll() is None

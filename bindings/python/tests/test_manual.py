@@ -83,6 +83,7 @@ def hosts(
     both = Host(tmp_path, programs, here), Host(tmp_path, programs, there)
     for host in both:
         host.run(READY)
+    there.await_links()
     yield both
 
 
@@ -169,6 +170,7 @@ def test_ledgers(hosts: Tuple[Host, Host]) -> None:
     (sample,) = samples("ledgers", "python")
 
     def left_behind() -> None:
+        there.sidecar.await_links()
         there.sidecar.kill()
         eventually(here.sidecar.client().left_ledgers)
 

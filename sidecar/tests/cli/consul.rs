@@ -135,7 +135,7 @@ fn a_dead_member_is_critical_until_an_operator_removes_it() {
             .matches("\"n2\"")
             .count()
     };
-    second.running.kill();
+    second.crash();
     first.wait_for_endpoints("web passing");
     let checks = json!(["serfHealth", "service:web"]);
     wait_for_list(&first, "health/state/critical", "/CheckID", &checks);

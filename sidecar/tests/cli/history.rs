@@ -57,7 +57,7 @@ fn a_death_and_its_evidence_survive_a_restart_and_reach_a_later_member() {
     let one_voter = ["--voters", "1"];
     let first = start(&dir, "n1", None, &one_voter);
     let second = start(&dir, "n2", Some(&first), &one_voter);
-    start(&dir, "n3", Some(&first), &one_voter).running.kill();
+    start(&dir, "n3", Some(&first), &one_voter).crash();
     let began = wait_for_incident(&first, "n3 declared dead");
     let mut records = history(&first)
         .incidents
@@ -97,7 +97,7 @@ fn a_death_ends_with_the_removal_of_its_member() {
     let one_voter = ["--voters", "1"];
     let mut first = start(&dir, "n1", None, &one_voter);
     let _second = start(&dir, "n2", Some(&first), &one_voter);
-    start(&dir, "n3", Some(&first), &one_voter).running.kill();
+    start(&dir, "n3", Some(&first), &one_voter).crash();
     wait_for_incident(&first, "n3 declared dead");
     stdout(&mut first.ask(&["remove", "n3"]));
     wait_for_incident(&first, ", removed after");
@@ -116,7 +116,7 @@ fn a_member_that_finds_no_record_of_a_death_says_so() {
     let one_voter = ["--voters", "1"];
     let mut first = start(&dir, "n1", None, &one_voter);
     let second = start(&dir, "n2", Some(&first), &one_voter);
-    start(&dir, "n3", Some(&first), &one_voter).running.kill();
+    start(&dir, "n3", Some(&first), &one_voter).crash();
     wait_for_incident(&first, "n3 declared dead");
     // A voter that stops gracefully would pass on its role, and with it the record.
     first.running.kill();

@@ -93,6 +93,15 @@ class Agent(Child):
         has_voters = sum(one["voter"] for one in up) >= voters
         return len(up) == members and has_voters and self.api.request("GET", "/v1/coordinator").status == 200
 
+    def await_links(self) -> None:
+        """Waits until its buddies monitor it, so that they notice immediately if it exits."""
+
+        def is_monitored() -> bool:
+            links = self.api.get("/v1/ring")["links"]
+            return any(not link["ours"] for link in links) and all(link["state"] == "up" for link in links)
+
+        eventually(is_monitored, f"the links of {self.name}")
+
     def metrics(self) -> str:
         return self.api.request("GET", "/metrics").text
 
