@@ -84,9 +84,10 @@ fn a_crash_during_a_restart_of_the_agent_is_recorded() {
     let flags = ["--data-dir", &dir.join("n1"), "--restart-grace=0s"];
     let mut agent = Agent::start_with(&dir, "n1", &flags);
     let mut attach = agent.ask(&["attach", "--name=web", "--port=80", "--check=none"]);
-    let script = "read line; exit 7";
+    let script = "echo running >&2; read line; exit 7";
     let mut server = Running::start(attach.args(["--wait=1m", "--", "sh", "-c", script]));
     agent.wait_for_endpoints("web passing");
+    server.stderr.line("the start", |of| of == "running");
     agent.running.kill();
     server.stderr.line("the drop", |of| of.contains("dropped"));
     server.type_line("");
