@@ -79,6 +79,21 @@ fn a_dispute_lasts_six_round_trips_of_its_slowest_accuser() {
 }
 
 #[test]
+fn a_dispute_allows_for_a_slow_link_that_is_not_measured_yet() {
+    let mut bench = Bench::new(50, 5);
+    let settings = ProtocolSettings::default().with_outage_tolerance(ms(10_000));
+    gray(&mut bench, 12_000);
+    for now in (0..12_000).step_by(10) {
+        bench
+            .arbitration
+            .allow_for(|_| RoundTrip::default(), &settings);
+        bench.run(at(now));
+    }
+    let (since, _) = bench.degraded()[0];
+    assert!(since >= at(8_000) && since <= at(9_500), "{since:?}");
+}
+
+#[test]
 fn a_broken_link_between_two_of_three_removes_nobody() {
     // Member 0 reaches both others, but 1 and 2 cannot reach each other.
     let mut bench = Bench::new(3, 3);
