@@ -929,6 +929,9 @@ type Status struct {
 	Awaits string `json:"awaits"`
 	// The cluster's name.
 	Cluster string `json:"cluster"`
+	// The protocol version that the cluster uses: 7 for release 0.5, and 8 for 0.6. Absent until
+	// the member has joined a cluster, and before release 0.6.
+	ClusterVersion int `json:"cluster_version,omitempty"`
 	// The path of the agent's settings file, or null if it has none.
 	Config string `json:"config"`
 	// The ID of another cluster with the same name that this agent has met, or null. The two
@@ -948,6 +951,8 @@ type Status struct {
 	Digest string `json:"digest"`
 	// The address of the DNS listener, if there is one.
 	DNS string `json:"dns,omitempty"`
+	// Present and true while `muster downgrade` keeps the cluster version from rising.
+	DowngradeHeld bool `json:"downgrade_held,omitempty"`
 	// Present and true while this member's endpoints are unlisted by `muster drain`.
 	Draining bool `json:"draining,omitempty"`
 	// Present and true while this member's locks are moved away by `muster drain --locks`.
@@ -960,8 +965,8 @@ type Status struct {
 	// The local health score, from 0 (healthy) to 8. A member with a higher score is slower to
 	// suspect others.
 	Health int `json:"health"`
-	// The voters that run an earlier release. Features that they do not support stay disabled until
-	// they are upgraded.
+	// The members that keep the cluster version from rising: they run an earlier release or set
+	// `protocol`, or are absent and may do so.
 	HeldBackBy []string `json:"held_back_by"`
 	// The address of the read-only TCP listener and the web page, if there is one.
 	HTTP string `json:"http,omitempty"`

@@ -91,7 +91,8 @@ function message(state, title, ...content) {
 export function footer() {
   const { status } = cluster;
   if (!status) return null;
-  const agent = `muster ${status.version}, up ${roughDuration(status.uptime_ms)}`;
+  const agreed = status.cluster_version ? `, cluster version ${status.cluster_version}` : "";
+  const agent = `muster ${status.version}${agreed}, up ${roughDuration(status.uptime_ms)}`;
   return [
     h("span", {}, "As seen by ", memberLink(status.name), ` (${agent})`),
     h("span", {}, `Read-only. Times are in ${TIME_ZONE}.`),

@@ -124,7 +124,8 @@ function warnings(status) {
   const twin = `${conflict} at ${status.conflict_addr ?? "an unknown address"}`;
   const remedy = [". ", code("muster doctor"), " shows how to end the conflict."];
   const drained = status.draining_locks ? "its endpoints and locks" : "its endpoints";
-  const older = "Some features are disabled until these voters are upgraded: ";
+  const older = "The cluster version cannot rise until these members are upgraded or removed: ";
+  const held = `The cluster version is held at ${status.cluster_version} until you run `;
   const isAlone = cluster.members.size === 1 && cluster.members.get(name);
   return [
     memory_failed && notice("dead", disk),
@@ -132,6 +133,7 @@ function warnings(status) {
     waits_for && notice("warning", "This agent joins once the app ", text(waits_for), " attaches."),
     awaits && notice("warning", "This agent is waiting ", text(awaits)),
     status.tolerance_warnings?.map((warning) => notice("warning", text(warning))),
+    status.downgrade_held && notice("unknown", held, code("muster downgrade --cancel"), "."),
     held_back_by.length > 0 && notice("unknown", older, nameList(held_back_by), "."),
     (status.draining || status.draining_locks) &&
       notice("draining", memberLink(name), ` is drained of ${drained}.`),

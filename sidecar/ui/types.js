@@ -21,6 +21,8 @@
  * @property {number} uptime_ms
  * @property {string[]} [removed]
  * @property {string[]} [held_back_by]
+ * @property {number} [cluster_version]
+ * @property {boolean} [downgrade_held]
  * @property {boolean} [draining]
  * @property {boolean} [draining_locks]
  * @property {number} [outage_tolerance_ms]

@@ -116,10 +116,11 @@ pub use members::{
     Instance, Name, NameError, Record, Service, ServiceError, Statement, Status, TagError, Tags,
 };
 pub use node::{
-    Action, AgreedSetting, Agreement, Answer, AskError, Awaited, CaseFile, ContactInfo, Deadline,
-    Identity, KeyChange, KeyHolder, KeyRefusal, KeyReport, KeyTicket, Lifecycle, LinkInfo,
-    LinkState, NewError, Node, PersistentState, Quorum, RecoverError, RingPlace, Role, SaveTicket,
-    SeedError, SeedInfo, Stop, StreamEnd, StreamId, Ticket, ViewPosition, VoterProtocol, Write,
+    Action, AgreedSetting, Agreement, Answer, AskError, Awaited, CaseFile, ClusterVersion,
+    ContactInfo, Deadline, Identity, KeyChange, KeyHolder, KeyRefusal, KeyReport, KeyTicket,
+    Lifecycle, LinkInfo, LinkState, NewError, Node, PersistentState, Quorum, RecoverError,
+    RingPlace, Role, SaveTicket, SeedError, SeedInfo, Stop, StreamEnd, StreamId, Ticket,
+    UnsupportedPeer, ViewPosition, VoterProtocol, Write,
 };
 pub use protocol::membership::{CheckResult, Registration, Thresholds};
 pub use runtime::event::{

@@ -282,6 +282,22 @@ export interface Counts {
   dead: number;
 }
 
+/** A cluster that is prepared for the previous release. */
+export interface Downgrade {
+  /** The cluster version. */
+  cluster_version: number;
+  /**
+   * Whether the version is kept from rising. If not, the coordinator runs the previous release, and
+   * there was nothing to prepare.
+   */
+  held: boolean;
+  /**
+   * The members that are dead or have left, sorted. Their data directories keep their format until
+   * they rejoin with this release.
+   */
+  absent: Array<string>;
+}
+
 /** Input that was dropped, and work that was refused because a limit was reached. */
 export interface Dropped {
   /** Not a valid Muster datagram or frame. */
@@ -1563,8 +1579,8 @@ export interface Status {
   /** The highest protocol version that the agent supports. Release 0.1 has version 1. */
   protocol: number;
   /**
-   * The voters that run an earlier release. Features that they do not support stay disabled until
-   * they are upgraded.
+   * The members that keep the cluster version from rising: they run an earlier release or set
+   * `protocol`, or are absent and may do so.
    */
   held_back_by: Array<string>;
   /**
@@ -1599,6 +1615,11 @@ export interface Status {
   /** The class of access of the client that sent `GET /v1/status`: `read`, `app` or `admin`. */
   access?: string;
   /**
+   * The protocol version that the cluster uses: 7 for release 0.5, and 8 for 0.6. Absent until the
+   * member has joined a cluster, and before release 0.6.
+   */
+  cluster_version?: number;
+  /**
    * The address of a member of the cluster in `conflict`. Absent without a conflict, and before
    * release 0.5.
    */
@@ -1607,6 +1628,8 @@ export interface Status {
   consul_http?: string;
   /** The address of the DNS listener, if there is one. */
   dns?: string;
+  /** Present and true while `muster downgrade` keeps the cluster version from rising. */
+  downgrade_held?: boolean;
   /** Present and true while this member's endpoints are unlisted by `muster drain`. */
   draining?: boolean;
   /** Present and true while this member's locks are moved away by `muster drain --locks`. */

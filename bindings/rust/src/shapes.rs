@@ -43,7 +43,9 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-pub use agreed::{Case, Coordinator, Evidence, Hearing, Recover, Removed, Suspicion, Testimony};
+pub use agreed::{
+    Case, Coordinator, Downgrade, Evidence, Hearing, Recover, Removed, Suspicion, Testimony,
+};
 pub use apps::{App, Apps, Attach, AttachedLine, ENDINGS, Ended, HEALTHS, Health, SignalWord};
 #[doc(hidden)]
 pub use apps::{LAST_SIGNAL, ResumableAppLine, SIGNALS};
@@ -254,8 +256,8 @@ pub struct Status<S = Counters> {
     /// The highest protocol version that the agent supports. Release 0.1 has version 1.
     #[serde(default)]
     pub protocol: u8,
-    /// The voters that run an earlier release. Features that they do not support stay disabled
-    /// until they are upgraded.
+    /// The members that keep the cluster version from rising: they run an earlier release or set
+    /// `protocol`, or are absent and may do so.
     #[serde(default)]
     pub held_back_by: Vec<String>,
     /// The app that must be attached before the agent joins (`require`), or `None` if it is not
@@ -381,6 +383,13 @@ pub struct StatusReport<S = Counters> {
     /// They are still listed as `dead`, but are not expected back. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removed: Vec<String>,
+    /// The protocol version that the cluster uses: 7 for release 0.5, and 8 for 0.6. Absent until
+    /// the member has joined a cluster, and before release 0.6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_version: Option<u8>,
+    /// Present and true while `muster downgrade` keeps the cluster version from rising.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub downgrade_held: bool,
 }
 
 impl<S> From<Status<S>> for StatusReport<S> {
@@ -405,6 +414,8 @@ impl<S> From<Status<S>> for StatusReport<S> {
             keys_kept_for: Vec::new(),
             tolerance_warnings: Vec::new(),
             removed: Vec::new(),
+            cluster_version: None,
+            downgrade_held: false,
         }
     }
 }

@@ -527,7 +527,8 @@ impl EventLoop {
             Action::Save { ticket, writes } => self.save(ticket, writes),
             Action::KeepKeys { ticket, ring } => self.keep_keys(ticket, &ring),
             Action::Answered { ticket, answer } => {
-                if let Some(waiting) = self.asked.remove(&ticket) {
+                let asked = self.asked.remove(&ticket);
+                if let Some(waiting) = asked.or_else(|| self.handle.take_downgrade_client(ticket)) {
                     reply(&waiting, outcome(answer));
                 }
             }

@@ -1,12 +1,12 @@
 //! The agent's log messages, and the state that keeps them from repeating.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::mpsc;
 use std::time::Duration;
 use std::{io, thread};
 
-use muster_swim::{Awaited, Dropped, Name, SeedError, ShardCause, Time};
+use muster_swim::{Awaited, Dropped, Name, SeedError, ShardCause, Time, UnsupportedPeer};
 use rustix::io::Errno;
 
 use super::notify;
@@ -157,15 +157,13 @@ impl SeedLog {
 
 /// Logs each peer that is refused for its release, once for as long as it keeps trying.
 #[derive(Debug, Default)]
-pub(crate) struct UnsupportedLog(Vec<(IpAddr, Option<Name>)>);
+pub(crate) struct UnsupportedLog(Vec<UnsupportedPeer>);
 
 impl UnsupportedLog {
-    pub(crate) fn observe(&mut self, peers: Vec<(IpAddr, Option<Name>)>) {
-        for (host, name) in peers.iter().filter(|peer| !self.0.contains(peer)) {
-            let (peer, advice) = (
-                name.as_ref().map(Name::as_str),
-                crate::problems::UNSUPPORTED_ADVICE,
-            );
+    pub(crate) fn observe(&mut self, peers: Vec<UnsupportedPeer>) {
+        for new in peers.iter().filter(|peer| !self.0.contains(peer)) {
+            let (peer, host) = (new.name.as_ref().map(Name::as_str), new.host);
+            let advice = crate::problems::unsupported_advice(new);
             tracing::warn!(peer, %host, advice, "unsupported-release");
         }
         self.0 = peers;

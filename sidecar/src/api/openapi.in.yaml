@@ -1293,6 +1293,30 @@ paths:
           json: Status
       errors: [NotRecovered, UnsupportedMediaType]
 
+  /v1/downgrade:
+    put:
+      operationId: downgrade
+      summary: Prepare the cluster for the previous release.
+      description: >-
+        Lowers the cluster version, and holds it there until that is cancelled. Returns once the
+        members of the view have converted their data directories. It is safe to repeat.
+      query:
+        timeout:
+          description: How long to wait for the members. The default is `30s`, and the limit `5m`.
+          schema: *wait
+      responses:
+        200:
+          description: The members of the view can be restarted with the previous release.
+          json: Downgrade
+      errors: [DowngradeRefused, NoCoordinator, DowngradeUnconfirmed]
+    delete:
+      operationId: cancel_downgrade
+      summary: Let the cluster version rise again.
+      responses:
+        204:
+          description: The version rises as soon as all members support the next one.
+      errors: [EarlierRelease, NoCoordinator, Unanswered]
+
   /v1/keys:
     get:
       operationId: keys
@@ -1460,12 +1484,16 @@ errors:
       anyway. Or the member is the coordinator, which cannot remove itself even with `force` (`is-coordinator`). Make it
       leave, or stop it.
     SettingsRefused: A settings file, service file or key file has an error, and nothing was changed (`settings-refused`).
+    DowngradeRefused: >-
+      The previous release cannot hold the state of the members that `detail` names, or another
+      client has cancelled the downgrade (`downgrade-refused`).
     NotRecovered: >-
       The quorum was not restored, and nothing was changed: `no-history`, `quorum-held`, `no-such-survivor`,
       `unnamed-survivor`, `behind` or `non-voting`.
     AppRefused: >-
       An app with this name is already attached (`app-attached`), or this member's apps would exceed the limit on their
-      number or size (`apps-full`), or its tags leave no room for a service (`tags-full`).
+      number or size (`apps-full`), or its tags leave no room for a service at cluster version 7
+      (`tags-full`).
     NoWaiter: >-
       The lock has no such waiter, or only on a drained member (`no-waiter`). Or its holder has just changed
       (`stale-token`).
@@ -1548,6 +1576,9 @@ errors:
     Unanswered: >-
       The coordinator did not respond in time (`unanswered`). The request may still take effect, so check before you
       retry.
+    DowngradeUnconfirmed: >-
+      The members that `detail` names did not confirm in time (`downgrade-unconfirmed`), or the
+      coordinator did not respond (`unanswered`). Repeat the request.
     KeysUnanswered: >-
       Some members did not respond in time (`unanswered`). The change may still take effect, so check before you retry.
     HolderSilent: A member that may store a copy is not responding (`holder-silent`). Retry shortly.

@@ -155,6 +155,10 @@ pub(super) enum Kind {
     DrainNotStored,
     /// A reload found an error in the settings file or the key file.
     SettingsRefused,
+    /// The cluster version was not lowered.
+    DowngradeRefused,
+    /// A member did not confirm the lower cluster version in time.
+    DowngradeUnconfirmed,
 }
 
 impl Problem {
@@ -301,6 +305,7 @@ impl Kind {
             | Kind::KeyLacking
             | Kind::KeysFull
             | Kind::SettingsRefused
+            | Kind::DowngradeRefused
             | Kind::KeysBusy => StatusCode::CONFLICT,
             Kind::BodyTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
             Kind::UnsupportedMediaType => StatusCode::UNSUPPORTED_MEDIA_TYPE,
@@ -320,6 +325,7 @@ impl Kind {
             Kind::LocksFull | Kind::ShardsFull => StatusCode::TOO_MANY_REQUESTS,
             Kind::EarlierRelease => StatusCode::NOT_IMPLEMENTED,
             Kind::Unanswered
+            | Kind::DowngradeUnconfirmed
             | Kind::ViewNotReached
             | Kind::IncarnationNotReached
             | Kind::HolderSilent => StatusCode::GATEWAY_TIMEOUT,
@@ -399,6 +405,8 @@ impl Kind {
             Kind::NotSynchronized => ("not-synchronized", "The endpoints are not known yet"),
             Kind::NotAService => ("not-a-service", "The app is not a service"),
             Kind::DrainNotStored => ("drain-not-stored", "The drain state could not be saved"),
+            Kind::DowngradeRefused => ("downgrade-refused", "The downgrade was refused"),
+            Kind::DowngradeUnconfirmed => ("downgrade-unconfirmed", "A member did not confirm"),
             Kind::SettingsRefused => ("settings-refused", "The settings are invalid"),
         }
     }

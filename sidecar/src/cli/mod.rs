@@ -23,9 +23,9 @@ use muster_client::AsyncClient;
 #[cfg(feature = "fuzz")]
 pub(crate) use self::commands::simulate::check_only;
 use self::commands::{
-    answer, attach, call, coordinator, dev, doctor, drain, explain, history, join, keys, ledger,
-    lock, locks, manual, members, recover, reload, remove, ring, rtt, services, shard, shards,
-    show_settings, simulate, status, tag, watch,
+    answer, attach, call, coordinator, dev, doctor, downgrade, drain, explain, history, join, keys,
+    ledger, lock, locks, manual, members, recover, reload, remove, ring, rtt, services, shard,
+    shards, show_settings, simulate, status, tag, watch,
 };
 use self::output::{Format, messages, notice, print_line};
 use self::wrapper::supervisor::{self, Termination};
@@ -128,6 +128,8 @@ enum Command {
     Remove(remove::RemoveArgs),
     /// Restore quorum after most voters are permanently lost (last resort)
     Recover(recover::RecoverArgs),
+    /// Prepare the cluster for a return to the previous release
+    Downgrade(downgrade::DowngradeArgs),
     /// Reload the agent's settings and keys, and report whether that succeeded
     #[command(after_help = reload::HELP)]
     Reload,
@@ -371,6 +373,9 @@ fn run(cli: Cli) -> Result<(), Failure> {
         }
         Command::Recover(args) => {
             with_client(socket, async |client| recover::run(client, &args).await)
+        }
+        Command::Downgrade(args) => {
+            with_client(socket, async |client| downgrade::run(client, &args).await)
         }
         Command::Ring(args) => with_client(socket, async |client| ring::run(client, &args).await),
         Command::Doctor(args) => doctor::run(socket, &args),

@@ -1,9 +1,7 @@
 //! The problems that an agent's status and its table of members show.
 
-use std::net::IpAddr;
-
 use muster_client::shapes::OpenProblem;
-use muster_swim::{Name, SeedError};
+use muster_swim::{SeedError, UnsupportedPeer};
 
 use super::{MEMBERS, problem};
 use crate::history::{Millis, Sentence, duration, parse_time};
@@ -14,9 +12,6 @@ const DESCRIBED: usize = 4;
 
 /// An agent whose seeds have failed for this long is not merely the first to start.
 const JOIN_MS: u64 = 60_000;
-
-pub(crate) const UNSUPPORTED_ADVICE: &str = "upgrade that peer to release 0.5 or later. If the cluster \
-    runs an older release, return to that here, and upgrade by one release at a time";
 
 fn plain(what: &str, text: String, advice: &str) -> OpenProblem {
     let mut sentence = Sentence::default();
@@ -71,20 +66,47 @@ pub(crate) fn of_agent(report: &StatusReport, unready: Option<&str>) -> Vec<Open
     all
 }
 
+pub(crate) fn unsupported_advice(peer: &UnsupportedPeer) -> &'static str {
+    if peer.is_previous_release {
+        return "a peer of release 0.5 cannot join at this cluster version: upgrade it, or run \
+                `muster downgrade`";
+    }
+    "upgrade a peer older than 0.5 to the cluster's release. If the cluster runs a release before \
+     0.5, return to that here, and upgrade by one release at a time"
+}
+
 /// The peers that this agent refuses for their release.
-pub(crate) fn of_unsupported(peers: &[(IpAddr, Option<Name>)]) -> Option<OpenProblem> {
-    let describe = |(host, name): &(IpAddr, Option<Name>)| match name {
-        Some(name) => format!("{name} at {host}"),
-        None => host.to_string(),
+pub(crate) fn of_unsupported(peers: &[UnsupportedPeer]) -> Option<OpenProblem> {
+    let describe = |peer: &UnsupportedPeer| {
+        let age = if peer.is_previous_release {
+            ""
+        } else {
+            "before "
+        };
+        match &peer.name {
+            Some(name) => format!("{name} at {} ({age}0.5)", peer.host),
+            None => format!("{} ({age}0.5)", peer.host),
+        }
     };
     let all: Vec<String> = peers.iter().map(describe).collect();
     let text = format!(
-        "this agent refuses peers that run a release before 0.5: {}",
+        "this agent refuses peers whose release is too old: {}",
         all.join(", ")
     );
-    let mut problem = plain("unsupported-release", text, UNSUPPORTED_ADVICE);
+    let mut advice: Vec<&str> = peers.iter().map(unsupported_advice).collect();
+    advice.sort_unstable();
+    advice.dedup();
+    let mut problem = plain("unsupported-release", text, &advice.join("; "));
     problem.count = all.len() as u64;
     (problem.count > 0).then_some(problem)
+}
+
+pub(crate) fn of_unpublished_services() -> OpenProblem {
+    let text = "this member's services are not published, because its tags leave no room for them \
+                at cluster version 7";
+    let advice = "reduce its tags to 63, and to 924 bytes in total, or let the cluster version \
+                  rise; `muster status` shows what holds it back";
+    plain("services-unpublished", text.to_owned(), advice)
 }
 
 fn of_membership(report: &StatusReport, unready: Option<&str>) -> Option<OpenProblem> {

@@ -399,8 +399,12 @@ impl Settings {
         doubts.extend(self.unread.iter().map(Problem::to_string));
         doubts.extend(self.given.doubts());
         doubts.extend(self.tolerance_doubts());
-        if self.swim.protocol < muster_swim::limits::PROTOCOL.into() {
-            doubts.push(format!("protocol: {} has no effect, because this release runs only with 0.5 and later; remove the setting", self.swim.protocol));
+        let (protocol, oldest) = (self.swim.protocol, muster_swim::limits::OLDEST_PROTOCOL);
+        if protocol < oldest.into() {
+            doubts.push(format!(
+                "protocol: {protocol} counts as {oldest}, because this release runs only with 0.5 \
+                 and later; remove the setting, so that the cluster version can rise"
+            ));
         }
         doubts.extend(self.services.iter().filter_map(ServiceSpec::dns_warning));
         doubts

@@ -595,7 +595,8 @@ pub static TABLE: &[Setting] = &[
     ),
     count!(
         protocol,
-        "Has no effect; a version below that of release 0.5 causes a warning"
+        "Keeps the cluster version from rising above this, but never lowers it; a value below 7 \
+         counts as 7, with a warning"
     ),
 ];
 

@@ -17,6 +17,7 @@ fn without_an_agent_every_command_names_the_socket() {
         "watch",
         "leave",
         "reload",
+        "downgrade",
         "join a:1",
         "tag list",
         "coordinator",

@@ -12,6 +12,7 @@ mod consul;
 mod data_dir;
 mod dev;
 mod dev_json;
+mod downgrade;
 mod embedded;
 mod failover_example;
 mod handles;

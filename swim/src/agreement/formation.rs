@@ -116,7 +116,7 @@ impl Formation {
         if learner.roster().is_some() {
             return learner.is_orphan(voter.status(cx), cx, seeds);
         }
-        if !learner.cluster_tag().is_none() {
+        if !learner.claimed_lineage().is_none() {
             return false;
         }
         let is_sweeping = |listing: &&Listing| {

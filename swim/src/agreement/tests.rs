@@ -6,6 +6,7 @@ mod roster;
 #[cfg(feature = "sim")]
 mod roster_cache;
 mod sequences;
+mod state;
 mod voters;
 
 use std::sync::Arc;
@@ -119,6 +120,5 @@ fn voters(configuration: u32, names: &[&str]) -> Voters {
 
 /// The roster as another member rebuilds it from its parts.
 fn adopted(roster: &Roster) -> Option<Roster> {
-    let removed = roster.removed().cloned().collect();
-    Roster::from_parts(roster.head.clone(), roster.entries().to_vec(), removed)
+    super::decode_roster(&super::encode_roster(roster))
 }

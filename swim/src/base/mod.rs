@@ -3,6 +3,7 @@
 pub(crate) mod bounded;
 pub(crate) mod call_outcome;
 pub mod config;
+mod fields;
 pub(crate) mod ids;
 pub(crate) mod lifecycle;
 pub mod limits;
@@ -16,6 +17,7 @@ pub(crate) mod token;
 
 pub(crate) use call_outcome::{Binding, CallOutcome, NotDone, OfferId};
 pub(crate) use config::{Config, ConfigError, LockTiming, NotifySuspects, ProtocolSettings};
+pub(crate) use fields::{Field, Fields};
 pub(crate) use ids::{Epoch, View, VoterId};
 pub(crate) use lifecycle::Lifecycle;
 pub(crate) use rng::{Rng, Seed};

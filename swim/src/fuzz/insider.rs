@@ -9,7 +9,7 @@ use crate::base::limits;
 use crate::members::{Incarnation, Instance, Name, NameHash};
 use crate::node::{Node, StreamId};
 use crate::wire::encryption::{Channel, Crypto, Keyring, Plaintext};
-use crate::wire::{self, ClusterId, Header, VERSION, ViewHeader};
+use crate::wire::{self, ClusterNameHash, Header, VERSION, ViewHeader};
 
 /// The insider's host number, which is above those of the nodes.
 const HOST: usize = 8;
@@ -53,7 +53,7 @@ impl Insider {
             .decrypt_datagram(to, datagram, &mut decrypted)
             .is_ok()
         {
-            let said = wire::decode(&decrypted, ClusterId::of(&cluster()));
+            let said = wire::decode(&decrypted, ClusterNameHash::of(&cluster()));
             self.view_header = said
                 .expect("a node says what others take")
                 .header
@@ -125,7 +125,7 @@ impl Insider {
 
     fn encrypted(&mut self, mut plain: Vec<u8>, to: NameHash) -> Vec<u8> {
         plain.truncate(limits::PLAIN_DATAGRAM_BYTES);
-        let said = wire::decode(&plain, ClusterId::of(&cluster()));
+        let said = wire::decode(&plain, ClusterNameHash::of(&cluster()));
         let from = said.map_or_else(|_| "x".to_owned(), |said| said.header.from.to_owned());
         self.seal.encrypt_datagram(&from, to, &mut plain);
         plain
@@ -172,7 +172,7 @@ impl World {
             _ => {}
         }
         let header = Header {
-            cluster: ClusterId::of(&cluster()),
+            cluster: ClusterNameHash::of(&cluster()),
             from: name.as_str(),
             instance,
             incarnation: Incarnation(incarnation),

@@ -4,7 +4,7 @@ use crate::history::{Lineage, View};
 use crate::members::{Name, NameHash};
 use crate::wire::encryption::{Crypto, Keyring, Plaintext};
 use crate::wire::forgery::{Person, slander};
-use crate::wire::{self, ClusterId, Header, LineageTag, ViewHeader};
+use crate::wire::{self, ClusterNameHash, Header, LineageHash, ViewHeader};
 
 /// Produces false messages that are encrypted with the cluster key.
 #[derive(Debug)]
@@ -32,13 +32,13 @@ impl Liar {
         let lies = slander(liar, victim, (lineage, view)).into_iter();
         lies.map(|lie| {
             let header = Header {
-                cluster: ClusterId::of(&self.cluster),
+                cluster: ClusterNameHash::of(&self.cluster),
                 from: lie.by.name.as_str(),
                 instance: lie.by.instance,
                 incarnation: lie.by.incarnation,
                 digest: [0; 8],
                 view_header: ViewHeader {
-                    lineage: LineageTag::of(lineage),
+                    lineage: LineageHash::of(lineage),
                     view,
                     quorum_age: 0,
                 },

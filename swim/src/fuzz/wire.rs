@@ -4,16 +4,18 @@ use std::time::Duration;
 
 use super::steps::ring;
 use super::world::{Setup, World, address, cluster};
+use crate::agreement::{decode_roster, encode_roster};
 use crate::base::Config;
+use crate::history::{Cut, Lineage, Roster, Voter, VoterId};
 use crate::members::NameHash;
 use crate::node::{Node, StreamId};
-use crate::wire::ClusterId;
 use crate::wire::checks::{accept_datagram, accept_stream, frames, frames_in_pieces};
 use crate::wire::encryption::{Channel, Crypto, Plaintext};
+use crate::wire::{ClusterNameHash, Frame};
 
 /// Delivers the input to a node as a datagram, both in plaintext and encrypted.
 pub fn datagram(input: &[u8]) {
-    let taken = accept_datagram(input, ClusterId::of(&cluster()));
+    let taken = accept_datagram(input, ClusterNameHash::of(&cluster()));
     let mut encrypted = input.to_vec();
     if taken.is_ok() {
         seal("n1").encrypt_datagram("n1", NameHash::of("n1"), &mut encrypted);
@@ -34,12 +36,40 @@ pub fn datagram(input: &[u8]) {
 
 /// Only decodes the input as a datagram.
 pub fn decode_datagram(input: &[u8]) {
-    let _ = accept_datagram(input, ClusterId::of(&cluster()));
+    let _ = accept_datagram(input, ClusterNameHash::of(&cluster()));
 }
 
-/// Only decodes the input as stream frames.
+/// Only decodes the input as stream frames, and applies their cuts to a roster, which must survive
+/// being stored.
 pub fn decode_stream(input: &[u8]) {
     accept_stream(input);
+    for frame in frames(input).0 {
+        let Frame::Cuts { lineage, cuts, .. } = frame else {
+            continue;
+        };
+        let mut roster = Roster::genesis(
+            Lineage {
+                generation: 0,
+                ..lineage
+            },
+            Voter {
+                name: cluster(),
+                id: VoterId(1),
+            },
+        );
+        for (cut, _) in cuts {
+            let cut = Cut {
+                leader: None,
+                voters: None,
+                ..Cut::clone(&cut)
+            };
+            roster.apply_encoded(&cut, &cut.encoded());
+            assert_eq!(
+                decode_roster(&encode_roster(&roster)).as_ref(),
+                Some(&roster)
+            );
+        }
+    }
 }
 
 fn assert_decrypts_only_intact(input: &[u8]) {
@@ -66,7 +96,7 @@ fn assert_decrypts_only_intact(input: &[u8]) {
 /// Checks that the input gives the same frames however it is split, and delivers it on an incoming
 /// and an outgoing stream.
 pub fn stream(input: &[u8]) {
-    accept_stream(input);
+    decode_stream(input);
     let whole = frames(input);
     assert_eq!(frames_in_pieces(input, 1), whole);
     assert_eq!(frames_in_pieces(input, 7), whole);

@@ -5,11 +5,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use serde::de::Error;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::evidence::Evidence;
 use crate::base::bounded::at_most;
-use crate::base::{Epoch, Rng, VoterId, limits};
+use crate::base::{Epoch, Fields, Rng, VoterId, limits};
 use crate::members::{Instance, Name};
 
 /// Instance numbers count microseconds.
@@ -192,15 +192,59 @@ pub(crate) struct Voters {
 }
 
 /// A batch of changes that is committed atomically, and produces the next view.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Cut {
     /// The leader of the new term, if it changes.
     pub(crate) leader: Option<Leader>,
     /// The voters from the next view on. If set, this is the last cut of its configuration.
     pub(crate) voters: Option<Voters>,
     /// The changes to membership.
-    #[serde(deserialize_with = "at_most::<{ limits::CUT_CHANGES }, _, _>")]
     pub(crate) changes: Vec<Change>,
+    /// The changes to the rest of the [agreed state](super::state).
+    pub(crate) fields: Fields,
+}
+
+/// How an encoded cut begins.
+#[derive(Serialize, Deserialize)]
+enum Opening<L, F> {
+    Plain,
+    Leader(L),
+    Fields(Option<L>, F),
+}
+
+#[derive(Deserialize)]
+struct EncodedCut(
+    Opening<Leader, Fields>,
+    Option<Voters>,
+    #[serde(deserialize_with = "at_most::<{ limits::CUT_CHANGES }, _, _>")] Vec<Change>,
+);
+
+impl Serialize for Cut {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let opening = match self.leader.as_ref() {
+            leader if !self.fields.is_empty() => Opening::Fields(leader, &self.fields),
+            Some(leader) => Opening::Leader(leader),
+            None => Opening::Plain,
+        };
+        (opening, &self.voters, &self.changes).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Cut {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Cut, D::Error> {
+        let EncodedCut(opening, voters, changes) = EncodedCut::deserialize(deserializer)?;
+        let (leader, fields) = match opening {
+            Opening::Plain => (None, Fields::default()),
+            Opening::Leader(leader) => (Some(leader), Fields::default()),
+            Opening::Fields(leader, fields) => (leader, fields),
+        };
+        Ok(Cut {
+            leader,
+            voters,
+            changes,
+            fields,
+        })
+    }
 }
 
 impl Cut {

@@ -235,8 +235,11 @@ impl History {
             _ if behind > self.cuts.len() => CatchUp::Roster,
             _ => {
                 let first = self.cuts.len() - behind;
-                let missing = self.cuts.iter().skip(first);
-                CatchUp::Cuts(missing.map(|(signed, _)| signed.clone()).collect())
+                let missing = self.cuts.iter().skip(first).map(|(signed, _)| signed);
+                match self.roster.has_undone(missing.clone()) {
+                    true => CatchUp::Roster,
+                    false => CatchUp::Cuts(missing.cloned().collect()),
+                }
             }
         }
     }

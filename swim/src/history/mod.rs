@@ -6,10 +6,13 @@ mod evidence;
 mod index;
 mod log;
 mod merge;
-mod notes;
+mod migrations;
+#[path = "../previous_release/notes.rs"]
+mod previous_release;
 mod roster;
 mod roster_cache;
 mod signatures;
+mod state;
 
 pub use crate::base::ids::{Epoch, View, VoterId};
 pub(crate) use cut::{Change, Cut, Leader, Voter, Voters};
@@ -17,7 +20,8 @@ pub use cut::{Lineage, Verdict};
 pub use evidence::{Evidence, Finding, OpenCase, Reason, Testimony};
 pub(crate) use log::{CatchUp, History, Impairment, Signed};
 pub(crate) use merge::{Meeting, is_alone, meet, names_clash};
-pub(crate) use notes::{AgreedTiming, NOTE_PREFIX, Note, ShortName, SilentVoters, is_note};
+pub(crate) use migrations::{NOTE_PREFIX, is_note};
+pub(crate) use previous_release::NOTE_CHANGES;
 pub use roster::RosterEntry;
 pub(crate) use roster::{Removal, Roster, RosterHead, Transition};
 #[cfg(all(test, feature = "sim"))]
@@ -27,3 +31,4 @@ pub use signatures::VoterKey;
 #[cfg(test)]
 pub(crate) use signatures::key_of;
 pub(crate) use signatures::{MessageId, Signature, SignedHash};
+pub(crate) use state::{AgreedTiming, ShortName, StateUpdate, Version};

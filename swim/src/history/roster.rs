@@ -9,8 +9,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::Epoch;
 use super::cut::{Change, Cut, Leader, Lineage, Verdict, Voter, Voters};
 use super::index::Index;
-use super::notes::{AgreedTiming, Note, Notes, ShortName, is_note};
-use crate::base::{View, limits};
+use super::migrations::is_note;
+use super::state::{AgreedState, AgreedTiming, DISMISSALS, StateUpdate};
+use crate::base::{Fields, View, limits};
 use crate::members::{Instance, Name};
 
 /// A member of the view.
@@ -48,6 +49,10 @@ pub(crate) struct Removal {
     /// `Dead` or `Left`.
     pub(crate) verdict: Verdict,
     pub(crate) removals: u8,
+    /// Whether an operator has made this removal, or confirmed it since. It is encoded in a field
+    /// of the roster.
+    #[serde(skip)]
+    pub(crate) is_dismissed: bool,
 }
 
 /// The part of a roster other than its lists of members.
@@ -82,10 +87,10 @@ pub(crate) struct Roster {
     pub(crate) head: RosterHead,
     /// Sorted by name.
     entries: Vec<RosterEntry>,
-    removed: BTreeMap<Name, Removal>,
+    pub(super) removed: BTreeMap<Name, Removal>,
     /// The removals in order of their views, so that the oldest can be forgotten first.
-    removed_order: BTreeSet<(View, Name)>,
-    notes: Notes,
+    pub(super) removed_order: BTreeSet<(View, Name)>,
+    pub(crate) state: AgreedState,
     /// Cleared by every change.
     index: Index,
 }
@@ -136,7 +141,7 @@ impl Roster {
             entries: Vec::new(),
             removed: BTreeMap::new(),
             removed_order: BTreeSet::new(),
-            notes: Notes::default(),
+            state: AgreedState::default(),
             index: Index::default(),
         }
     }
@@ -147,6 +152,7 @@ impl Roster {
         head: RosterHead,
         entries: Vec<RosterEntry>,
         removed: Vec<Removal>,
+        fields: &Fields,
     ) -> Option<Roster> {
         let ordered = entries.windows(2).all(|pair| pair[0].name < pair[1].name);
         let few = entries.len() <= limits::MEMBERS && removed.len() <= limits::REMOVALS;
@@ -159,7 +165,7 @@ impl Roster {
             entries,
             removed: BTreeMap::new(),
             removed_order: BTreeSet::new(),
-            notes: Notes::default(),
+            state: AgreedState::default(),
             index: Index::default(),
         };
         for removal in removed {
@@ -172,7 +178,32 @@ impl Roster {
             }
             roster.remember(removal);
         }
+        roster.state.apply(fields);
+        let bits = fields.get(DISMISSALS).unwrap_or_default();
+        for (at, removal) in roster.removed.values_mut().enumerate() {
+            removal.is_dismissed = bits
+                .get(at / 8)
+                .is_some_and(|byte| byte >> (at % 8) & 1 == 1);
+        }
+        if !roster.state.version.has_fields() {
+            roster.read_notes();
+        }
         Some(roster)
+    }
+
+    /// The removals and the fields, as [`Roster::from_parts`] takes them.
+    pub(crate) fn parts(&self) -> (Vec<Removal>, Fields) {
+        let removed: Vec<Removal> = self.removed.values().cloned().collect();
+        if !self.state.version.has_fields() {
+            return (removed, Fields::default());
+        }
+        let byte = |eight: &[Removal]| {
+            eight
+                .iter()
+                .rfold(0, |byte, of| byte << 1 | u8::from(of.is_dismissed))
+        };
+        let bits = removed.chunks(8).map(byte).collect();
+        (removed, self.state.fields().with(DISMISSALS, Some(&bits)))
     }
 
     /// The members, sorted by name.
@@ -182,60 +213,38 @@ impl Roster {
 
     /// The remembered removals, sorted by name. A newer instance of a name may be in the view.
     pub(crate) fn removed(&self) -> impl Iterator<Item = &Removal> {
-        self.removed.values()
+        self.removed.values().filter(|of| !is_note(&of.name))
     }
 
-    /// There is none until a coordinator of release 0.5 or later has committed one.
     pub(crate) fn timing(&self) -> Option<AgreedTiming> {
-        Some(self.notes.timing?.1)
-    }
-
-    /// Whether these changes bring the timing close to being forgotten among the old removals.
-    pub(crate) fn may_forget_timing(&self, changes: &[Change]) -> bool {
-        let since = self.notes.timing.map_or(View(0), |of| of.0);
-        let later = self
-            .removed_order
-            .iter()
-            .rev()
-            .take_while(|of| of.0 > since)
-            .count();
-        let added = changes
-            .iter()
-            .filter(|of| matches!(of, Change::Dead { .. } | Change::Left { .. }));
-        later + added.count() > limits::REMOVALS / 4
-    }
-
-    /// A bit for the position of each voter that is alive but does not vote.
-    pub(crate) fn silent_voters(&self) -> u64 {
-        let current = self
-            .notes
-            .silent
-            .filter(|(view, of)| *view > self.head.base && of.epoch == self.epoch());
-        current.map_or(0, |(_, of)| of.places)
+        self.state.timing
     }
 
     /// The members that have died or stopped, and that no operator has removed.
     pub(crate) fn absent(&self) -> impl Iterator<Item = &Name> {
-        let is_out = |of: &&Removal| {
-            !is_note(&of.name) && self.entry(of.name.as_str()).is_none() && !self.is_dismissed(of)
-        };
+        let is_out = |of: &&Removal| self.entry(of.name.as_str()).is_none() && !of.is_dismissed;
         self.removed().filter(is_out).map(|of| &of.name)
     }
 
-    /// Whether an operator has made this removal, or confirmed it since.
-    pub(crate) fn is_dismissed(&self, removal: &Removal) -> bool {
-        let note = Note::Dismissed(ShortName::of(&removal.name)).name();
-        self.removed
-            .get(&note)
-            .is_some_and(|of| of.view >= removal.view)
+    /// Sets the timing without a cut, in a roster that begins a generation.
+    pub(crate) fn restart_with(&mut self, timing: AgreedTiming) {
+        (self.state.timing, self.state.silent_voters) = (Some(timing), 0);
+        if !self.state.version.has_fields() {
+            self.write_notes();
+        }
     }
 
-    /// Records a note without a cut, in a roster that begins a generation.
-    pub(crate) fn insert_note(&mut self, note: Note) {
-        self.index = Index::default();
-        for change in note.changes(self.head.view) {
-            self.change(&change, &mut Vec::new());
+    /// The next cut, in the form of the cluster version.
+    pub(crate) fn cut_of(&self, changes: Vec<Change>, update: &StateUpdate) -> Cut {
+        let mut cut = Cut {
+            changes,
+            ..Cut::default()
+        };
+        match self.state.version.has_fields() || update.version.is_some_and(|of| of.has_fields()) {
+            true => cut.fields = update.fields(),
+            false => self.add_notes(update, &mut cut.changes),
         }
+        cut
     }
 
     pub(crate) fn epoch(&self) -> Epoch {
@@ -323,8 +332,26 @@ impl Roster {
         for change in &cut.changes {
             self.change(change, &mut transitions);
         }
+        self.update_state(cut);
         transitions.retain(|of| !is_note(of.name()));
         transitions
+    }
+
+    fn update_state(&mut self, cut: &Cut) {
+        if cut.leader.is_some() || cut.voters.is_some() {
+            self.state.silent_voters = 0;
+        }
+        let had_fields = self.state.version.has_fields();
+        let dismissed = self.state.apply(&cut.fields);
+        if let Some(removal) = dismissed.and_then(|name| self.removed.get_mut(&name)) {
+            removal.is_dismissed = true;
+        }
+        match (had_fields, self.state.version.has_fields()) {
+            (true, true) => {}
+            (false, false) => self.read_notes(),
+            (false, true) => self.delete_notes(),
+            (true, false) => self.write_notes(),
+        }
     }
 
     #[cfg(test)]
@@ -425,21 +452,21 @@ impl Roster {
             view: self.head.view,
             verdict,
             removals,
+            is_dismissed: false,
         });
         transitions.push(Transition::Gone(name.clone(), instance, verdict));
     }
 
-    fn remember(&mut self, removal: Removal) {
+    pub(super) fn remember(&mut self, removal: Removal) {
         let (name, view) = (removal.name.clone(), removal.view);
-        self.notes.add(&removal);
+
         if let Some(old) = self.removed.insert(name.clone(), removal) {
             self.removed_order.remove(&(old.view, name.clone()));
         }
         self.removed_order.insert((view, name));
         if self.removed.len() > limits::REMOVALS
-            && let Some((view, first)) = self.removed_order.pop_first()
+            && let Some((_, first)) = self.removed_order.pop_first()
         {
-            self.notes.forget(&first, view);
             self.removed.remove(&first);
         }
     }

@@ -140,8 +140,7 @@ impl SignedHash {
 pub(crate) struct MessageId {
     /// The sender's instance.
     pub(crate) instance: Instance,
-    /// Counts the sender's messages, from [`MessageId::FIRST`]. Lower numbers come from release
-    /// 0.1, which numbers datagrams and streams separately.
+    /// Counts the sender's messages, from [`MessageId::FIRST`].
     pub(crate) number: u64,
     pub(crate) by_stream: bool,
 }
@@ -149,12 +148,6 @@ pub(crate) struct MessageId {
 impl MessageId {
     /// The value of the counter before the first message.
     pub(crate) const FIRST: u64 = 1 << 32;
-
-    /// Whether datagrams and streams share one counter, so that a larger number always means a
-    /// later message.
-    pub(crate) fn has_shared_counter(&self) -> bool {
-        self.number > MessageId::FIRST
-    }
 }
 
 /// A voter's signature, with the public key that identifies the voter.

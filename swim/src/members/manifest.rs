@@ -64,8 +64,21 @@ const CODES: [(u8, SlotState); 10] = [
 const HASH_DIGITS: usize = 16;
 
 /// The hash of a manifest in hexadecimal, followed by the state of each slot.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "&str")]
 pub(crate) struct Summary(Box<str>);
+
+impl TryFrom<&str> for Summary {
+    type Error = &'static str;
+
+    fn try_from(text: &str) -> Result<Summary, &'static str> {
+        let hash = text.as_bytes().get(..HASH_DIGITS);
+        let is_valid = hash.is_some_and(|hash| hash.iter().all(u8::is_ascii_hexdigit));
+        is_valid
+            .then(|| Summary(text.into()))
+            .ok_or("a summary begins with a hash")
+    }
+}
 
 /// The definitions of one member's services and additional apps.
 #[derive(Debug, PartialEq, Eq)]
@@ -162,15 +175,6 @@ impl Summary {
         let mut text = format!("{hash:016x}");
         text.extend(states.map(|state| char::from(state.code())));
         Summary(text.into())
-    }
-
-    pub(crate) fn parse(text: &str) -> Option<Summary> {
-        Summary::is_valid(text).then(|| Summary(text.into()))
-    }
-
-    pub(crate) fn is_valid(text: &str) -> bool {
-        let hash = text.as_bytes().get(..HASH_DIGITS);
-        hash.is_some_and(|hash| hash.iter().all(u8::is_ascii_hexdigit))
     }
 
     pub(crate) fn as_str(&self) -> &str {

@@ -7,7 +7,10 @@ mod digest;
 mod manifest;
 mod name;
 mod order;
+#[path = "../previous_release/records.rs"]
+mod previous_release;
 mod profile;
+mod record_fields;
 mod records;
 pub(crate) mod ring;
 mod round_trip;

@@ -8,15 +8,12 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use super::manifest::Summary;
-use super::profile::Profile;
-use crate::base::limits;
+use super::previous_release::is_reserved;
+use super::record_fields::RecordFields;
+use crate::base::{Fields, limits};
 
-/// The tag that carries a member's [`Summary`]. Older releases relay it like any other.
-const SUMMARY_KEY: &str = "muster.services";
-
-/// The same for its [`Profile`].
-const PROFILE_KEY: &str = "muster.protocol";
+/// On the wire, the record's fields follow this key, which no tag can have.
+const FIELDS_KEY: &str = "";
 
 /// A member's tags, sorted by key. There are at most 64, with a combined size of at most 1 KiB.
 ///
@@ -35,10 +32,8 @@ const PROFILE_KEY: &str = "muster.protocol";
 pub struct Tags {
     /// Sorted by key. For the usual few tags, a map would take several times the room.
     map: Option<Arc<Box<[Tag]>>>,
-    /// Only in a record. It counts against the limits, and is hidden from users.
-    summary: Option<Arc<Summary>>,
-    /// Only in a record, and hidden too. It is left out if the others leave no room.
-    profile: Option<Arc<Profile>>,
+    /// Only in a record.
+    pub(super) fields: Option<Arc<RecordFields>>,
 }
 
 type Tag = (Box<str>, Box<str>);
@@ -74,140 +69,47 @@ impl Tags {
     pub fn new<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Tags, TagError> {
+        let tags = Tags::unchecked(pairs);
+        for (key, value) in tags.iter() {
+            check_tag(key, value)?;
+            if is_reserved(key, value) {
+                return Err(TagError::Key);
+            }
+        }
+        check_room(tags.iter())?;
+        Ok(tags)
+    }
+
+    pub(super) fn unchecked<K: AsRef<str>, V: AsRef<str>>(
+        pairs: impl IntoIterator<Item = (K, V)>,
+    ) -> Tags {
         let map: BTreeMap<Box<str>, Box<str>> = pairs
             .into_iter()
             .map(|(k, v)| (k.as_ref().into(), v.as_ref().into()))
             .collect();
-        Tags::default().with_map(map).checked()
-    }
-
-    fn with_map(&self, map: BTreeMap<Box<str>, Box<str>>) -> Tags {
         Tags {
             map: (!map.is_empty()).then(|| Arc::new(map.into_iter().collect())),
-            summary: self.summary.clone(),
-            profile: None,
+            fields: None,
         }
-    }
-
-    fn to_map(&self) -> BTreeMap<Box<str>, Box<str>> {
-        self.map
-            .iter()
-            .flat_map(|tags| tags.iter().cloned())
-            .collect()
-    }
-
-    fn checked(self) -> Result<Tags, TagError> {
-        if self.on_wire().count() > limits::TAGS {
-            return Err(TagError::TooMany);
-        }
-        for (key, value) in self.iter() {
-            check_tag(key, value)?;
-        }
-        let profile = self.value(PROFILE_KEY);
-        if profile.is_some_and(|value| self.profile.is_some() || Profile::parse(value).is_some()) {
-            return Err(TagError::Key);
-        }
-        let bytes = self
-            .on_wire()
-            .map(|(key, value)| key.len() + value.len())
-            .sum();
-        if bytes > limits::TAGS_BYTES {
-            return Err(TagError::TooLarge(bytes));
-        }
-        match self.value(SUMMARY_KEY) {
-            Some(value) if self.summary.is_some() || Summary::is_valid(value) => Err(TagError::Key),
-            Some(_) | None => Ok(self),
-        }
-    }
-
-    pub(crate) fn summary(&self) -> Option<&Summary> {
-        self.summary.as_deref()
-    }
-
-    pub(crate) fn profile(&self) -> Option<&Profile> {
-        self.profile.as_deref()
-    }
-
-    /// Whether a profile may be missing only because the other tags leave no room for it.
-    pub(crate) fn may_hide_profile(&self) -> bool {
-        let bytes: usize = self
-            .on_wire()
-            .map(|(key, value)| key.len() + value.len())
-            .sum();
-        bytes + PROFILE_KEY.len() + Profile::BYTES > limits::TAGS_BYTES
-            || self.on_wire().count() >= limits::TAGS
-    }
-
-    /// Whether they show that their member's release is too old (design: Releases).
-    pub(crate) fn show_unsupported_release(&self) -> bool {
-        !self
-            .profile()
-            .map_or_else(|| self.may_hide_profile(), Profile::is_supported)
-    }
-
-    /// Returns a copy with another summary and no profile, or an error if that does not fit.
-    pub(crate) fn with_summary(&self, summary: Option<Summary>) -> Result<Tags, TagError> {
-        let mut tags = self.visible();
-        tags.summary = summary.map(Arc::new);
-        tags.checked()
-    }
-
-    /// Returns `visible` with the summary of these tags, or an error if that does not fit.
-    pub(crate) fn replaced_by(&self, visible: &Tags) -> Result<Tags, TagError> {
-        let mut tags = visible.visible();
-        tags.summary = self.summary.clone();
-        tags.checked()
-    }
-
-    /// Adds the profile, if it fits.
-    pub(crate) fn with_profile(self, profile: Option<Arc<Profile>>) -> Tags {
-        let mut tags = self.clone();
-        tags.profile = profile;
-        tags.checked().unwrap_or(Tags {
-            profile: None,
-            ..self
-        })
-    }
-
-    /// The tags of a member that publishes only a profile with this protocol version.
-    #[cfg(test)]
-    pub(crate) fn of_protocol(version: u8) -> Tags {
-        Tags::default().with_profile(Profile::parse(&format!("{version},0,0")).map(Arc::new))
     }
 
     /// The tags as users see them.
     pub(crate) fn visible(&self) -> Tags {
         Tags {
             map: self.map.clone(),
-            ..Tags::default()
+            fields: None,
         }
-    }
-
-    /// All keys and values including the hidden ones, sorted by key.
-    pub(crate) fn on_wire(&self) -> impl Iterator<Item = (&str, &str)> {
-        let profile = self.profile().map(|of| (PROFILE_KEY, of.as_str()));
-        let summary = self.summary().map(|of| (SUMMARY_KEY, of.as_str()));
-        let mut hidden = profile.into_iter().chain(summary).peekable();
-        let mut visible = self.iter().peekable();
-        std::iter::from_fn(move || {
-            let is_first = |tag: &(&str, &str)| hidden.peek().is_none_or(|next| tag < next);
-            visible.next_if(is_first).or_else(|| hidden.next())
-        })
     }
 
     /// Returns a copy with `key` set to `value`; see the example of [`Tags::iter`].
     pub fn with(&self, key: &str, value: &str) -> Result<Tags, TagError> {
-        let mut map = self.to_map();
-        map.insert(key.into(), value.into());
-        self.with_map(map).checked()
+        Tags::new(self.iter().chain([(key, value)]))
     }
 
     /// Returns a copy without `key`.
     #[must_use]
     pub fn without(&self, key: &str) -> Tags {
-        let mut map = self.to_map();
-        map.remove(key);
-        self.with_map(map)
+        Tags::unchecked(self.iter().filter(|tag| tag.0 != key))
     }
 
     /// The value of `key`.
@@ -247,8 +149,28 @@ impl Tags {
 
 impl std::fmt::Debug for Tags {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_map().entries(self.on_wire()).finish()
+        let fields = self.fields.iter().map(|of| (FIELDS_KEY, of));
+        formatter
+            .debug_map()
+            .entries(self.iter())
+            .entries(fields)
+            .finish()
     }
+}
+
+pub(super) fn check_room<'a>(
+    tags: impl Iterator<Item = (&'a str, &'a str)>,
+) -> Result<(), TagError> {
+    let (count, bytes) = tags.fold((0, 0), |(count, bytes), (key, value)| {
+        (count + 1, bytes + key.len() + value.len())
+    });
+    if count > limits::TAGS {
+        return Err(TagError::TooMany);
+    }
+    if bytes > limits::TAGS_BYTES {
+        return Err(TagError::TooLarge(bytes));
+    }
+    Ok(())
 }
 
 fn check_tag(key: &str, value: &str) -> Result<(), TagError> {
@@ -264,41 +186,34 @@ fn check_tag(key: &str, value: &str) -> Result<(), TagError> {
 
 /// Validated tags that borrow from a received message. They are copied only if they are new.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct TagsRef<'a>(SmallVec<[(&'a str, &'a str); 2]>);
+pub(crate) struct TagsRef<'a> {
+    pub(super) pairs: SmallVec<[(&'a str, &'a str); 2]>,
+    pub(super) fields: Fields,
+    /// Whether release 0.5, which a simulation plays, could not have decoded them.
+    #[cfg(feature = "sim")]
+    pub(crate) had_fields: bool,
+}
 
 impl TagsRef<'_> {
     /// Whether they equal `tags`.
     pub(crate) fn equals(&self, tags: &Tags) -> bool {
-        self.0.iter().copied().eq(tags.on_wire())
+        self.pairs.iter().copied().eq(tags.iter())
+            && self.fields == *tags.fields().unwrap_or(&Fields::default())
     }
 
     pub(crate) fn to_tags(&self) -> Tags {
-        let pairs = self
-            .0
-            .iter()
-            .map(|(key, value)| ((*key).into(), (*value).into()));
-        let mut map: BTreeMap<Box<str>, Box<str>> = pairs.collect();
-        let summary = map.get(SUMMARY_KEY).and_then(|text| Summary::parse(text));
-        if summary.is_some() {
-            map.remove(SUMMARY_KEY);
-        }
-        let profile = map.get(PROFILE_KEY).and_then(|text| Profile::parse(text));
-        if profile.is_some() {
-            map.remove(PROFILE_KEY);
-        }
-        Tags {
-            map: (!map.is_empty()).then(|| Arc::new(map.into_iter().collect())),
-            summary: summary.map(Arc::new),
-            profile: profile.map(Arc::new),
-        }
+        Tags::unchecked(self.pairs.iter().copied()).with_fields(self.fields.clone())
     }
 }
 
 impl Serialize for Tags {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // The wire format needs the length up front.
-        let mut map = serializer.serialize_map(Some(self.on_wire().count()))?;
-        for (key, value) in self.on_wire() {
+        let mut map = serializer.serialize_map(Some(self.len() + self.fields.iter().len()))?;
+        if let Some(fields) = self.fields() {
+            map.serialize_entry(FIELDS_KEY, fields)?;
+        }
+        for (key, value) in self.iter() {
             map.serialize_entry(key, value)?;
         }
         map.end()
@@ -326,19 +241,30 @@ impl<'de: 'a, 'a> Deserialize<'de> for TagsRef<'a> {
                 self,
                 mut map: A,
             ) -> Result<TagsRef<'a>, A::Error> {
-                let (mut pairs, mut bytes) = (SmallVec::new(), 0);
-                while let Some((key, value)) = map.next_entry::<&str, &str>()? {
+                let (mut pairs, mut fields) = (SmallVec::new(), Fields::default());
+                while let Some(key) = map.next_key::<&str>()? {
+                    if key == FIELDS_KEY && fields.is_empty() {
+                        fields = map.next_value()?;
+                        continue;
+                    }
                     if pairs.len() == limits::TAGS {
                         return Err(serde::de::Error::custom(TagError::TooMany));
                     }
+                    let value = map.next_value()?;
                     check_tag(key, value).map_err(serde::de::Error::custom)?;
-                    bytes += key.len() + value.len();
                     pairs.push((key, value));
                 }
-                if bytes > limits::TAGS_BYTES {
-                    return Err(serde::de::Error::custom(TagError::TooLarge(bytes)));
+                check_room(pairs.iter().copied()).map_err(serde::de::Error::custom)?;
+                let mut tags = TagsRef {
+                    #[cfg(feature = "sim")]
+                    had_fields: !fields.is_empty(),
+                    pairs,
+                    fields,
+                };
+                if tags.fields.is_empty() {
+                    tags.move_reserved_tags_to_fields();
                 }
-                Ok(TagsRef(pairs))
+                Ok(tags)
             }
         }
         deserializer.deserialize_map(Visitor(PhantomData))

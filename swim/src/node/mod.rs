@@ -41,6 +41,9 @@ pub mod doctest;
 mod features;
 mod network;
 #[cfg(feature = "sim")]
+#[path = "../previous_release/simulated.rs"]
+mod previous_release;
+#[cfg(feature = "sim")]
 pub(crate) mod simulated;
 #[cfg(test)]
 mod tests;
@@ -82,7 +85,7 @@ use crate::runtime::{Local, Shared};
 use crate::wire;
 #[doc(hidden)]
 pub use crate::{Mark, Memory, Speaker};
-pub use cluster::RingPlace;
+pub use cluster::{ClusterVersion, RingPlace, UnsupportedPeer};
 pub use timing::AgreedSetting;
 
 /// A node's identity. Only the tags and the instance can change, and the instance only increases.
@@ -223,7 +226,7 @@ impl Node {
             incarnation: Incarnation::default(),
             tags: identity
                 .tags
-                .with_profile(Profile::of(&config, None, intent)),
+                .with_profile(Profile::of(&config, intent).as_ref()),
             voter: memory.id(),
             returns: 0,
             apps: Apps::default(),
@@ -328,6 +331,8 @@ impl Node {
         self.links.check_invariants(&shared.transport);
         self.gossip.check_invariants();
         self.replica.check_invariants();
+        #[cfg(feature = "sim")]
+        self.check_stored_format();
         if !lifecycle.is_active() && !self.lost_name() {
             assert_eq!(
                 self.poll_timeout(),

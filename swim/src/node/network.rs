@@ -261,6 +261,10 @@ impl Node {
         let rosters = self.replica.rosters();
         while let Some(role) = self.shared.transport.role(stream) {
             match received.reader.next_of(&rosters) {
+                #[cfg(feature = "sim")]
+                Ok(Some(frame)) if self.cannot_decode_frame(&frame) => context!(self)
+                    .streams()
+                    .drop_for(stream, DropReason::Malformed),
                 Ok(Some(frame)) => self.admit_frame(stream, role, frame),
                 Ok(None) => break,
                 Err(reason) => context!(self).streams().drop_for(stream, reason),
@@ -330,6 +334,10 @@ impl Node {
         origin: Option<Origin>,
         from: SocketAddr,
     ) -> Result<Datagram<'a>, DropReason> {
+        #[cfg(feature = "sim")]
+        if self.cannot_decode(&datagram) {
+            return Err(DropReason::Malformed);
+        }
         if self
             .participation
             .ignores(&datagram.message, self.membership.me().instance)
@@ -369,9 +377,9 @@ impl Node {
         }
         if let Message::Coordinator(message) = datagram.message {
             if !is_superseded || matches!(message, CoordinatorMessage::Consensus { .. }) {
-                let tag = header.view_header.history();
+                let lineage_hash = header.view_header.joined_lineage();
                 self.with_replica(|replica, cx| {
-                    replica.on_message(message, header.from, tag, from, cx)
+                    replica.on_message(message, header.from, lineage_hash, from, cx)
                 });
             }
         } else if let Message::Call(part) = datagram.message {
@@ -496,7 +504,7 @@ impl Node {
                 Frame::Consensus {
                     cluster,
                     from,
-                    tag,
+                    lineage_hash,
                     configuration,
                     message_id,
                     bytes,
@@ -510,7 +518,13 @@ impl Node {
                 }
                 let message = (message_id, &*bytes, &signature);
                 self.with_replica(|replica, cx| {
-                    replica.on_consensus_message(from.as_str(), tag, configuration, message, cx)
+                    replica.on_consensus_message(
+                        from.as_str(),
+                        lineage_hash,
+                        configuration,
+                        message,
+                        cx,
+                    )
                 });
                 context!(self).streams().close(stream);
             }
@@ -532,6 +546,14 @@ impl Node {
                 seq,
             } => {
                 detection::answer_stream_ping(stream, &cluster, (seq, target), &mut context!(self))
+            }
+            // The entrance has not answered it.
+            Frame::Greeting { cluster, .. } => {
+                if context!(self).check_cluster(stream, &cluster) {
+                    context!(self)
+                        .streams()
+                        .send(stream, &Frame::Refuse(Refusal::Instance));
+                }
             }
             Frame::WhoHas { cluster, name } => {
                 sync::answer_name_query(stream, &cluster, &name, &mut context!(self))

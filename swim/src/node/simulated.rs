@@ -6,7 +6,9 @@ use super::Node;
 use crate::agreement::Replica;
 use crate::base::Time;
 use crate::features::ledgers::Ledgers;
-use crate::history::{AgreedTiming, Cut, Lineage, Note, Roster, RosterCache, Voter, Voters};
+use crate::history::{
+    AgreedTiming, Cut, Lineage, Roster, RosterCache, StateUpdate, Version, Voter, Voters,
+};
 use crate::members::{Record, Records, Statement, Status, Table};
 
 /// What all members know at the start of a simulated cluster that skips joining.
@@ -106,18 +108,21 @@ fn first_view(founder: &Node, table: &Table) -> Arc<Roster> {
         bound: timing.longest_lease(),
         ..AgreedTiming::default()
     };
+    let update = StateUpdate {
+        version: Some(Version {
+            number: founder.protocol(),
+            is_held: false,
+        }),
+        timing: Some(agreed),
+        ..StateUpdate::default()
+    };
     let cut = Cut {
-        changes: Note::Timing(agreed)
-            .changes(roster.head.view.next())
-            .into_iter()
-            .chain(changes)
-            .collect(),
         // This cut is in no log, so the founder's log begins after it.
         voters: Some(Voters {
             configuration: roster.head.voters.configuration + 1,
             voters: vec![voter],
         }),
-        leader: None,
+        ..roster.cut_of(changes.collect(), &update)
     };
     roster.apply_encoded(&cut, &cut.encoded());
     let mut roster = Arc::new(roster);

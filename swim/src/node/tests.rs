@@ -10,6 +10,7 @@ mod heartbeats;
 mod hostile;
 mod isolation;
 mod joining;
+mod later_release;
 mod leaving;
 mod limits;
 mod links;

@@ -63,7 +63,7 @@ impl Node {
                 None => roster.entries().iter().map(|of| &of.name).find(|name| {
                     let held = self.membership.table().get(name.as_str());
                     let profile = held.and_then(|of| self.replica.profile_of(&of.statement.record));
-                    profile.is_some_and(|of| of.timing().values[at] == effective)
+                    profile.is_some_and(|of| of.timing.values[at] == effective)
                 }),
             });
             AgreedSetting {

@@ -125,13 +125,14 @@ impl Replication {
                 removed,
                 last,
                 signature,
+                fields,
             }) => {
                 let roster = self.catching_up.entry(stream).or_default();
                 if !roster.add(head, entries, removed) {
                     return cx.streams().reject(stream);
                 }
                 if last {
-                    match roster.finish() {
+                    match roster.finish(&fields) {
                         Some(roster) => cx.emit(ToReplica::Roster(Box::new((roster, signature)))),
                         None => cx.stats.dropped.malformed += 1,
                     }

@@ -5,6 +5,7 @@
 //! digests, and its members in the buckets that differ. The puller then returns what it knows
 //! better.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -105,6 +106,7 @@ impl TableSync {
             ToSync::Compare(digest, view_header, from) => {
                 self.compare(digest, view_header, from, cx)
             }
+            ToSync::OfferOwnRecord => self.offer_own_record(cx),
             ToSync::ViewChanged => self.compare_deferred(cx),
         }
     }
@@ -311,7 +313,7 @@ impl TableSync {
         {
             return;
         }
-        let (history, view) = (cx.agreed.tag(), cx.agreed.view());
+        let (history, view) = (cx.agreed.lineage_hash(), cx.agreed.view());
         let is_ahead =
             |peer: ViewHeader| !history.is_none() && peer.lineage == history && peer.view > view;
         if is_ahead(view_header) && lasted < cx.config.period / 2 {
@@ -332,7 +334,7 @@ impl TableSync {
     /// So a member that was cut off first learns of its removal, and then that the others are
     /// there.
     fn compare_deferred(&mut self, cx: &mut Context<'_>) {
-        let reached = (cx.agreed.tag(), cx.agreed.view());
+        let reached = (cx.agreed.lineage_hash(), cx.agreed.view());
         match self
             .deferred
             .take_if(|peer| (peer.view_header.lineage, peer.view_header.view) == reached)
@@ -360,6 +362,21 @@ impl TableSync {
         self.last_pull = Some((cx.now, stream));
         self.pulls
             .extend(stream.map(|stream| (stream, Pull::default())));
+    }
+
+    /// A record that is too long for a datagram is only announced, and nobody can pull it from a
+    /// member that is leaving. But the request of a pull carries the puller's record.
+    fn offer_own_record(&mut self, cx: &mut Context<'_>) {
+        let record = cx.me.at_version(cx.agreed.wire_version(), Status::Alive);
+        if longest_encoding(&record) <= limits::UPDATE_BYTES {
+            return;
+        }
+        for voter in cx.agreed.other_voters(&cx.around()) {
+            let addr = cx.record(&voter).map(|of| of.addr);
+            let stream = addr.and_then(|addr| cx.connect(addr, Role::Pull));
+            self.pulls
+                .extend(stream.map(|stream| (stream, Pull::default())));
+        }
     }
 
     fn end_pull(&mut self, stream: StreamId, end: PullEnd, cx: &mut Context<'_>) {
@@ -393,7 +410,7 @@ pub(crate) fn answer_name_query(
 fn send_request(stream: StreamId, cx: &mut Context<'_>) {
     let request = encode_frame(&Frame::Pull {
         cluster: cx.cluster.clone(),
-        record: cx.me,
+        record: cx.me.at_version(cx.agreed.wire_version(), Status::Alive),
         buckets: cx.members.digest().fold(cx.members.bucket_count()),
     });
     cx.streams().send_encoded(stream, [request]);
@@ -451,8 +468,9 @@ fn send_members<'a>(
     };
     let mut entries = Vec::new();
     for member in members {
-        bytes += longest_encoding(&member.statement.record);
-        entries.push(entry(member, cx.now));
+        let entry = entry(member, cx.agreed.wire_version(), cx.now);
+        bytes += longest_encoding(&entry.record);
+        entries.push(entry);
         if bytes > limits::FRAME_STATE_FILL {
             send(std::mem::take(&mut entries), false, cx);
             bytes = 0;
@@ -466,13 +484,16 @@ fn has_left(member: &Member) -> bool {
 }
 
 /// Suspicions are sent as such, so that a joining node counts them too.
-fn entry(member: &Member, now: Time) -> Entry<&Record> {
+fn entry(member: &Member, version: u8, now: Time) -> Entry<Cow<'_, Record>> {
     let lost_for = match member.statement.status {
         Status::Unreachable => member.lost_for(now),
         Status::Alive | Status::Suspect | Status::Left => Duration::ZERO,
     };
     Entry {
-        record: &member.statement.record,
+        record: member
+            .statement
+            .record
+            .at_version(version, member.statement.status),
         status: member.statement.status,
         lost_for_s: u32::try_from(lost_for.as_secs()).unwrap_or(u32::MAX),
     }
@@ -482,8 +503,9 @@ fn entry(member: &Member, now: Time) -> Entry<&Record> {
 fn longest_encoding(record: &Record) -> usize {
     let tags: usize = record
         .tags
-        .on_wire()
+        .iter()
         .map(|(key, value)| key.len() + value.len() + 4)
         .sum();
-    record.name.as_str().len() + tags + record.apps.longest() + 48
+    let fields = record.tags.fields().map_or(0, |of| of.bytes() + 4);
+    record.name.as_str().len() + tags + fields + record.apps.longest() + 48
 }

@@ -63,6 +63,8 @@ pub(crate) enum ToMembership {
     NotifyLaterInstance(Name, Instance),
     /// An operator has removed this member, so it is no longer expected back.
     Dismiss(Name),
+    /// The cluster version has changed, or the progress of a downgrade.
+    RefreshProfile,
     /// Publish this voter id, unless this member is leaving already.
     SetVoter(VoterId),
     /// Publish this voter id as the last change before the leave message.
@@ -157,6 +159,8 @@ pub(crate) enum Priority {
 pub(crate) enum ToSync {
     /// The member at this address knows something that this node lacks.
     Pull(SocketAddr),
+    /// This member retires, and the voters must get the record that shows it.
+    OfferOwnRecord,
     /// Pull on this stream to a seed, which is ready.
     PullOn(StreamId),
     /// A member answered a stream probe with the digest of its table.

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use crate::members::{Instance, NameHash, Rank, Status, Table};
 use crate::runtime::Context;
 use crate::wire::encryption::Origin;
-use crate::wire::{self, ClusterId, Datagram, DropReason, Header};
+use crate::wire::{self, ClusterNameHash, Datagram, DropReason, Header};
 
 /// Decrypts a datagram into `plain`, and decodes it.
 pub(crate) fn decode<'a>(
@@ -15,7 +15,7 @@ pub(crate) fn decode<'a>(
 ) -> Result<(Datagram<'a>, Option<Origin>), DropReason> {
     let me = NameHash::of(cx.me.name.as_str());
     let origin = cx.crypto.decrypt_datagram(me, datagram, plain)?;
-    let decoded = wire::decode(plain, ClusterId::of(cx.cluster))?;
+    let decoded = wire::decode(plain, ClusterNameHash::of(cx.cluster))?;
     let header = &decoded.header;
     // Before the replay check, so that an impossible instance cannot lock out a real one.
     if Rank::new(header.instance, header.incarnation, Status::Alive).is_implausible(None) {

@@ -2,15 +2,15 @@
 //! being encoded and decoded again.
 
 use super::{
-    CallMessage, ClusterId, CoordinatorMessage, Datagram, DropReason, Entry, Frame, FrameReader,
-    Header, Message, Update, decode, encode_frame, encode_head, encode_update,
+    CallMessage, ClusterNameHash, CoordinatorMessage, Datagram, DropReason, Entry, Frame,
+    FrameReader, Header, Message, Update, decode, encode_frame, encode_head, encode_update,
 };
 use crate::base::limits;
 use crate::history::{Change, Cut, RosterCache, Voters};
 use crate::members::{NameRef, Record, RecordRef};
 
 /// Decodes a datagram, and asserts that it is within the limits and round-trips.
-pub(crate) fn accept_datagram(bytes: &[u8], cluster: ClusterId) -> Result<(), DropReason> {
+pub(crate) fn accept_datagram(bytes: &[u8], cluster: ClusterNameHash) -> Result<(), DropReason> {
     let decoded = decode(bytes, cluster)?;
     assert!(decoded.updates.len() <= limits::DATAGRAM_UPDATES);
     assert!(decoded.header.from.len() <= limits::NAME_BYTES);
@@ -166,6 +166,7 @@ pub(crate) fn owned_frame(frame: Frame<RecordRef<'_>>) -> Frame {
             instance,
             target,
         },
+        Frame::Greeting { cluster, greeting } => Frame::Greeting { cluster, greeting },
         Frame::Linked => Frame::Linked,
         Frame::Unlink => Frame::Unlink,
         Frame::Keys {
@@ -183,9 +184,11 @@ pub(crate) fn owned_frame(frame: Frame<RecordRef<'_>>) -> Frame {
         Frame::Welcome {
             position,
             is_accepted,
+            versions,
         } => Frame::Welcome {
             position,
             is_accepted,
+            versions,
         },
         Frame::Meet(introduction) => Frame::Meet(introduction),
         Frame::LinkEnd { own, other } => Frame::LinkEnd { own, other },
@@ -214,17 +217,19 @@ pub(crate) fn owned_frame(frame: Frame<RecordRef<'_>>) -> Frame {
             removed,
             last,
             signature,
+            fields,
         } => Frame::Roster {
             head,
             entries,
             removed,
             last,
             signature,
+            fields,
         },
         Frame::Consensus {
             cluster,
             from,
-            tag,
+            lineage_hash,
             configuration,
             message_id,
             bytes,
@@ -232,7 +237,7 @@ pub(crate) fn owned_frame(frame: Frame<RecordRef<'_>>) -> Frame {
         } => Frame::Consensus {
             cluster,
             from,
-            tag,
+            lineage_hash,
             configuration,
             message_id,
             bytes,
@@ -244,7 +249,13 @@ pub(crate) fn owned_frame(frame: Frame<RecordRef<'_>>) -> Frame {
 fn assert_record_within_limits(record: &Record) {
     assert!(record.name.as_str().len() <= limits::NAME_BYTES);
     assert!(super::is_reachable(record.addr), "{record:?}");
-    let tags: Vec<_> = record.tags.on_wire().collect();
+    assert!(
+        record
+            .tags
+            .fields()
+            .is_none_or(|of| of.bytes() <= limits::FIELDS_BYTES)
+    );
+    let tags: Vec<_> = record.tags.iter().collect();
     assert!(tags.len() <= limits::TAGS);
     let bytes: usize = tags
         .iter()
@@ -258,6 +269,7 @@ fn assert_voters_within_limits(voters: &Voters) {
 }
 
 fn assert_cut_within_limits(cut: &Cut) {
+    assert!(cut.fields.bytes() <= limits::FIELDS_BYTES);
     assert!(cut.changes.len() <= limits::CUT_CHANGES);
     cut.voters.iter().for_each(assert_voters_within_limits);
     for change in &cut.changes {
@@ -283,6 +295,7 @@ fn assert_frame_within_limits(frame: &Frame) {
         | Frame::KeysHeld(_)
         | Frame::WhoHas { .. }
         | Frame::LinkEnd { .. }
+        | Frame::Greeting { .. }
         | Frame::Welcome { .. }
         | Frame::Meet(_)
         | Frame::Speaks { .. } => {}
@@ -325,11 +338,15 @@ fn assert_frame_within_limits(frame: &Frame) {
 
 /// The greeting of a peer that belongs to no cluster yet, which every node accepts.
 pub(crate) fn greeting(cluster: &crate::members::Name) -> Frame {
-    super::Greeting {
-        tag: super::LineageTag::NONE,
+    let greeting = super::Greeting {
+        lineage_hash: super::LineageHash::NONE,
         is_to_seed: false,
+        protocol: limits::PROTOCOL,
+    };
+    Frame::Greeting {
+        cluster: cluster.clone(),
+        greeting,
     }
-    .frame(cluster)
 }
 
 /// The answer of such a peer to a greeting.
@@ -343,5 +360,9 @@ pub(crate) fn welcome() -> Frame {
     Frame::Welcome {
         position,
         is_accepted: true,
+        versions: Some(super::Versions {
+            common: limits::PROTOCOL,
+            ..Default::default()
+        }),
     }
 }

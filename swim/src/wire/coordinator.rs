@@ -85,6 +85,9 @@ pub(crate) enum CoordinatorRequest {
     Current,
     /// Removes a member. One that still answers is removed only with `force`.
     Remove { name: Name, force: bool },
+    /// Lowers the cluster version to this one and keeps it there, or lets it rise again. The reply
+    /// is the latest view, which shows whether that was done.
+    HoldVersion(Option<u8>),
 }
 
 /// The coordinator's reply to a [`CoordinatorRequest`].

@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 
 use super::message::{Header, Message, Update};
 use super::wiped::Buffer;
-use super::{ClusterId, CoordinatorMessage, VERSION};
+use super::{ClusterNameHash, CoordinatorMessage, VERSION};
 use crate::base::limits;
 use crate::members::{self, NameRef, RecordRef};
 
@@ -61,7 +61,7 @@ pub(crate) fn encode_update<R: Serialize, N: Serialize>(
 }
 
 /// Decodes and validates a whole datagram, so that nothing acts on a partly valid one.
-pub(crate) fn decode(bytes: &[u8], cluster: ClusterId) -> Result<Datagram<'_>, DropReason> {
+pub(crate) fn decode(bytes: &[u8], cluster: ClusterNameHash) -> Result<Datagram<'_>, DropReason> {
     if bytes.len() > limits::DATAGRAM_BYTES {
         return Err(DropReason::TooLong);
     }

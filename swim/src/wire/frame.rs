@@ -9,15 +9,15 @@ use super::VERSION;
 use super::calls::CallMessage;
 use super::datagram::{DropReason, append, reachable};
 use super::encryption::{HeldKeys, WireKey};
-use super::greeting::Introduction;
+use super::greeting::{Greeting, Introduction, VERSIONS, Versions};
 use super::kind::{
     ACK, CALL, CATCH, CONSENSUS, CUTS, FrameKind, KEYS, KEYS_HELD, LINK, LINK_END, LINKED, MEET,
     PING, PULL, REFUSE, ROSTER, SPEAKS, STATE, UNLINK, WELCOME, WHO_HAS, limit,
 };
-use super::message::{Entry, LineageTag, Refusal, ViewHeader};
+use super::message::{Entry, LineageHash, Refusal, ViewHeader};
 use super::wiped::Wiped;
 use crate::base::bounded::at_most;
-use crate::base::limits;
+use crate::base::{Fields, limits};
 use crate::history::{
     Lineage, MessageId, Removal, RosterCache, RosterEntry, RosterHead, Signature, Signed, View,
 };
@@ -66,20 +66,21 @@ pub(crate) enum Frame<R = Record> {
         first: View,
         cuts: Vec<Signed>,
     },
-    /// One part of a full roster. All parts have the same head. The last part is signed if the
-    /// sender is a voter.
+    /// One part of a full roster. All parts have the same head and fields. The last part is signed
+    /// if the sender is a voter.
     Roster {
         head: Box<RosterHead>,
         entries: Vec<RosterEntry>,
         removed: Vec<Removal>,
         last: bool,
         signature: Option<Signature>,
+        fields: Fields,
     },
     /// A consensus message that does not fit into a datagram.
     Consensus {
         cluster: Name,
         from: Name,
-        tag: LineageTag,
+        lineage_hash: LineageHash,
         configuration: u32,
         message_id: MessageId,
         bytes: Vec<u8>,
@@ -112,11 +113,14 @@ pub(crate) enum Frame<R = Record> {
     Call(CallMessage),
     /// Between voters: the addresses of both ends of this link, as the sender sees them.
     LinkEnd { own: SocketAddr, other: SocketAddr },
-    /// The answer to a [greeting](super::Greeting). The request that follows is served only if it
+    /// Begins every stream.
+    Greeting { cluster: Name, greeting: Greeting },
+    /// The answer to a greeting. The request that follows is served only if it
     /// `is_accepted`.
     Welcome {
         position: super::Position,
         is_accepted: bool,
+        versions: Option<Versions>,
     },
     /// To a member of another cluster, which replies with its own.
     Meet(Box<Introduction>),
@@ -177,7 +181,7 @@ struct KeysBody {
 struct ConsensusBody<'a> {
     cluster: Name,
     from: Name,
-    tag: LineageTag,
+    lineage_hash: LineageHash,
     configuration: u32,
     message_id: MessageId,
     bytes: &'a [u8],
@@ -189,7 +193,7 @@ struct ConsensusBody<'a> {
 pub(crate) struct ConsensusHead {
     pub(crate) cluster: Name,
     pub(crate) from: Name,
-    pub(crate) tag: LineageTag,
+    pub(crate) lineage_hash: LineageHash,
     pub(crate) configuration: u32,
 }
 
@@ -265,14 +269,16 @@ pub(crate) fn encode_frame<R: Serialize>(frame: &Frame<R>) -> Wiped {
             removed,
             last,
             signature,
+            fields,
         } => {
             append(&(head, entries, removed, last, signature), &mut bytes);
+            bytes.extend_from_slice(&fields.trailer());
             ROSTER
         }
         Frame::Consensus {
             cluster,
             from,
-            tag,
+            lineage_hash,
             configuration,
             message_id,
             bytes: message,
@@ -281,7 +287,7 @@ pub(crate) fn encode_frame<R: Serialize>(frame: &Frame<R>) -> Wiped {
             let body = (
                 cluster,
                 from,
-                tag,
+                lineage_hash,
                 configuration,
                 message_id,
                 message,
@@ -329,11 +335,21 @@ pub(crate) fn encode_frame<R: Serialize>(frame: &Frame<R>) -> Wiped {
             append(&(own, other), &mut bytes);
             LINK_END
         }
+        Frame::Greeting { cluster, greeting } => {
+            append(&(cluster, greeting.encode()), &mut bytes);
+            PING
+        }
         Frame::Welcome {
             position,
             is_accepted,
+            versions,
         } => {
             append(&(position, is_accepted), &mut bytes);
+            bytes.extend_from_slice(
+                &Fields::default()
+                    .with(VERSIONS, versions.as_ref())
+                    .trailer(),
+            );
             WELCOME
         }
         Frame::Meet(introduction) => {
@@ -440,10 +456,13 @@ fn decode_body<'a>(
                 target,
                 seq,
             } = whole(body)?;
-            Ok(Frame::Ping {
-                cluster,
-                target,
-                seq,
+            Ok(match Greeting::decode(target.0, seq) {
+                Some(greeting) => Frame::Greeting { cluster, greeting },
+                None => Frame::Ping {
+                    cluster,
+                    target,
+                    seq,
+                },
             })
         }
         ACK => {
@@ -513,26 +532,30 @@ fn decode_body<'a>(
             })
         }
         ROSTER => {
-            let RosterBody {
-                head,
-                entries,
-                removed,
-                last,
-                signature,
-            } = whole(body)?;
+            let (
+                RosterBody {
+                    head,
+                    entries,
+                    removed,
+                    last,
+                    signature,
+                },
+                fields,
+            ) = Fields::after(body).ok_or(DropReason::Malformed)?;
             Ok(Frame::Roster {
                 head,
                 entries,
                 removed,
                 last,
                 signature,
+                fields,
             })
         }
         CONSENSUS => {
             let ConsensusBody {
                 cluster,
                 from,
-                tag,
+                lineage_hash,
                 configuration,
                 message_id,
                 bytes,
@@ -541,7 +564,7 @@ fn decode_body<'a>(
             Ok(Frame::Consensus {
                 cluster,
                 from,
-                tag,
+                lineage_hash,
                 configuration,
                 message_id,
                 bytes: bytes.to_vec(),
@@ -576,10 +599,15 @@ fn decode_body<'a>(
         SPEAKS => whole(body).map(|(cluster, protocol)| Frame::Speaks { cluster, protocol }),
         CALL => whole(body).map(Frame::Call),
         LINK_END => whole(body).map(|(own, other)| Frame::LinkEnd { own, other }),
-        WELCOME => whole(body).map(|(position, is_accepted)| Frame::Welcome {
-            position,
-            is_accepted,
-        }),
+        WELCOME => {
+            let ((position, is_accepted), fields) =
+                Fields::after(body).ok_or(DropReason::Malformed)?;
+            Ok(Frame::Welcome {
+                position,
+                is_accepted,
+                versions: fields.get(VERSIONS),
+            })
+        }
         MEET => whole(body)
             .and_then(|of: Box<Introduction>| reachable(of.addr).map(|()| Frame::Meet(of))),
         _ => Err(DropReason::Malformed),

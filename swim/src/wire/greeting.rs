@@ -4,46 +4,66 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Frame, LineageTag, ViewHeader};
+use super::{LineageHash, ViewHeader};
+use crate::base::Field;
 use crate::history::Lineage;
 use crate::members::{Instance, Name};
 
-/// The first frame of a stream. It has the form of a ping for an instance that cannot exist, which
-/// a release before 0.5 refuses.
+/// The first frame of a stream.
+///
+/// It is sent before anything is known of the peer, so its encoding is the same in all releases: it
+/// shares the kind and the layout of a ping, and has a marker in place of the instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Greeting {
-    pub(crate) tag: LineageTag,
+    pub(crate) lineage_hash: LineageHash,
     /// Whether the operator has given the sender this address as a seed.
     pub(crate) is_to_seed: bool,
+    /// The highest version that the sender supports.
+    pub(crate) protocol: u8,
 }
 
 impl Greeting {
-    /// Far above `limits::INSTANCES`. The bits below it are flags.
-    const TARGET: u64 = 1 << 62;
+    /// Far above `limits::INSTANCES`. Its lowest byte has the seed's flag, and the version.
+    const MARKER: u64 = 1 << 62;
 
-    pub(crate) fn frame(self, cluster: &Name) -> Frame {
-        Frame::Ping {
-            cluster: cluster.clone(),
-            target: Instance(Greeting::TARGET | u64::from(self.is_to_seed)),
-            seq: u32::from_le_bytes(self.tag.0),
-        }
+    /// The version that introduced greetings, from which they count.
+    pub(crate) const FIRST_PROTOCOL: u8 = 7;
+
+    pub(super) fn encode(self) -> (u64, u32) {
+        let low = (self.protocol - Greeting::FIRST_PROTOCOL) << 1 | u8::from(self.is_to_seed);
+        (
+            Greeting::MARKER | u64::from(low),
+            u32::from_le_bytes(self.lineage_hash.0),
+        )
     }
 
-    /// The greeting in a frame, with the name of its cluster.
-    pub(crate) fn of<R>(frame: &Frame<R>) -> Option<(&Name, Greeting)> {
-        let Frame::Ping {
-            cluster,
-            target,
-            seq,
-        } = frame
-        else {
-            return None;
-        };
-        let greeting = Greeting {
-            tag: LineageTag(seq.to_le_bytes()),
-            is_to_seed: target.0 & 1 != 0,
-        };
-        (target.0 >> 8 == Greeting::TARGET >> 8).then_some((cluster, greeting))
+    pub(super) fn decode(marker: u64, hash: u32) -> Option<Greeting> {
+        (marker >> 8 == Greeting::MARKER >> 8).then_some(Greeting {
+            lineage_hash: LineageHash(hash.to_le_bytes()),
+            is_to_seed: marker & 1 != 0,
+            protocol: Greeting::FIRST_PROTOCOL + (marker as u8 >> 1),
+        })
+    }
+}
+
+/// The field of the answer to a greeting.
+pub(super) const VERSIONS: Field<Versions> = Field::new(1);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Versions {
+    /// The highest version that both ends of the stream support.
+    pub(crate) common: u8,
+    /// The cluster version, as far as the sender knows.
+    pub(crate) cluster: u8,
+}
+
+impl Default for Versions {
+    /// What an answer without the field means.
+    fn default() -> Versions {
+        Versions {
+            common: Greeting::FIRST_PROTOCOL,
+            cluster: Greeting::FIRST_PROTOCOL,
+        }
     }
 }
 

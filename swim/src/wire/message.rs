@@ -17,18 +17,18 @@ use crate::members::{
 
 /// The hash of the cluster name, which keeps datagrams small. Streams carry the name itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ClusterId([u8; 8]);
+pub(crate) struct ClusterNameHash([u8; 8]);
 
-impl ClusterId {
-    pub(crate) fn of(cluster: &Name) -> ClusterId {
-        ClusterId(xxh3_64(cluster.as_str().as_bytes()).to_le_bytes())
+impl ClusterNameHash {
+    pub(crate) fn of(cluster: &Name) -> ClusterNameHash {
+        ClusterNameHash(xxh3_64(cluster.as_str().as_bytes()).to_le_bytes())
     }
 }
 
 /// Identifies the sender of a datagram, and summarizes its member table and view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Header<'a> {
-    pub(crate) cluster: ClusterId,
+    pub(crate) cluster: ClusterNameHash,
     pub(crate) from: &'a str,
     pub(crate) instance: Instance,
     pub(crate) incarnation: Incarnation,
@@ -41,7 +41,7 @@ pub(crate) struct Header<'a> {
 /// view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ViewHeader {
-    pub(crate) lineage: LineageTag,
+    pub(crate) lineage: LineageHash,
     pub(crate) view: View,
     /// The time since the quorum was last confirmed, in units of [`limits::QUORUM_AGE_STEP`],
     /// rounded up. 255 means longer ago or never.
@@ -49,10 +49,10 @@ pub(crate) struct ViewHeader {
 }
 
 impl ViewHeader {
-    /// The history that the sender has. It shows the tag from the moment that it begins to join.
-    pub(crate) fn history(self) -> LineageTag {
+    /// The history that the sender has. It shows the hash from the moment that it begins to join.
+    pub(crate) fn joined_lineage(self) -> LineageHash {
         match (self.view, self.quorum_age) {
-            (View(0), u8::MAX) => LineageTag::NONE,
+            (View(0), u8::MAX) => LineageHash::NONE,
             _ => self.lineage,
         }
     }
@@ -62,7 +62,7 @@ impl Default for ViewHeader {
     /// The value for a member that belongs to no history yet.
     fn default() -> ViewHeader {
         ViewHeader {
-            lineage: LineageTag::default(),
+            lineage: LineageHash::default(),
             view: View(0),
             quorum_age: u8::MAX,
         }
@@ -71,27 +71,27 @@ impl Default for ViewHeader {
 
 /// A short hash of a lineage, for datagrams. It is all zeros if there is no lineage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LineageTag(pub(super) [u8; 4]);
+pub(crate) struct LineageHash(pub(super) [u8; 4]);
 
-impl LineageTag {
-    /// The tag of a member that belongs to no history yet.
-    pub(crate) const NONE: LineageTag = LineageTag([0; 4]);
+impl LineageHash {
+    /// The hash of a member that belongs to no history yet.
+    pub(crate) const NONE: LineageHash = LineageHash([0; 4]);
 
-    pub(crate) fn of(lineage: Lineage) -> LineageTag {
+    pub(crate) fn of(lineage: Lineage) -> LineageHash {
         let mut bytes = [0; 12];
         bytes[..8].copy_from_slice(&lineage.family.to_le_bytes());
         bytes[8..].copy_from_slice(&lineage.generation.to_le_bytes());
         let [a, b, c, d, ..] = xxh3_64(&bytes).to_le_bytes();
-        // Set a bit, so that the tag never equals `NONE`.
-        LineageTag([a | 1, b, c, d])
+        // Set a bit, so that the hash never equals `NONE`.
+        LineageHash([a | 1, b, c, d])
     }
 
-    pub(crate) fn or(self, other: LineageTag) -> LineageTag {
+    pub(crate) fn or(self, other: LineageHash) -> LineageHash {
         if self.is_none() { other } else { self }
     }
 
     pub(crate) fn is_none(self) -> bool {
-        self == LineageTag::NONE
+        self == LineageHash::NONE
     }
 }
 

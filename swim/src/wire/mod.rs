@@ -32,10 +32,10 @@ pub(crate) use calls::{CallMessage, CallPart, PartKind, Route};
 pub(crate) use coordinator::{CoordinatorMessage, CoordinatorRequest, Reply};
 pub(crate) use datagram::{Datagram, DropReason, decode, encode_head, encode_update, is_reachable};
 pub(crate) use frame::{ConsensusHead, Frame, FrameReader, encode_frame};
-pub(crate) use greeting::{Greeting, Introduction, Position};
+pub(crate) use greeting::{Greeting, Introduction, Position, Versions};
 pub(crate) use kind::{FrameKind, checks_names, greets};
 pub(crate) use message::{
-    ClusterId, Entry, Header, LineageTag, Message, Refusal, RelayTarget, Update, ViewHeader,
+    ClusterNameHash, Entry, Header, LineageHash, Message, Refusal, RelayTarget, Update, ViewHeader,
 };
 
 /// The version of the wire format, which is in every datagram and every frame header.

@@ -1,6 +1,7 @@
 //! Tests of the wire format: golden bytes, invalid input and maximum sizes.
 
 mod calls;
+mod fields;
 mod golden;
 mod hostile;
 mod overlong;
@@ -11,7 +12,7 @@ use std::net::SocketAddr;
 
 use super::checks::{accept_datagram, accept_stream, datagram, frames, owned_frame, updates_of};
 use super::{
-    ClusterId, DropReason, Entry, Frame, FrameReader, Header, Message, Update, decode,
+    ClusterNameHash, DropReason, Entry, Frame, FrameReader, Header, Message, Update, decode,
     encode_frame, encode_update,
 };
 use crate::base::limits;
@@ -30,8 +31,8 @@ const HEADER: fn() -> Header<'static> = || Header {
     view_header: samples::view_header(),
 };
 
-fn cluster() -> ClusterId {
-    ClusterId::of(&name("muster"))
+fn cluster() -> ClusterNameHash {
+    ClusterNameHash::of(&name("muster"))
 }
 
 fn name(text: &str) -> Name {

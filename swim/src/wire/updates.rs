@@ -13,8 +13,9 @@ pub(crate) struct Notice {
 
 impl Notice {
     /// The whole record.
-    pub(crate) fn of_record(record: &Record, me: &Name) -> Notice {
-        Notice::new(&record.name, &Update::Record(record), me)
+    pub(crate) fn of_record(record: &Record, me: &Name, version: u8) -> Notice {
+        let record = record.at_version(version, Status::Alive);
+        Notice::new(&record.name, &Update::Record(&*record), me)
     }
 
     /// Only the status.
@@ -28,10 +29,11 @@ impl Notice {
         held: &Statement,
         (instance, incarnation): (Instance, Incarnation),
         me: &Name,
+        version: u8,
     ) -> Option<Notice> {
         let is_news = held.rank() > Rank::new(instance, incarnation, Status::Alive);
         is_news.then(|| match held.record.instance > instance {
-            true => Notice::of_record(&held.record, me),
+            true => Notice::of_record(&held.record, me, version),
             false => Notice::of_status(held, me),
         })
     }
@@ -76,7 +78,7 @@ fn claim<'a>(
 
 /// Appends an update. A record that is too long for a datagram is only announced, and members that
 /// lack it pull it over a stream.
-pub(crate) fn encode_fitting(update: &Update<&Record, &Name>, me: &Name, buffer: &mut Vec<u8>) {
+fn encode_fitting(update: &Update<&Record, &Name>, me: &Name, buffer: &mut Vec<u8>) {
     let before = buffer.len();
     wire::encode_update(update, buffer);
     if buffer.len() - before > limits::UPDATE_BYTES
@@ -92,5 +94,22 @@ pub(crate) fn encode_fitting(update: &Update<&Record, &Name>, me: &Name, buffer:
             refused: Vec::new(),
         };
         wire::encode_update(&announced, buffer);
+    }
+}
+
+/// Appends an update in the form of this cluster version.
+pub(crate) fn encode(
+    update: &Update<&Record, &Name>,
+    me: &Name,
+    version: u8,
+    buffer: &mut Vec<u8>,
+) {
+    match update {
+        Update::Record(record) => encode_fitting(
+            &Update::Record(&*record.at_version(version, Status::Alive)),
+            me,
+            buffer,
+        ),
+        Update::Claim { .. } => encode_fitting(update, me, buffer),
     }
 }

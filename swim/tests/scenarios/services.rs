@@ -5,7 +5,7 @@ use std::time::Duration;
 use muster_swim::sim::{Cluster, Launch, Pid};
 use muster_swim::{
     AppError, AppHealth, CatalogState, CheckResult, Ending, Endpoint, EventKind, Registration,
-    Service, ServiceError, State, TagError, Thresholds, limits,
+    Service, ServiceError, State, Thresholds, limits,
 };
 
 use crate::support::*;
@@ -471,10 +471,7 @@ fn definitions_up_to_the_limits_spread_and_larger_ones_are_refused() {
     assert_eq!(refused, Err(ServiceError::MemberTooLarge(16_385)));
     assert!(cluster.node(pids[0]).apps().get("a").is_none());
     let long = "v".repeat(1020);
-    assert!(matches!(
-        cluster.set_tag(pids[0], "k", &long),
-        Err(TagError::TooLarge(_))
-    ));
+    assert_eq!(cluster.set_tag(pids[0], "k", &long), Ok(()));
 
     let newcomer = cluster.launch(Launch::numbered(4).seed(Launch::numbered(0).addr));
     cluster.open_catalog(newcomer, GRACE);

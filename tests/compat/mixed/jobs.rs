@@ -1,14 +1,32 @@
-//! Locks and shards that are in use while the agents change their release.
+//! Locks, shards, ledgers and services that are in use while the agents change their release.
 
 use std::process::Command;
 
+use muster_client::shapes::Registration;
+use muster_client::{Client, LedgerOf};
 use muster_tests::{Cluster, Options, Release, Running, TestDir};
 
-use crate::mixed::{TIMEOUT, replace};
+use crate::mixed::{TIMEOUT, prepare_downgrade, replace};
+
+const WORK: &[u8] = b"job 4711";
+
+/// Checks that an agent finds all ledgers and endpoints, and offers no ledger for takeover.
+fn check_apps(client: &Client, has_services: bool) -> Result<(), Box<dyn std::error::Error>> {
+    let orphans = client.left_ledgers()?.ledgers;
+    assert!(orphans.is_empty(), "{orphans:?}");
+    for name in ["n1", "n2", "n3"] {
+        assert_eq!(client.ledger(&LedgerOf::new(name, "web"))?.body, WORK);
+    }
+    let endpoints = client.service("web", &[])?.endpoints;
+    match has_services && endpoints.len() != 3 {
+        true => Err(format!("{endpoints:?}").into()),
+        false => Ok(()),
+    }
+}
 
 /// Each host runs jobs under a lock and a shard, with the commands of the old release. After every
-/// restart, another lock is also moved to the restarted member.
-pub(crate) fn there_and_back(old: &Release, new: &Release, flags: &[&str]) {
+/// restart, another lock is also moved to the restarted member. An app on each host has a ledger.
+pub(crate) fn there_and_back(old: &Release, new: &Release, flags: &[&str], has_services: bool) {
     let (mut cluster, dir) = (Cluster::new(Options::of(3).with(flags)), TestDir::new());
     for number in 1..=3 {
         cluster.host_mut(number).run_release(old);
@@ -50,9 +68,33 @@ pub(crate) fn there_and_back(old: &Release, new: &Release, flags: &[&str]) {
     cluster.wait(TIMEOUT, "all jobs run", |_| {
         starts("jobs", 6).and(starts("leaders", 1))
     });
-    for (number, release) in [(1, new), (2, new), (3, new), (2, old), (1, old), (3, old)] {
+    let clients = [1, 2, 3].map(|number| Client::at(cluster.host(number).socket()));
+    let mut registration = Registration::new(80);
+    registration.check = "none".parse().ok();
+    let _apps = clients.each_ref().map(|client| {
+        let app = match has_services {
+            true => client.attach_service("web", &registration),
+            false => client.attach("web", None),
+        };
+        let app = app.expect("the name is free");
+        client
+            .write_ledger("web", WORK, 2, None)
+            .expect("two others store it");
+        app
+    });
+    let apps_are_intact = |_: &Cluster| {
+        let check = |client| check_apps(client, has_services).map_err(|error| error.to_string());
+        clients.iter().try_for_each(check)
+    };
+    let turns = [(1, new), (2, new), (3, new), (2, old), (1, old), (3, old)];
+    for (turn, (number, release)) in turns.into_iter().enumerate() {
+        if turn == 3 {
+            prepare_downgrade(&cluster);
+            apps_are_intact(&cluster).expect("the step changes nothing for apps");
+        }
         replace(&mut cluster, number, release);
         cluster.wait_voters(3);
+        cluster.wait(TIMEOUT, "the apps are intact", apps_are_intact);
         leaders.push(run(&cluster, number, "lock leader --priority 1", "leaders"));
         let (host, name) = (cluster.host(number), format!("n{number}"));
         cluster.wait(TIMEOUT, "the successor waits", |_| {

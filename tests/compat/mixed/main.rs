@@ -1,6 +1,7 @@
 //! Two releases in one cluster. `tests/compat/upgrade` builds the earlier one, and passes its
 //! path in `MUSTER_EARLIER`.
 
+mod downgrade;
 mod jobs;
 mod mixed;
 mod previous;

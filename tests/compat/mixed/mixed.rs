@@ -27,6 +27,23 @@ pub(crate) fn replace(cluster: &mut Cluster, number: usize, release: &Release) {
     cluster.wait_all_agree();
 }
 
+pub(crate) fn wait_version(cluster: &Cluster, version: u8) {
+    cluster.wait(TIMEOUT, "all have the cluster version", |cluster| {
+        cluster.running().try_for_each(|host| {
+            let status = host.status()?;
+            let is_reached = status["cluster_version"] == version;
+            is_reached.then_some(()).ok_or(status.to_string())
+        })
+    });
+}
+
+/// Waits for the end of the upgrade, and runs `muster downgrade`. Returns its output.
+pub(crate) fn prepare_downgrade(cluster: &Cluster) -> String {
+    wait_version(cluster, 8);
+    let printed = cluster.host(1).muster(&["downgrade"]);
+    printed.unwrap_or_else(|error| cluster.fail(&error))
+}
+
 fn status(cluster: &Cluster, at: usize) -> Result<serde_json::Value, String> {
     let status = cluster.host(at).muster(&["status", "--output", "json"])?;
     serde_json::from_str(&status).map_err(|error| error.to_string())
@@ -41,9 +58,9 @@ fn held_back_by(cluster: &Cluster, at: usize) -> Result<Vec<String>, String> {
         .collect())
 }
 
-/// Waits until the `older` members are reported, unless their release has the same protocol.
-fn wait_held_back_by(cluster: &Cluster, at: usize, older: &[usize]) {
-    let protocol = |at| status(cluster, at).expect("it runs")["protocol"].as_u64();
+/// Waits until the `older` members are reported, unless they run with the same protocol.
+pub(crate) fn wait_held_back_by(cluster: &Cluster, at: usize, older: &[usize]) {
+    let protocol = |at| status(cluster, at).ok()?["protocol"].as_u64();
     let behind = older.iter().filter(|old| protocol(**old) < protocol(at));
     let wanted: Vec<String> = behind.map(|old| format!("n{old}")).collect();
     cluster.wait(
@@ -114,6 +131,7 @@ pub(crate) fn one_by_one(old: &Release, new: &Release) {
         }
     }
     wait_held_back_by(&cluster, 1, &[]);
+    prepare_downgrade(&cluster);
     replace(&mut cluster, 2, old);
     wait_held_back_by(&cluster, 1, &[2]);
     nobody_died(&cluster, &marks, &[5]);
@@ -122,6 +140,9 @@ pub(crate) fn one_by_one(old: &Release, new: &Release) {
 /// The coordinator of a mixed cluster is killed, and another member takes over.
 pub(crate) fn coordinator_dies(first: &Release, second: &Release) {
     let mut cluster = five(first);
+    if first.program == Release::current().program {
+        prepare_downgrade(&cluster);
+    }
     let marks = cluster.marks();
     let coordinator = cluster.coordinator();
     let others = (1..=5).filter(|number| *number != coordinator);

@@ -2,17 +2,17 @@
 
 use muster_tests::Release;
 
-use crate::{earlier, jobs, mixed, services};
+use crate::{downgrade, earlier, jobs, mixed, services};
 
 #[test]
 fn an_upgrade_and_a_downgrade_cost_no_job() {
-    jobs::there_and_back(&earlier(), &Release::current(), &[]);
+    jobs::there_and_back(&earlier(), &Release::current(), &[], true);
 }
 
 #[test]
 fn the_same_holds_if_the_tags_leave_no_room_for_the_profiles() {
     let tag = format!("f={}", "x".repeat(1023));
-    jobs::there_and_back(&earlier(), &Release::current(), &["--tag", &tag]);
+    jobs::there_and_back(&earlier(), &Release::current(), &["--tag", &tag], false);
 }
 
 #[test]
@@ -39,4 +39,35 @@ fn an_older_coordinator_has_a_successor_among_two_releases() {
 #[test]
 fn upgraded_members_share_services_while_the_others_are_older() {
     services::among_older_members(&earlier(), &Release::current());
+}
+
+#[test]
+fn a_late_agent_is_refused_until_the_downgrade() {
+    downgrade::late_agent(&earlier());
+}
+
+#[test]
+fn a_returning_agent_is_refused_until_the_downgrade() {
+    downgrade::returning_agent(&earlier());
+}
+
+#[test]
+fn a_member_that_misses_the_downgrade_converts_its_directory_when_it_rejoins() {
+    downgrade::absent_member(&earlier());
+}
+
+#[test]
+fn a_downgrade_is_refused_while_a_record_is_too_large() {
+    downgrade::too_many_tags(&earlier());
+}
+
+#[test]
+fn an_older_coordinator_leaves_the_hold_unchanged() {
+    downgrade::older_coordinator(&earlier(), &[]);
+}
+
+#[test]
+fn an_older_coordinator_with_full_tags_leaves_the_hold_unchanged() {
+    let tag = format!("f={}", "x".repeat(1023));
+    downgrade::older_coordinator(&earlier(), &["--tag", &tag]);
 }

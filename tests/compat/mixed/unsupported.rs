@@ -5,15 +5,25 @@ use std::time::Duration;
 use muster_tests::{Cluster, Release};
 
 use crate::earlier;
-use crate::mixed::{TIMEOUT, five, replace};
+use crate::mixed::{TIMEOUT, five, prepare_downgrade, replace, wait_version};
 
 /// Restarts the last of five voters with a release that does not fit, and then with the right one.
-fn skips_a_release(theirs: &Release, own: &Release, reporter: usize, refused: usize) {
-    let mut cluster = five(theirs);
+fn skips_a_release(
+    mut cluster: Cluster,
+    theirs: &Release,
+    own: &Release,
+    reporter: usize,
+    refused: usize,
+) {
+    let has_new_format = cluster.host(5).status().expect("it runs")["cluster_version"] == 8;
     cluster.host(5).terminate();
     cluster.host_mut(5).wait_exit(TIMEOUT).expect("it stops");
     let has_left = |cluster: &Cluster| cluster.others_agree(&[5], "left");
     cluster.wait(TIMEOUT, "it has left", has_left);
+    if has_new_format {
+        // The old agent would refuse the directory, and never reach the others.
+        std::fs::remove_dir_all(cluster.host(5).data()).expect("it is there");
+    }
     cluster.host_mut(5).run_release(own);
     cluster.start(5);
     let peer = cluster.address(refused, false).ip().to_string();
@@ -40,10 +50,19 @@ fn skips_a_release(theirs: &Release, own: &Release, reporter: usize, refused: us
 
 #[test]
 fn an_old_agent_is_refused_and_named() {
-    skips_a_release(&Release::current(), &earlier(), 1, 5);
+    let cluster = five(&Release::current());
+    wait_version(&cluster, 8);
+    skips_a_release(cluster, &Release::current(), &earlier(), 1, 5);
+}
+
+#[test]
+fn an_old_agent_is_refused_after_a_downgrade_too() {
+    let cluster = five(&Release::current());
+    prepare_downgrade(&cluster);
+    skips_a_release(cluster, &Release::current(), &earlier(), 1, 5);
 }
 
 #[test]
 fn a_new_agent_stays_out_of_an_old_cluster_and_names_its_members() {
-    skips_a_release(&earlier(), &Release::current(), 5, 1);
+    skips_a_release(five(&earlier()), &earlier(), &Release::current(), 5, 1);
 }

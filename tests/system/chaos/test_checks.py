@@ -45,8 +45,8 @@ def move(seconds, holder="h2"):
     return fault("move", seconds, holder=holder, timeout=3)
 
 
-def settings(host, tolerance, t=-90, grace=1, is_earlier=False):
-    return entry("settings", t, host, timing=[tolerance, grace, 2.4], is_earlier=is_earlier)
+def settings(host, tolerance, t=-90, grace=1):
+    return entry("settings", t, host, timing=[tolerance, grace, 2.4])
 
 
 def status(t, tolerance=2, voters=3):
@@ -147,7 +147,6 @@ CASES = {
         ([*DIED, account(death())], [problems(15, dead=["h2"])], [problems(15)]),
         ([*DIED, terminated(13)], [account(death(), lost_lock(cause="x"))], [account(death())]),
         ([*DIED, terminated(13)], [account(death(), lost_lock(cause="x"))], [account(death(), lost_lock())]),
-        ([*DIED, terminated(13), account(death())], [settings("h2", 2, 12, is_earlier=True)], [settings("h2", 2, 12)]),
         (CRASHED, [account(incident("lock-failed", 10, 11, "h2", names=["leader"]))], [account()]),
         (
             [fault("outage", 1, "h2"), fault("outage", 1, "h3") | {"began": 14, "t": 15}],
@@ -199,7 +198,6 @@ CASES = {
         ([view(1, 3, "h1/1")], [view(2, 4, "h1/1")], [view(2, 4, up={"h1/1": 3})]),
         ([view(1, 3, "h1/1")], [view(2, 4, "h1/1", "h2/1", host="h2")], [view(2, 3, "h1/1", "h2/1", host="h2")]),
         ([view(1, 3, "h1/1", "h2/1")], [view(2, 3, "h1/1", joining=["h2"])], [view(2, 3, "h1/1", joining=["h3"])]),
-        ([view(1, 3, "h1/1", "h2/1"), view(2, 3, "h1/1")], [settings("h1", 2, is_earlier=True)], [settings("h1", 2)]),
         ([event(1)], [event(2, "h2")], [event(2, "h2", subject="h2/1")]),
     ],
     "verdicts are final": [
@@ -255,12 +253,6 @@ CASES = {
         ),
         ([terminated(13)], [entry("starved", 13, began=10)], [entry("starved", 13, began=12)]),
         ([terminated(13), fault("outage", 9, "h3", began=9)], [entry("starved", 13, began=10)], []),
-        ([*TOLERANT, terminated(13), fault("outage", 5, "h2")], [settings("h1", 2, 0, is_earlier=True)], []),
-        (
-            [settings("h2", 8), settings("h1", 8, is_earlier=True), terminated(13), fault("outage", 5, "h2")],
-            [settings("h3", 8) | {"has_full_tags": True}],
-            [settings("h3", 8)],
-        ),
         ([terminated(13), fault("stop", 2.6, "h2")], [entry("exited", 10.1, "h2")], [entry("exited", 12.5, "h2")]),
         ([second()], [], [terminated(13)]),
         ([daemon("started", 1)], [], [daemon("started", 2)]),

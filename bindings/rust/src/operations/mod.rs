@@ -32,9 +32,9 @@ use crate::error::Error;
 use crate::http::Request;
 use crate::http::uri::{percent_encoded, query, target};
 use crate::shapes::{
-    Apps, Attach, Coordinator, Ended, Evidence, Health, History, Join, Ledger, LeftLedgers, Member,
-    Members, OpenProblems, Recover, Reloaded, Removed, Rings, Rtt, Status, StatusReport,
-    WrittenLedger,
+    Apps, Attach, Coordinator, Downgrade, Ended, Evidence, Health, History, Join, Ledger,
+    LeftLedgers, Member, Members, OpenProblems, Recover, Reloaded, Removed, Rings, Rtt, Status,
+    StatusReport, WrittenLedger,
 };
 use crate::transport::pending::Response;
 
@@ -349,6 +349,28 @@ pub fn join<S: AsRef<str>>(seeds: &[S]) -> Operation<'static, ()> {
 /// ```
 pub fn leave() -> Operation<'static, ()> {
     Operation::new("POST", "/v1/leave".to_owned(), ignore_body).with_agent_wait(CLUSTER_WAIT)
+}
+
+/// `PUT /v1/downgrade`. The agent waits up to `timeout` for the members to confirm.
+///
+/// ```
+/// let operation = muster_client::operations::downgrade(std::time::Duration::from_secs(30));
+/// assert_eq!(operation.request().target(), "/v1/downgrade?timeout=30s");
+/// ```
+pub fn downgrade(timeout: Duration) -> Operation<'static, Downgrade> {
+    let target = format!("/v1/downgrade?timeout={}", written(timeout));
+    Operation::new("PUT", target, document)
+        .with_agent_wait(CLUSTER_WAIT + timeout.min(LONGEST_WAIT))
+}
+
+/// `DELETE /v1/downgrade`.
+///
+/// ```
+/// # use muster_client::operations;
+/// assert_eq!(operations::cancel_downgrade().request().target(), "/v1/downgrade");
+/// ```
+pub fn cancel_downgrade() -> Operation<'static, ()> {
+    Operation::new("DELETE", "/v1/downgrade".to_owned(), ignore_body).with_agent_wait(CLUSTER_WAIT)
 }
 
 /// `POST /v1/reload`.

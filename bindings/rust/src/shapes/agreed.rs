@@ -221,3 +221,27 @@ pub struct Testimony {
     /// The report's weight, in hundredths.
     pub weight: u8,
 }
+
+/// A cluster that is prepared for the previous release.
+///
+/// The response of `PUT /v1/downgrade`.
+///
+/// ```no_run
+/// # let client = muster_client::Client::find(None)?;
+/// let operation = muster_client::operations::downgrade(std::time::Duration::from_secs(30));
+/// println!("not converted: {:?}", client.ask(&operation)?.absent);
+/// # Ok::<(), muster_client::Error>(())
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct Downgrade {
+    /// The cluster version.
+    pub cluster_version: u8,
+    /// Whether the version is kept from rising. If not, the coordinator runs the previous release,
+    /// and there was nothing to prepare.
+    pub held: bool,
+    /// The members that are dead or have left, sorted. Their data directories keep their format
+    /// until they rejoin with this release.
+    pub absent: Vec<String>,
+}

@@ -6,6 +6,7 @@
 
 mod apps;
 mod calls;
+mod downgrade;
 mod history;
 mod latency;
 mod ledgers;

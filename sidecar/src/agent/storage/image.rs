@@ -25,9 +25,11 @@ pub(super) const HEADER: TableDefinition<'_, &str, &[u8]> = TableDefinition::new
 /// The table of the core's persistent state.
 pub(super) const CORE: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("core");
 
-/// The current format. Increment it when an older version would misread a newer version's file.
-/// Format 1 had no voter keys.
-pub(super) const FORMAT: u64 = 2;
+/// The newest format. Increment it when an older version would misread a newer version's file.
+pub(super) const NEWEST_FORMAT: u64 = 3;
+
+/// The format of a file until a [write](Write::format) changes it. Format 1 had no voter keys.
+pub(super) const BASE_FORMAT: u64 = 2;
 
 /// The size limit, far above what the core stores.
 pub(super) const FILE_BYTES: u64 = 1 << 30;
@@ -140,7 +142,7 @@ pub(super) fn with_rows(header: &Header, writes: &[Write]) -> Result<Vec<u8>, re
     Ok(image.take())
 }
 
-/// Applies writes to the core's table, in one transaction.
+/// Applies writes to the core's table and to the format, in one transaction.
 pub(super) fn write_rows<'a>(
     database: &Database,
     writes: impl Iterator<Item = &'a Write>,
@@ -148,7 +150,10 @@ pub(super) fn write_rows<'a>(
     let transaction = begin(database)?;
     {
         let mut table = transaction.open_table(CORE)?;
-        for Write { key, value } in writes {
+        for write @ Write { key, value } in writes {
+            if let Some(format) = write.format() {
+                write_format(&transaction, format)?;
+            }
             match value {
                 Some(value) => drop(table.insert(&**key, &**value)?),
                 None => drop(table.remove(&**key)?),
@@ -158,17 +163,28 @@ pub(super) fn write_rows<'a>(
     Ok(transaction.commit()?)
 }
 
+/// An older version that refuses the format quotes `writer`, after the words "written by muster".
+fn write_format(transaction: &WriteTransaction, format: u64) -> Result<(), redb::Error> {
+    let step = match format {
+        3 => " (to return to 0.5, first run `muster downgrade` while this member runs 0.6)",
+        _ => "",
+    };
+    let writer = format!("{}{step}", env!("CARGO_PKG_VERSION"));
+    let mut table = transaction.open_table(HEADER)?;
+    table.insert("format", format.to_le_bytes().as_slice())?;
+    table.insert("writer", writer.as_bytes())?;
+    Ok(())
+}
+
 /// Writes the header table, and creates the core's table.
 pub(super) fn write_header(database: &Database, header: &Header) -> Result<(), redb::Error> {
     let transaction = begin(database)?;
+    write_format(&transaction, header.format)?;
     {
         let mut table = transaction.open_table(HEADER)?;
-        table.insert("format", header.format.to_le_bytes().as_slice())?;
         table.insert("cluster", header.cluster.as_bytes())?;
         table.insert("member", header.member.as_bytes())?;
         table.insert("key", header.key.to_seed().as_slice())?;
-        // Lets an older version name the writer in its error message.
-        table.insert("writer", env!("CARGO_PKG_VERSION").as_bytes())?;
         transaction.open_table(CORE)?;
     }
     Ok(transaction.commit()?)
@@ -287,10 +303,10 @@ pub(super) fn contents(database: &Database) -> Result<Contents, Unreadable> {
     };
     // Check the format first, because the other fields may differ in a later one.
     let format = number("format")?;
-    if format > FORMAT {
+    if format > NEWEST_FORMAT {
         return Err(Unreadable::Newer(format, text("writer").ok()));
     }
-    if format < FORMAT {
+    if format < BASE_FORMAT {
         return Err(Unreadable::Older(format));
     }
     let seed = Zeroizing::new(value("key")?);

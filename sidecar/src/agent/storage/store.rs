@@ -14,7 +14,7 @@ use rustix::io::Errno;
 use super::super::generate_voter_key;
 use super::MemoryError;
 use super::backend::FileBackend;
-use super::image::{self, FILE_BYTES, FORMAT, Header, Unreadable};
+use super::image::{self, BASE_FORMAT, FILE_BYTES, Header, NEWEST_FORMAT, Unreadable};
 
 /// The database.
 const FILE: &str = "voter.redb";
@@ -30,6 +30,7 @@ const LOCK_FILE: &str = "lock";
 #[derive(Debug)]
 pub(crate) struct Store {
     dir: PathBuf,
+    /// The header of a replacement, before its first write.
     header: Header,
     database: Database,
     /// Dropped last, so that no other agent opens the database before it is closed.
@@ -60,7 +61,7 @@ impl Store {
                 writer: writer.map_or("a later version".to_owned(), |version| {
                     format!("muster {version}")
                 }),
-                known: FORMAT,
+                known: NEWEST_FORMAT,
             },
             Unreadable::Older(found) => MemoryError::Older {
                 file: path.clone(),
@@ -79,7 +80,10 @@ impl Store {
         let opened = opened.map_err(Unreadable::damaged).map_err(unreadable)?;
         let store = Store {
             dir: dir.to_owned(),
-            header: contents.header.clone(),
+            header: Header {
+                format: BASE_FORMAT,
+                ..contents.header.clone()
+            },
             database: opened,
             _lock: lock,
         };
@@ -213,7 +217,7 @@ fn lock(dir: &Path) -> Result<ProcessLocal<File>, MemoryError> {
 /// Creates a new database atomically.
 fn create(dir: &Path, cluster: &Name, member: &Name) -> Result<(), MemoryError> {
     let header = Header {
-        format: FORMAT,
+        format: BASE_FORMAT,
         cluster: cluster.to_string(),
         member: member.to_string(),
         key: generate_voter_key().map_err(system(dir, "generate a voter key"))?,

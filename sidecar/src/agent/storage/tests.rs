@@ -13,7 +13,7 @@ use muster_swim::{
 use smol::channel::{Receiver, bounded};
 use tempfile::TempDir;
 
-use super::image::{self, FORMAT, Header, Unreadable};
+use super::image::{self, BASE_FORMAT, Header, NEWEST_FORMAT, Unreadable};
 use super::{MemoryError, Store, Writer};
 use crate::agent::input::Input;
 
@@ -274,6 +274,37 @@ fn random_damage_is_reported_and_never_a_panic() {
     }
 }
 
+fn set_format(format: u64) -> Write {
+    let write = write("fields", (format == 3).then_some(""));
+    assert_eq!(write.format(), Some(format));
+    write
+}
+
+#[test]
+fn the_last_write_that_sets_the_format_wins() {
+    let (_folder, dir) = place();
+    for (replaces, formats, expected) in [
+        (false, &[][..], 2),
+        (false, &[2, 3], 3),
+        (false, &[], 3),
+        (false, &[3, 2], 2),
+        (true, &[2, 3], 3),
+        (true, &[], 2),
+    ] {
+        let (mut store, _) = opened(&dir);
+        let mut writes: Vec<Write> = formats.iter().copied().map(set_format).collect();
+        writes.push(write("other", Some("1")));
+        let saved = match replaces {
+            true => store.replace(&writes),
+            false => store.save(writes.iter()),
+        };
+        saved.expect("room for it");
+        let bytes = fs::read(store.file()).expect("it is there");
+        let (found, _) = image::read(bytes).expect("it is whole");
+        assert_eq!(found.header.format, expected, "{replaces} {formats:?}");
+    }
+}
+
 #[test]
 fn another_format_is_refused_by_its_number() {
     let file_of = |format| {
@@ -291,14 +322,14 @@ fn another_format_is_refused_by_its_number() {
         .expect("written");
         (folder, refused(&dir))
     };
-    let (_folder, later) = file_of(FORMAT + 1);
+    let (_folder, later) = file_of(NEWEST_FORMAT + 1);
     let version = env!("CARGO_PKG_VERSION");
     let expected = format!(
-        "DIR/voter.redb has format 3, written by muster {version}, but this version supports \
-         formats only up to 2"
+        "DIR/voter.redb has format 4, written by muster {version}, but this version supports \
+         formats only up to 3"
     );
     assert!(later.starts_with(&expected), "{later}");
-    let (_folder, earlier) = file_of(FORMAT - 1);
+    let (_folder, earlier) = file_of(BASE_FORMAT - 1);
     let expected = "DIR/voter.redb has the obsolete format 1, which has no voter keys";
     assert!(earlier.starts_with(expected), "{earlier}");
 }
@@ -328,7 +359,7 @@ fn a_store_with_the_large_regions_of_earlier_versions_still_works() {
     let (_folder, dir, file) = some_store();
     fs::remove_file(&file).expect("removed");
     let header = Header {
-        format: FORMAT,
+        format: BASE_FORMAT,
         cluster: "prod".to_owned(),
         member: "n1".to_owned(),
         key: VoterKey::from_seed(&[5; 32]),

@@ -3,6 +3,7 @@
 mod agreed;
 mod apps;
 mod calls;
+mod downgrade;
 mod filter;
 mod handler;
 mod history;
@@ -181,7 +182,7 @@ impl Handler {
             | Endpoint::PrometheusTargets
             | Endpoint::Recover
             | Endpoint::Apps => false,
-            Endpoint::Drain | Endpoint::PauseLock => deletes,
+            Endpoint::Downgrade | Endpoint::Drain | Endpoint::PauseLock => deletes,
             Endpoint::Key => !deletes,
             Endpoint::Lock => !deletes && !posts,
             Endpoint::Status
@@ -303,6 +304,8 @@ impl Handler {
                 }
                 self.status(StatusCode::ACCEPTED)
             }
+            Endpoint::Downgrade if deletes => self.cancel_downgrade().await,
+            Endpoint::Downgrade => self.downgrade(&query).await,
             Endpoint::Reload => {
                 let names = self.handle.reload().await?;
                 let restart_needed = names.into_iter().map(str::to_owned).collect();

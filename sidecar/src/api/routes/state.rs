@@ -219,6 +219,7 @@ pub(super) fn status(
         None => node.lifecycle(),
     };
     let uptime = clock.now().since(started).as_millis();
+    let version = node.cluster_version();
     let status = shapes::Status {
         name: me.name.to_string(),
         addr: me.addr,
@@ -238,7 +239,11 @@ pub(super) fn status(
         members,
         health: node.health(),
         protocol: node.protocol(),
-        held_back_by: held_back_by(node),
+        held_back_by: version
+            .held_back_by
+            .iter()
+            .map(ToString::to_string)
+            .collect(),
         lifecycle: lifecycle.as_str().into(),
         waits_for,
         awaits: awaits(node, clock.now()),
@@ -254,6 +259,8 @@ pub(super) fn status(
     let mut report = shapes::StatusReport::from(status);
     report.fault_tolerance = Some(node.fault_tolerance(clock.now()) as u64);
     report.removed = removed;
+    report.cluster_version = agreement.lineage.map(|_| version.number);
+    report.downgrade_held = version.is_held;
     report.conflict_addr = node
         .conflict_address(clock.now())
         .map(|addr| addr.to_string());
@@ -276,17 +283,6 @@ fn awaits(node: &Node, now: Time) -> Option<String> {
     let taken_in = "for admission to the agreed view; a removed member is readmitted after 5 s, or \
                     up to 5 minutes after repeated removals";
     waits.then(|| taken_in.into())
-}
-
-/// The voters whose protocol version is older than that of this member or another voter.
-fn held_back_by(node: &Node) -> Vec<String> {
-    let speakers = node.speakers();
-    let newest = speakers.iter().filter_map(|speaker| speaker.protocol).max();
-    let newest = newest.max(Some(node.protocol()));
-    let behind = speakers
-        .iter()
-        .filter(|speaker| speaker.protocol.is_some() && speaker.protocol < newest);
-    behind.map(|speaker| speaker.name.to_string()).collect()
 }
 
 fn cursor(source: &str, text: &str) -> Result<Cursor> {

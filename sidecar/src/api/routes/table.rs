@@ -53,6 +53,7 @@ pub(crate) enum Endpoint {
     Join,
     Leave,
     Recover,
+    Downgrade,
     Reload,
     Keys,
     Key,
@@ -71,7 +72,7 @@ type Methods = &'static [(&'static str, Class)];
 /// A route of the class `App` that names an app, a lock or a ledger also checks who holds it; see
 /// [`super::ownership`].
 #[rustfmt::skip]
-pub(crate) const ROUTES: [(&str, Endpoint, Methods); 52] = [
+pub(crate) const ROUTES: [(&str, Endpoint, Methods); 53] = [
     ("/v1/status", Endpoint::Status, &[("GET", Read)]),
     ("/v1/members", Endpoint::Members, &[("GET", Read)]),
     ("/v1/members/{name}", Endpoint::Member, &[("GET", Read), ("DELETE", Admin)]),
@@ -118,6 +119,7 @@ pub(crate) const ROUTES: [(&str, Endpoint, Methods); 52] = [
     ("/v1/join", Endpoint::Join, &[("POST", Admin)]),
     ("/v1/leave", Endpoint::Leave, &[("POST", Admin)]),
     ("/v1/recover", Endpoint::Recover, &[("POST", Admin)]),
+    ("/v1/downgrade", Endpoint::Downgrade, &[("PUT", Admin), ("DELETE", Admin)]),
     ("/v1/reload", Endpoint::Reload, &[("POST", Admin)]),
     ("/v1/keys", Endpoint::Keys, &[("GET", Admin), ("POST", Admin)]),
     ("/v1/keys/{id}", Endpoint::Key, &[("PUT", Admin), ("DELETE", Admin)]),

@@ -503,7 +503,8 @@ impl World {
                 self.call(of, |node, now| node.handle_keys_kept(ticket, true, now));
             }
             Action::Answered { ticket, answer } => {
-                if let Some(place) = self.key_requests.borrow_mut().remove(&ticket) {
+                let asked = self.key_requests.borrow_mut().remove(&ticket);
+                if let Some(place) = asked.or_else(|| self.handle.take_downgrade_client(ticket)) {
                     place
                         .try_send(outcome(answer))
                         .expect("the request is still open");

@@ -24,7 +24,7 @@ const OTHER_APP: u32 = 40_003;
 const ADMIN: u32 = 40_004;
 
 /// What administers the agent or the cluster, or takes something from another program.
-const ADMINISTRATION: [&str; 19] = [
+const ADMINISTRATION: [&str; 21] = [
     "DELETE /v1/problems/{id}",
     "DELETE /v1/members/{name}",
     "PUT /v1/tags/{key}",
@@ -38,6 +38,8 @@ const ADMINISTRATION: [&str; 19] = [
     "POST /v1/join",
     "POST /v1/leave",
     "POST /v1/recover",
+    "PUT /v1/downgrade",
+    "DELETE /v1/downgrade",
     "POST /v1/reload",
     "GET /v1/keys",
     "POST /v1/keys",

@@ -91,6 +91,20 @@ const AGREED: [&str; 3] = ["/v1/coordinator", "/v1/members/{name}/evidence", "/r
 
 const JSON: &str = "Content-Type: application/json\r\n";
 
+fn try_downgrade() {
+    let world = World::deciding(10);
+    world.run_with_timers(async || {
+        for (method, target, status) in [
+            ("PUT", "/v1/downgrade?timeout=soon", 400),
+            ("PUT", "/v1/downgrade?timeout=10s", 200),
+            ("DELETE", "/v1/downgrade", 204),
+        ] {
+            let reply = ask(&world.path, method, target, "", b"").await;
+            assert_eq!(reply.status, status, "{method} {target}");
+        }
+    });
+}
+
 /// Exercises the lock routes on a member that is its own coordinator.
 fn try_locks() {
     let world = World::deciding(10);
@@ -199,6 +213,7 @@ fn try_services() {
 #[test]
 fn every_operation_answers_as_described() {
     try_locks();
+    try_downgrade();
     try_shards();
     try_services();
     let world = World::new(100);

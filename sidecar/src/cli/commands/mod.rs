@@ -6,6 +6,7 @@ pub(super) mod call;
 pub(super) mod coordinator;
 pub(super) mod dev;
 pub(super) mod doctor;
+pub(super) mod downgrade;
 pub(super) mod drain;
 pub(super) mod explain;
 pub(super) mod history;

@@ -12,9 +12,22 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::retry_on_intr;
 use serde::Serialize;
 
-use self::table::Tone;
+use self::table::{Tone, printable};
 use super::Failure;
 use crate::shapes::App;
+
+/// The maximum number of names shown in a list.
+const MAX_NAMES: usize = 8;
+
+/// Joins names with commas, and abbreviates a long list.
+pub(crate) fn names<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
+    let names: Vec<String> = names.into_iter().map(printable).collect();
+    let shown = names[..names.len().min(MAX_NAMES)].join(", ");
+    match names.len().saturating_sub(MAX_NAMES) {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
+}
 
 /// The output format of a listing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]

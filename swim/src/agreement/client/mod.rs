@@ -1,5 +1,6 @@
 //! The client: every member sends its reports and requests to the coordinator, and repeats them.
 
+#[path = "../../previous_release/profile_sender.rs"]
 mod profile;
 mod reports;
 mod requests;

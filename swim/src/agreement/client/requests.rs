@@ -8,7 +8,7 @@ use crate::agreement::{
     AskError, CoordinatorLink, Learner, Outcome, Output, Quorum, RoleContext, Ticket, Timer,
 };
 use crate::base::{Time, limits};
-use crate::wire::{CoordinatorMessage, CoordinatorRequest, LineageTag, Reply};
+use crate::wire::{CoordinatorMessage, CoordinatorRequest, LineageHash, Reply};
 
 /// Requests that have no result yet.
 #[derive(Debug, Default)]
@@ -21,7 +21,7 @@ struct Open {
     question: CoordinatorRequest,
     seq: u32,
     /// The history in which it was sent. A reply from one history means nothing in another.
-    tag: LineageTag,
+    lineage_hash: LineageHash,
     since: Time,
     /// The coordinator's reply, held back until this node has the view that it names.
     answer: Option<Outcome>,
@@ -57,7 +57,7 @@ impl Client {
         let open = Open {
             question,
             seq,
-            tag: link.learner.tag(),
+            lineage_hash: link.learner.lineage_hash(),
             since: cx.now,
             answer: None,
         };
@@ -73,12 +73,12 @@ impl Client {
         link: &mut CoordinatorLink<'_>,
         cx: &mut RoleContext<'_>,
     ) {
-        let tag = link.learner.tag();
+        let lineage_hash = link.learner.lineage_hash();
         let Some(open) = self.requests.open.get_mut(&ticket) else {
             return;
         };
-        if open.tag != tag {
-            (open.tag, open.seq, open.answer) = (tag, cx.crypto.draw(), None);
+        if open.lineage_hash != lineage_hash {
+            (open.lineage_hash, open.seq, open.answer) = (lineage_hash, cx.crypto.draw(), None);
         }
         if open.answer.is_some() {
             return;
@@ -127,15 +127,17 @@ impl Client {
         learner: &Learner,
         cx: &mut RoleContext<'_>,
     ) {
-        let (holder, tag) = (learner.leader_name(), learner.tag());
+        let (holder, lineage_hash) = (learner.leader_name(), learner.lineage_hash());
         let mut open = self.requests.open.iter_mut();
-        let is_it = |open: &Open| open.seq == seq && open.tag == tag;
+        let is_it = |open: &Open| open.seq == seq && open.lineage_hash == lineage_hash;
         let Some((&ticket, open)) = open.find(|(_, open)| is_it(open)) else {
             return;
         };
         // A forced removal is refused only if it targets the coordinator itself.
         let (subject, is_decider) = match &open.question {
-            CoordinatorRequest::Current => (String::new(), false),
+            CoordinatorRequest::Current | CoordinatorRequest::HoldVersion(_) => {
+                (String::new(), false)
+            }
             CoordinatorRequest::Remove { name, force } => {
                 (name.to_string(), *force || Some(name) == holder.as_ref())
             }
@@ -164,7 +166,7 @@ impl Client {
 
     /// Completes the requests that were waiting for a view that this node now has.
     pub(crate) fn answer_waiting(&mut self, learner: &Learner, cx: &mut RoleContext<'_>) {
-        let (view, tag) = (learner.view(), learner.tag());
+        let (view, lineage_hash) = (learner.view(), learner.lineage_hash());
         let waits = |answer: &Outcome| match answer {
             Outcome::Current(wanted) | Outcome::Removed(wanted) => *wanted > view,
             Outcome::Failed(_) => false,
@@ -173,7 +175,7 @@ impl Client {
             .requests
             .open
             .iter()
-            .filter(|(_, open)| open.tag == tag)
+            .filter(|(_, open)| open.lineage_hash == lineage_hash)
             .filter_map(|(ticket, open)| Some((*ticket, open.answer.clone()?)))
             .filter(|(_, answer)| !waits(answer))
             .collect();

@@ -537,6 +537,15 @@ impl Consensus {
         self.leases.left(now)
     }
 
+    /// Whether any cut of the log has fields.
+    pub(crate) fn has_fields(&self) -> bool {
+        self.log
+            .lock()
+            .cuts
+            .iter()
+            .any(|cut| !cut.fields.is_empty())
+    }
+
     /// Whether every cut in the log is decided and queued as an output.
     pub(crate) fn is_idle(&self) -> bool {
         let state = self.log.lock();

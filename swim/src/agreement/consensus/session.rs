@@ -13,8 +13,8 @@ use crate::members::Instance;
 /// The latest messages received from one voter.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Session {
-    /// Its instance, and the numbers of its last messages by datagram and by stream.
-    heard: Option<(Instance, [u64; 2])>,
+    /// Its instance, and the number of its last message.
+    heard: Option<(Instance, u64)>,
 }
 
 /// How a message relates to its session.
@@ -37,34 +37,14 @@ impl Session {
 
     /// Classifies a message, and records it unless it is late.
     pub(super) fn record(&mut self, message_id: MessageId) -> Order {
-        let mut last = [0; 2];
-        let mut order = Order::Next;
-        if let Some((instance, heard)) = self.heard {
-            if instance > message_id.instance {
-                return Order::Late;
-            }
-            if instance == message_id.instance {
-                last = heard;
-            } else {
-                order = Order::NewSession;
-            }
-        }
-        let transports = if message_id.has_shared_counter() {
-            [0, 1]
-        } else {
-            [usize::from(message_id.by_stream); 2]
-        };
-        if transports
-            .iter()
-            .any(|transport| last[*transport] >= message_id.number)
-        {
+        let sent = (message_id.instance, message_id.number);
+        if self.heard >= Some(sent) {
             return Order::Late;
         }
-        transports
-            .iter()
-            .for_each(|transport| last[*transport] = message_id.number);
-        self.heard = Some((message_id.instance, last));
-        order
+        match self.heard.replace(sent) {
+            Some((instance, _)) if instance < sent.0 => Order::NewSession,
+            Some(_) | None => Order::Next,
+        }
     }
 }
 
@@ -100,16 +80,5 @@ mod tests {
         assert_eq!(session.record(sent(6, first + 1, false)), Order::NewSession);
         assert_eq!(session.record(sent(6, first + 2, false)), Order::Next);
         assert_eq!(session.record(sent(5, first + 8, false)), Order::Late);
-    }
-
-    /// Release 0.1 numbers datagrams and streams separately.
-    #[test]
-    fn separately_numbered_transports_are_ordered_separately() {
-        let mut session = Session::default();
-        assert_eq!(session.record(sent(1, 700, false)), Order::Next);
-        assert_eq!(session.record(sent(1, 3, true)), Order::Next);
-        assert_eq!(session.record(sent(1, 3, true)), Order::Late);
-        assert_eq!(session.record(sent(1, 699, false)), Order::Late);
-        assert_eq!(session.record(sent(1, 701, false)), Order::Next);
     }
 }

@@ -23,7 +23,7 @@ const RUSH_WINDOW_MAX: Duration = Duration::from_secs(3);
 pub(super) const REVIEW_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long a new coordinator waits for a member that it knows only by name.
-const UNKNOWN_MEMBER_WAIT: Duration = Duration::from_secs(30);
+pub(super) const UNKNOWN_MEMBER_WAIT: Duration = Duration::from_secs(30);
 
 impl ActiveTerm<'_> {
     /// Schedules a review of a member whose state has changed, if this node is the coordinator.

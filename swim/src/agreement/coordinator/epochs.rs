@@ -1,13 +1,11 @@
 //! Chooses epochs, so that they increase within a history and from one history to the next (design:
 //! Epochs).
 
-use std::sync::Arc;
-
 use super::{ActiveTerm, Coordinator};
 use crate::agreement::{Learner, LocalVoter, NodeState, RoleContext};
-use crate::base::{ProtocolSettings, Time, limits};
+use crate::base::{Time, limits};
 use crate::history::{Cut, Epoch, Leader, Roster};
-use crate::members::{Instance, Intent, Name, Profile};
+use crate::members::{Instance, Name};
 
 /// What this node knows about epochs, beyond the current one.
 #[derive(Debug)]
@@ -114,13 +112,8 @@ impl Coordinator {
         learner.roster().is_some() && self.epochs.abandoned.is_some_and(is_ahead)
     }
 
-    /// What this member publishes about itself.
-    pub(crate) fn profile(
-        &self,
-        settings: &ProtocolSettings,
-        intent: Intent,
-    ) -> Option<Arc<Profile>> {
-        Profile::of(settings, self.epochs.abandoned, intent)
+    pub(crate) fn abandoned_epoch(&self) -> Option<Epoch> {
+        self.epochs.abandoned
     }
 
     /// An epoch for a new history, from the wall clock.
@@ -188,7 +181,7 @@ impl ActiveTerm<'_> {
         let abandoned = self
             .learner
             .profile_of(record)
-            .and_then(Profile::abandoned_epoch);
+            .and_then(|of| of.abandoned_epoch);
         let is_ahead = |epoch: &Epoch| (self.learner.epoch().0..limits::EPOCHS).contains(&epoch.0);
         let Some(abandoned) = abandoned.filter(is_ahead) else {
             return false;

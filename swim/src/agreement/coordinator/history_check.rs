@@ -11,7 +11,7 @@ use crate::agreement::{Output, RoleContext};
 use crate::base::Time;
 use crate::history::is_alone;
 use crate::members::Name;
-use crate::wire::LineageTag;
+use crate::wire::LineageHash;
 
 /// How often a member is asked until it has answered.
 pub(super) const PROBE_INTERVAL: Duration = Duration::from_millis(200);
@@ -28,7 +28,7 @@ struct Prospect {
     since: Time,
     probed: Option<Time>,
     /// The history on its last datagram.
-    history: Option<LineageTag>,
+    lineage_hash: Option<LineageHash>,
 }
 
 /// What is known of a member's history.
@@ -40,9 +40,9 @@ pub(super) enum Check {
 }
 
 impl Prospects {
-    pub(super) fn check(&self, name: &Name, ours: LineageTag, now: Time) -> Check {
+    pub(super) fn check(&self, name: &Name, ours: LineageHash, now: Time) -> Check {
         match self.0.get(name) {
-            Some(prospect) if prospect.history == Some(ours) => Check::Confirmed,
+            Some(prospect) if prospect.lineage_hash == Some(ours) => Check::Confirmed,
             Some(prospect) if now.since(prospect.since) >= ANSWER_TIMEOUT => Check::Unanswered,
             Some(_) | None => Check::Pending,
         }
@@ -50,15 +50,15 @@ impl Prospects {
 
     /// Whether the member has shown that it is in no history yet.
     fn is_free(&self, name: &Name) -> bool {
-        let shown = self.0.get(name).and_then(|prospect| prospect.history);
-        shown.is_some_and(LineageTag::is_none)
+        let shown = self.0.get(name).and_then(|prospect| prospect.lineage_hash);
+        shown.is_some_and(LineageHash::is_none)
     }
 
     fn entry(&mut self, name: &Name, now: Time) -> &mut Prospect {
         self.0.entry(name.clone()).or_insert(Prospect {
             since: now,
             probed: None,
-            history: None,
+            lineage_hash: None,
         })
     }
 
@@ -73,9 +73,9 @@ impl Prospects {
     }
 
     /// Records the history on a datagram. Returns whether that is news about a prospect.
-    pub(super) fn observe(&mut self, from: &str, history: LineageTag) -> bool {
+    pub(super) fn observe(&mut self, from: &str, lineage_hash: LineageHash) -> bool {
         let prospect = self.0.get_mut(from);
-        prospect.is_some_and(|known| known.history.replace(history) != Some(history))
+        prospect.is_some_and(|known| known.lineage_hash.replace(lineage_hash) != Some(lineage_hash))
     }
 
     pub(super) fn forget(&mut self, name: &Name) {
@@ -110,14 +110,18 @@ impl ActiveTerm<'_> {
         replaces: bool,
         cx: &mut RoleContext<'_>,
     ) -> bool {
-        let (ours, is_wary) = (self.learner.tag(), self.learner.conflict(cx).is_some());
+        let (ours, is_wary) = (
+            self.learner.lineage_hash(),
+            self.learner.conflict(cx).is_some(),
+        );
         if *name == cx.me.name {
             return false;
         }
         if self.learner.roster().is_none_or(is_alone) {
             // With a second member, this history could no longer yield.
-            let shown = self.learner.catch_up_state().tag_of(name);
-            return !shown.is_some_and(|tag| tag.is_none() || tag == ours);
+            let shown = self.learner.catch_up_state().lineage_of(name);
+            return !shown
+                .is_some_and(|lineage_hash| lineage_hash.is_none() || lineage_hash == ours);
         }
         if replaces && !is_wary {
             return false;

@@ -63,6 +63,10 @@ impl CoordinatorLink<'_> {
         };
         match question {
             CoordinatorRequest::Current => Some(Reply::Current(self.learner.view())),
+            CoordinatorRequest::HoldVersion(at) => {
+                cx.set_timer(Timer::Govern, cx.now);
+                term.hold_version(*at, cx)
+            }
             CoordinatorRequest::Remove { name, force } => {
                 let reply = term.remove_on_request(name, *force, from, cx);
                 cx.set_timer(Timer::Govern, cx.now);

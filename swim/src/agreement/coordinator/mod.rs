@@ -12,6 +12,7 @@ mod reports;
 mod silent_voters;
 mod term;
 mod timing;
+mod version;
 mod voter_choice;
 mod voter_slots;
 
@@ -25,6 +26,7 @@ use self::flapping::Flapping;
 use self::history_check::Prospects;
 use self::term::all_names;
 use self::timing::TimingReview;
+use self::version::VersionReview;
 use self::voter_slots::VotersChecked;
 use crate::agreement::{Learner, LocalVoter, NodeState, Output, RoleContext, Timer};
 use crate::base::config::nominal_lease;
@@ -110,6 +112,7 @@ struct Term {
     /// The last finding that the voters need no change.
     voters_checked: VotersChecked,
     timing: TimingReview,
+    version: VersionReview,
     /// The members that an operator has removed, until that is in a cut.
     dismissed: BTreeSet<Name>,
     /// Since when the grants of each voter have been overdue, although it is alive.
@@ -292,6 +295,7 @@ impl Coordinator {
             surplus_since: None,
             voters_checked: VotersChecked::default(),
             timing: TimingReview::default(),
+            version: VersionReview::default(),
             dismissed: BTreeSet::new(),
             overdue_since: Default::default(),
         });

@@ -7,12 +7,9 @@ use super::arbitration::{Ruling, removals_after};
 use crate::agreement::{LocalVoter, NodeState, RoleContext};
 use crate::base::limits;
 use crate::history::{
-    Change, Cut, Evidence, History, Impairment, Note, Reason, ShortName, is_note,
+    Change, Cut, Evidence, History, Impairment, NOTE_CHANGES, Reason, StateUpdate, is_note,
 };
 use crate::members::{Instance, Name, Status};
-
-/// Every cut has room for one note, which takes this many changes.
-const NOTE_CHANGES: usize = 2;
 
 /// The space that is left in a cut.
 struct Capacity {
@@ -24,7 +21,7 @@ impl Capacity {
     fn new() -> Capacity {
         Capacity {
             changes: limits::CUT_CHANGES - NOTE_CHANGES,
-            bytes: limits::CUT_BYTES - NOTE_CHANGES * limits::NAME_BYTES,
+            bytes: limits::CUT_BYTES - limits::FIELDS_BYTES,
         }
     }
 
@@ -58,39 +55,27 @@ pub(crate) fn encoded_size_bound(change: &Change) -> usize {
 impl ActiveTerm<'_> {
     /// The next cut to propose, if anything needs deciding.
     pub(crate) fn next_cut(&mut self, voter: &LocalVoter, cx: &mut RoleContext<'_>) -> Option<Cut> {
-        let mut changes = self.next_changes(cx);
-        self.add_note(&mut changes, voter, cx);
-        if !changes.is_empty() {
-            return Some(Cut {
-                changes,
-                ..Cut::default()
-            });
+        let (roster, changes) = (self.learner.roster()?, self.next_changes(cx));
+        let update = StateUpdate {
+            version: self.next_version(cx),
+            timing: self.next_timing(&changes, voter, cx),
+            silent_voters: self.next_silent_voters(voter, cx),
+            dismissed: self.term.dismissed.pop_first(),
+        };
+        let cut = roster.cut_of(changes, &update);
+        if cut != Cut::default() {
+            return Some(cut);
         }
         let voters = self.next_voters(voter, cx)?;
+        let downgrade = StateUpdate {
+            version: self.term.version.requested.take(),
+            ..StateUpdate::default()
+        };
         Some(Cut {
             leader: self.successor_as_leader(&voters, cx),
             voters: Some(voters),
-            ..Cut::default()
+            ..roster.cut_of(Vec::new(), &downgrade)
         })
-    }
-
-    /// A note needs a place in the view for a moment.
-    fn add_note(&mut self, changes: &mut Vec<Change>, voter: &LocalVoter, cx: &NodeState<'_>) {
-        let members = self.learner.roster().map_or(0, |of| of.entries().len());
-        if members < limits::MEMBERS {
-            let note = self
-                .next_timing(changes, voter, cx)
-                .or_else(|| {
-                    Some(Note::Dismissed(ShortName::of(
-                        &self.term.dismissed.pop_first()?,
-                    )))
-                })
-                .or_else(|| self.next_silent_voters(voter, cx));
-            changes.extend(
-                note.into_iter()
-                    .flat_map(|of| of.changes(self.learner.view().next())),
-            );
-        }
     }
 
     fn next_changes(&mut self, cx: &mut RoleContext<'_>) -> Vec<Change> {
@@ -280,7 +265,9 @@ impl ActiveTerm<'_> {
                     .map(|member| &member.statement);
                 let present = held.is_some_and(|held| {
                     held.record.instance == instance
-                        && !held.record.tags.show_unsupported_release()
+                        && !self.learner.is_unsupported(&held.record)
+                        && (held.record.tags.profile().is_some()
+                            || !roster.state.version.has_fields())
                         && matches!(held.status, Status::Alive | Status::Suspect)
                 });
                 present

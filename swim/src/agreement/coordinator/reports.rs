@@ -215,7 +215,7 @@ impl ActiveTerm<'_> {
             self.dismiss_timing_of(name);
             cx.schedule_work();
             let removal = roster.removal(name.as_str());
-            if removal.is_some_and(|of| !roster.is_dismissed(of)) {
+            if removal.is_some_and(|of| !of.is_dismissed) {
                 self.term.dismissed.insert(name.clone());
                 return None;
             }

@@ -6,18 +6,18 @@ use std::time::Duration;
 use super::ActiveTerm;
 use crate::agreement::{LocalVoter, NodeState, VoterNumber};
 use crate::base::config::nominal_lease;
-use crate::history::{Note, SilentVoters, Voter};
+use crate::history::Voter;
 
 /// How long grants must be overdue. A voter that has really failed is detected sooner.
 const CONFIRMED_AFTER: Duration = Duration::from_secs(5);
 
 impl ActiveTerm<'_> {
-    /// The note that lists them, if they have changed.
+    /// A bit for the position of each, if they have changed.
     pub(super) fn next_silent_voters(
         &mut self,
         local: &LocalVoter,
         cx: &NodeState<'_>,
-    ) -> Option<Note> {
+    ) -> Option<u64> {
         let (roster, voting) = (self.learner.roster()?, local.voting()?);
         let mut places = 0;
         for (at, voter) in voting.voters.iter().enumerate() {
@@ -33,8 +33,7 @@ impl ActiveTerm<'_> {
                 places |= 1 << at;
             }
         }
-        let epoch = roster.epoch();
-        (places != roster.silent_voters()).then_some(Note::Silent(SilentVoters { epoch, places }))
+        (places != roster.state.silent_voters).then_some(places)
     }
 
     fn seems_to_work(&self, voter: &Voter, cx: &NodeState<'_>) -> bool {

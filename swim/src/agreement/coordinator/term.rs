@@ -33,6 +33,7 @@ impl ActiveTerm<'_> {
             absent,
             voters,
             self.term.timing.until.filter(|at| idle && *at > cx.now),
+            self.term.version.until.filter(|at| idle && *at > cx.now),
             epoch,
             arbitration,
             self.term.flapping.poll_timeout(),

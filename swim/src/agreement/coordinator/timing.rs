@@ -7,8 +7,8 @@ use super::ActiveTerm;
 use crate::agreement::{LocalVoter, NodeState};
 use crate::base::config::Timing;
 use crate::base::{Time, limits};
-use crate::history::{AgreedTiming, Change, Note, Reason, ShortName, View, VoterId};
-use crate::members::{Intent, Name, Profile};
+use crate::history::{AgreedTiming, Change, Reason, ShortName, View, VoterId};
+use crate::members::{Intent, Name};
 
 /// The shortest interval between two checks whether longer leases have ended.
 const RECHECK: Duration = Duration::from_millis(130);
@@ -30,6 +30,7 @@ impl ActiveTerm<'_> {
     /// An input has changed that is not in the member table.
     pub(crate) fn review_profiles(&mut self) {
         self.term.timing.checked = None;
+        self.term.version.checked = None;
         self.term.voters_checked = Default::default();
     }
 
@@ -39,13 +40,13 @@ impl ActiveTerm<'_> {
         self.term.timing.checked = None;
     }
 
-    /// The note that must go into a cut with these changes, if any.
+    /// The timing that must go into a cut with these changes, if any.
     pub(super) fn next_timing(
         &mut self,
         changes: &[Change],
         voter: &LocalVoter,
         cx: &NodeState<'_>,
-    ) -> Option<Note> {
+    ) -> Option<AgreedTiming> {
         let (roster, consensus) = (self.learner.roster()?, &voter.voting()?.consensus);
         let review = &mut self.term.timing;
         let inputs = (
@@ -83,11 +84,11 @@ impl ActiveTerm<'_> {
         let bound_falls = (next.bound > needed).then(|| cx.now + wait.max(RECHECK));
         review.until = bound_falls.into_iter().chain(falls).min();
         review.dismissed.clear();
-        if next == present && !roster.may_forget_timing(changes) {
+        if next == present {
             return None;
         }
         review.checked = None;
-        Some(Note::Timing(next))
+        Some(next)
     }
 
     fn values_after(
@@ -137,10 +138,7 @@ impl ActiveTerm<'_> {
             highest = Some(highest.unwrap_or_default().highest(timing));
             kept_for = kept_for.map(|kept| kept.filter(|kept| *kept != ShortName::of(name)));
         }
-        // Members of earlier releases do not publish all values.
-        let mut timing = highest.filter(|of| !of.values[1..].contains(&Duration::ZERO));
-        let timing =
-            timing.get_or_insert(highest.unwrap_or_default().highest(cx.config.own_timing()));
+        let mut timing = highest.unwrap_or(cx.config.own_timing());
         for (at, value) in present.timing.values.into_iter().enumerate() {
             let has_value = |name: &&Name| {
                 self.timing_of(name, cx)
@@ -161,7 +159,7 @@ impl ActiveTerm<'_> {
             }
         }
         AgreedTiming {
-            timing: *timing,
+            timing,
             kept_for,
             ..present
         }
@@ -173,14 +171,13 @@ impl ActiveTerm<'_> {
             return Some(cx.config.own_timing());
         }
         let record = &cx.members.get(name.as_str())?.statement.record;
-        let published = self.learner.profile_of(record).map(Profile::timing);
-        published.or_else(|| (!record.tags.may_hide_profile()).then(Timing::default))
+        Some(self.learner.profile_of(record)?.timing)
     }
 
     pub(super) fn intent_of(&self, name: &Name, cx: &NodeState<'_>) -> Option<Intent> {
         self.learner
-            .profile_of(&cx.members.get(name.as_str())?.statement.record)?
-            .intent()
+            .profile_of(&cx.members.get(name.as_str())?.statement.record)
+            .map(|of| of.intent)
     }
 
     /// Whether a change removes a member that may return.

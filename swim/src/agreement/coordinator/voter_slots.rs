@@ -12,7 +12,7 @@ use crate::agreement::{LocalVoter, NodeState, Output, RoleContext, Timer};
 use crate::base::{Lifecycle, Time};
 use crate::history::{Leader, RosterEntry, Verdict, View, Voter, VoterId, Voters};
 use crate::members::{Intent, Name, Record, Status};
-use crate::wire::{LineageTag, ViewHeader};
+use crate::wire::{LineageHash, ViewHeader};
 
 /// How long a member must have been in the view before it can become a voter.
 const STEADY: Duration = Duration::from_millis(500);
@@ -33,7 +33,7 @@ pub(crate) const SETTLED: Duration = Duration::from_millis(300);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ChoiceInputs {
     table: u64,
-    lineage: LineageTag,
+    lineage: LineageHash,
     view: View,
     leaving: bool,
 }
@@ -97,14 +97,14 @@ impl ActiveTerm<'_> {
     }
 
     /// The next configuration, if one is due: the voters change, another voter takes the lead, or
-    /// the log has grown long.
+    /// the log must be replaced.
     pub(super) fn next_voters(
         &mut self,
         voter: &LocalVoter,
         cx: &mut RoleContext<'_>,
     ) -> Option<Voters> {
         let voting = voter.voting();
-        let long = voting.is_some_and(|voting| voting.is_long());
+        let long = voting.is_some_and(|voting| voting.is_long()) || self.downgrade().is_some();
         let choice = self.choice(cx);
 
         if !long && self.term.voters_checked.is_current(choice, cx.now) {
@@ -179,7 +179,7 @@ impl ActiveTerm<'_> {
         present: &[Voter],
         cx: &mut RoleContext<'_>,
     ) -> bool {
-        let (choice, ours) = (self.choice(cx), self.learner.tag());
+        let (choice, ours) = (self.choice(cx), self.learner.lineage_hash());
         // A handover must not wait.
         if choice.leaving {
             return false;
@@ -214,7 +214,7 @@ impl ActiveTerm<'_> {
         let roster = self
             .learner
             .roster()
-            .filter(|_| theirs.lineage == self.learner.tag());
+            .filter(|_| theirs.lineage == self.learner.lineage_hash());
         let is_behind =
             roster.is_some_and(|of| theirs.view < of.head.base && of.entry(from).is_some());
         if !is_behind && self.term.prospects.observe(from, theirs.lineage) {
@@ -254,7 +254,7 @@ impl ActiveTerm<'_> {
     fn choice(&self, cx: &NodeState<'_>) -> ChoiceInputs {
         ChoiceInputs {
             table: cx.members.revision(),
-            lineage: self.learner.tag(),
+            lineage: self.learner.lineage_hash(),
             view: self.learner.view(),
             leaving: self.gives_up_the_lead(cx),
         }
@@ -310,12 +310,12 @@ impl ActiveTerm<'_> {
         let check = (!votes).then(|| {
             self.term
                 .prospects
-                .check(&entry.name, self.learner.tag(), cx.now)
+                .check(&entry.name, self.learner.lineage_hash(), cx.now)
         });
         if check == Some(Check::Unanswered) {
             return None;
         }
-        if !votes && held.record.tags.show_unsupported_release() {
+        if !votes && self.learner.is_unsupported(&held.record) {
             return None;
         }
         let admitted = self.term.admitted.get(&entry.name);

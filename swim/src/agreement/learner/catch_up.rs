@@ -10,7 +10,7 @@ use crate::agreement::{NodeState, Output, RoleContext};
 use crate::base::{StreamId, Time, limits};
 use crate::history::{Lineage, Signed, View, is_alone};
 use crate::members::{Name, Status};
-use crate::wire::LineageTag;
+use crate::wire::LineageHash;
 use crate::wire::rates::RateKey;
 
 /// Decides when to pull, and from whom.
@@ -34,7 +34,7 @@ pub(crate) struct CatchUpState {
     cuts: VecDeque<Signed>,
     first: View,
     /// The history that each member last advertised, while this node has none or is alone in it.
-    tags: BTreeMap<Name, LineageTag>,
+    lineages: BTreeMap<Name, LineageHash>,
 }
 
 impl CatchUpState {
@@ -56,8 +56,8 @@ impl CatchUpState {
     }
 
     /// The history that this member last advertised, if it is recorded.
-    pub(crate) fn tag_of(&self, name: &Name) -> Option<LineageTag> {
-        self.tags.get(name).copied()
+    pub(crate) fn lineage_of(&self, name: &Name) -> Option<LineageHash> {
+        self.lineages.get(name).copied()
     }
 
     /// Whether a pull is in progress that began within this time.
@@ -174,19 +174,19 @@ impl Learner {
     /// Records the history that a member advertises. A coordinator that is alone in its history
     /// admits only members that have shown that they are in no other. Returns a member that
     /// the coordinator should review.
-    pub(crate) fn note_tag(&mut self, tag: LineageTag, from: &str) -> Option<Name> {
+    pub(crate) fn note_lineage(&mut self, lineage_hash: LineageHash, from: &str) -> Option<Name> {
         let roster = self.history.as_ref().map(crate::history::History::roster);
-        let tags = &mut self.catch_up_state.tags;
+        let lineages = &mut self.catch_up_state.lineages;
         if roster.is_some_and(|roster| !is_alone(roster)) {
-            tags.clear();
+            lineages.clear();
             return None;
         }
-        if tags.get(from) == Some(&tag) {
+        if lineages.get(from) == Some(&lineage_hash) {
             return None;
         }
-        let room = tags.len() < limits::MEMBERS || tags.contains_key(from);
+        let room = lineages.len() < limits::MEMBERS || lineages.contains_key(from);
         let name = Name::new(from).ok().filter(|_| room)?;
-        (tags.insert(name.clone(), tag) != Some(tag)).then_some(name)
+        (lineages.insert(name.clone(), lineage_hash) != Some(lineage_hash)).then_some(name)
     }
 
     /// Whether a live member advertises any history. Used while this node has none.
@@ -195,8 +195,8 @@ impl Learner {
             let held = cx.members.get(name.as_str());
             held.is_some_and(|held| held.statement.status == Status::Alive)
         };
-        let mut shown = self.catch_up_state.tags.iter();
-        shown.any(|(name, tag)| !tag.is_none() && present(name))
+        let mut shown = self.catch_up_state.lineages.iter();
+        shown.any(|(name, lineage_hash)| !lineage_hash.is_none() && present(name))
     }
 
     /// Starts a pull, unless one is in progress or was too recent. Returns whether it did.

@@ -4,10 +4,12 @@ mod adoption;
 mod catch_up;
 mod newcomer;
 mod other_clusters;
+#[path = "../../previous_release/sent_profiles.rs"]
 mod profiles;
 mod queries;
 mod quorum;
 mod transfer;
+mod version;
 mod views;
 mod visible_state;
 
@@ -18,9 +20,10 @@ use self::catch_up::CatchUpState;
 use crate::agreement::RoleContext;
 use crate::base::Time;
 use crate::history::{
-    Epoch, History, Lineage, Roster, RosterCache, Signature, SignedHash, View, VoterKey,
+    AgreedTiming, Epoch, History, Lineage, Roster, RosterCache, Signature, SignedHash, View,
+    VoterKey,
 };
-use crate::wire::LineageTag;
+use crate::wire::LineageHash;
 
 pub(crate) use adoption::Adoption;
 pub(crate) use other_clusters::Encounter;
@@ -32,6 +35,8 @@ pub(crate) use visible_state::state_with_verdict;
 pub(crate) struct Learner {
     sent_profiles: profiles::SentProfiles,
     history: Option<History>,
+    /// The cluster version of a peer that is ahead, until this node catches up.
+    later_version: Option<u8>,
     /// A cache that the replicas of a simulation share.
     rosters: RosterCache,
     /// When this node started, or last switched to another history.
@@ -79,9 +84,9 @@ impl Learner {
         self.history.as_ref().map_or(View(0), History::view)
     }
 
-    pub(crate) fn tag(&self) -> LineageTag {
+    pub(crate) fn lineage_hash(&self) -> LineageHash {
         let lineage = self.history.as_ref().map(History::lineage);
-        lineage.map_or(LineageTag::NONE, LineageTag::of)
+        lineage.map_or(LineageHash::NONE, LineageHash::of)
     }
 
     /// The history that this node belongs to.
@@ -98,6 +103,10 @@ impl Learner {
     pub(crate) fn previous_epoch(&self) -> Epoch {
         let history = self.history.as_ref();
         history.map_or(Epoch(0), History::previous_epoch)
+    }
+
+    pub(crate) fn agreed_timing(&self) -> Option<AgreedTiming> {
+        self.roster()?.timing()
     }
 
     pub(crate) fn view_since(&self) -> Time {

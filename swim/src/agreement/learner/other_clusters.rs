@@ -7,7 +7,7 @@ use super::{Learner, VoteStatus};
 use crate::agreement::{NodeState, Output, Quorum, RoleContext, Timer};
 use crate::base::Time;
 use crate::history::{Lineage, Meeting, Roster, meet, names_clash};
-use crate::wire::LineageTag;
+use crate::wire::LineageHash;
 
 /// For how many of the intervals at which seeds and lost members are contacted a conflict is
 /// reported after the last meeting.
@@ -22,7 +22,7 @@ const COPY_CONFIRMED: Duration = Duration::from_secs(2);
 /// What a meeting has shown of another cluster.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Encounter {
-    pub(crate) tag: LineageTag,
+    pub(crate) lineage_hash: LineageHash,
     pub(crate) lineage: Lineage,
     pub(crate) addr: SocketAddr,
     /// Whether the seeds of either member name the other, or that one has merged from this cluster.
@@ -46,7 +46,7 @@ struct Conflict {
 #[derive(Debug, Default)]
 pub(super) struct OtherClusters {
     /// The cluster that a node without a history has begun to join.
-    expected: LineageTag,
+    expected: LineageHash,
     /// The meeting after which a roster is being fetched.
     pending: Option<Encounter>,
     conflict: Option<Conflict>,
@@ -56,22 +56,25 @@ pub(super) struct OtherClusters {
 
 impl Learner {
     /// The cluster that this node belongs to, or has begun to join.
-    pub(crate) fn cluster_tag(&self) -> LineageTag {
-        self.tag().or(self.others.expected)
+    pub(crate) fn claimed_lineage(&self) -> LineageHash {
+        self.lineage_hash().or(self.others.expected)
     }
 
     /// Ties a node without a history to the first cluster that it exchanges anything with, for as
     /// long as that keeps answering.
-    pub(crate) fn expect(&mut self, tag: LineageTag, cx: &mut RoleContext<'_>) {
-        if self.history.is_none() && !tag.is_none() && self.others.expected.or(tag) == tag {
-            self.others.expected = tag;
+    pub(crate) fn expect(&mut self, lineage_hash: LineageHash, cx: &mut RoleContext<'_>) {
+        if self.history.is_none()
+            && !lineage_hash.is_none()
+            && self.others.expected.or(lineage_hash) == lineage_hash
+        {
+            self.others.expected = lineage_hash;
             let patience = SHORTEST_PATIENCE.max(cx.config.slowest_answer() * 3);
             cx.set_timer(Timer::Join, cx.now + patience);
         }
     }
 
     pub(crate) fn stop_expecting(&mut self) {
-        self.others.expected = LineageTag::NONE;
+        self.others.expected = LineageHash::NONE;
     }
 
     /// The conflicting cluster and one of its addresses, unless it has been silent for long.
@@ -117,7 +120,7 @@ impl Learner {
             return self.join_if_asked(met, cx);
         };
         let (may_merge, is_conflict) = match met.lineage {
-            _ if met.tag == self.tag() || met.tag.is_none() => return,
+            _ if met.lineage_hash == self.lineage_hash() || met.lineage_hash.is_none() => return,
             theirs if self.others.separate == Some(theirs) => (false, true),
             theirs if theirs.family == ours.family => (theirs > ours, met.has_quorum),
             _ => (met.is_asked, !met.is_deserted && !self.is_deserted(cx)),
@@ -132,7 +135,7 @@ impl Learner {
 
     fn join_if_asked(&mut self, met: Encounter, cx: &mut RoleContext<'_>) {
         if met.is_asked && self.others.expected.is_none() {
-            self.expect(met.tag, cx);
+            self.expect(met.lineage_hash, cx);
             cx.emit(Output::Approach(met.addr));
         }
     }
@@ -144,12 +147,15 @@ impl Learner {
         vote: VoteStatus,
         cx: &NodeState<'_>,
     ) -> bool {
-        let (their, tag) = (theirs.head.lineage, LineageTag::of(theirs.head.lineage));
+        let (their, lineage_hash) = (theirs.head.lineage, LineageHash::of(theirs.head.lineage));
         let Some(ours) = self.roster() else {
-            return self.cluster_tag().or(tag) == tag;
+            return self.claimed_lineage().or(lineage_hash) == lineage_hash;
         };
         let (our, has_quorum) = (ours.head.lineage, self.has_own_quorum(vote, cx));
-        let met = self.others.pending.filter(|of| of.tag == tag);
+        let met = self
+            .others
+            .pending
+            .filter(|of| of.lineage_hash == lineage_hash);
         let is_recovery = our.family == their.family;
         let meeting = match met {
             _ if is_recovery && their < our => Meeting::Stays,
@@ -189,7 +195,7 @@ impl Learner {
         let met = self
             .others
             .pending
-            .filter(|of| of.tag == LineageTag::of(lineage));
+            .filter(|of| of.lineage_hash == LineageHash::of(lineage));
         met.map(|of| of.addr)
     }
 

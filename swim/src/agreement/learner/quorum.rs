@@ -171,7 +171,7 @@ impl Learner {
         let heard = voters
             .iter()
             .enumerate()
-            .filter(|(at, _)| roster.silent_voters() & 1 << at == 0);
+            .filter(|(at, _)| roster.state.silent_voters & 1 << at == 0);
         let working = heard.map(|(_, voter)| voter).filter(works).count();
         working.saturating_sub(voters.len() / 2 + 1)
     }

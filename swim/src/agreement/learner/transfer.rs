@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use super::Learner;
 use crate::agreement::RoleContext;
-use crate::base::limits;
+use crate::base::{Fields, limits};
 use crate::history::{
     CatchUp, Lineage, Removal, Roster, RosterEntry, RosterHead, Signature, Signed, SignedHash,
     View, VoterKey,
@@ -43,13 +43,13 @@ impl RosterParts {
     }
 
     /// Assembles the parts. Returns `None` if they are not a valid roster.
-    pub(crate) fn finish(&mut self) -> Option<Roster> {
+    pub(crate) fn finish(&mut self, fields: &Fields) -> Option<Roster> {
         let RosterParts {
             head,
             entries,
             removed,
         } = std::mem::take(self);
-        Roster::from_parts(*head?, entries, removed)
+        Roster::from_parts(*head?, entries, removed, fields)
     }
 }
 
@@ -93,7 +93,7 @@ impl Learner {
         to: (NameHash, SocketAddr),
         cx: &mut RoleContext<'_>,
     ) {
-        let is_behind = theirs.lineage == self.tag() && theirs.view < self.view();
+        let is_behind = theirs.lineage == self.lineage_hash() && theirs.view < self.view();
         let history = self.history.as_ref().filter(|_| !self.is_rolled_back);
         let Some(history) = history.filter(|_| is_behind && cx.may_ask(RateKey::Views(to.1.ip())))
         else {
@@ -133,7 +133,7 @@ fn cuts_frame(lineage: Lineage, first: View, cuts: Vec<Signed>) -> Wiped {
 
 /// Splits a roster into frames that each stay within the size limit.
 fn roster_frames(roster: &Roster, signature: Option<Signature>) -> Vec<Wiped> {
-    let removed: Vec<Removal> = roster.removed().cloned().collect();
+    let (removed, fields) = roster.parts();
     let mut parts: Vec<(Vec<RosterEntry>, Vec<Removal>)> = roster
         .entries()
         .chunks(limits::ROSTER_PART)
@@ -155,6 +155,7 @@ fn roster_frames(roster: &Roster, signature: Option<Signature>) -> Vec<Wiped> {
                 head: Box::new(roster.head.clone()),
                 entries,
                 removed,
+                fields: fields.clone(),
                 last: at + 1 == count,
                 signature: signature.filter(|_| at + 1 == count),
             };
@@ -164,13 +165,16 @@ fn roster_frames(roster: &Roster, signature: Option<Signature>) -> Vec<Wiped> {
 }
 
 pub(crate) fn encode_roster(roster: &Roster) -> Vec<u8> {
-    let removed: Vec<&Removal> = roster.removed().collect();
-    postcard::to_allocvec(&(&roster.head, roster.entries(), removed))
-        .expect("rosters serialize into memory")
+    let (removed, fields) = roster.parts();
+    let bytes = postcard::to_allocvec(&(&roster.head, roster.entries(), removed));
+    [
+        bytes.expect("rosters serialize into memory"),
+        fields.trailer(),
+    ]
+    .concat()
 }
 
 pub(crate) fn decode_roster(bytes: &[u8]) -> Option<Roster> {
-    let (head, entries, removed): (RosterHead, Vec<RosterEntry>, Vec<Removal>) =
-        postcard::from_bytes(bytes).ok()?;
-    Roster::from_parts(head, entries, removed)
+    let ((head, entries, removed), fields) = Fields::after(bytes)?;
+    Roster::from_parts(head, entries, removed, &fields)
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::Learner;
 use super::quorum::VoteStatus;
 use crate::agreement::{Adopted, Applied, NodeState, RoleContext, VisibleState};
-use crate::history::{History, Roster, Signed, SignedHash, Transition, Verdict, is_note};
+use crate::history::{History, Roster, Signed, SignedHash, Transition, Verdict};
 
 impl Learner {
     /// The encoding of a cut that another member sent. `None` if it cannot be the next cut, or if
@@ -50,7 +50,7 @@ impl Learner {
             .flatten()
             .map(|id| self.visible_state(*id, cx))
             .collect();
-        self.view_since = cx.now;
+        (self.view_since, self.later_version) = (cx.now, None);
         let history = self.history.as_mut()?;
         let transitions = history.apply((Arc::clone(cut), *signature), bytes, cx.now);
         if cut.voters.is_some() {
@@ -82,7 +82,7 @@ impl Learner {
         let members = cx.members.with_ids();
         let stands: Vec<VisibleState> = members.map(|(id, _)| self.visible_state(id, cx)).collect();
         let before = self.history.as_ref().map(History::snapshot);
-        self.view_since = cx.now;
+        (self.view_since, self.later_version) = (cx.now, None);
         let new_lineage = std::mem::take(&mut self.is_rolled_back)
             || before.as_ref().map(|old| old.head.lineage) != Some(roster.head.lineage);
         if before.as_ref().map(|old| old.head.lineage.family) != Some(roster.head.lineage.family) {
@@ -159,7 +159,7 @@ impl Learner {
                 }
             }
         }
-        for removal in roster.removed().filter(|of| !is_note(&of.name)) {
+        for removal in roster.removed() {
             let known = before.and_then(|old| old.verdict(removal.name.as_str(), removal.instance));
             // Skip a removal if a newer instance is already known: this node learns of the removal
             // and the return together, and never saw the removed instance.

@@ -34,7 +34,7 @@ impl Replica {
                     .iter()
                     .any(|of| of.statement.record.instance == instance)
         };
-        theirs.view_header.history() == self.tag()
+        theirs.view_header.joined_lineage() == self.lineage_hash()
             && !self.is_rolled_back()
             && (self.is_in_touch(cx) || theirs.view_header.view <= self.view())
             && !is_known(coordinator)
@@ -43,7 +43,7 @@ impl Replica {
 
     /// Whether a member has a later view but earlier voters, which is impossible in one history.
     pub(crate) fn has_diverged(&self, theirs: Position) -> bool {
-        theirs.view_header.history() == self.tag()
+        theirs.view_header.joined_lineage() == self.lineage_hash()
             && theirs.view_header.view > self.view()
             && self
                 .roster()

@@ -9,7 +9,7 @@ use crate::agreement::{Encounter, Output, RoleContext, SaveTicket, Ticket, Timer
 use crate::base::{ProbeFailure, StreamId, limits};
 use crate::history::{Cut, Finding, Lineage, MessageId, Roster, Signature, Signed, View, VoterId};
 use crate::members::{Instance, Name, NameHash, Profile};
-use crate::wire::{CoordinatorMessage, CoordinatorRequest, LineageTag, ViewHeader};
+use crate::wire::{CoordinatorMessage, CoordinatorRequest, LineageHash, ViewHeader};
 
 /// An input for [`Replica::handle`].
 #[derive(Debug)]
@@ -39,7 +39,7 @@ pub(crate) enum Input {
     /// This member's timing settings have changed.
     NewSettings,
     /// This member's profile, if its record has no room for it.
-    DisplacedProfile(Option<Arc<Profile>>),
+    DisplacedProfile(Option<Profile>),
     /// Once a period: check whether a majority of the voters is present.
     LookForVoters,
     /// Check whether a cluster can be formed.
@@ -50,10 +50,12 @@ pub(crate) enum Input {
     PeerView(Name, SocketAddr, ViewHeader),
     /// The same at the entrance, with the configuration of its voters if that is known.
     Sighted(SocketAddr, ViewHeader, Option<u32>),
+    /// The cluster version of a peer that is ahead.
+    LaterVersion(u8),
     /// This node has met a member of a cluster that has the same ID.
     MetCopy(SocketAddr),
     /// This node exchanges something with this cluster, and so joins no other.
-    Expect(LineageTag),
+    Expect(LineageHash),
     /// This node has met a member of another cluster.
     Met(Encounter),
     /// Fetch the history from this address.
@@ -117,11 +119,12 @@ impl Replica {
                 voter.save_history(learner, cx);
             }
             Input::CatchUp(from) => drop(learner.catch_up(from, Duration::ZERO, cx)),
-            Input::Expect(tag) => learner.expect(tag, cx),
+            Input::Expect(lineage_hash) => learner.expect(lineage_hash, cx),
             Input::Met(encounter) => learner.on_encounter(encounter, cx),
             Input::Sighted(addr, view_header, configuration) => {
                 self.check_restart(view_header, configuration, addr, cx)
             }
+            Input::LaterVersion(version) => learner.set_later_version(version),
             Input::MetCopy(addr) => learner.report_copy(addr, cx),
             Input::CatchingUp(stream) => learner.on_catch_up_opened(stream),
             Input::Cuts(lineage, first, cuts) => learner.on_cuts(lineage, first, cuts, cx),
@@ -209,11 +212,11 @@ impl Replica {
             return;
         }
         let theirs = ViewHeader {
-            lineage: theirs.history(),
+            lineage: theirs.joined_lineage(),
             ..theirs
         };
         self.check_restart(theirs, None, at, cx);
-        if let Some(name) = self.learner.note_tag(theirs.lineage, from) {
+        if let Some(name) = self.learner.note_lineage(theirs.lineage, from) {
             self.in_term(|term| term.schedule_review(&name, cx));
         }
         self.in_term(|term| term.observe_prospect(from, theirs, cx));
@@ -221,7 +224,7 @@ impl Replica {
             return;
         }
         let Replica { learner, voter, .. } = self;
-        if theirs.lineage != learner.tag() {
+        if theirs.lineage != learner.lineage_hash() {
             learner.expect(theirs.lineage, cx);
             return learner.fetch_history(at, cx);
         }
@@ -241,13 +244,13 @@ impl Replica {
     pub(crate) fn on_consensus_message(
         &mut self,
         from: &str,
-        tag: LineageTag,
+        lineage_hash: LineageHash,
         configuration: u32,
         message: (MessageId, &[u8], &Signature),
         cx: &mut RoleContext<'_>,
     ) {
         let Replica { learner, voter, .. } = self;
-        voter.on_consensus_message(from, (tag, configuration), message, learner, cx);
+        voter.on_consensus_message(from, (lineage_hash, configuration), message, learner, cx);
     }
 
     /// Dispatches a coordinator message from the member `from` at the address `at`.
@@ -255,14 +258,14 @@ impl Replica {
         &mut self,
         message: CoordinatorMessage,
         from: &str,
-        tag: LineageTag,
+        lineage_hash: LineageHash,
         at: SocketAddr,
         cx: &mut RoleContext<'_>,
     ) {
         if !cx.config.parts.verdicts {
             return;
         }
-        let same_history = tag == self.tag() && !tag.is_none();
+        let same_history = lineage_hash == self.lineage_hash() && !lineage_hash.is_none();
         let (learner, voter) = (&self.learner, &self.voter);
         match message {
             CoordinatorMessage::Found { seq } => {
@@ -283,7 +286,7 @@ impl Replica {
                 view,
                 cut,
                 signature,
-            } => self.on_cut(tag, view, (&cut, signature), cx),
+            } => self.on_cut(lineage_hash, view, (&cut, signature), cx),
             CoordinatorMessage::Consensus {
                 configuration,
                 message_id,
@@ -291,7 +294,7 @@ impl Replica {
                 signature,
             } => {
                 let message = (message_id, &*bytes, &signature);
-                self.on_consensus_message(from, tag, configuration, message, cx);
+                self.on_consensus_message(from, lineage_hash, configuration, message, cx);
             }
             CoordinatorMessage::Report { .. }
             | CoordinatorMessage::Reported { .. }
@@ -380,12 +383,12 @@ impl Replica {
     /// a pull for anything that is missing.
     pub(crate) fn on_cut(
         &mut self,
-        tag: LineageTag,
+        lineage_hash: LineageHash,
         view: View,
         (bytes, signature): (&[u8], Signature),
         cx: &mut RoleContext<'_>,
     ) {
-        if tag != self.tag() || view != self.view().next() {
+        if lineage_hash != self.lineage_hash() || view != self.view().next() {
             return;
         }
         match postcard::take_from_bytes::<Cut>(bytes) {

@@ -8,7 +8,7 @@ use super::Replica;
 use crate::agreement::coordinator::vacancy;
 use crate::agreement::{Adoption, NodeState, Output, Quorum, RecoverError, RoleContext, Timer};
 use crate::base::limits;
-use crate::history::{AgreedTiming, Epoch, Lineage, Note, Roster, Signature, View, Voter, VoterId};
+use crate::history::{AgreedTiming, Epoch, Lineage, Roster, Signature, View, Voter, VoterId};
 use crate::members::{Name, Profile, Status};
 use crate::wire::CoordinatorMessage;
 
@@ -132,10 +132,10 @@ impl Replica {
             ..AgreedTiming::default()
         };
         let bound = wait.max(self.recovery_wait(cx)).min(limits::LOCK_LEASE);
-        roster.insert_note(Note::Timing(AgreedTiming {
+        roster.restart_with(AgreedTiming {
             bound,
             ..roster.timing().unwrap_or(own)
-        }));
+        });
         // The other members are removed on the operator's authority, because a lone survivor has no
         // witnesses to confirm their failure.
         let entries = roster.entries().iter();
@@ -157,7 +157,7 @@ impl Replica {
         let profiles = members.filter_map(|held| self.profile_of(&held.statement.record));
         let highest = profiles
             .clone()
-            .fold(cx.config.timing(), |all, of| all.highest(of.timing()));
+            .fold(cx.config.timing(), |all, of| all.highest(of.timing));
         let agreed = self.roster().and_then(Roster::timing).map(|of| of.bound);
         let stored = self.voter.voting().map(|of| of.consensus.lock_bound());
         let bounds = profiles

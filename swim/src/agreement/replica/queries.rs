@@ -21,6 +21,11 @@ impl Replica {
         &self.formation
     }
 
+    /// Whether a downgrade is in effect, and this member's storage has the earlier format.
+    pub(crate) fn is_prepared(&self) -> bool {
+        self.version().is_held && !self.voter.may_store_fields()
+    }
+
     pub(crate) fn votes(&self) -> bool {
         self.voter.votes()
     }
@@ -130,7 +135,7 @@ impl Replica {
         if self.is_rolled_back() {
             // Nobody may fetch what it has decided since its restart.
             return ViewHeader {
-                lineage: self.cluster_tag(),
+                lineage: self.claimed_lineage(),
                 ..ViewHeader::default()
             };
         }
@@ -139,7 +144,7 @@ impl Replica {
                 .div_ceil(limits::QUORUM_AGE_STEP.as_nanos().max(1))
         });
         ViewHeader {
-            lineage: self.cluster_tag(),
+            lineage: self.claimed_lineage(),
             view: self.view(),
             quorum_age: steps.map_or(u8::MAX, |steps| u8::try_from(steps).unwrap_or(u8::MAX)),
         }

@@ -77,7 +77,10 @@ impl Replica {
         cx: &mut RoleContext<'_>,
     ) {
         // The stored log must have been applied.
-        if self.restart_check.is_none() || theirs.history() != self.tag() || !self.voter.is_idle() {
+        if self.restart_check.is_none()
+            || theirs.joined_lineage() != self.lineage_hash()
+            || !self.voter.is_idle()
+        {
             return;
         }
         let Some(mut check) = self.restart_check.take() else {

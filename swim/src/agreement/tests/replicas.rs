@@ -270,10 +270,11 @@ impl Cluster {
                     entries,
                     removed,
                     signature,
+                    fields,
                     ..
                 } => {
                     assert!(catch.add(head, entries, removed));
-                    let roster = catch.finish().expect("it is valid");
+                    let roster = catch.finish(&fields).expect("it is valid");
                     self.ask(of, |replica, cx| replica.consider(roster, signature, cx));
                 }
                 Frame::Ping { .. }
@@ -290,6 +291,7 @@ impl Cluster {
                 | Frame::KeysHeld(_)
                 | Frame::WhoHas { .. }
                 | Frame::Speaks { .. }
+                | Frame::Greeting { .. }
                 | Frame::LinkEnd { .. }
                 | Frame::Welcome { .. }
                 | Frame::Meet(_)
@@ -311,9 +313,9 @@ impl Cluster {
             self.call(to, |replica, cx| {
                 replica.on_view_header(view_header, by, at, cx)
             });
-            let tag = view_header.lineage;
+            let lineage_hash = view_header.lineage;
             return self.call(to, |replica, cx| {
-                replica.on_message(message, by, tag, at, cx)
+                replica.on_message(message, by, lineage_hash, at, cx)
             });
         }
         let due = |of: usize| Some((self.members[of].agenda.poll_timeout()?.0, of));

@@ -112,6 +112,7 @@ fn a_new_leader_and_new_voters_take_effect_in_their_view() {
         leader: Some(leader(1, "b")),
         voters: Some(voters(2, &["a", "b", "c"])),
         changes: vec![],
+        fields: Default::default(),
     });
     assert_eq!((roster.epoch(), roster.head.base), (Epoch(1), View(2)));
     assert_eq!(roster.head.voters.configuration, 2);
@@ -220,12 +221,15 @@ fn a_roster_that_contradicts_itself_is_refused() {
         leader: Some(leader(1, "a")),
         voters: None,
         changes: vec![dead("c", 10)],
+        fields: Default::default(),
     });
     let parts = || -> Parts {
         let removed = roster.removed().cloned().collect();
         (roster.head.clone(), roster.entries().to_vec(), removed)
     };
-    let taken = |(head, entries, removed): Parts| Roster::from_parts(head, entries, removed);
+    let taken = |(head, entries, removed): Parts| {
+        Roster::from_parts(head, entries, removed, &Default::default())
+    };
     assert_eq!(taken(parts()).as_ref(), Some(&roster));
     type Spoil = fn(&mut Parts);
     let spoils: [(&str, Spoil); 16] = [
@@ -284,6 +288,7 @@ fn a_cut_whose_numbers_jump_cannot_follow() {
         leader: epoch.map(|epoch| leader(epoch, "a")),
         voters: configuration.map(|number| voters(number, &["a"])),
         changes: vec![],
+        fields: Default::default(),
     };
     roster.apply(&with(Some(1), Some(2)));
     let cases = [
@@ -312,27 +317,4 @@ fn a_cut_whose_numbers_jump_cannot_follow() {
     roster.head.voters.configuration = u32::MAX;
     assert!(!roster.can_follow(&with(None, Some(0))));
     assert!(!roster.can_follow(&with(None, Some(u32::MAX))));
-}
-
-#[test]
-fn the_timing_is_transferred_and_is_repeated_before_it_is_forgotten() {
-    use crate::history::{AgreedTiming, Note, ShortName};
-
-    let mut roster = genesis();
-    let timing = AgreedTiming {
-        timing: crate::base::config::Timing::from_millis([u64::MAX; 3]),
-        bound: limits::LOCK_LEASE,
-        kept_for: [Some(ShortName::of(&name("a"))); 3],
-    };
-    let note = |roster: &Roster| Note::Timing(timing).changes(roster.head.view.next());
-    assert_eq!(roster.apply(&cut(note(&roster).into())), []);
-    for at in 0..2 * limits::REMOVALS {
-        let mut changes = vec![up(&at.to_string(), 10), dead(&at.to_string(), 10)];
-        if roster.may_forget_timing(&changes) {
-            changes.extend(note(&roster));
-        }
-        roster.apply(&cut(changes));
-        assert_eq!(roster.timing(), Some(timing));
-    }
-    assert_eq!(adopted(&roster), Some(roster));
 }

@@ -26,6 +26,7 @@ fn any_cut() -> impl Strategy<Value = Cut> {
         leader,
         voters,
         changes,
+        fields: Default::default(),
     })
 }
 

@@ -250,6 +250,7 @@ impl LocalVoter {
                     key: key(of),
                     value,
                 });
+                let writes = writes.chain(self.format_write(learner));
                 self.save(writes.collect(), Some((configuration, ticket)), learner, cx);
             }
             ConsensusOutput::Send(message) => {

@@ -11,7 +11,9 @@ use crate::agreement::{Learner, Outgoing, Output, RoleContext, VoterNumber};
 use crate::base::{StreamId, limits};
 use crate::history::{MessageId, Signature, SignedHash, VoterId};
 use crate::members::NameHash;
-use crate::wire::{ConsensusHead, CoordinatorMessage, DropReason, Frame, LineageTag, encode_frame};
+use crate::wire::{
+    ConsensusHead, CoordinatorMessage, DropReason, Frame, LineageHash, encode_frame,
+};
 
 /// Numbers and orders this node's messages to other voters.
 #[derive(Debug)]
@@ -94,7 +96,7 @@ impl LocalVoter {
         let frame: Frame = Frame::Consensus {
             cluster: cx.cluster.clone(),
             from: cx.me.name.clone(),
-            tag: learner.tag(),
+            lineage_hash: learner.lineage_hash(),
             configuration,
             message_id,
             bytes,
@@ -143,13 +145,13 @@ impl LocalVoter {
     pub(crate) fn on_consensus_message(
         &mut self,
         from: &str,
-        (tag, configuration): (LineageTag, u32),
+        (lineage_hash, configuration): (LineageHash, u32),
         (message_id, bytes, signature): (MessageId, &[u8], &Signature),
         learner: &Learner,
         cx: &mut RoleContext<'_>,
     ) {
         let lineage = learner.lineage();
-        let fits = tag == learner.tag() && !self.saves.failed;
+        let fits = lineage_hash == learner.lineage_hash() && !self.saves.failed;
         let Some(voting) = self
             .voting
             .as_mut()
@@ -205,7 +207,8 @@ impl LocalVoter {
     /// The sender of a streamed message with this head, if it is a voter of this configuration.
     pub(crate) fn sender_of(&self, head: &ConsensusHead, learner: &Learner) -> Option<VoterNumber> {
         let voting = self.voting.as_ref()?;
-        let fits = head.tag == learner.tag() && head.configuration == voting.configuration;
+        let fits = head.lineage_hash == learner.lineage_hash()
+            && head.configuration == voting.configuration;
         fits.then(|| voting.number_of(head.from.as_str())).flatten()
     }
 }

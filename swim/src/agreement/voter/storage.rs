@@ -13,7 +13,7 @@ use crate::agreement::{
     SaveTicket, StoredError, Timer, Write,
 };
 use crate::base::{Time, limits};
-use crate::history::{Lineage, Roster, Voter, VoterId};
+use crate::history::{Lineage, Roster, Version, Voter, VoterId};
 use crate::members::Name;
 use crate::wire::is_reachable;
 
@@ -38,12 +38,13 @@ pub(crate) struct Saves {
     in_flight: BTreeMap<SaveTicket, Time>,
 }
 
-/// The history, the voters whose signatures count, and the wait of a recovery.
+/// The history, the voters whose signatures count, the wait of a recovery, and the format.
 #[derive(Debug, PartialEq, Eq)]
 struct Essentials {
     lineage: Lineage,
     configuration: u32,
     bound: Option<Duration>,
+    version: Version,
 }
 
 impl Essentials {
@@ -51,6 +52,7 @@ impl Essentials {
         Essentials {
             lineage: roster.head.lineage,
             configuration: roster.head.voters.configuration,
+            version: roster.state.version,
             bound: roster.timing().map(|of| of.bound),
         }
     }
@@ -208,11 +210,33 @@ impl LocalVoter {
         roster
             .into_iter()
             .chain(newcomer)
+            .chain(self.has_fields(learner).then(|| (FIELDS, Vec::new())))
             .map(|(key, value)| Write {
                 key: key.to_vec(),
                 value: Some(value),
             })
             .chain(separation_write(learner))
+    }
+
+    fn has_fields(&self, learner: &Learner) -> bool {
+        learner.version().has_fields()
+            || self
+                .voting
+                .as_ref()
+                .is_some_and(|of| of.consensus.has_fields())
+    }
+
+    /// The change of the format that must accompany a change of the log.
+    pub(super) fn format_write(&self, learner: &Learner) -> Option<Write> {
+        let has_fields = self.has_fields(learner);
+        (has_fields != self.saves.keys.contains(FIELDS)).then(|| Write {
+            key: FIELDS.to_vec(),
+            value: has_fields.then(Vec::new),
+        })
+    }
+
+    pub(crate) fn may_store_fields(&self) -> bool {
+        self.saves.keys.contains(FIELDS) || self.saves.deleted.contains(FIELDS)
     }
 
     /// Records a recovery that this node must not follow, even just after a restart.
@@ -402,6 +426,22 @@ fn separation_write(learner: &Learner) -> Option<Write> {
 
 /// The key of a recovery that has become a cluster of its own. Earlier releases ignore it.
 const SEPARATE: &[u8] = b"separate";
+
+/// A key that is present while the stored roster or log has fields.
+const FIELDS: &[u8] = b"fields";
+
+impl Write {
+    /// The format of the stored state from this write on, if the write sets it. Empty storage has
+    /// format 2. Release 0.5 would misread format 3, so the caller must keep that from opening it.
+    ///
+    /// ```
+    /// let write = muster_swim::Write { key: b"addresses".to_vec(), value: None };
+    /// assert_eq!(write.format(), None);
+    /// ```
+    pub fn format(&self) -> Option<u64> {
+        (self.key == FIELDS).then_some(if self.value.is_some() { 3 } else { 2 })
+    }
+}
 
 /// The key of the stored roster.
 pub(crate) const ROSTER: &[u8] = b"roster";

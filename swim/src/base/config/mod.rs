@@ -88,8 +88,8 @@ pub struct Config {
     /// How long a removed member must be reachable before it is readmitted for the first time.
     /// Later readmissions take 6, 24 and 60 times as long. 100 ms to 10 min.
     pub readmission: Duration,
-    /// Has no effect: a member always supports [`limits::PROTOCOL`]. Any version up to that one is
-    /// accepted.
+    /// The cluster version does not rise above this while the member is there. 1 to
+    /// [`limits::PROTOCOL`]; a value below [`limits::OLDEST_PROTOCOL`] counts as that one.
     pub protocol: usize,
     /// Parts of the protocol that can be disabled for comparison with other protocols.
     pub parts: Mechanisms,

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use super::{LockTiming, ProtocolSettings};
 
 /// The names of the settings, in the order of [`Timing::values`].
@@ -10,8 +12,9 @@ pub(crate) const TIMING_SETTINGS: [&str; 3] = ["outage_tolerance", "termination_
 /// No value is higher than this.
 const HIGHEST: Duration = Duration::from_secs(300);
 
-/// The values in whole milliseconds. Zero stands for one that a member does not publish.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+/// The values in whole milliseconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "[u64; 3]", into = "[u64; 3]")]
 pub(crate) struct Timing {
     pub(crate) values: [Duration; 3],
 }
@@ -37,6 +40,18 @@ impl Timing {
     /// The longest lease of a lock that is granted with these values.
     pub(crate) fn longest_lease(self) -> Duration {
         LockTiming::from(self).longest()
+    }
+}
+
+impl From<[u64; 3]> for Timing {
+    fn from(millis: [u64; 3]) -> Timing {
+        Timing::from_millis(millis)
+    }
+}
+
+impl From<Timing> for [u64; 3] {
+    fn from(timing: Timing) -> [u64; 3] {
+        timing.millis()
     }
 }
 

@@ -43,6 +43,8 @@ pub struct ProtocolSettings {
     /// and what was set on this member.
     pub(super) agreed_lease: Duration,
     pub(super) own_timing: Option<Timing>,
+    /// The protocol version of this release. Only a simulation plays another one.
+    pub(crate) release: u8,
 }
 
 impl Default for ProtocolSettings {
@@ -67,6 +69,7 @@ impl From<Config> for ProtocolSettings {
             config,
             agreed_lease: Duration::ZERO,
             own_timing: None,
+            release: crate::base::limits::PROTOCOL,
         }
     }
 }

@@ -13,8 +13,7 @@ use super::NotDone;
 use crate::base::bounded;
 use crate::members::Name;
 
-/// The topic of a [`LimitedCall`]. An earlier release has no consumer for it, and is then sent the
-/// plain call.
+/// The topic of a [`LimitedCall`].
 pub(super) const TOPIC: &str = "muster.any";
 
 /// How long a call may wait in each queue in the second round.
@@ -90,9 +89,6 @@ impl Candidates {
 
     /// The attempt that follows one that was not done.
     pub(super) fn after(&mut self, last: Attempt, why: NotDone, left: Duration) -> Option<Attempt> {
-        if last.wait.is_some() && why == NotDone::NoConsumer {
-            return Some(Attempt { wait: None, ..last });
-        }
         if last.wait.is_some() && why == NotDone::Full {
             self.busy.push(last.member);
         }
@@ -131,9 +127,9 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_may_be_of_an_earlier_release_gets_the_plain_call() {
+    fn a_member_without_a_consumer_is_asked_once() {
         let found = attempts(2, true, NotDone::NoConsumer);
-        assert_eq!(found.join(" "), "m1:0 m1 m0");
+        assert_eq!(found.join(" "), "m1:0 m0");
     }
 
     #[test]

@@ -15,7 +15,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::agreement::{Input as ToReplica, Ticket};
-use crate::base::{Binding, CallOutcome, OfferId, Time, Token};
+use crate::base::{Binding, CallOutcome, Fields, OfferId, Time, Token};
 use crate::history::Leader;
 use crate::members::{Instance, Name};
 use crate::runtime::{Change, Deadline, Request, Sender, ToFeatures, Topic, Urgency};
@@ -195,8 +195,8 @@ pub(crate) fn encode(message: &impl Serialize) -> Vec<u8> {
     postcard::to_allocvec(message).expect("messages serialize into memory")
 }
 
-/// Returns `None` unless `bytes` is exactly one message that this release knows.
+/// Returns `None` unless `bytes` is exactly one message that this release knows. Its optional
+/// fields are skipped; [`Fields::after`] also returns them.
 pub(crate) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Option<T> {
-    let (message, rest) = postcard::take_from_bytes(bytes).ok()?;
-    rest.is_empty().then_some(message)
+    Some(Fields::after(bytes)?.0)
 }

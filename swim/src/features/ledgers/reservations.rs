@@ -127,8 +127,7 @@ impl Ledgers {
 
     /// Withholds the reserved ledgers among `entries`, and records that the others were offered.
     ///
-    /// Both forms also work on takers of release 0.2. They leave a deleted ledger out of a list.
-    /// They cannot decode [`Part::Reserved`], so they repeat the request.
+    /// A taker leaves a deleted ledger out of a list, and asks again for one that is reserved.
     pub(super) fn offer(
         &mut self,
         entries: &mut [Entry],

@@ -136,6 +136,10 @@ fn truncated_and_oversized_messages_are_rejected() {
             false => decode::<Response>(bytes).is_some(),
         };
         assert!(is_one(&bytes), "{file}");
+        assert!(
+            is_one(&[&bytes[..], &[3, 200, 1, 7]].concat()),
+            "{file}, with a later field"
+        );
         for end in 0..bytes.len() {
             assert!(!is_one(&bytes[..end]), "{file}, {end} bytes of it");
         }

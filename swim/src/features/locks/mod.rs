@@ -19,6 +19,7 @@ mod order;
 mod pages;
 mod pauses;
 mod planned;
+#[path = "../../previous_release/locks.rs"]
 mod previous_release;
 mod request;
 mod resume;

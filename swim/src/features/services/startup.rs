@@ -15,7 +15,7 @@ use super::message::{
 use crate::agreement::{Quorum, Ticket};
 use crate::base::{Lifecycle, Time, limits};
 use crate::features::feature::{FeatureContext, encode};
-use crate::members::{App, Member, Name};
+use crate::members::{App, Name};
 
 /// How many peers are asked. In a new cluster, none of them is synchronized.
 const ATTEMPTS: u32 = 4;
@@ -265,15 +265,9 @@ impl Startup {
     }
 }
 
-/// Every other attempt prefers a member with services, which cannot run an older release.
 fn choose_peer(attempts: u32, cx: &mut FeatureContext<'_>) -> Option<Name> {
     if attempts >= ATTEMPTS {
         return None;
     }
-    let is_preferred = |member: &Member| {
-        attempts.is_multiple_of(2) && member.statement.record.tags.summary().is_some()
-    };
-    let members = cx.members;
-    let preferred = members.random_present(1, cx.rng, is_preferred).pop();
-    preferred.or_else(|| members.random_present(1, cx.rng, |_| true).pop())
+    cx.members.random_present(1, cx.rng, |_| true).pop()
 }

@@ -264,6 +264,10 @@ fn truncated_and_overlong_messages_are_rejected() {
             false => decode::<Response>(bytes).is_some(),
         };
         assert!(is_one(&bytes), "{file}");
+        assert!(
+            is_one(&[&bytes[..], &[3, 200, 1, 7]].concat()),
+            "{file}, with a later field"
+        );
         assert!((0..bytes.len()).all(|end| !is_one(&bytes[..end])), "{file}");
         assert!(!is_one(&[&bytes[..], b"x"].concat()), "{file}");
     }

@@ -65,7 +65,7 @@ impl Node {
         let is_dismissed = |instance| {
             self.replica.roster().is_some_and(|roster| {
                 let removal = roster.removal(name);
-                removal.is_some_and(|of| of.instance >= instance && roster.is_dismissed(of))
+                removal.is_some_and(|of| of.instance >= instance && of.is_dismissed)
             })
         };
         member.is_some_and(|member| {

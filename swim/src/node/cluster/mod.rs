@@ -8,3 +8,4 @@ mod releases;
 mod this_member;
 
 pub use members::RingPlace;
+pub use releases::{ClusterVersion, UnsupportedPeer};

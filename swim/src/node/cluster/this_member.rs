@@ -103,7 +103,9 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn set_tag(&mut self, key: &str, value: &str, now: Time) -> Result<(), TagError> {
-        self.set_tags(self.membership.me().tags.with(key, value)?, now);
+        let tags = self.membership.me().tags.with(key, value)?;
+        self.check_tags(&tags)?;
+        self.set_tags(tags, now);
         Ok(())
     }
 
@@ -124,9 +126,11 @@ impl Node {
         step!(self.membership.set_tags(tags));
     }
 
-    /// Checks that these tags leave room for this member's services, which share their limits.
+    /// Checks that these tags leave room for this member's services, which share their limits at
+    /// cluster version 7.
     pub fn check_tags(&self, tags: &Tags) -> Result<(), TagError> {
-        self.membership.me().tags.replaced_by(tags).map(drop)
+        let tags = tags.with_summary(self.membership.me().tags.summary());
+        self.membership.check_room(&tags, &self.replica)
     }
 
     /// This node's apps. See the example of [`Node::attach`].

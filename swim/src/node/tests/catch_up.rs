@@ -13,7 +13,7 @@ use crate::history::{
 };
 use crate::members::Instance;
 use crate::node::{PersistentState, RecoverError, StreamId};
-use crate::wire::{CoordinatorMessage, Frame, LineageTag, Message, Update, ViewHeader};
+use crate::wire::{CoordinatorMessage, Frame, LineageHash, Message, Update, ViewHeader};
 
 pub(super) const LINEAGE: Lineage = Lineage {
     family: 5,
@@ -59,7 +59,7 @@ pub(super) fn entry(of: &str, instance: u64) -> RosterEntry {
 
 pub(super) fn outlook_of(lineage: Lineage, view: u64) -> ViewHeader {
     ViewHeader {
-        lineage: LineageTag::of(lineage),
+        lineage: LineageHash::of(lineage),
         view: View(view),
         quorum_age: u8::MAX,
     }
@@ -93,7 +93,7 @@ pub(super) fn start_catch_up(
         node.connected(stream);
         stream
     };
-    if node.node.replica.cluster_tag() != view_header.lineage {
+    if node.node.replica.claimed_lineage() != view_header.lineage {
         // The meeting comes first.
         let meeting = connect(node);
         let generations = (0..10).chain([u32::MAX]).map(|generation| Lineage {
@@ -111,7 +111,7 @@ pub(super) fn start_catch_up(
             addr: from.addr,
             lineage: generations
                 .into_iter()
-                .find(|of| LineageTag::of(*of) == view_header.lineage),
+                .find(|of| LineageHash::of(*of) == view_header.lineage),
             is_to_seed: false,
             knows_address: true,
             is_deserted: false,
@@ -142,7 +142,7 @@ fn adopts_with(
 ) -> bool {
     let (stream, _) = start_catch_up(node, from, outlook_of(head.lineage, head.view.0));
     let (lists, lineage, view) = ((entries.clone(), removed.clone()), head.lineage, head.view);
-    let roster = Roster::from_parts(head.clone(), lists.0, lists.1);
+    let roster = Roster::from_parts(head.clone(), lists.0, lists.1, &Default::default());
     let hash = roster.map(|roster| SignedHash::roster(lineage, view, &encode_roster(&roster)));
     let response = Frame::Roster {
         head: Box::new(head.clone()),
@@ -150,6 +150,7 @@ fn adopts_with(
         removed,
         last: true,
         signature: hash.map(|hash| key_of("a").sign(&hash)),
+        fields: Default::default(),
     };
     node.read(stream, &response);
     let agreement = node.node.agreement(node.now);
@@ -334,6 +335,7 @@ fn a_removal_learned_late_is_reported_with_its_view() {
         view: View(9),
         verdict: Verdict::Dead,
         removals: 1,
+        is_dismissed: false,
     };
     let later = RosterHead {
         view: View(600),

@@ -14,7 +14,7 @@ use crate::runtime::{
     WitnessRequest,
 };
 use crate::wire::checks::{owned_frame, owned_update, welcome};
-use crate::wire::{ClusterId, Frame, FrameReader, Greeting, Message, Update, decode};
+use crate::wire::{ClusterNameHash, Frame, FrameReader, Message, Update, decode};
 
 /// A datagram that the node sent.
 #[derive(Clone, Debug, PartialEq)]
@@ -38,8 +38,8 @@ pub(super) struct TestNode {
     pub(super) answer_to_greetings: Frame,
 }
 
-pub(super) fn cluster() -> ClusterId {
-    ClusterId::of(&name("test"))
+pub(super) fn cluster() -> ClusterNameHash {
+    ClusterNameHash::of(&name("test"))
 }
 
 /// The address of host number `host`.
@@ -294,7 +294,7 @@ impl TestNode {
 fn is_greeting(bytes: &[u8]) -> bool {
     let mut reader = FrameReader::default();
     reader.push(bytes);
-    matches!(reader.next(), Ok(Some(frame)) if Greeting::of(&frame).is_some())
+    matches!(reader.next(), Ok(Some(Frame::Greeting { .. })))
 }
 
 fn describe(event: &Event) -> String {

@@ -9,7 +9,7 @@ use crate::base::limits;
 use crate::history::{MessageId, SignedHash, key_of};
 use crate::members::Instance;
 use crate::node::{Action, StreamEnd, StreamId};
-use crate::wire::{Frame, LineageTag, encode_frame};
+use crate::wire::{Frame, LineageHash, encode_frame};
 
 const MESSAGE_ID: MessageId = MessageId {
     instance: Instance(2000),
@@ -22,7 +22,7 @@ fn message(from: &str, configuration: u32, bytes: usize) -> Vec<u8> {
     let frame: Frame = Frame::Consensus {
         cluster: name("test"),
         from: name(from),
-        tag: LineageTag::of(LINEAGE),
+        lineage_hash: LineageHash::of(LINEAGE),
         signature: key_of(from).sign(&SignedHash::message(
             LINEAGE,
             configuration,

@@ -10,11 +10,11 @@ use crate::base::Time;
 use crate::history::{View, VoterId};
 use crate::members::{Apps, Incarnation, Instance, Record, Tags};
 use crate::node::{Action, Node, StreamEnd, StreamId};
-use crate::wire::{self, Frame, Header, LineageTag, Message, Update, ViewHeader};
+use crate::wire::{self, Frame, Header, LineageHash, Message, Update, ViewHeader};
 
 /// The outlook of a member that has no history.
 pub(super) const KNOWS_NO_VIEW: ViewHeader = ViewHeader {
-    lineage: LineageTag::NONE,
+    lineage: LineageHash::NONE,
     view: View(0),
     quorum_age: u8::MAX,
 };

@@ -19,7 +19,7 @@ use crate::history::{
 };
 use crate::members::{Incarnation, Instance, Record, Status};
 use crate::node::StreamId;
-use crate::wire::{CoordinatorMessage, Frame, LineageTag, Message, Update, ViewHeader};
+use crate::wire::{CoordinatorMessage, Frame, LineageHash, Message, Update, ViewHeader};
 
 /// The cut that a liar tries to get accepted.
 fn removal_of(of: &str, instance: u64) -> Cut {
@@ -245,7 +245,12 @@ fn receive_roster(node: &mut TestNode, stream: StreamId, by: Option<&VoterKey>) 
         ..head(LINEAGE)
     };
     let entries = vec![entry("a", 1011), entry("me", 100)];
-    let roster = Roster::from_parts(head.clone(), entries.clone(), Vec::new());
+    let roster = Roster::from_parts(
+        head.clone(),
+        entries.clone(),
+        Vec::new(),
+        &Default::default(),
+    );
     let bytes = encode_roster(&roster.expect("it fits together"));
     let hash = SignedHash::roster(LINEAGE, View(900), &bytes);
     let frame = Frame::Roster {
@@ -254,6 +259,7 @@ fn receive_roster(node: &mut TestNode, stream: StreamId, by: Option<&VoterKey>) 
         removed: Vec::new(),
         last: true,
         signature: by.map(|key| key.sign(&hash)),
+        fields: Default::default(),
     };
     node.read(stream, &frame);
     node.node.agreement(node.now).view
@@ -262,7 +268,7 @@ fn receive_roster(node: &mut TestNode, stream: StreamId, by: Option<&VoterKey>) 
 /// An outlook with a view far ahead and a current quorum.
 fn far_ahead() -> ViewHeader {
     ViewHeader {
-        lineage: LineageTag::of(LINEAGE),
+        lineage: LineageHash::of(LINEAGE),
         view: View(900),
         quorum_age: 0,
     }
@@ -487,7 +493,7 @@ fn a_voter_keeps_its_id_for_the_instance_that_was_appointed() {
         let mut head = roster.head.clone();
         head.base = base;
         let entries = roster.entries().to_vec();
-        let roster = Roster::from_parts(head, entries, Vec::new());
+        let roster = Roster::from_parts(head, entries, Vec::new(), &Default::default());
         node.node.replica.learner_mut().forget_history();
         let roster = roster.expect("it fits together");
         node.node.replica.learner_mut().begin_history(roster);

@@ -24,7 +24,8 @@ pub(super) fn following_among(peers: &[&Peer]) -> TestNode {
     node.meet(peers);
     let others = peers.iter().map(|peer| entry(peer.name, peer.instance));
     let entries = others.chain([entry("me", 100)]).collect();
-    let roster = Roster::from_parts(head(LINEAGE), entries, Vec::new()).expect("it can be");
+    let roster = Roster::from_parts(head(LINEAGE), entries, Vec::new(), &Default::default())
+        .expect("it can be");
     node.with_replica(|replica, cx| replica.adopt(roster, cx));
     node.wait_among(peers, secs(3));
     node.discard_pending();

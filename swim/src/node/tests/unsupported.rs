@@ -5,7 +5,7 @@ use super::peers::peer;
 use super::{name, secs};
 use crate::members::{Instance, Record, Tags};
 use crate::wire::{CallPart, Frame, Message, PartKind, Refusal, Route, Update};
-use crate::{Config, PersistentState, SeedError, VoterKey};
+use crate::{Config, PersistentState, SeedError, UnsupportedPeer, VoterKey};
 
 #[test]
 fn a_request_without_a_greeting_is_refused_and_its_sender_is_named_until_it_is_upgraded() {
@@ -24,7 +24,11 @@ fn a_request_without_a_greeting_is_refused_and_its_sender_is_named_until_it_is_u
     assert_eq!(node.state("old"), "none");
     assert_eq!(
         node.node.unsupported_peers(node.now),
-        [(old.addr.ip(), Some(name("old")))]
+        [UnsupportedPeer {
+            host: old.addr.ip(),
+            name: Some(name("old")),
+            is_previous_release: false
+        }]
     );
 
     let stream = node.accept_from(old.addr);
@@ -45,7 +49,11 @@ fn an_unsupported_seed_is_reported_and_its_gossip_is_dropped() {
     assert_eq!(node.node.seeds()[0].last_error, Some(SeedError::Earlier));
     assert_eq!(
         node.node.unsupported_peers(node.now),
-        [(old.addr.ip(), None)]
+        [UnsupportedPeer {
+            host: old.addr.ip(),
+            name: None,
+            is_previous_release: false
+        }]
     );
     node.receive(&old, Message::Gossip, &[Update::Record(old.record())]);
     assert_eq!(node.state("old"), "none");
@@ -102,7 +110,7 @@ fn the_version_query_of_release_0_5_is_answered() {
 
 #[test]
 fn the_coordinator_admits_only_members_of_a_supported_release() {
-    for (protocol, is_admitted) in [(6, false), (7, true)] {
+    for (protocol, is_admitted) in [(6, false), (7, false), (8, true)] {
         let memory = PersistentState::volatile(VoterKey::from_seed(&[7; 32]));
         let mut node = TestNode::with_memory(Config::lan(), identity("me", 1, 100), memory);
         node.wait(secs(1));

@@ -12,7 +12,7 @@ use crate::history::{
 use crate::members::{Instance, Status};
 use crate::node::{PersistentState, RecoverError, StreamEnd, StreamId};
 use crate::runtime::{EventKind, ToMembership};
-use crate::wire::{CoordinatorMessage, Frame, LineageTag, Message, Update, ViewHeader};
+use crate::wire::{CoordinatorMessage, Frame, LineageHash, Message, Update, ViewHeader};
 
 pub(super) const LINEAGE: Lineage = Lineage {
     family: 7,
@@ -47,7 +47,7 @@ pub(super) fn voting(with: &[&Peer]) -> TestNode {
 
 pub(super) fn view_header(view: u64) -> ViewHeader {
     ViewHeader {
-        lineage: LineageTag::of(LINEAGE),
+        lineage: LineageHash::of(LINEAGE),
         view: View(view),
         quorum_age: u8::MAX,
     }
@@ -451,9 +451,9 @@ fn of_another_history(family: u64, founder: &str, members: &[&Peer]) -> Roster {
 
 /// A seed leads the node to the cluster of this roster.
 fn meet_cluster(node: &mut TestNode, roster: Roster) {
-    let (tag, at) = (LineageTag::of(roster.head.lineage), peer("a", 11).addr);
+    let (tag, at) = (LineageHash::of(roster.head.lineage), peer("a", 11).addr);
     node.send(Input::Met(Encounter {
-        tag,
+        lineage_hash: tag,
         lineage: roster.head.lineage,
         addr: at,
         is_asked: true,
@@ -488,7 +488,10 @@ fn after_abandoning_its_history() -> (TestNode, Roster) {
         node.node.replica.voter().voting().is_none(),
         "it no longer votes"
     );
-    assert_ne!(node.node.replica.tag(), LineageTag::of(own.head.lineage));
+    assert_ne!(
+        node.node.replica.lineage_hash(),
+        LineageHash::of(own.head.lineage)
+    );
     (node, own)
 }
 
@@ -512,14 +515,14 @@ fn a_former_sole_voter_resumes_its_history() {
 #[test]
 fn a_former_voter_does_not_resume_an_older_or_shared_history() {
     let (mut node, own) = after_abandoning_its_history();
-    let tag = node.node.replica.tag();
+    let tag = node.node.replica.lineage_hash();
     let mut older = own.clone();
     older.head.view = View(own.head.view.0 - 1);
     let mut shared = own;
     shared.head.voters.voters.push(voter("x"));
     for roster in [older, shared] {
         meet_cluster(&mut node, roster);
-        assert_eq!(node.node.replica.tag(), tag);
+        assert_eq!(node.node.replica.lineage_hash(), tag);
     }
 }
 
@@ -567,7 +570,7 @@ fn a_cut_of_another_history_is_ignored_but_not_counted_as_forged() {
     let bytes = Cut::default().encoded();
     for (lineage, forged) in [(other, 0), (LINEAGE, 1)] {
         let signature = key_of("a").sign(&SignedHash::cut(other, VIEW.next(), &bytes));
-        let tag = LineageTag::of(lineage);
+        let tag = LineageHash::of(lineage);
         node.with_replica(|replica, cx| replica.on_cut(tag, VIEW.next(), (&bytes, signature), cx));
         assert_eq!(node.view(), VIEW);
         assert_eq!(node.node.stats().dropped.forged, forged);

@@ -410,8 +410,14 @@ fn answer_ping(
         .get(header.from)
         .filter(|_| cx.config.parts.tell_suspects == NotifySuspects::Everything);
     let shown = (header.instance, header.incarnation);
-    let notice =
-        sender.and_then(|sender| Notice::correction(&sender.statement, shown, &cx.me.name));
+    let notice = sender.and_then(|sender| {
+        Notice::correction(
+            &sender.statement,
+            shown,
+            &cx.me.name,
+            cx.agreed.wire_version(),
+        )
+    });
     cx.send_with((NameHash::of(header.from), from), message, notice);
 }
 

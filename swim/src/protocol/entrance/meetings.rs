@@ -11,7 +11,7 @@ use crate::base::{Role, StreamId, Time};
 use crate::protocol::participation::Seeds;
 use crate::runtime::{Action, Affiliation, Change, Context, StreamEvent};
 use crate::wire::rates::RateKey;
-use crate::wire::{Frame, FrameKind, Introduction, LineageTag};
+use crate::wire::{Frame, FrameKind, Introduction, LineageHash};
 
 /// This node starts at most `MOST` meetings in this time, and one of each kind with one cluster.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -20,7 +20,7 @@ const MOST: usize = 8;
 #[derive(Debug, Default)]
 pub(super) struct Meetings {
     /// Each with whether it might lead to a merge, which no other meeting may hold up.
-    recent: Vec<(Time, LineageTag, bool)>,
+    recent: Vec<(Time, LineageHash, bool)>,
     open: BTreeMap<StreamId, SocketAddr>,
 }
 
@@ -28,7 +28,7 @@ impl Meetings {
     /// Meets the member of another cluster at this address, unless it is too soon.
     pub(super) fn start(
         &mut self,
-        (tag, at): (LineageTag, SocketAddr),
+        (lineage_hash, at): (LineageHash, SocketAddr),
         is_known: bool,
         seeds: &Seeds,
         cx: &mut Context<'_>,
@@ -40,11 +40,11 @@ impl Meetings {
             || self
                 .recent
                 .iter()
-                .any(|of| (of.1, of.2) == (tag, may_merge))
+                .any(|of| (of.1, of.2) == (lineage_hash, may_merge))
         {
             return;
         }
-        self.recent.push((cx.now, tag, may_merge));
+        self.recent.push((cx.now, lineage_hash, may_merge));
         let stream = cx.connect(at, Role::Meeting);
         self.open.extend(stream.map(|stream| (stream, at)));
     }
@@ -93,7 +93,7 @@ impl Meetings {
             cx.emit(Change::AddressTaken { addr, by: None });
         }
         cx.emit(ToReplica::Met(Encounter {
-            tag: LineageTag::of(lineage),
+            lineage_hash: LineageHash::of(lineage),
             lineage,
             addr,
             is_asked,

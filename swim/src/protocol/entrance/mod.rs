@@ -9,6 +9,7 @@ mod streams;
 mod unsupported;
 
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 use self::meetings::Meetings;
 use self::rules::{DatagramFacts, DatagramRuling, Relation};
@@ -28,29 +29,58 @@ pub(crate) struct Entrance {
 }
 
 impl Entrance {
-    pub(crate) fn unsupported_peers(&self, cx: &NodeState<'_>) -> Vec<(IpAddr, Option<Name>)> {
-        let peers = self.unsupported.current(cx);
-        peers.map(|of| (of.addr.ip(), of.name.clone())).collect()
+    /// The host, the name and the protocol version of each.
+    pub(crate) fn unsupported_peers(
+        &self,
+        required: u8,
+        cx: &NodeState<'_>,
+    ) -> Vec<(IpAddr, Option<Name>, u8)> {
+        let peers = self.unsupported.current(required, cx);
+        peers
+            .map(|of| (of.addr.ip(), of.name.clone(), of.protocol))
+            .collect()
     }
 
     /// Whether a datagram is refused for the release of its sender (design: Releases).
-    fn is_unsupported(&mut self, datagram: &Datagram<'_>, cx: &Context<'_>) -> bool {
+    fn is_unsupported(
+        &mut self,
+        datagram: &Datagram<'_>,
+        from: SocketAddr,
+        cx: &Context<'_>,
+    ) -> bool {
         let header = &datagram.header;
-        if !self.unsupported.is_empty() {
-            self.unsupported.forget_past(&cx.around());
+        let held = cx.members.get(header.from).map(|of| &of.statement.record);
+        if self.unsupported.has_obsolete() {
+            self.unsupported.forget_past(cx);
             // Gossip must not make this node a member of a cluster whose streams it has refused.
             let is_admitted = cx.agreed.admitted_instance(&cx.me.name) == Some(cx.me.instance);
-            if !is_admitted && cx.members.get(header.from).is_none() {
+            if !is_admitted && held.is_none() {
                 return true;
             }
+        }
+        let is_old = |of: &&Arc<Record>| {
+            cx.config.parts.verdicts
+                && of.instance == header.instance
+                && cx.agreed.is_unsupported(of)
+        };
+        let Some(record) = held.filter(is_old) else {
+            return false;
+        };
+        // A sender with a later view knows of a downgrade.
+        let theirs = header.view_header;
+        if let Some(profile) = record.tags.profile()
+            && cx.agreed.version().has_fields()
+            && theirs.lineage == cx.agreed.lineage_hash()
+            && theirs.view <= cx.agreed.view()
+        {
+            self.unsupported
+                .add(from, Some(record.name.clone()), profile.protocol, cx);
+            return true;
         }
         matches!(
             datagram.message,
             Message::Call(_) | Message::Coordinator(CoordinatorMessage::Consensus { .. })
-        ) && cx.members.get(header.from).is_some_and(|held| {
-            let record = &held.statement.record;
-            record.instance == header.instance && record.tags.show_unsupported_release()
-        })
+        )
     }
 
     pub(crate) fn check_datagram(
@@ -60,19 +90,19 @@ impl Entrance {
         seeds: &Seeds,
         cx: &mut Context<'_>,
     ) -> Result<(), DropReason> {
-        if self.is_unsupported(datagram, cx) {
+        if self.is_unsupported(datagram, from, cx) {
             return Err(DropReason::Version);
         }
         let header = &datagram.header;
         let theirs = header.view_header.lineage;
-        let relation = Relation::between(cx.agreed.cluster_tag(), theirs);
+        let relation = Relation::between(cx.agreed.claimed_lineage(), theirs);
         let target = target_of(&datagram.message);
         let knows_me = target == Some(cx.me.instance);
         let must_meet = target.is_some() || cx.agreed.may_be_restored();
         // The usual datagram needs no lookup.
         let is_known = relation != Relation::Same && is_known(header.from, header.instance, cx);
         let facts = DatagramFacts {
-            is_joining: header.view_header.history().is_none(),
+            is_joining: header.view_header.joined_lineage().is_none(),
             is_acquainted: relation == Relation::Same
                 || knows_me
                 || is_known

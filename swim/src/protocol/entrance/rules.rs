@@ -1,7 +1,7 @@
 //! The entrance's rules, as pure functions of what is known about the peer.
 
 use crate::base::Role;
-use crate::wire::LineageTag;
+use crate::wire::LineageHash;
 
 /// How the peer's cluster relates to this node's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub(super) enum Relation {
 }
 
 impl Relation {
-    pub(super) fn between(ours: LineageTag, theirs: LineageTag) -> Relation {
+    pub(super) fn between(ours: LineageHash, theirs: LineageHash) -> Relation {
         match (ours.is_none(), theirs.is_none()) {
             _ if ours == theirs => Relation::Same,
             (_, true) => Relation::PeerHasNone,

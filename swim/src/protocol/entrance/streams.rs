@@ -4,11 +4,14 @@
 use super::rules::{self, Relation, StreamRuling, WelcomeFacts};
 use super::{Entrance, is_namesake};
 use crate::agreement::Input as ToReplica;
-use crate::base::{Role, StreamId};
+use crate::base::{Role, StreamId, limits};
 use crate::members::{Instance, Name, RecordRef};
 use crate::protocol::participation::Seeds;
 use crate::runtime::{Affiliation, Context};
-use crate::wire::{self, CallMessage, DropReason, Frame, Greeting, Refusal, ViewHeader};
+use crate::wire::{self, CallMessage, DropReason, Frame, Greeting, Refusal, Versions, ViewHeader};
+
+/// The highest version of a peer that neither sends nor answers a greeting.
+const UNGREETED: u8 = Greeting::FIRST_PROTOCOL - 1;
 
 /// What the owner of a stream gets in place of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,10 +40,16 @@ impl Entrance {
         let Some((role, peer)) = open.filter(|_| wire::greets(cx.config)) else {
             return true;
         };
-        let tag = cx.agreed.cluster_tag();
+        let lineage_hash = cx.agreed.claimed_lineage();
         let is_to_seed = role == Role::Seed && seeds.have_named(peer).is_some();
-        let greeting = Greeting { tag, is_to_seed }.frame(cx.cluster);
-        cx.streams().send(stream, &greeting);
+        let greeting = Greeting {
+            lineage_hash,
+            is_to_seed,
+            protocol: cx.config.release,
+        };
+        let cluster = cx.cluster.clone();
+        cx.streams()
+            .send(stream, &Frame::Greeting { cluster, greeting });
         // A seed must not hear of this member before it is known to be in the same cluster.
         let holds_request = matches!(role, Role::KeyOffer(_) | Role::Meeting)
             || role == Role::Seed && !is_anonymous;
@@ -56,23 +65,26 @@ impl Entrance {
         seeds: &Seeds,
         cx: &mut Context<'_>,
     ) -> Passage {
-        let ours = cx.agreed.cluster_tag();
+        let ours = cx.agreed.claimed_lineage();
         let is_ours = match cx.transport().affiliation(stream) {
             Affiliation::Awaited { holds_request } => {
                 return self.on_answer((stream, role), frame, holds_request, seeds, cx);
             }
             Affiliation::Unstated
-                if role == Role::Inbound && answer_greeting(stream, frame, cx) =>
+                if role == Role::Inbound && self.answer_greeting(stream, frame, cx) =>
             {
                 return Passage::Nothing;
             }
             Affiliation::Unstated if role == Role::Inbound && wire::greets(cx.config) => {
-                return self.on_ungreeted(stream, frame, cx);
+                return self.on_unsupported(stream, frame, UNGREETED, cx);
             }
-            Affiliation::Unstated => true,
+            Affiliation::Unsupported(protocol) if role == Role::Inbound => {
+                return self.on_unsupported(stream, frame, protocol, cx);
+            }
+            Affiliation::Unstated | Affiliation::Unsupported(_) => true,
             // A link carries nothing of the cluster, so it may outlast a formation or a merge.
-            Affiliation::Cluster(tag) => {
-                tag == ours || matches!(role, Role::LinkIn | Role::LinkOut)
+            Affiliation::Cluster(lineage_hash) => {
+                lineage_hash == ours || matches!(role, Role::LinkIn | Role::LinkOut)
             }
             Affiliation::Foreign => false,
         };
@@ -102,12 +114,12 @@ impl Entrance {
         check_name(stream, frame, cx)
     }
 
-    /// Only an unsupported release sends a request without a greeting. It may monitor this member,
-    /// which it would otherwise accuse.
-    fn on_ungreeted(
+    /// An unsupported release may monitor this member, which it would otherwise accuse.
+    fn on_unsupported(
         &mut self,
         stream: StreamId,
         frame: &Frame<RecordRef<'_>>,
+        protocol: u8,
         cx: &mut Context<'_>,
     ) -> Passage {
         let name = if let Frame::WhoHas { name, .. } = frame {
@@ -118,21 +130,71 @@ impl Entrance {
             sender(frame).and_then(|(name, _)| Name::new(name).ok())
         };
         if name.is_some() {
-            self.note_unsupported(stream, name, cx);
+            self.note_unsupported(stream, name, protocol, cx);
         }
-        if matches!(frame, Frame::Ping { .. } | Frame::Link { .. }) {
+        if matches!(
+            frame,
+            Frame::Greeting { .. } | Frame::Ping { .. } | Frame::Link { .. }
+        ) {
             return check_name(stream, frame, cx);
         }
-        // Those releases take a stream that only closes for a sign of release 0.1, and carry on.
+        // Old releases take a stream that only closes for a sign of release 0.1, and carry on.
         cx.stats.dropped.count(DropReason::Version);
         cx.streams().refuse(stream, Refusal::Full);
         Passage::Nothing
     }
 
-    fn note_unsupported(&mut self, stream: StreamId, name: Option<Name>, cx: &Context<'_>) {
+    /// Returns false if the frame is no greeting for this cluster name.
+    fn answer_greeting(
+        &mut self,
+        stream: StreamId,
+        frame: &Frame<RecordRef<'_>>,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        let Frame::Greeting { cluster, greeting } = frame else {
+            return false;
+        };
+        if cluster != cx.cluster || !wire::greets(cx.config) {
+            return false;
+        }
+        let (ours, theirs) = (cx.agreed.claimed_lineage(), greeting.lineage_hash);
+        let is_accepted = Relation::between(ours, theirs).allows(greeting.is_to_seed);
+        let common = greeting.protocol.min(cx.config.release);
+        let is_too_old = common < cx.agreed.required_version();
+        if is_too_old && greeting.is_to_seed {
+            self.note_unsupported(stream, None, common, cx);
+        }
+        let affiliation = match is_accepted {
+            false => Affiliation::Foreign,
+            true if is_too_old => Affiliation::Unsupported(common),
+            true => Affiliation::Cluster(ours.or(theirs)),
+        };
+        if is_accepted && ours.is_none() {
+            cx.emit(ToReplica::Expect(theirs));
+        }
+        let versions = Versions {
+            common,
+            cluster: cx.agreed.version().number,
+        };
+        let welcome = Frame::Welcome {
+            position: cx.agreed.position(&cx.around()),
+            is_accepted,
+            versions: (common > Greeting::FIRST_PROTOCOL).then_some(versions),
+        };
+        cx.streams().affiliate(stream, affiliation);
+        cx.streams().send(stream, &welcome);
+        true
+    }
+
+    fn note_unsupported(
+        &mut self,
+        stream: StreamId,
+        name: Option<Name>,
+        protocol: u8,
+        cx: &Context<'_>,
+    ) {
         if let Some(peer) = cx.transport().peer(stream) {
-            self.unsupported.forget_past(&cx.around());
-            self.unsupported.add(peer, name, &cx.around());
+            self.unsupported.add(peer, name, protocol, cx);
         }
     }
 
@@ -153,6 +215,7 @@ impl Entrance {
             &Frame::Welcome {
                 position,
                 is_accepted,
+                versions,
             },
             Some(peer),
         ) = (frame, cx.transport().peer(stream))
@@ -161,7 +224,7 @@ impl Entrance {
             if !matches!(frame, Frame::Refuse(Refusal::Instance)) {
                 return Passage::Frame;
             }
-            self.note_unsupported(stream, None, cx);
+            self.note_unsupported(stream, None, UNGREETED, cx);
             return match matches!(role, Role::Probe(_) | Role::NameCheck | Role::LinkOut) {
                 true => proceeds,
                 false => Passage::Unsupported,
@@ -175,14 +238,24 @@ impl Entrance {
         ));
         let facts = WelcomeFacts {
             is_refused: !is_accepted,
-            is_joining: view_header.history().is_none(),
+            is_joining: view_header.joined_lineage().is_none(),
             is_copy: role == Role::Seed && cx.agreed.is_copy(position, &cx.around()),
             has_diverged: cx.agreed.has_diverged(position),
             was_met: cx.agreed.has_met(peer),
         };
-        let relation = Relation::between(cx.agreed.cluster_tag(), view_header.lineage);
+        let relation = Relation::between(cx.agreed.claimed_lineage(), view_header.lineage);
         let ruling = rules::on_welcome(role, relation, facts);
         if ruling == StreamRuling::Accept {
+            let Versions { common, cluster } = versions.unwrap_or_default();
+            if view_header.view > cx.agreed.view() {
+                let version = cluster.clamp(limits::OLDEST_PROTOCOL, cx.config.release);
+                cx.emit(ToReplica::LaterVersion(version));
+            } else if common < cx.agreed.required_version()
+                && !matches!(role, Role::Probe(_) | Role::NameCheck)
+            {
+                self.note_unsupported(stream, None, common, cx);
+                return Passage::Unsupported;
+            }
             accept(stream, view_header, cx);
             return proceeds;
         }
@@ -205,46 +278,12 @@ impl Entrance {
 
 /// Ties a stream that this node has opened to its cluster, or to the peer's if it has none.
 fn accept(stream: StreamId, theirs: ViewHeader, cx: &mut Context<'_>) {
-    let tag = cx.agreed.cluster_tag().or(theirs.lineage);
-    cx.streams().affiliate(stream, Affiliation::Cluster(tag));
-    if cx.agreed.cluster_tag().is_none() || !theirs.history().is_none() {
-        cx.emit(ToReplica::Expect(tag));
+    let lineage_hash = cx.agreed.claimed_lineage().or(theirs.lineage);
+    cx.streams()
+        .affiliate(stream, Affiliation::Cluster(lineage_hash));
+    if cx.agreed.claimed_lineage().is_none() || !theirs.joined_lineage().is_none() {
+        cx.emit(ToReplica::Expect(lineage_hash));
     }
-}
-
-/// Returns false if the frame is no greeting for this cluster name.
-fn answer_greeting(stream: StreamId, frame: &Frame<RecordRef<'_>>, cx: &mut Context<'_>) -> bool {
-    let greeting = Greeting::of(frame).filter(|of| of.0 == cx.cluster && wire::greets(cx.config));
-    let Some((
-        _,
-        Greeting {
-            tag: theirs,
-            is_to_seed,
-        },
-    )) = greeting
-    else {
-        return false;
-    };
-    let ours = cx.agreed.cluster_tag();
-    let is_accepted = Relation::between(ours, theirs).allows(is_to_seed);
-    let affiliation = if is_accepted {
-        if ours.is_none() {
-            cx.emit(ToReplica::Expect(theirs));
-        }
-        Affiliation::Cluster(ours.or(theirs))
-    } else {
-        Affiliation::Foreign
-    };
-    let position = cx.agreed.position(&cx.around());
-    cx.streams().affiliate(stream, affiliation);
-    cx.streams().send(
-        stream,
-        &Frame::Welcome {
-            position,
-            is_accepted,
-        },
-    );
-    true
 }
 
 /// Refuses the request of a process that uses the name of a live member.

@@ -8,7 +8,7 @@ use super::queue::{CROWD, Queue, Urgency, send_limit};
 use crate::base::{Config, Time, limits};
 use crate::members::{Member, MemberId, Name, NameHash, Record, Status};
 use crate::runtime::{Context, Deadline, Outgoing, Priority, ToGossip};
-use crate::wire::{self, ClusterId, CoordinatorMessage, Header, Message, Update, updates};
+use crate::wire::{self, ClusterNameHash, CoordinatorMessage, Header, Message, Update, updates};
 
 /// Messages to and from witnesses carry updates only while at most this many wait.
 const WITH_WITNESSES: usize = 4;
@@ -21,7 +21,7 @@ const BATCH_WAIT: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub(crate) struct Gossip {
     queue: Queue,
-    cluster: ClusterId,
+    cluster: ClusterNameHash,
     last_push: Time,
     next_push: Option<Time>,
     /// Until then, the queue may have a fresh update that must not wait for a batch.
@@ -65,7 +65,7 @@ impl Gossip {
     pub(crate) fn new(cluster: &Name) -> Gossip {
         Gossip {
             queue: Queue::default(),
-            cluster: ClusterId::of(cluster),
+            cluster: ClusterNameHash::of(cluster),
             last_push: Time::ZERO,
             next_push: None,
             pressing_until: Time::ZERO,
@@ -147,9 +147,10 @@ impl Gossip {
             true => limits::PLAIN_DATAGRAM_BYTES,
             false => buffer.len(),
         };
+        let version = cx.agreed.wire_version();
         let update = |id| updates::of_member(me, table.member(id));
         let write = |update: &Update<_, _>, buffer: &mut Vec<u8>| {
-            updates::encode_fitting(update, me, buffer);
+            updates::encode(update, me, version, buffer);
         };
         let limit = self.send_limit(cx);
         let added = self.queue.fill(buffer, room, limit, first, update, write);

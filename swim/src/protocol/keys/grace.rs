@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::Keys;
 use crate::agreement::Ticket;
 use crate::base::Time;
-use crate::members::{Intent, Name, Profile};
+use crate::members::{Intent, Name};
 use crate::runtime::{Context, KeyChange};
 use crate::wire::encryption::KeyId;
 
@@ -91,7 +91,7 @@ fn absent(cx: &Context<'_>) -> BTreeSet<Name> {
     };
     let may_return = |name: &&Name| {
         let profile = cx.record(name).and_then(|of| cx.agreed.profile_of(of));
-        profile.and_then(Profile::intent) != Some(Intent::Retires)
+        profile.map(|of| of.intent) != Some(Intent::Retires)
     };
     let is_silent = |name: &&Name| {
         cx.members

@@ -165,18 +165,17 @@ impl Membership {
     }
 
     /// Adopts a changed copy of the local apps, unless the tags leave no room for its summary.
-    fn publish_apps(
+    pub(super) fn publish_apps(
         &mut self,
         mut draft: LocalApps,
         cx: &mut Context<'_>,
     ) -> Result<(), ServiceError> {
         let (manifest, summary) = draft.render().unzip();
-        let tags = self
-            .me
-            .tags
-            .with_summary(summary)
+        let tags = self.me.tags.with_summary(summary.as_ref());
+        self.check_room(&tags, cx.agreed)
             .map_err(|_| ServiceError::NoRoom)?;
-        let tags = self.with_profile(tags, cx);
+        self.omits_summary = false;
+        let tags = self.with_profile(&tags, cx);
         self.local_apps = draft;
         // The record of a leaving member is final.
         if self.stays(cx) && (&self.me.apps, &self.me.tags) != (&self.local_apps.apps, &tags) {

@@ -8,7 +8,7 @@ use super::{Context, Membership, Timer, apps, notify_catalog, notify_coordinator
 use crate::agreement::Input as ToReplica;
 use crate::base::Lifecycle;
 use crate::members::{
-    Apps, Incarnation, Instance, Intent, Name, Rank, Record, Statement, Status, Tags,
+    Apps, Incarnation, Instance, Intent, Name, Profile, Rank, Record, Statement, Status, Tags,
 };
 use crate::runtime::{
     AppDownCause, Change, EventKind, Priority, RemovedCause, ToDetection, ToParticipation,
@@ -32,36 +32,38 @@ const OWN_STEP_US: usize = 1_000;
 impl Membership {
     /// The record of a leaving member is final.
     pub(crate) fn set_tags(&mut self, tags: Tags, cx: &mut Context<'_>) {
-        let tags = self.me.tags.replaced_by(&tags);
-        if let Ok(tags) = tags.map(|tags| self.with_profile(tags, cx))
-            && self.stays(cx)
-            && self.me.tags != tags
-        {
+        let tags = tags.visible().with_summary(self.me.tags.summary());
+        if self.check_room(&tags, cx.agreed).is_err() {
+            return;
+        }
+        let tags = self.with_profile(&tags, cx);
+        if self.stays(cx) && self.me.tags != tags {
             self.me.tags = tags;
             self.publish(self.me.incarnation.next(), cx);
             self.report_own(EventKind::Updated, cx);
+            self.restore_summary(cx);
         }
     }
 
-    /// Adds the profile. If it does not fit, it goes to the coordinator in a message.
-    pub(super) fn with_profile(&self, tags: Tags, cx: &mut Context<'_>) -> Tags {
+    /// Adds the profile, as far as the cluster version has room for it.
+    pub(super) fn with_profile(&mut self, tags: &Tags, cx: &mut Context<'_>) -> Tags {
         let intent = match cx.agreed.voter().key() {
             _ if self.local_apps.is_leaving => Intent::Retires,
             Some(_) => Intent::Votes,
             None => Intent::NeverVotes,
         };
-        let profile = cx.agreed.coordinator().profile(cx.config, intent);
-        let tags = tags.with_profile(profile.clone());
-        let is_displaced = tags.profile().is_none();
-        cx.emit(ToReplica::DisplacedProfile(
-            profile.filter(|_| is_displaced),
-        ));
-        tags
+        let mut profile = Profile::of(cx.config, intent);
+        if let Some(profile) = &mut profile {
+            profile.abandoned_epoch = cx.agreed.coordinator().abandoned_epoch();
+            profile.is_prepared = cx.agreed.is_prepared();
+        }
+        self.fit(&tags.with_profile(profile.as_ref()), cx)
     }
 
-    /// Publishes the profile, if it has changed.
+    /// Publishes the record's fields, if they have changed.
     pub(crate) fn refresh_profile(&mut self, cx: &mut Context<'_>) {
-        let tags = self.with_profile(self.me.tags.clone(), cx);
+        self.restore_summary(cx);
+        let tags = self.with_profile(&self.me.tags.clone(), cx);
         if self.stays(cx) && self.me.tags != tags {
             self.me.tags = tags;
             self.publish_urgently(cx);
@@ -243,7 +245,7 @@ impl Membership {
             apps: Apps::default(),
             ..Record::clone(held)
         };
-        let notice = Notice::of_record(&later, &self.me.name);
+        let notice = Notice::of_record(&later, &self.me.name, cx.agreed.wire_version());
         cx.send_with(held.recipient(), Message::Gossip, Some(notice));
     }
 }

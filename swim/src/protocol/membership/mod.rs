@@ -7,6 +7,8 @@ mod health_check;
 mod local;
 mod local_apps;
 mod merge;
+#[path = "../../previous_release/own_record.rs"]
+mod previous_release;
 mod retention;
 mod suspicion;
 mod views;
@@ -48,6 +50,8 @@ pub(crate) struct Membership {
     /// Set while members are merged that all others know already.
     is_copying: bool,
     local_apps: local_apps::LocalApps,
+    /// Whether the record lacks their summary, because the cluster version has no room for it.
+    pub(crate) omits_summary: bool,
     /// The apps of other members that are not in their records.
     unrecorded: HashMap<Name, (Instance, Apps)>,
     /// When this member last published a change that its leave message must not overtake.
@@ -77,6 +81,7 @@ impl Membership {
             unrecorded: HashMap::new(),
             published: None,
             unnoticed_pause: None,
+            omits_summary: false,
             admitted_as: None,
             was_removed: false,
             is_replaced: false,
@@ -130,6 +135,7 @@ impl Membership {
             ToMembership::NotifyLaterInstance(name, later) => {
                 self.notify_later_instance(&name, later, cx)
             }
+            ToMembership::RefreshProfile => self.refresh_profile(cx),
             ToMembership::Dismiss(name) => self.dismiss(&name, cx),
             ToMembership::SetVoter(_) if !self.stays(cx) => {}
             ToMembership::SetVoter(voter) | ToMembership::RestoreVoter(voter) => {

@@ -10,7 +10,7 @@ use crate::agreement::SETTLED;
 use crate::base::{Lifecycle, Time};
 use crate::history::VoterId;
 use crate::members::{Member, Name, Status};
-use crate::runtime::{Change, Context, Effect, Stop, ToDetection, ToMembership};
+use crate::runtime::{Change, Context, Effect, Stop, ToDetection, ToMembership, ToSync};
 use crate::wire::Message;
 use crate::wire::updates::Notice;
 
@@ -66,6 +66,7 @@ impl Participation {
         }
         self.departure.retires_until = Some(cx.now + cx.config.leave_timeout);
         cx.emit(ToMembership::Retire);
+        cx.emit(ToSync::OfferOwnRecord);
         if cx.agreed.votes() {
             cx.emit(ToMembership::SetVoter(VoterId::NEVER));
         }

@@ -77,9 +77,7 @@ pub enum SeedError {
     )]
     NoWayBack,
     /// Its release is too old to be in one cluster with this node.
-    #[error(
-        "it runs a release before 0.5, which this one does not support: upgrade it to 0.5 first"
-    )]
+    #[error("it runs a release that is too old: `muster problems` shows the next step")]
     Earlier,
     /// It belongs to another cluster.
     #[error("it belongs to another cluster")]

@@ -16,7 +16,7 @@ use crate::runtime::{Deadline, Outputs};
 use crate::wire::encryption::{Channel, KeyId};
 use crate::wire::stats::Stats;
 use crate::wire::updates::Notice;
-use crate::wire::{FrameKind, FrameReader, LineageTag, Message};
+use crate::wire::{FrameKind, FrameReader, LineageHash, Message};
 pub(crate) use streams::{StreamEvent, Streams};
 
 /// A datagram that is encoded only when the caller takes it, with the freshest gossip.
@@ -46,7 +46,9 @@ pub(crate) enum Affiliation {
         holds_request: bool,
     },
     /// The one that both ends belonged to at the greeting.
-    Cluster(LineageTag),
+    Cluster(LineageHash),
+    /// The peer has greeted with this protocol version, which is below that of the cluster.
+    Unsupported(u8),
     Foreign,
 }
 

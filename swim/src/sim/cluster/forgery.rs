@@ -9,7 +9,7 @@ use crate::members::{Apps, Incarnation, Instance, Name, Record};
 use crate::runtime::MemberInfo;
 use crate::sim::process::{Input, Pid};
 use crate::wire::forgery::{self, Person};
-use crate::wire::{self, ClusterId, Header, LineageTag, Message, Update, ViewHeader};
+use crate::wire::{self, ClusterNameHash, Header, LineageHash, Message, Update, ViewHeader};
 
 /// A datagram to forge in the name of the member `by`.
 struct Forgery<'a> {
@@ -77,13 +77,13 @@ impl Cluster {
             .mark()
             .expect("the recipient belongs to a history");
         let header = Header {
-            cluster: ClusterId::of(&self.launched(at).cluster),
+            cluster: ClusterNameHash::of(&self.launched(at).cluster),
             from: forgery.by.name.as_str(),
             instance: forgery.by.instance,
             incarnation: forgery.by.incarnation,
             digest: self.node(at).digest().to_le_bytes(),
             view_header: ViewHeader {
-                lineage: LineageTag::of(mark.lineage),
+                lineage: LineageHash::of(mark.lineage),
                 view: View(mark.view.0 + forgery.views_ahead),
                 quorum_age: 0,
             },

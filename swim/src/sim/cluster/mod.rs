@@ -114,6 +114,8 @@ pub struct Cluster {
     tolerance: Option<ProtocolSettings>,
     /// Whether new processes get a twin, which snapshots need.
     has_twins: bool,
+    /// Whether new processes play the previous release.
+    plays_previous_release: bool,
     /// Host names that fail to resolve for a particular process.
     unresolvable: BTreeSet<(Pid, String)>,
     /// The number of packets sent to each address.
@@ -152,6 +154,7 @@ impl Cluster {
             rosters: RosterCache::shared(),
             names: BTreeMap::new(),
             tolerance: None,
+            plays_previous_release: false,
             has_twins: false,
             unresolvable: BTreeSet::new(),
             sent_to: HashMap::new(),

@@ -46,6 +46,9 @@ impl Cluster {
         let tolerance = self.tolerance.clone();
         let mut settings = tolerance.unwrap_or_else(|| launch.config.clone().into());
         settings.config = launch.config.clone();
+        if self.plays_previous_release {
+            settings.release = crate::limits::OLDEST_PROTOCOL;
+        }
         let node = || {
             let (settings, identity) = (settings.clone(), identity.clone());
             let mut node = Node::with_settings(settings, identity, memory.clone(), seed, read)
@@ -57,6 +60,7 @@ impl Cluster {
         };
         let twin = self.has_twins.then(|| Box::new(node()));
         let node = node();
+        node.check_stored_format();
         self.listen(launch.addr, pid);
         self.trace
             .note(now, pid, "launch", launch.name.as_str().as_bytes(), || {
@@ -175,6 +179,17 @@ impl Cluster {
     /// Queries the protocol versions that the voters support.
     pub fn ask_protocols(&mut self, pid: Pid) -> Ticket {
         self.command(pid, |node, now| node.ask_protocols(now))
+    }
+
+    /// Sets whether the processes that start from now on play the previous release. They have
+    /// its protocol version, and drop what it cannot decode.
+    pub fn set_previous_release(&mut self, is_previous: bool) {
+        self.plays_previous_release = is_previous;
+    }
+
+    /// Requests a downgrade of the cluster version, or its end.
+    pub fn set_downgrade(&mut self, pid: Pid, is_wanted: bool) -> Ticket {
+        self.command(pid, |node, now| node.set_downgrade(is_wanted, now))
     }
 
     /// Starts a cluster-wide key change.

@@ -213,7 +213,7 @@ fn call_part(route: Route, kind: PartKind) -> Message {
     }))
 }
 
-fn record_ipv4() -> Record {
+pub(super) fn record_ipv4() -> Record {
     Record {
         name: name("n2"),
         addr: address("192.0.2.2:7946"),
@@ -337,6 +337,7 @@ fn frame_after(frame: &Frame) -> Option<Frame> {
         Frame::LinkEnd { .. } => Some(Frame::Welcome {
             position: position(),
             is_accepted: true,
+            versions: None,
         }),
         Frame::Welcome { .. } => Some(Frame::Meet(Box::new(crate::wire::Introduction {
             name: name("anna"),
@@ -347,11 +348,12 @@ fn frame_after(frame: &Frame) -> Option<Frame> {
             knows_address: true,
             is_deserted: false,
         }))),
-        Frame::Meet(_) => None,
+        Frame::Meet(_) => Some(super::fields::greeting(7)),
+        Frame::Greeting { .. } => None,
     }
 }
 
-fn position() -> crate::wire::Position {
+pub(super) fn position() -> crate::wire::Position {
     crate::wire::Position {
         instance: Instance(1_767_225_600_000_000),
         view_header: Default::default(),
@@ -420,18 +422,12 @@ fn frame_samples(frame: &Frame) -> Vec<(String, Frame)> {
         Frame::KeysHeld(_) => vec![("keys-held".to_owned(), frame.clone())],
         Frame::WhoHas { .. } => vec![("who-has".to_owned(), frame.clone())],
         Frame::Speaks { .. } => vec![("speaks".to_owned(), frame.clone())],
-        Frame::Welcome { .. } => {
-            let tag = crate::wire::LineageTag::of(super::samples::lineage());
-            let greeting = crate::wire::Greeting {
-                tag,
-                is_to_seed: true,
-            }
-            .frame(&name("muster"));
-            vec![
-                ("greeting".to_owned(), greeting),
-                ("welcome".to_owned(), frame.clone()),
-            ]
-        }
+        Frame::Welcome { .. } => vec![("welcome".to_owned(), frame.clone())],
+        Frame::Greeting { .. } => [
+            vec![("greeting".to_owned(), frame.clone())],
+            super::fields::samples(),
+        ]
+        .concat(),
         Frame::Meet(_) => vec![("meet".to_owned(), frame.clone())],
         Frame::LinkEnd { .. } => vec![("link-end".to_owned(), frame.clone())],
         Frame::Call(_) => chain(calls::first(), calls::after)

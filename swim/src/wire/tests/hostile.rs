@@ -48,7 +48,7 @@ fn another_version_has_its_own_drop_reason() {
 #[test]
 fn another_cluster_has_its_own_drop_reason() {
     let bytes = datagram(&HEADER(), &Message::Gossip, &[]);
-    let other = ClusterId::of(&name("muster2"));
+    let other = ClusterNameHash::of(&name("muster2"));
     assert_eq!(decode(&bytes, other), Err(DropReason::Cluster));
 }
 

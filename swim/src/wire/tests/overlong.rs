@@ -10,7 +10,7 @@ use crate::base::ProbeFailure;
 use crate::history::{
     Evidence, Finding, MessageId, Reason, RosterHead, Signature, Testimony, View, Voter,
 };
-use crate::wire::{CoordinatorMessage, LineageTag};
+use crate::wire::{CoordinatorMessage, LineageHash};
 
 const MESSAGE_ID: MessageId = MessageId {
     instance: Instance(1),
@@ -228,7 +228,7 @@ fn to_bytes(value: &impl Serialize) -> Vec<u8> {
 }
 
 fn consensus_head() -> Vec<u8> {
-    let tag = LineageTag::of(samples::lineage());
+    let tag = LineageHash::of(samples::lineage());
     to_bytes(&(name("muster"), name("n1"), tag, 2u32, MESSAGE_ID))
 }
 

@@ -9,7 +9,7 @@ use crate::history::{
     RosterEntry, RosterHead, Signature, Signed, Testimony, Verdict, View, Voter, VoterId, Voters,
 };
 use crate::members::{Instance, Name};
-use crate::wire::{CoordinatorMessage, CoordinatorRequest, Frame, LineageTag, Reply, ViewHeader};
+use crate::wire::{CoordinatorMessage, CoordinatorRequest, Frame, LineageHash, Reply, ViewHeader};
 
 const INSTANCE: Instance = Instance(1_767_225_600_000_002);
 
@@ -22,7 +22,7 @@ pub(super) fn lineage() -> Lineage {
 
 pub(super) fn view_header() -> ViewHeader {
     ViewHeader {
-        lineage: LineageTag::of(lineage()),
+        lineage: LineageHash::of(lineage()),
         view: View(300),
         quorum_age: 3,
     }
@@ -187,9 +187,13 @@ fn questions() -> Vec<(&'static str, CoordinatorRequest)> {
             name: name("n2"),
             force: true,
         }),
-        CoordinatorRequest::Remove { .. } => None,
+        CoordinatorRequest::Remove { .. } => Some(CoordinatorRequest::HoldVersion(Some(7))),
+        CoordinatorRequest::HoldVersion(_) => None,
     });
-    ["current", "remove"].into_iter().zip(all).collect()
+    ["current", "remove", "hold-version"]
+        .into_iter()
+        .zip(all)
+        .collect()
 }
 
 fn replies() -> Vec<(&'static str, Reply)> {
@@ -235,6 +239,7 @@ pub(super) fn cut() -> Cut {
         leader: Some(leader()),
         voters: Some(voters()),
         changes: changes(),
+        fields: Default::default(),
     }
 }
 
@@ -338,6 +343,7 @@ fn removal(of: &str, verdict: Verdict) -> Removal {
         view: View(8),
         verdict,
         removals: 3,
+        is_dismissed: false,
     }
 }
 
@@ -370,6 +376,7 @@ pub(super) fn frame_samples(frame: &Frame) -> Vec<(String, Frame)> {
                 removed: Vec::new(),
                 last: false,
                 signature: None,
+                fields: Default::default(),
             };
             vec![file("roster", frame), file("roster-empty", &genesis)]
         }
@@ -386,6 +393,7 @@ pub(super) fn frame_samples(frame: &Frame) -> Vec<(String, Frame)> {
         | Frame::KeysHeld(_)
         | Frame::WhoHas { .. }
         | Frame::Speaks { .. }
+        | Frame::Greeting { .. }
         | Frame::LinkEnd { .. }
         | Frame::Welcome { .. }
         | Frame::Meet(_)
@@ -420,6 +428,7 @@ pub(super) fn roster() -> Frame {
         removed: vec![removal("n2", Verdict::Dead), removal("n3", Verdict::Left)],
         last: true,
         signature: Some(Signature::invalid()),
+        fields: Default::default(),
     }
 }
 
@@ -435,7 +444,7 @@ pub(super) fn message() -> Frame {
     Frame::Consensus {
         cluster: name("muster"),
         from: name("n1"),
-        tag: LineageTag::of(lineage()),
+        lineage_hash: LineageHash::of(lineage()),
         configuration: 2,
         message_id: message_id(),
         bytes: (0..=255).collect(),
@@ -491,6 +500,7 @@ pub(super) fn longest_removal(number: usize) -> Removal {
         view: View(u64::MAX),
         verdict: Verdict::Left,
         removals: u8::MAX,
+        is_dismissed: false,
     }
 }
 

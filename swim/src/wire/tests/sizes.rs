@@ -6,11 +6,11 @@ use super::*;
 use crate::base::Time;
 use crate::history::{CatchUp, Cut, History, MessageId, Roster, Signature, View, Voter};
 use crate::members::{NameHash, Status};
-use crate::wire::{CoordinatorMessage, LineageTag, Refusal, RelayTarget, ViewHeader};
+use crate::wire::{CoordinatorMessage, LineageHash, Refusal, RelayTarget, ViewHeader};
 
 fn longest_outlook() -> ViewHeader {
     ViewHeader {
-        lineage: LineageTag::of(samples::lineage()),
+        lineage: LineageHash::of(samples::lineage()),
         view: View(u64::MAX),
         quorum_age: u8::MAX,
     }
@@ -264,6 +264,7 @@ fn the_largest_part_of_a_roster_keeps_its_limit() {
         removed,
         last: true,
         signature: Some(Signature::invalid()),
+        fields: Default::default(),
     };
     for frame in [part(entries, Vec::new()), part(Vec::new(), removed)] {
         let bytes = encode_frame(&frame);

@@ -80,8 +80,8 @@ class Machine:
         return self.port if self.settings.has_services else 0
 
     def write_settings(self) -> Path:
-        is_earlier, has_full_tags = self.binary != self.deployment.binary, len(self.settings.tags) > 1
-        self.record("settings", timing=self.settings.timing, is_earlier=is_earlier, has_full_tags=has_full_tags)
+        is_earlier = self.binary != self.deployment.binary
+        self.record("settings", timing=self.settings.timing, is_earlier=is_earlier)
         return self.host.write("muster.toml", self.settings.toml())
 
     def start_agent(self, has_seeds: bool = True) -> None:
@@ -131,8 +131,8 @@ class Machine:
             options += [f"--stop-timeout={self.settings.stop_timeout}s"] if self.settings.stop_timeout else []
             lock, lead = [*muster, "lock", "leader", *options], ["--", *daemon, port, "leader"]
             lead += [self.settings.stop_signal]
-            steered, plain = shlex.join([*lock, f"--priority={self.settings.priority}", *lead]), shlex.join(lock + lead)
-            script = f"while :; do {steered}; [ $? != 125 ] || {plain}; sleep 0.2; done"
+            steered = shlex.join([*lock, f"--priority={self.settings.priority}", *lead])
+            script = f"while :; do {steered}; sleep 0.2; done"
             commands["leader"] = ["sh", "-c", script]
             commands["go"] = [os.environ["MUSTER_GO_WORKLOAD"], *arguments]
             commands["node"] = ["node", f"{PROGRAMS.parents[1]}/workloads/lock.mjs", *arguments]

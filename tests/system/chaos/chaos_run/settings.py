@@ -8,7 +8,7 @@ from .timing import PRESETS, Timing
 
 MOST_MEMBERS = 9
 NAME_BYTES, TAG_BYTES, TAG_COUNT = 128, 1024, 64
-# The room in the tags that a member with services needs.
+# The room in the tags that a member with services needs for a downgrade.
 SERVICE_BYTES = 100
 
 VALUES: dict[str, list[float]] = {
@@ -28,7 +28,7 @@ class Settings:
     has_services: bool
     # Whether it competes for the leader's lock, and runs the Go and TypeScript programs.
     is_candidate: bool
-    # The flags that steer its leader. Only a cluster without the previous release accepts the priority.
+    # The flags that steer its leader.
     priority: int
     stop_signal: str
     stop_timeout: int | None

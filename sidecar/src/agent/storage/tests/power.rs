@@ -7,7 +7,8 @@ use muster_swim::VoterKey;
 use muster_swim::sim::Dice;
 use redb::{Database, StorageBackend};
 
-use super::super::image::{self, CORE, Contents, FORMAT, Header};
+use super::super::image::{self, BASE_FORMAT, CORE, Contents, Header};
+use super::{set_format, write};
 
 /// A disk operation by redb.
 #[derive(Clone, Debug)]
@@ -115,14 +116,42 @@ fn save(database: &Database, dice: &mut Dice) {
     transaction.commit().expect("the disk takes it");
 }
 
-#[test]
-fn committed_writes_survive_a_power_failure_at_any_point() {
-    let header = Header {
-        format: FORMAT,
+fn header() -> Header {
+    Header {
+        format: BASE_FORMAT,
         cluster: "prod".to_owned(),
         member: "n1".to_owned(),
         key: VoterKey::from_seed(&[5; 32]),
-    };
+    }
+}
+
+#[test]
+fn the_format_matches_the_rows_after_a_crash_at_each_write_of_a_migration() {
+    let roster = |format: u64| format.to_string().repeat(9000);
+    let writes = |format| [write("roster", Some(&roster(format))), set_format(format)];
+    let mut dice = Dice::new(0);
+    for (from, to) in [(2, 3), (3, 2)] {
+        let first = image::with_rows(&header(), &writes(from)).expect("made in memory");
+        let disk = Recorder(Arc::new(Mutex::new((first.clone(), Vec::new()))));
+        let database = image::builder().create_with_backend(disk.clone());
+        let database = database.expect("it was just made");
+        let before = image::contents(&database).expect("read");
+        image::write_rows(&database, writes(to).iter()).expect("the disk takes it");
+        let after = image::contents(&database).expect("read");
+        assert_eq!((before.header.format, after.header.format), (from, to));
+        let steps = disk.0.lock().expect("nobody panics with it").1.clone();
+        for end in (0..=steps.len()).flat_map(|end| [end; 8]) {
+            let found = image::read(torn(&first, &steps, end, &mut dice));
+            let (found, _) = found.unwrap_or_else(|why| panic!("to {to}, step {end}: {why:?}"));
+            let is_whole = found == after || found == before && end < steps.len();
+            assert!(is_whole, "to {to}, step {end}");
+        }
+    }
+}
+
+#[test]
+fn committed_writes_survive_a_power_failure_at_any_point() {
+    let header = header();
     for seed in 0..20 {
         let mut dice = Dice::new(seed);
         let first = image::with_rows(&header, &[]).expect("made in memory");

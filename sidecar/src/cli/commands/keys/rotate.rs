@@ -16,10 +16,9 @@ use muster_client::{AsyncClient, Error, operations};
 use muster_swim::Key as Secret;
 use smol::Timer;
 
-use super::show::names;
 use crate::cli::Failure;
 use crate::cli::output::messages::describe;
-use crate::cli::output::print_line;
+use crate::cli::output::{names, print_line};
 use crate::shapes::{Key, KeyMember, Keys, StatusReport};
 
 /// The interval at which the members are polled.

@@ -2,27 +2,14 @@
 
 use std::time::SystemTime;
 
-use crate::cli::output::short_duration;
-use crate::cli::output::table::{Cell, Style, Table, Tone, printable};
+use crate::cli::output::table::{Cell, Style, Table, Tone};
+use crate::cli::output::{names, short_duration};
 use crate::shapes::{Key, Keys};
-
-/// The maximum number of names shown in a list.
-const MAX_NAMES: usize = 8;
 
 const ENCRYPTION_OFF: &str = "Encryption is off: this member has no key, so the cluster probably has none. \
     To enable it without downtime, give every member the same --key-file, set plaintext = \
     \"send\", and run `muster reload` on each. `muster keys list` then shows the progress and the \
     next step.";
-
-/// Joins names with commas, and abbreviates a long list.
-pub(super) fn names<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
-    let names: Vec<String> = names.into_iter().map(printable).collect();
-    let shown = names[..names.len().min(MAX_NAMES)].join(", ");
-    match names.len().saturating_sub(MAX_NAMES) {
-        0 => shown,
-        more => format!("{shown} and {more} more"),
-    }
-}
 
 /// The table, followed by the members that are behind and the next step.
 pub(super) fn lines(keys: &Keys, style: Style) -> Vec<String> {

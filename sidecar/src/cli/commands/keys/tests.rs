@@ -173,7 +173,7 @@ fn each_stage_of_enabling_encryption_shows_the_next_step() {
         "{none:?}"
     );
     let many: Vec<String> = (1..=10).map(|number| format!("n{number}")).collect();
-    let many = show::names(many.iter().map(String::as_str));
+    let many = crate::cli::output::names(many.iter().map(String::as_str));
     assert!(many.ends_with("n8 and 2 more"), "{many}");
 }
 

@@ -7,7 +7,7 @@ use clap::Args;
 use muster_client::{AsyncClient, operations};
 
 use crate::cli::output::table::{Style, Tone, printable};
-use crate::cli::output::{Format, print_json, print_lines, short_duration, tone_of};
+use crate::cli::output::{Format, names, print_json, print_lines, short_duration, tone_of};
 use crate::cli::{Failure, OutputArgs};
 use crate::shapes::{
     CONFLICT_ADVICE, Dropped, STATES, Seed, Status, StatusReport, describe_conflict,
@@ -114,17 +114,23 @@ fn status_lines(report: &StatusReport, style: Style) -> Vec<String> {
     }
     fact("members", counts(status, style));
     fact("health", health(status.health, style));
+    match report.cluster_version {
+        Some(number) if report.downgrade_held => {
+            let text = format!("version {number}, held until `muster downgrade --cancel`");
+            fact("cluster", style.paint(&text, Tone::Warning));
+        }
+        Some(number) => fact("cluster", format!("version {number}")),
+        None => {}
+    }
     if !status.held_back_by.is_empty() {
-        let names: Vec<String> = status
-            .held_back_by
-            .iter()
-            .map(|name| printable(name))
-            .collect();
         let text = format!(
-            "new features are disabled until these voters are upgraded: {}",
-            names.join(", ")
+            "by {}",
+            names(status.held_back_by.iter().map(String::as_str))
         );
         fact("held back", style.paint(&text, Tone::Warning));
+        let advice = "upgrade them, and unset `protocol`; start an absent one upgraded, or \
+                      `muster remove` it";
+        fact("", advice.to_owned());
     }
     let uptime = short_duration(Duration::from_millis(status.uptime_ms));
     fact(

@@ -152,7 +152,7 @@ impl Calls {
         // Any other member closes a stream whose greeting is too slow.
         let is_unsupported = cx
             .record(&name)
-            .is_some_and(|of| of.tags.show_unsupported_release());
+            .is_some_and(|of| cx.agreed.is_unsupported(of));
         if closed_silently && is_unsupported && connection.fails + 1 >= MAX_SILENT_CLOSES {
             connection.stage = Stage::Down;
             for number in std::mem::take(&mut connection.numbers) {

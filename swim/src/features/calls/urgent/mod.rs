@@ -345,7 +345,11 @@ fn answered(body: Vec<u8>) -> CallOutcome {
 }
 
 fn takes_datagrams(member: &Member) -> bool {
-    !member.statement.record.tags.show_unsupported_release()
+    !member
+        .statement
+        .record
+        .tags
+        .is_older_than(crate::limits::OLDEST_PROTOCOL)
 }
 
 /// Where to send datagrams for another member, if it understands them.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{Resumed, State};
 use crate::base::Time;
 use crate::features::feature::FeatureContext;
-use crate::features::ledgers::message::{Keep, Refusal, Request, Response, Vote};
+use crate::features::ledgers::message::{Keep, Request, Response, Vote};
 use crate::features::ledgers::search::{MAX_SILENT, NEAREST};
 use crate::features::ledgers::{
     Holder, LedgerError, LedgerId, LedgerTicket, Ledgers, NO_QUORUM_TIMEOUT, NewLedger, writer::Own,
@@ -170,24 +170,11 @@ impl Ledgers {
                 claim.copy = claim.copy.take().into_iter().chain(copy).max_by_key(rank);
                 votes
             }
-            // A member of release 0.2 cannot vote, but it can report that there is a ledger.
-            Response::Refused(Refusal::None) if matches!(request, Request::Claim { .. }) => {
-                let after = claim.from.first().map(|first| LedgerId {
-                    attachment: Attachment(first.attachment.0.saturating_sub(1)),
-                    ..first.clone()
-                });
-                let (of, ended) = (Some((claim.id.member.clone(), None)), Vec::new());
-                return self.post(member, Request::Find { of, after, ended }, Some(attachment));
-            }
-            Response::Found { entries, .. } => {
-                let vote = |id: &LedgerId| match entries.iter().any(|entry| entry.id == *id) {
-                    true => Vote::Abstains,
-                    false => Vote::Unknown,
-                };
-                claim.from.iter().map(vote).collect()
-            }
             // This instance was removed. It claims again when it has learned of that.
-            Response::Refused(_) | Response::Done | Response::Body { .. } => return,
+            Response::Found { .. }
+            | Response::Refused(_)
+            | Response::Done
+            | Response::Body { .. } => return,
         };
         claim.votes.insert(member, Some(votes));
     }

@@ -17,7 +17,7 @@ use crate::history::{
 use crate::members::{Instance, Name};
 use crate::node::Node;
 use crate::runtime::ProbeFailure;
-use crate::wire::{CoordinatorMessage, CoordinatorRequest, Frame, LineageTag, Reply, ViewHeader};
+use crate::wire::{CoordinatorMessage, CoordinatorRequest, Frame, LineageHash, Reply, ViewHeader};
 
 /// The outlook that a peer advertises. It is resolved against the node's state when it is sent.
 #[derive(Clone, Copy, Debug)]
@@ -46,12 +46,12 @@ impl Advertised {
         match self {
             Advertised::Nothing => KNOWS_NO_VIEW,
             Advertised::Ours { ahead, quorum_age } => ViewHeader {
-                lineage: node.replica.tag(),
+                lineage: node.replica.lineage_hash(),
                 view: View(node.replica.view().0.saturating_add(ahead)),
                 quorum_age,
             },
             Advertised::Other { view, quorum_age } => ViewHeader {
-                lineage: LineageTag::of(OTHER),
+                lineage: LineageHash::of(OTHER),
                 view: View(view),
                 quorum_age,
             },
@@ -261,11 +261,23 @@ fn any_cut() -> impl Strategy<Value = Cut> {
         prop::option::weighted(0.3, any_leader()),
         prop::option::weighted(0.3, any_voters()),
         prop::collection::vec(any_change(), 0..6),
+        prop::collection::vec(
+            (
+                0..8u8,
+                prop::collection::vec(prop_oneof![0..2u8, 6..10u8], 0..9),
+            ),
+            0..3,
+        ),
     )
-        .prop_map(|(leader, voters, changes)| Cut {
+        .prop_map(|(leader, voters, changes, fields)| Cut {
             leader,
             voters,
             changes,
+            fields: fields
+                .iter()
+                .fold(Default::default(), |all, (number, bytes)| {
+                    all.with_bytes(*number, Some(bytes))
+                }),
         })
 }
 
@@ -316,6 +328,7 @@ fn any_roster() -> impl Strategy<Value = Frame> {
                 Verdict::Left
             },
             removals: u8::MAX,
+            is_dismissed: false,
         });
         // Sometimes a name is both a member and removed, and the whole roster is then rejected.
         let removed: Vec<Removal> = gone
@@ -327,6 +340,7 @@ fn any_roster() -> impl Strategy<Value = Frame> {
             removed,
             last,
             signature: last.then(Signature::invalid),
+            fields: Default::default(),
         }
     })
 }
@@ -353,7 +367,7 @@ pub(super) fn any_frame() -> impl Strategy<Value = Frame> {
             |(cluster, from, configuration, bytes)| Frame::Consensus {
                 cluster,
                 from,
-                tag: LineageTag::of(OTHER),
+                lineage_hash: LineageHash::of(OTHER),
                 configuration,
                 message_id: message_id(configuration),
                 bytes,
@@ -488,14 +502,14 @@ pub(super) fn fit_frame(frame: &mut Frame, node: &Node) {
         }
         Frame::Consensus {
             from,
-            tag,
+            lineage_hash,
             configuration,
             message_id,
             bytes,
             signature,
             ..
         } => {
-            *tag = LineageTag::of(ours.lineage);
+            *lineage_hash = LineageHash::of(ours.lineage);
             *configuration = ours.voters.configuration;
             let to = node.replica.voter().id();
             let hash = SignedHash::message(ours.lineage, *configuration, to, *message_id, bytes);
@@ -513,6 +527,7 @@ pub(super) fn fit_frame(frame: &mut Frame, node: &Node) {
         | Frame::KeysHeld(_)
         | Frame::WhoHas { .. }
         | Frame::Speaks { .. }
+        | Frame::Greeting { .. }
         | Frame::LinkEnd { .. }
         | Frame::Welcome { .. }
         | Frame::Meet(_)

@@ -40,6 +40,7 @@ impl Run {
         match fault {
             Some(Lasting::HostDown(at)) if self.dice.chance(0.7) => {
                 let is_needed = self.candidates().is_empty();
+                self.upgrade_if_last(at);
                 self.start(at);
                 if is_needed && !self.knows_a_running_voter(at) {
                     // It waits before it accepts a view that it cannot verify.

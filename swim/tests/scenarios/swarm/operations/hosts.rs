@@ -153,7 +153,10 @@ impl Run {
         }
         self.fleet.note(settings);
         self.cluster.set_tolerance(settings.clone());
+        self.cluster
+            .set_previous_release(self.previous_release.contains(&at));
         let pid = self.cluster.launch(launch);
+        self.cluster.set_previous_release(false);
         self.cluster.open_catalog(pid, GRACE);
         serve(&mut self.cluster, pid, "web", &checked("web", 80));
         let times = [

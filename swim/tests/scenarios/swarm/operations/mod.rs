@@ -5,6 +5,7 @@ mod faults;
 mod harms;
 mod hosts;
 mod programs;
+mod releases;
 mod second_cluster;
 mod steering;
 mod steps;
@@ -29,6 +30,8 @@ struct Run {
     hosts: Vec<Host>,
     leadership: Leadership,
     harms: Harms,
+    /// The hosts on which the previous release is installed.
+    previous_release: Vec<usize>,
     /// The locks of the jobs in a second cluster.
     foreign_locks: Vec<(Pid, LockId)>,
 }
@@ -44,10 +47,19 @@ fn run_unsteered(seed: u64) {
 
 fn run_with(seed: u64, mut steering: Option<Dice>) {
     let mut run = Run::new(seed);
+    let mut releases = Dice::of_topic(seed, "releases");
+    let is_mixed = steering.is_some() && releases.chance(0.5);
+    if is_mixed {
+        run.draw_releases(&mut releases);
+    }
     run.form();
+    run.previous_release.retain(|at| *at < run.hosts.len());
     let mut second = Dice::of_topic(seed, "second cluster");
     let meets_in = second.number(0..2 * ROUNDS);
     for round in 0..ROUNDS {
+        if is_mixed {
+            run.change_releases(&mut releases);
+        }
         let fault = run.begin_lasting_fault();
         let is_paused = steering.as_mut().is_some_and(|dice| run.begin_pause(dice));
         for _ in 0..run.dice.number(1..3) {
@@ -81,6 +93,7 @@ impl Run {
             hosts: Vec::new(),
             leadership: Leadership::default(),
             harms: Harms::default(),
+            previous_release: Vec::new(),
             foreign_locks: Vec::new(),
         }
     }

@@ -49,11 +49,6 @@ class Period:
     def incidents(self) -> list[Entry]:
         return [one for one in self.account["incidents"] if one["end"] is None or one["end"] >= self.account["since"]]
 
-    def runs_earlier_release(self, host: str, t: float) -> bool:
-        """docs/upgrading.md: only an agent of 0.5 records the loss of its leases."""
-        own = [one for one in having("settings", self.history) if one["host"] == host and one["t"] <= t]
-        return bool(own) and own[-1]["is_earlier"]
-
     def told(self, name: str, t: float, types: set[str]) -> list[Entry]:
         """The incidents of a lock, a group or a service at about this time."""
         margin = max(one.highest.longest_lock_lease for one in self.faults + self.operations) + 2 * SLACK
@@ -165,8 +160,6 @@ def omitted(period: Period) -> Iterator[str]:
         planned = [one for one in period.operations if one.kind in ("drain", "move", "leave")]
         ended = [one for one in period.faults if one.kind in {*HOST_DOWN, "programs"} and job["host"] in one.hosts]
         if any(one.first <= job["t"] <= one.horizon for one in planned + ended) or not period.faults:
-            continue
-        if period.runs_earlier_release(job["host"], job["t"]):
             continue
         name = "leader" if job["job"] == "leader" else f"own-{job['port']}"
         types = {"shard-lost", "shard-free", "shard-owned"} if job["job"] == "shard" else {"lock-lost", "lock-failed", "crash-loop"}

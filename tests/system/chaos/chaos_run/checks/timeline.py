@@ -12,24 +12,13 @@ APPLIED_WITHIN = 5
 
 @dataclass
 class Period:
-    lowest: Timing
-    highest: Timing
+    timing: Timing
     first: float
     last: float
 
 
 def period_of(members: list[Entry], first: float, last: float) -> Period:
-    timings = [Timing(*member["timing"]) for member in members]
-    lowest = highest = combine(max, timings)
-    if any(member["is_earlier"] for member in members):
-        # docs/upgrading.md: the previous release limits the leases by its own settings, and the grace is a part of them.
-        lowest = combine(min, timings)
-        excess = highest.termination_grace - lowest.termination_grace
-        lowest = lowest._replace(outage_tolerance=max(0, lowest.outage_tolerance - excess))
-        # Its coordinator assumes the default for a voter whose tags leave no room for its settings.
-        if any(member.get("has_full_tags") for member in members):
-            lowest = lowest._replace(outage_tolerance=min(lowest.outage_tolerance, PRESETS["lan"].outage_tolerance))
-    return Period(lowest, highest, first, last)
+    return Period(combine(max, [Timing(*member["timing"]) for member in members]), first, last)
 
 
 def periods(history: list[Entry]) -> list[Period]:
@@ -52,7 +41,7 @@ def periods(history: list[Entry]) -> list[Period]:
 class Timeline:
     def __init__(self, history: list[Entry]) -> None:
         self.steady = [entry["t"] for entry in having("steady", history)]
-        self.periods = periods(history) or [Period(PRESETS["lan"], PRESETS["lan"], -math.inf, math.inf)]
+        self.periods = periods(history) or [Period(PRESETS["lan"], -math.inf, math.inf)]
 
     def next_steady(self, t: float) -> float:
         return next((steady for steady in self.steady if steady >= t), math.inf)
@@ -62,10 +51,10 @@ class Timeline:
         return max(period.last + APPLIED_WITHIN, self.next_steady(period.last))
 
     def lowest(self, first: float, last: float) -> Timing:
-        return combine(min, (one.lowest for one in self.periods if one.first <= last and first <= self.applied(one)))
+        return combine(min, (one.timing for one in self.periods if one.first <= last and first <= self.applied(one)))
 
     def highest(self, first: float, last: float) -> Timing:
         """A lower value takes effect when the longer leases have ended."""
         begun = [one for one in self.periods if one.first <= last]
-        lasting = [one for one in begun if first <= self.applied(one) + one.highest.longest_lock_lease]
-        return combine(max, (one.highest for one in lasting))
+        lasting = [one for one in begun if first <= self.applied(one) + one.timing.longest_lock_lease]
+        return combine(max, (one.timing for one in lasting))

@@ -21,15 +21,11 @@ def check_admissions(history: list[Entry]) -> Iterator[Violation]:
 def check_members(history: list[Entry]) -> Iterator[Violation]:
     """A list has one instance of each member, so one that is joining hides its predecessor.
 
-    An agent that is joining itself, or runs release 0.4, lists only the members whose records it has received.
+    An agent that is joining itself lists only the members whose records it has received.
     """
     variants: dict[tuple[int, int], list[Entry]] = defaultdict(list)
-    is_earlier: dict[str, bool] = {}
-    for seen in sorted(having("settings", history) + having("view", history), key=lambda entry: entry["t"]):
-        if seen["op"] == "settings":
-            is_earlier[seen["host"]] = seen["is_earlier"]
-            continue
-        if seen["host"] in seen["joining"] or is_earlier.get(seen["host"]):
+    for seen in sorted(having("view", history), key=lambda entry: entry["t"]):
+        if seen["host"] in seen["joining"]:
             continue
         known = variants[seen["epoch"], seen["view"]]
         if any((one["up"], one["joining"]) == (seen["up"], seen["joining"]) for one in known):

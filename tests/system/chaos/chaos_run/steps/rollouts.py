@@ -4,10 +4,10 @@ import signal
 
 from testbed.agent import new_key
 from testbed.report import Failure, log
-from testbed.schedule import pause
+from testbed.wait import eventually
 
-from ..machine import keys_of
-from ..scene import Scene, Victims
+from ..machine import Machine, keys_of
+from ..scene import RECOVERY, Scene, Victims
 from ..settings import MOST_MEMBERS, vary
 from ..timing import PRESETS, Timing
 from .step import Action, Step, everyone, up_to
@@ -75,37 +75,57 @@ def replace_key(scene: Scene, victims: Victims) -> None:
         raise Failure(f"the new key is not the only one on {differing}")
 
 
-def downgrade(scene: Scene, victims: Victims) -> None:
-    """A rolling downgrade, a failure of some agent, and a rolling upgrade."""
-    deployment = scene.cluster.deployment
-
-    def install(binary: str) -> None:
-        for victim in victims:
-            # docs/upgrading.md, "Downgrade".
-            is_steered = victim.settings.priority or victim.settings.stop_timeout
-            if binary == deployment.earlier and is_steered and victim is scene.leader():
-                continue
-            is_mixed = any(one.binary == deployment.earlier for one in scene.cluster.machines)
-            if is_mixed and victim.status().get("coordinator") == victim.settings.name:
-                pause(scene.cluster.timing().longest_lock_lease)
-            victim.binary = binary
-            scene.restart(victim)
+def install(scene: Scene, victims: Victims, binary: str) -> None:
+    """Changes the release in a random order. After one of the hosts, any agent is killed."""
+    last_before_failure = scene.dice.choice(victims)
+    for victim in scene.dice.sample(victims, len(victims)):
+        victim.binary = binary
+        scene.restart(victim)
+        scene.await_whole()
+        if victim is last_before_failure:
+            failing = scene.dice.choice(scene.cluster.machines)
+            with scene.disturbing("kill", [failing]):
+                failing.stop_agent(signal.SIGKILL)
+                scene.hold()
+                failing.start_agent()
             scene.await_whole()
 
-    assert deployment.earlier
-    install(deployment.earlier)
-    with scene.disturbing("kill", failing := (scene.others(victims) or victims)[:1]):
-        failing[0].stop_agent(signal.SIGKILL)
-        scene.hold()
-        failing[0].start_agent()
-    scene.await_whole()
-    install(deployment.binary)
+
+def await_newest_version(scene: Scene, operator: Machine) -> None:
+    """Ends a hold, and removes former members that keep the cluster version from rising."""
+    scene.insist(operator, "downgrade", "--cancel")
+    present = {machine.settings.name for machine in scene.cluster.machines}
+    for name in set(operator.status().get("held_back_by", [])) - present:
+        scene.insist(operator, "remove", name)
+
+    def has_risen() -> bool:
+        status = operator.status()
+        return bool(status) and status.get("cluster_version") == status["protocol"]
+
+    eventually(has_risen, "the rise of the cluster version", RECOVERY, 0.2)
+
+
+def downgrade(scene: Scene, victims: Victims) -> None:
+    """A rolling downgrade and upgrade. A cluster of the previous release is upgraded first."""
+    deployment, operator = scene.cluster.deployment, victims[0]
+
+    def down() -> None:
+        assert deployment.earlier
+        scene.insist(operator, "downgrade")
+        install(scene, victims, deployment.earlier)
+
+    def up() -> None:
+        install(scene, victims, deployment.binary)
+        if all(machine.binary == deployment.binary for machine in scene.cluster.machines):
+            await_newest_version(scene, operator)
+
+    for change in (up, down) if deployment.is_earlier else (down, up):
+        change()
 
 
 def able_to_downgrade(scene: Scene) -> Victims:
-    """Requires the previous release, in which a non-voting member cannot have a data directory."""
-    victims = up_to(4)(scene) if scene.cluster.deployment.earlier else []
-    return [machine for machine in victims if not machine.settings.non_voting]
+    choose = scene.dice.choice([everyone, up_to(4)])
+    return choose(scene) if scene.cluster.deployment.earlier else []
 
 
 STEPS = {

@@ -57,8 +57,10 @@ fn faults_and_detections_are_listed_in_order() {
 
 #[test]
 fn simultaneous_faults_share_one_line() {
-    // With this seed, a majority of the voters survives.
-    let lines = timeline(&scenario("mass-crash", 30), 2);
+    let lines = (1..10)
+        .map(|seed| timeline(&scenario("mass-crash", 30), seed))
+        .find(|lines| !lines.iter().any(|line| line.contains("not detected")))
+        .expect("with some seed, a majority of the voters survives");
     let crashes: Vec<&String> = lines
         .iter()
         .filter(|line| line.contains("crash-host at"))

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use super::Learner;
 use crate::agreement::NodeState;
-use crate::history::AgreedTiming;
 use crate::members::{Instance, Name, Profile, Record};
 
 /// The profiles that members have sent, each with the instance and the number of its message.
@@ -43,9 +42,5 @@ impl Learner {
             all.insert(record.name.clone(), (instance, seq, profile));
         }
         Some(record.name.clone())
-    }
-
-    pub(crate) fn agreed_timing(&self) -> Option<AgreedTiming> {
-        self.roster()?.timing()
     }
 }

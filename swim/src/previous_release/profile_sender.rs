@@ -1,6 +1,5 @@
 //! Sends this member's profile to each new coordinator, if its tags leave no room for it.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::Client;
@@ -14,7 +13,7 @@ const DOUBLINGS: u32 = 8;
 
 #[derive(Debug, Default)]
 pub(super) struct Displaced {
-    profile: Option<Arc<Profile>>,
+    profile: Option<Profile>,
     /// The number of the message, until it is acknowledged.
     seq: Option<u32>,
     attempts: u32,
@@ -23,7 +22,7 @@ pub(super) struct Displaced {
 impl Client {
     pub(crate) fn set_displaced_profile(
         &mut self,
-        profile: Option<Arc<Profile>>,
+        profile: Option<Profile>,
         cx: &mut RoleContext<'_>,
     ) {
         if self.displaced.profile != profile {
@@ -47,7 +46,7 @@ impl Client {
         else {
             return;
         };
-        let (instance, text) = (cx.me.instance, profile.as_str().to_owned());
+        let (instance, text) = (cx.me.instance, profile.text());
         cx.send_to(
             &leader,
             CoordinatorMessage::Profile {

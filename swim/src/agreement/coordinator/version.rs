@@ -1,0 +1,84 @@
+//! The only place that decides the cluster version (design: Releases).
+
+use super::ActiveTerm;
+use super::admission::UNKNOWN_MEMBER_WAIT;
+use crate::agreement::NodeState;
+use crate::base::{Time, limits};
+use crate::history::{Version, View};
+use crate::members::Name;
+use crate::wire::Reply;
+
+#[derive(Debug, Default)]
+pub(super) struct VersionReview {
+    /// What an operator has asked for, until that is in a cut.
+    pub(super) requested: Option<Version>,
+    /// The revision of the table and the view with which a member held the version back.
+    pub(super) checked: Option<(u64, View)>,
+    /// When the wait for absent members ends.
+    pub(super) until: Option<Time>,
+}
+
+impl ActiveTerm<'_> {
+    /// Returns `None` if the change is queued. The requester gets its reply when it asks again.
+    pub(super) fn hold_version(&mut self, at: Option<u8>, cx: &NodeState<'_>) -> Option<Reply> {
+        let present = self.learner.version();
+        let wanted = Version {
+            number: at.unwrap_or(present.number),
+            is_held: at.is_some(),
+        };
+        let is_possible = wanted.number == present.number
+            || wanted.number == limits::OLDEST_PROTOCOL
+                && cx.preventing_downgrade().next().is_none();
+        let requested = Some(wanted).filter(|_| is_possible && wanted != present);
+        self.term.version.requested = requested;
+        requested
+            .is_none()
+            .then(|| Reply::Current(self.learner.view()))
+    }
+
+    /// A lower version. Its cut must begin a configuration, so that no log keeps the later forms.
+    pub(super) fn downgrade(&self) -> Option<Version> {
+        self.term
+            .version
+            .requested
+            .filter(|of| of.number < self.learner.version().number)
+    }
+
+    /// Any other change that is due.
+    pub(super) fn next_version(&mut self, cx: &NodeState<'_>) -> Option<Version> {
+        if self.downgrade().is_some() {
+            return None;
+        }
+        self.term
+            .version
+            .requested
+            .take()
+            .or_else(|| self.upgrade(cx))
+    }
+
+    fn upgrade(&mut self, cx: &NodeState<'_>) -> Option<Version> {
+        let (present, roster) = (self.learner.version(), self.learner.roster()?);
+        let (review, number) = (&mut self.term.version, cx.config.release);
+        if present.is_held || present.number >= number {
+            return None;
+        }
+        let inputs = (cx.members.revision(), roster.head.view);
+        if review.checked.replace(inputs) == Some(inputs)
+            && review.until.is_none_or(|at| cx.now < at)
+        {
+            return None;
+        }
+        // A member that stopped before this node started may be restarting, with any release.
+        let is_unknown = |name: &Name| cx.members.get(name.as_str()).is_none();
+        review.until = Some(self.term.since + UNKNOWN_MEMBER_WAIT)
+            .filter(|at| cx.now < *at && roster.absent().any(is_unknown));
+        if review.until.is_some() || !self.learner.holding_back(number, cx).is_empty() {
+            return None;
+        }
+        review.checked = None;
+        Some(Version {
+            number,
+            is_held: false,
+        })
+    }
+}

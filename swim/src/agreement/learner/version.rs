@@ -1,0 +1,84 @@
+//! What this member knows of the cluster version, and of the members that keep it from changing
+//! (design: Releases).
+
+use std::collections::BTreeSet;
+
+use super::Learner;
+use crate::agreement::NodeState;
+use crate::history::Version;
+use crate::members::{Intent, Name, Profile, Record};
+
+impl Learner {
+    pub(crate) fn version(&self) -> Version {
+        self.roster().map(|of| of.state.version).unwrap_or_default()
+    }
+
+    /// The version in whose forms this member sends.
+    pub(crate) fn wire_version(&self) -> u8 {
+        self.later_version.unwrap_or(self.version().number)
+    }
+
+    /// The version that a peer must support. Another peer's word can only lower it.
+    pub(crate) fn required_version(&self) -> u8 {
+        self.version().number.min(self.wire_version())
+    }
+
+    pub(crate) fn is_unsupported(&self, record: &Record) -> bool {
+        record.tags.is_older_than(self.required_version())
+    }
+
+    pub(crate) fn set_later_version(&mut self, version: u8) {
+        self.later_version = Some(version);
+    }
+
+    /// The members that are not known to accept this version.
+    pub(crate) fn holding_back<'a>(
+        &'a self,
+        version: u8,
+        cx: &NodeState<'a>,
+    ) -> BTreeSet<&'a Name> {
+        let Some(roster) = self.roster() else {
+            return BTreeSet::new();
+        };
+        let profile = |name: &Name| {
+            if *name == cx.me.name {
+                return Profile::of(cx.config, Intent::Votes);
+            }
+            let record = &cx.members.get(name.as_str())?.statement.record;
+            let removed = roster.removal(name.as_str()).map(|of| of.instance);
+            let is_current = Some(record.instance) >= self.admitted_instance(name).or(removed);
+            self.profile_of(record).copied().filter(|_| is_current)
+        };
+        let may_return = |name: &&Name| {
+            cx.members.get(name.as_str()).is_some()
+                && profile(name).is_none_or(|of| of.intent != Intent::Retires)
+        };
+        // Without a spare member, a voter keeps its slot even after an operator has removed it.
+        let is_expected = |name: &&Name| {
+            let removal = roster.removal(name.as_str());
+            removal.is_none_or(|of| !of.is_dismissed)
+        };
+        let members = roster.entries().iter().map(|of| &of.name);
+        members
+            .chain(cx.present_records().map(|of| &of.name))
+            .chain(self.voter_names().filter(is_expected))
+            .chain(roster.absent().filter(may_return))
+            .filter(|name| profile(name).is_none_or(|of| of.version_limit < version))
+            .collect()
+    }
+}
+
+impl<'a> NodeState<'a> {
+    pub(crate) fn present_records(&self) -> impl Iterator<Item = &'a Record> + use<'a> {
+        let all = self.members.iter().map(|of| &of.statement);
+        all.filter(|of| of.status.is_present())
+            .map(|of| &*of.record)
+    }
+
+    /// The members with state that the previous version cannot hold.
+    pub(crate) fn preventing_downgrade(&self) -> impl Iterator<Item = &'a Name> + use<'a> {
+        self.present_records()
+            .filter(|of| of.tags.check_room_for_summary().is_err())
+            .map(|of| &of.name)
+    }
+}

@@ -1,0 +1,102 @@
+//! The agreed state at both cluster versions, and the fields of a later release.
+
+use super::*;
+use crate::base::config::Timing;
+use crate::base::{Field, Fields, limits};
+use crate::history::{AgreedTiming, ShortName, StateUpdate, Version};
+
+fn set_version(roster: &mut Roster, number: u8, is_held: bool) {
+    let update = StateUpdate {
+        version: Some(Version { number, is_held }),
+        ..StateUpdate::default()
+    };
+    roster.apply(&roster.cut_of(Vec::new(), &update));
+}
+
+fn full_update() -> StateUpdate {
+    StateUpdate {
+        version: None,
+        timing: Some(AgreedTiming {
+            timing: Timing::from_millis([u64::MAX; 3]),
+            bound: limits::LOCK_LEASE,
+            kept_for: [Some(ShortName::of(&name("b"))); 3],
+        }),
+        silent_voters: Some(2),
+        dismissed: Some(name("c")),
+    }
+}
+
+#[test]
+fn the_state_survives_each_change_of_the_version_and_a_transfer() {
+    for versions in [[7, 8, 7], [8, 7, 8]] {
+        let mut roster = roster_of(&["a", "b", "c"]);
+        set_version(&mut roster, versions[0], false);
+        let cut = roster.cut_of(vec![dead("b", 10), dead("c", 10)], &full_update());
+        assert_eq!(roster.apply(&cut).len(), 2);
+        assert_eq!(roster.state.silent_voters, 2);
+        for number in versions {
+            let is_held = number == 7;
+            set_version(&mut roster, number, is_held);
+            assert_eq!(roster.state.version, Version { number, is_held });
+            assert_eq!(roster.timing(), full_update().timing);
+            assert!(roster.absent().eq([&name("b")]));
+            let (removed, fields) = roster.parts();
+            assert_eq!(
+                (removed.len() > 2, fields.is_empty()),
+                (number == 7, number == 7),
+                "notes or fields"
+            );
+            assert_eq!(adopted(&roster).as_ref(), Some(&roster));
+        }
+    }
+}
+
+#[test]
+fn a_new_term_clears_the_silent_voters() {
+    for number in [7, 8] {
+        let mut roster = roster_of(&["a"]);
+        set_version(&mut roster, number, false);
+        roster.apply(&roster.cut_of(Vec::new(), &full_update()));
+        roster.apply(&Cut {
+            leader: Some(leader(5, "a")),
+            ..Cut::default()
+        });
+        assert_eq!(roster.state.silent_voters, 0);
+    }
+}
+
+#[test]
+fn notes_are_repeated_before_they_are_forgotten() {
+    let mut roster = genesis();
+    set_version(&mut roster, 7, true);
+    roster.apply(&roster.cut_of(Vec::new(), &full_update()));
+    for at in 0..2 * limits::REMOVALS {
+        let changes = vec![up(&at.to_string(), 10), dead(&at.to_string(), 10)];
+        roster.apply(&roster.cut_of(changes, &StateUpdate::default()));
+        assert!(roster.timing() == full_update().timing && roster.state.version.is_held);
+    }
+}
+
+#[test]
+fn unknown_fields_of_cuts_cannot_make_a_roster_too_large() {
+    let mut roster = genesis();
+    set_version(&mut roster, 8, false);
+    let changes =
+        (0..limits::REMOVALS).flat_map(|at| [up(&at.to_string(), 10), dead(&at.to_string(), 10)]);
+    roster.apply(&roster.cut_of(changes.collect(), &full_update()));
+    let set = |roster: &mut Roster, number: u8, bytes: &[u8]| {
+        roster.apply(&Cut {
+            fields: Fields::default().with_bytes(number, Some(bytes)),
+            ..Cut::default()
+        });
+        adopted(roster)
+            .expect("it fits")
+            .parts()
+            .1
+            .get(Field::<u8>::new(number))
+    };
+    assert_eq!(set(&mut roster, 100, &[1; 765]), Some(1));
+    assert_eq!(set(&mut roster, 101, &[2]), None);
+    assert_eq!(set(&mut roster, 100, &[]), None);
+    assert_eq!(set(&mut roster, 101, &[2]), Some(2));
+}

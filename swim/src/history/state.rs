@@ -1,0 +1,139 @@
+//! The agreed state other than the membership, and how the fields of a cut change it.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::base::config::Timing;
+use crate::base::{Field, Fields, limits};
+use crate::members::Name;
+
+// The fields of cuts and rosters.
+const VERSION: Field<Version> = Field::new(1);
+const TIMING: Field<AgreedTiming> = Field::new(2);
+const SILENT_VOTERS: Field<u64> = Field::new(3);
+/// Only in a cut.
+const DISMISSED: Field<Name> = Field::new(4);
+/// Only in a roster: a bit for each of its removals.
+pub(super) const DISMISSALS: Field<Vec<u8>> = Field::new(5);
+
+/// The fields from this number on belong to later releases.
+const FIRST_UNKNOWN: u8 = 6;
+
+/// The room that the known fields leave in a roster.
+const UNKNOWN_BYTES: usize = limits::FIELDS_BYTES - 256;
+
+/// The cluster version (design: Releases).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Version {
+    pub(crate) number: u8,
+    /// Whether an operator keeps it from rising.
+    pub(crate) is_held: bool,
+}
+
+impl Version {
+    /// The first one at which cuts and rosters have fields.
+    const WITH_FIELDS: u8 = 8;
+
+    pub(crate) fn has_fields(self) -> bool {
+        self.number >= Version::WITH_FIELDS
+    }
+}
+
+impl Default for Version {
+    /// That of a roster which names none.
+    fn default() -> Version {
+        Version {
+            number: Version::WITH_FIELDS - 1,
+            is_held: false,
+        }
+    }
+}
+
+/// The timing of the cluster (design: Agreed timing).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AgreedTiming {
+    pub(crate) timing: Timing,
+    /// No lease of a lock has more time left. It falls later than the timing does.
+    pub(crate) bound: Duration,
+    /// For each value: the absent member for which it is kept.
+    pub(crate) kept_for: [Option<ShortName>; 3],
+}
+
+/// A hash that identifies a member among the removals. It is never zero.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct ShortName(pub(super) u64);
+
+impl ShortName {
+    pub(crate) fn of(name: &Name) -> ShortName {
+        ShortName(xxh3_64(name.as_str().as_bytes()) >> 24 | 1)
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct AgreedState {
+    pub(crate) version: Version,
+    /// There is none until a coordinator has committed one.
+    pub(crate) timing: Option<AgreedTiming>,
+    /// A bit for the position of each voter that is alive, but whose grants do not reach the
+    /// coordinator. A new term or configuration clears them.
+    pub(crate) silent_voters: u64,
+    pub(super) unknown: Fields,
+}
+
+impl AgreedState {
+    /// Takes the fields of a cut or roster, and returns the member that they dismiss. An unknown
+    /// field is deleted by an empty value, and ignored if there is no room for it.
+    pub(super) fn apply(&mut self, fields: &Fields) -> Option<Name> {
+        self.version = fields.get(VERSION).unwrap_or(self.version);
+        let timing = fields
+            .get(TIMING)
+            .filter(|of| of.bound <= limits::LOCK_LEASE);
+        self.timing = timing.or(self.timing);
+        self.silent_voters = fields.get(SILENT_VOTERS).unwrap_or(self.silent_voters);
+        for (number, bytes) in fields.iter().filter(|of| of.0 >= FIRST_UNKNOWN) {
+            let next = self
+                .unknown
+                .with_bytes(number, Some(bytes).filter(|of| !of.is_empty()));
+            if next.bytes() <= UNKNOWN_BYTES {
+                self.unknown = next;
+            }
+        }
+        fields.get(DISMISSED)
+    }
+
+    pub(super) fn fields(&self) -> Fields {
+        self.unknown
+            .with(VERSION, Some(&self.version))
+            .with(TIMING, self.timing.as_ref())
+            .with(SILENT_VOTERS, Some(&self.silent_voters))
+    }
+}
+
+/// What one cut changes in the agreed state.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct StateUpdate {
+    pub(crate) version: Option<Version>,
+    pub(crate) timing: Option<AgreedTiming>,
+    pub(crate) silent_voters: Option<u64>,
+    /// An operator has removed this member, so it is not expected back.
+    pub(crate) dismissed: Option<Name>,
+}
+
+impl StateUpdate {
+    pub(crate) fn fields(&self) -> Fields {
+        Fields::default()
+            .with(VERSION, self.version.as_ref())
+            .with(TIMING, self.timing.as_ref())
+            .with(SILENT_VOTERS, self.silent_voters.as_ref())
+            .with(DISMISSED, self.dismissed.as_ref())
+    }
+}
+
+impl super::Cut {
+    /// The cluster version from the next view on, if a field changes it.
+    pub(super) fn version(&self) -> Option<Version> {
+        self.fields.get(VERSION)
+    }
+}

@@ -1,0 +1,72 @@
+//! The optional fields of a record. They are kept in its [`Tags`], because the fields of the public
+//! type [`Record`](super::Record) are fixed, but they are hidden and have their own limit.
+
+use std::sync::Arc;
+
+use super::{Profile, Summary, Tags};
+use crate::base::{Field, Fields};
+
+pub(super) const PROFILE: Field<Profile> = Field::new(1);
+pub(super) const SUMMARY: Field<Summary> = Field::new(2);
+
+/// All fields as their member encoded them, and the values of those that this release knows.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct RecordFields {
+    encoded: Fields,
+    profile: Option<Profile>,
+    summary: Option<Summary>,
+}
+
+impl Tags {
+    pub(crate) fn fields(&self) -> Option<&Fields> {
+        Some(&self.fields.as_ref()?.encoded)
+    }
+
+    pub(crate) fn profile(&self) -> Option<&Profile> {
+        self.fields.as_ref()?.profile.as_ref()
+    }
+
+    pub(crate) fn summary(&self) -> Option<&Summary> {
+        self.fields.as_ref()?.summary.as_ref()
+    }
+
+    pub(crate) fn with_fields(&self, encoded: Fields) -> Tags {
+        let mut tags = self.visible();
+        tags.fields = (!encoded.is_empty()).then(|| {
+            Arc::new(RecordFields {
+                profile: encoded.get(PROFILE),
+                summary: encoded.get(SUMMARY),
+                encoded,
+            })
+        });
+        tags
+    }
+
+    pub(crate) fn with_profile(&self, profile: Option<&Profile>) -> Tags {
+        self.with_fields(
+            self.fields()
+                .unwrap_or(&Fields::default())
+                .with(PROFILE, profile),
+        )
+    }
+
+    pub(crate) fn with_summary(&self, summary: Option<&Summary>) -> Tags {
+        self.with_fields(
+            self.fields()
+                .unwrap_or(&Fields::default())
+                .with(SUMMARY, summary),
+        )
+    }
+
+    /// Whether they show that their member does not support this version (design: Releases).
+    pub(crate) fn is_older_than(&self, version: u8) -> bool {
+        self.profile()
+            .map_or_else(|| !self.may_hide_profile(), |of| of.protocol < version)
+    }
+
+    /// The tags of a member that publishes only a profile with this protocol version.
+    #[cfg(test)]
+    pub(crate) fn of_protocol(version: u8) -> Tags {
+        Tags::default().with_profile(Profile::parse(&format!("{version},0,0,,0,0,0")).as_ref())
+    }
+}

@@ -1,0 +1,148 @@
+//! Samples of the forms that have optional fields, each with one that no release knows.
+
+use std::sync::Arc;
+
+use super::*;
+use crate::base::config::Timing;
+use crate::base::{Field, Fields, limits};
+use crate::history::{
+    AgreedTiming, Change, Roster, ShortName, Signature, StateUpdate, Version, View, Voter, VoterId,
+};
+use crate::members::{Profile, Status, Summary};
+use crate::wire::{Greeting, LineageHash, Versions};
+
+fn extended(fields: &Fields) -> Fields {
+    fields.with(Field::new(200), Some(&4711u32))
+}
+
+pub(super) fn greeting(protocol: u8) -> Frame {
+    let greeting = Greeting {
+        lineage_hash: LineageHash::of(samples::lineage()),
+        is_to_seed: true,
+        protocol,
+    };
+    Frame::Greeting {
+        cluster: name("muster"),
+        greeting,
+    }
+}
+
+fn record(tags: &Tags) -> Record {
+    let profile = Profile::parse("8,2000,6100,9,1000,2400,1,7,1");
+    let summary = Summary::try_from("0123456789abcdefpw").ok();
+    Record {
+        tags: tags
+            .with_profile(profile.as_ref())
+            .with_summary(summary.as_ref()),
+        ..golden::record_ipv4()
+    }
+}
+
+pub(super) fn samples() -> Vec<(String, Frame)> {
+    let (lineage, mut record) = (samples::lineage(), record(&Tags::default()));
+    record.tags = record
+        .tags
+        .with_fields(extended(record.tags.fields().unwrap()));
+    let mut roster = Roster::genesis(
+        lineage,
+        Voter {
+            name: name("n1"),
+            id: VoterId(1),
+        },
+    );
+    let update = StateUpdate {
+        version: Some(Version {
+            number: 8,
+            is_held: false,
+        }),
+        timing: Some(AgreedTiming {
+            timing: Timing::from_millis([2000, 1000, 2400]),
+            bound: std::time::Duration::from_millis(6100),
+            kept_for: [Some(ShortName::of(&name("n3"))), None, None],
+        }),
+        silent_voters: Some(1),
+        dismissed: Some(name("n2")),
+    };
+    let instance = Instance(5);
+    let mut cut = roster.cut_of(
+        vec![
+            Change::Up {
+                name: name("n2"),
+                instance,
+                removals: 0,
+            },
+            Change::Left {
+                name: name("n2"),
+                instance,
+            },
+        ],
+        &update,
+    );
+    cut.fields = extended(&cut.fields);
+    roster.apply(&cut);
+    let frames = [
+        ("greeting-8", greeting(8)),
+        (
+            "welcome-fields",
+            Frame::Welcome {
+                position: golden::position(),
+                is_accepted: true,
+                versions: Some(Versions {
+                    common: 8,
+                    cluster: 7,
+                }),
+            },
+        ),
+        (
+            "pull-fields",
+            Frame::Pull {
+                cluster: name("muster"),
+                record,
+                buckets: vec![0],
+            },
+        ),
+        (
+            "cuts-fields",
+            Frame::Cuts {
+                lineage,
+                first: View(1),
+                cuts: vec![(Arc::new(cut), Signature::invalid())],
+            },
+        ),
+        (
+            "roster-fields",
+            Frame::Roster {
+                fields: roster.parts().1,
+                head: Box::new(roster.head),
+                entries: Vec::new(),
+                removed: Vec::new(),
+                last: true,
+                signature: None,
+            },
+        ),
+    ];
+    frames.map(|(file, frame)| (file.to_owned(), frame)).into()
+}
+
+#[test]
+fn at_version_7_the_fields_of_a_record_travel_as_tags() {
+    let record = record(&Tags::default());
+    let sent = record.at_version(7, Status::Alive);
+    assert!(sent.tags.fields().is_none());
+    assert!(sent.tags.iter().eq([
+        ("muster.protocol", "8,2000,6100,9,1000,2400,1,7,1"),
+        ("muster.services", "0123456789abcdefpw")
+    ]));
+    assert_eq!(
+        postcard::from_bytes(&postcard::to_allocvec(&sent).unwrap()),
+        Ok(record.clone())
+    );
+}
+
+#[test]
+fn fields_that_do_not_fit_into_the_tags_are_dropped_only_for_an_absent_member() {
+    let full = Tags::new([("f", "x".repeat(limits::TAGS_BYTES - 1))]).unwrap();
+    let record = record(&full);
+    assert_eq!(*record.at_version(7, Status::Alive), record);
+    assert_eq!(record.at_version(7, Status::Unreachable).tags, full);
+}
