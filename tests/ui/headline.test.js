@@ -1,9 +1,10 @@
 // The headline names what is wrong with services, locks and shards, and nothing that is routine.
 
 import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
 
 import { Cluster } from "../lib/node/cluster.mjs";
-import { IDLE, terminate } from "../lib/node/process.mjs";
+import { directory, IDLE, terminate } from "../lib/node/process.mjs";
 import { until } from "../lib/node/wait.mjs";
 import { browserTest } from "./lib/harness.js";
 import { assertAccessible, heading, section, shows, tile, visit } from "./lib/page.js";
@@ -49,10 +50,10 @@ browserTest("the headline names a stuck lock, and shards that do not work", asyn
   const { cluster, agent, page, main } = await open(session);
   agent.spawn("lock", "scheduler", "--eligible", "exec:false", "--", ...IDLE);
   for (const [group, signal] of Object.entries({ stopped: "SIGTERM", idle: "SIGKILL" })) {
-    const worker = cluster.first.spawn("shard", group, "--count", "2", "--", ...IDLE);
-    await until(`${group} to have an owner`, async () => {
-      return (await cluster.first.get(`/v1/shards/${group}`)).shards.every(({ token }) => token);
-    });
+    const started = directory();
+    const job = ["sh", "-c", 'touch "$0/$MUSTER_SHARD"; exec "$@"', started, ...IDLE];
+    const worker = cluster.first.spawn("shard", group, "--count", "2", "--", ...job);
+    await until(`the jobs of ${group} to run`, () => readdirSync(started).length === 2);
     await terminate(worker, signal);
   }
   cluster.first.spawn("shard", "orders", "--count", "1", "--", "sh", "-c", "exit 3");

@@ -119,9 +119,10 @@ fn a_removed_member_of_the_previous_release_returns_only_after_a_downgrade() {
             .node(pids[0])
             .unsupported_peers(cluster.clock(pids[0]))
     };
-    assert!(
-        matches!(&refused(cluster)[..], [of] if of.is_previous_release && of.name.as_ref() == Some(&cluster.launched(late).name))
-    );
+    let peers = refused(cluster)
+        .into_iter()
+        .map(|of| (of.name, of.is_previous_release));
+    assert!(peers.eq([(Some(cluster.launched(late).name.clone()), true)]));
     cluster.set_downgrade(pids[1], true);
     must(cluster, secs(60), "it joins", Cluster::is_unanimous);
     assert_eq!(refused(cluster), []);

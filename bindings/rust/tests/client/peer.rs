@@ -6,6 +6,7 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::mpsc::{Receiver, channel};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, JoinHandle, Thread};
 
@@ -26,6 +27,7 @@ pub(crate) enum Step {
 pub(crate) struct Peer {
     folder: TempDir,
     thread: JoinHandle<Vec<String>>,
+    closed: Receiver<()>,
 }
 
 impl Peer {
@@ -33,13 +35,24 @@ impl Peer {
         let folder = TempDir::new().expect("create a directory");
         let listener = UnixListener::bind(socket(folder.path())).expect("bind the socket");
         let step: Vec<Step> = step.into_iter().collect();
+        let (on_close, closed) = channel();
         let serve = move || {
             step.into_iter()
                 .map(|each| serve(&listener, each))
+                .inspect(|_| _ = on_close.send(()))
                 .collect()
         };
         let thread = thread::spawn(serve);
-        Peer { folder, thread }
+        Peer {
+            folder,
+            thread,
+            closed,
+        }
+    }
+
+    /// Waits until the mock has closed one more connection.
+    pub(crate) fn await_close(&self) {
+        self.closed.recv().expect("the script has another step");
     }
 
     pub(crate) fn socket(&self) -> PathBuf {

@@ -75,6 +75,8 @@ fn states_after(first: &[Value], act: impl FnOnce(&LockLines)) -> Vec<String> {
     let again = lines(&[held(now() + 600.0, None), json!({"state": "resumed"})]);
     let peer = Peer::new([Step::Sends(lines(first)), Step::Sends(again)]);
     let lines = lock(&peer);
+    // On an open connection, a lease near its end would be reported as lost.
+    peer.await_close();
     act(&lines);
     states(lines)
 }
