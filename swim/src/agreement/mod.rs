@@ -39,7 +39,7 @@ pub(crate) use coordinator::SETTLED;
 pub(crate) use coordinator::encoded_size_bound;
 #[cfg(feature = "sim")]
 pub(crate) use coordinator::readmission_wait;
-pub(crate) use learner::{Encounter, RosterParts, state_with_verdict};
+pub(crate) use learner::{Encounter, RosterParts, roster_frames, state_with_verdict};
 #[cfg(any(test, feature = "fuzz"))]
 pub(crate) use learner::{decode_roster, encode_roster};
 pub(crate) use output::{Adopted, Applied, Outcome, Output, VisibleState};

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use super::Node;
 use crate::base::{Role, StreamEnd, StreamId, Time};
 use crate::members::{Name, NameHash, RecordRef, Status};
+use crate::protocol::detection;
 use crate::protocol::entrance::Passage;
 use crate::protocol::sync::{self, TablePart, TableSync};
-use crate::protocol::{detection, replication};
 use crate::runtime::{Endpoints, StreamEvent, inbound};
 use crate::wire::encryption::{Fault, Origin};
 use crate::wire::{
@@ -563,7 +563,10 @@ impl Node {
                 lineage,
                 view,
             } => {
-                replication::answer_catch_up(stream, &cluster, (lineage, view), &mut context!(self))
+                deliver!(
+                    self.replication
+                        .answer_catch_up(stream, &cluster, (lineage, view))
+                )
             }
             Frame::Speaks { cluster, .. } if cluster == self.shared.cluster => {
                 // Release 0.5 grants no new lease until it has asked each voter.

@@ -106,6 +106,13 @@ impl Roster {
         self.read_notes();
     }
 
+    /// The same roster at version 7.
+    pub(crate) fn with_notes(&self) -> Roster {
+        let mut roster = self.clone();
+        roster.write_notes();
+        roster
+    }
+
     /// Whether the version rose within these cuts, and has fallen again. A member that has missed
     /// them may run release 0.5, which can decode only the resulting roster.
     pub(super) fn has_undone<'a>(&self, mut cuts: impl Iterator<Item = &'a Signed>) -> bool {

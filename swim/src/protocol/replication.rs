@@ -1,13 +1,16 @@
 //! The streams of the agreement: catching up with missed views, and consensus messages that are too
 //! long for a datagram.
 
+#[path = "../previous_release/foreign_roster.rs"]
+mod previous_release;
+
 use std::collections::BTreeMap;
 
 use crate::agreement::{Input as ToReplica, RosterParts};
 use crate::base::{Role, StreamId, limits};
 use crate::history::{Lineage, View};
 use crate::members::Name;
-use crate::runtime::{Context, StreamEvent, ToReplication};
+use crate::runtime::{Affiliation, Context, StreamEvent, ToReplication};
 use crate::wire::rates::RateKey;
 use crate::wire::wiped::Wiped;
 use crate::wire::{ConsensusHead, Frame, FrameKind, Refusal};
@@ -21,6 +24,7 @@ pub(crate) struct Replication {
     unsent: BTreeMap<StreamId, Wiped>,
     /// The consensus messages that are arriving, with the number of their voter, oldest first.
     arriving: Vec<(usize, StreamId)>,
+    foreign_request: previous_release::ForeignRequest,
 }
 
 impl Replication {
@@ -133,7 +137,10 @@ impl Replication {
                 }
                 if last {
                     match roster.finish(&fields) {
-                        Some(roster) => cx.emit(ToReplica::Roster(Box::new((roster, signature)))),
+                        Some(roster) => {
+                            self.foreign_request.on_roster(&roster, cx);
+                            cx.emit(ToReplica::Roster(Box::new((roster, signature))))
+                        }
                         None => cx.stats.dropped.malformed += 1,
                     }
                     cx.streams().close(stream);
@@ -147,25 +154,32 @@ impl Replication {
             }
         }
     }
-}
 
-/// Sends a peer that is behind, or of another history, the views that it lacks.
-pub(crate) fn answer_catch_up(
-    stream: StreamId,
-    cluster: &Name,
-    (lineage, view): (Option<Lineage>, View),
-    cx: &mut Context<'_>,
-) {
-    if !cx.streams().serve_once(stream, FrameKind::Catch) || !cx.check_cluster(stream, cluster) {
-        return;
-    }
-    let peer = cx.transport().peer(stream);
-    if !peer.is_some_and(|peer| cx.may_ask(RateKey::Requests(peer.ip()))) {
-        return cx.streams().refuse(stream, Refusal::Full);
-    }
-    cx.send_keys_if_outdated(stream);
-    match cx.agreed.catch_up_frames(lineage, view) {
-        Some(frames) => cx.streams().send_encoded(stream, frames),
-        None => cx.streams().send(stream, &Frame::Refuse(Refusal::Instance)),
+    /// Sends a peer that is behind, or of another history, the views that it lacks.
+    pub(crate) fn answer_catch_up(
+        &mut self,
+        stream: StreamId,
+        cluster: &Name,
+        (lineage, view): (Option<Lineage>, View),
+        cx: &mut Context<'_>,
+    ) {
+        if !cx.streams().serve_once(stream, FrameKind::Catch) || !cx.check_cluster(stream, cluster)
+        {
+            return;
+        }
+        let peer = cx.transport().peer(stream);
+        if !peer.is_some_and(|peer| cx.may_ask(RateKey::Requests(peer.ip()))) {
+            return cx.streams().refuse(stream, Refusal::Full);
+        }
+        if let (Affiliation::ForeignUnsupported, Some(theirs)) =
+            (cx.transport().affiliation(stream), lineage)
+        {
+            return self.foreign_request.on_request(theirs, stream, cx);
+        }
+        cx.send_keys_if_outdated(stream);
+        match cx.agreed.catch_up_frames(lineage, view) {
+            Some(frames) => cx.streams().send_encoded(stream, frames),
+            None => cx.streams().send(stream, &Frame::Refuse(Refusal::Instance)),
+        }
     }
 }

@@ -219,3 +219,23 @@ fn a_removed_voter_does_not_hold_the_version_back() {
         has_version(cluster, 8)
     });
 }
+
+#[test]
+fn a_single_member_of_the_previous_release_keeps_its_cluster_until_it_can_merge() {
+    let (mut cluster, pids) = agreed_with(1, 3, Launch::numbered);
+    cluster.set_previous_release(true);
+    let single = cluster.launch(Launch::numbered(3));
+    cluster.run_for(secs(2));
+    cluster.join(single, &[cluster.launched(pids[0]).addr.to_string()]);
+    cluster.run_for(secs(20));
+    assert!(cluster.node(single).decides(cluster.clock(single)));
+    assert_eq!(
+        cluster
+            .node(pids[0])
+            .unsupported_peers(cluster.clock(pids[0]))
+            .len(),
+        1
+    );
+    cluster.set_downgrade(pids[0], true);
+    must(&mut cluster, secs(90), "it merges", Cluster::is_unanimous);
+}

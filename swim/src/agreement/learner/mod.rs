@@ -28,7 +28,7 @@ use crate::wire::LineageHash;
 pub(crate) use adoption::Adoption;
 pub(crate) use other_clusters::Encounter;
 pub(crate) use quorum::VoteStatus;
-pub(crate) use transfer::{RosterParts, decode_roster, encode_roster};
+pub(crate) use transfer::{RosterParts, decode_roster, encode_roster, roster_frames};
 pub(crate) use visible_state::state_with_verdict;
 
 #[derive(Debug, Default)]

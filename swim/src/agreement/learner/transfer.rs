@@ -132,7 +132,7 @@ fn cuts_frame(lineage: Lineage, first: View, cuts: Vec<Signed>) -> Wiped {
 }
 
 /// Splits a roster into frames that each stay within the size limit.
-fn roster_frames(roster: &Roster, signature: Option<Signature>) -> Vec<Wiped> {
+pub(crate) fn roster_frames(roster: &Roster, signature: Option<Signature>) -> Vec<Wiped> {
     let (removed, fields) = roster.parts();
     let mut parts: Vec<(Vec<RosterEntry>, Vec<Removal>)> = roster
         .entries()

@@ -70,9 +70,11 @@ impl Node {
         too_large.sort();
         let is_prepared = |name: &Name| match self.record(name) {
             _ if *name == cx.me.name => self.replica.is_prepared(),
+            // A profile that was sent separately is current only on the coordinator.
             Some(record) => self
                 .replica
                 .profile_of(record)
+                .filter(|_| record.tags.profile().is_some() || self.replica.is_leader(&cx))
                 .is_none_or(|of| of.is_prepared || of.protocol <= version.number),
             None => false,
         };

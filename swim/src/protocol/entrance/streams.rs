@@ -86,7 +86,7 @@ impl Entrance {
             Affiliation::Cluster(lineage_hash) => {
                 lineage_hash == ours || matches!(role, Role::LinkIn | Role::LinkOut)
             }
-            Affiliation::Foreign => false,
+            Affiliation::Foreign | Affiliation::ForeignUnsupported => false,
         };
         if let Frame::Meet(theirs) = frame {
             self.meetings
@@ -165,6 +165,7 @@ impl Entrance {
             self.note_unsupported(stream, None, common, cx);
         }
         let affiliation = match is_accepted {
+            false if is_too_old => Affiliation::ForeignUnsupported,
             false => Affiliation::Foreign,
             true if is_too_old => Affiliation::Unsupported(common),
             true => Affiliation::Cluster(ours.or(theirs)),

@@ -50,6 +50,8 @@ pub(crate) enum Affiliation {
     /// The peer has greeted with this protocol version, which is below that of the cluster.
     Unsupported(u8),
     Foreign,
+    /// Both of those.
+    ForeignUnsupported,
 }
 
 #[derive(Debug)]

@@ -192,3 +192,13 @@ fn a_failover_after_restarts_that_lower_the_lease_keeps_the_quorum() {
 fn a_coordinator_that_has_lost_its_lease_does_not_block_the_election() {
     run_unsteered(1533);
 }
+
+#[test]
+fn a_member_of_the_previous_release_reports_a_cluster_with_a_later_version() {
+    run(17);
+}
+
+#[test]
+fn a_former_coordinator_does_not_wait_for_members_that_have_confirmed_a_downgrade() {
+    run(326);
+}
