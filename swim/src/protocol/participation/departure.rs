@@ -142,6 +142,14 @@ impl Participation {
     pub(super) fn on_leave_timeout(&mut self, cx: &mut Context<'_>) {
         if let Some(farewell) = &mut self.departure.farewell {
             farewell.sent.clear();
+            // A voter may have missed the cut that replaced it. The ack shows the latest view.
+            let coordinator = cx
+                .agreed
+                .leader_name()
+                .filter(|name| farewell.acked.contains(name));
+            if let Some(name) = coordinator.filter(|_| cx.agreed.votes()) {
+                send_leave_message(&name, farewell.seq, cx);
+            }
             let deadline = match cx.now < farewell.patient_until {
                 true => farewell.patient_until,
                 false => farewell.until,

@@ -202,3 +202,8 @@ fn a_member_of_the_previous_release_reports_a_cluster_with_a_later_version() {
 fn a_former_coordinator_does_not_wait_for_members_that_have_confirmed_a_downgrade() {
     run(326);
 }
+
+#[test]
+fn a_retiring_voter_learns_that_it_was_replaced() {
+    run(369);
+}
