@@ -76,6 +76,7 @@ impl ActiveTerm<'_> {
             }
             Transition::Replaced(name, _)
             | Transition::Gone(name, _, Verdict::Left | Verdict::Up) => {
+                self.term.version.last_leave = Some(cx.now);
                 self.term.admitted.remove(name);
                 self.term.prospects.forget(name);
                 if self

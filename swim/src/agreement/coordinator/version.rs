@@ -5,7 +5,7 @@ use super::admission::UNKNOWN_MEMBER_WAIT;
 use crate::agreement::NodeState;
 use crate::base::{Time, limits};
 use crate::history::{Version, View};
-use crate::members::Name;
+use crate::members::{Name, Status};
 use crate::wire::Reply;
 
 #[derive(Debug, Default)]
@@ -16,6 +16,8 @@ pub(super) struct VersionReview {
     pub(super) checked: Option<(u64, View)>,
     /// When the wait for absent members ends.
     pub(super) until: Option<Time>,
+    /// When the last leave was committed in this term.
+    pub(super) last_leave: Option<Time>,
 }
 
 impl ActiveTerm<'_> {
@@ -72,6 +74,20 @@ impl ActiveTerm<'_> {
         let is_unknown = |name: &Name| cx.members.get(name.as_str()).is_none();
         review.until = Some(self.term.since + UNKNOWN_MEMBER_WAIT)
             .filter(|at| cx.now < *at && roster.absent().any(is_unknown));
+        // One that retires would be refused before it has finished its handover.
+        let has_older_left = || {
+            let left = cx
+                .members
+                .iter()
+                .map(|of| &of.statement)
+                .filter(|of| of.status == Status::Left);
+            left.map(|of| self.learner.profile_of(&of.record))
+                .any(|of| of.is_none_or(|of| of.protocol < number))
+        };
+        let exited = review.last_leave.unwrap_or(self.term.since) + cx.config.leave_timeout;
+        review.until = review
+            .until
+            .or((cx.now < exited && has_older_left()).then_some(exited));
         if review.until.is_some() || !self.learner.holding_back(number, cx).is_empty() {
             return None;
         }

@@ -207,3 +207,8 @@ fn a_former_coordinator_does_not_wait_for_members_that_have_confirmed_a_downgrad
 fn a_retiring_voter_learns_that_it_was_replaced() {
     run(369);
 }
+
+#[test]
+fn the_version_waits_for_the_handover_of_the_last_member_of_the_previous_release() {
+    run(1822);
+}
