@@ -89,6 +89,10 @@ impl Run {
                 self.allow_standstill();
             }
         }
+        // Nobody takes over the lock table, so a free lock waits for all earlier leases.
+        if self.able() == [at] && self.holders().is_empty() {
+            self.leadership.blocked_until = self.cluster.now() + self.longest_lease();
+        }
         self.cluster.leave(self.hosts[at].pid);
         self.await_exit(at, secs(3));
         self.start(at);
