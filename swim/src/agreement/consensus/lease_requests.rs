@@ -118,6 +118,9 @@ impl Consensus {
         now: Time,
     ) {
         self.leases.lock_leases.record(trailer.lock_expiry, now);
+        if self.wants_to_lead().is_none() {
+            return self.on_stranded_grant(from, lasts, now);
+        }
         // A voter of an unsupported release would forget the lock leases in a restart.
         if self.leading != Some(ballot) || !trailer.is_stored {
             return;
@@ -137,6 +140,18 @@ impl Consensus {
             }
         }
         self.repeat = self.repeat.filter(|_| self.silent().next().is_some());
+    }
+
+    /// This voter has yielded to a rival while grants were on their way. If those bind a majority,
+    /// nobody else can be elected, so it campaigns again.
+    fn on_stranded_grant(&mut self, from: VoterNumber, lasts: Duration, now: Time) {
+        let election = self.round_trips[from.place()].unwrap_or_default() * 2;
+        self.stranded[from.place()] = now + lasts.saturating_sub(election);
+        let bound = self.stranded.iter().filter(|until| now < **until).count();
+        if bound as u64 > self.facts.voters / 2 {
+            self.stranded = Default::default();
+            self.campaign(now);
+        }
     }
 
     pub(crate) fn last_grant_of(&self, voter: VoterNumber) -> Time {

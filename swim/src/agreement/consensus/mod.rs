@@ -91,6 +91,8 @@ pub(crate) struct Consensus {
     round_trips: [Option<Duration>; limits::VOTERS],
     /// When each voter's last grant arrived.
     last_grants: [Time; limits::VOTERS],
+    /// Until when each voter is bound by a grant to a ballot that this voter has given up.
+    stranded: [Time; limits::VOTERS],
     /// The save of the last change of the bound, and the bound that is durable until then.
     bound_save: (u64, Duration),
     /// This voter's ballot, while it is the elected leader.
@@ -195,6 +197,7 @@ impl Consensus {
             sessions: Default::default(),
             round_trips: Default::default(),
             last_grants: [now; limits::VOTERS],
+            stranded: Default::default(),
             bound_save: (0, bound),
             leading: None,
             // Delay the first election, so that an existing leader can make itself known.

@@ -341,3 +341,8 @@ fn an_accuser_whose_link_has_just_become_slow_gets_nobody_marked() {
 fn slow_links_do_no_harm() {
     seeds(2_000..2_010).into_iter().for_each(run);
 }
+
+#[test]
+fn grants_to_a_candidate_that_has_yielded_do_not_block_the_election() {
+    run(1690);
+}
