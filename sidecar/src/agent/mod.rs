@@ -275,14 +275,29 @@ fn fill_random(bytes: &mut [u8]) -> io::Result<()> {
 
 /// Loads this member's persistent state, and opens its store if it has one. `default_dirs` are the
 /// default directories, used if `data_dir` is not set.
+/// The member keeps its stored name if its host name has only gained or lost the domain.
 pub(crate) fn open_storage(
-    settings: &Settings,
+    settings: &mut Settings,
     default_dirs: Option<[PathBuf; 2]>,
 ) -> Result<(PersistentState, Option<Store>), MemoryError> {
-    let (cluster, name) = (&settings.cluster, &settings.name);
-    let opened = match (&settings.data_dir, default_dirs) {
-        (Some(dir), _) => Some(Store::open(dir, cluster, name)?),
-        (None, Some(default_dirs)) => Store::open_default(&default_dirs, cluster, name)?,
+    let data_dir = settings.data_dir.clone();
+    let mut open = |dir: &std::path::Path| {
+        let opened = Store::open(dir, &settings.cluster, &settings.name);
+        if let Err(MemoryError::OfAnother {
+            what: "member",
+            found,
+            ..
+        }) = &opened
+            && let Some(stored) = settings.earlier_host_name(found)
+        {
+            settings.name = stored;
+            return Store::open(dir, &settings.cluster, &settings.name);
+        }
+        opened
+    };
+    let opened = match (data_dir, default_dirs) {
+        (Some(dir), _) => Some(open(&dir)?),
+        (None, Some(default_dirs)) => Store::open_default(&default_dirs, open)?,
         (None, None) => None,
     };
     let (store, mut memory) = match opened {

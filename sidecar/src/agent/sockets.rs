@@ -430,15 +430,19 @@ pub(crate) fn own_addresses() -> Vec<IpAddr> {
     own_interfaces().into_iter().map(|(_, ip)| ip).collect()
 }
 
-/// The same, each with the name of its interface. Addresses on loopback or without a subnet come
-/// last, because they often float between hosts.
+/// The same, each with the name of its interface. Addresses that are on loopback, are deprecated or
+/// have no subnet come last, because they often float between hosts.
 pub(crate) fn own_interfaces() -> Vec<(String, IpAddr)> {
     let Ok(interfaces) = getifaddrs() else {
         return Vec::new();
     };
     let up = interfaces.filter(|interface| interface.flags.contains(InterfaceFlags::IFF_UP));
     let mut up: Vec<_> = up.collect();
+    let deprecated = deprecated_addresses(
+        &std::fs::read_to_string("/proc/thread-self/net/if_inet6").unwrap_or_default(),
+    );
     up.sort_by_key(|of| {
+        let addr = of.address.as_ref().and_then(socket_addr);
         let mask = of
             .netmask
             .as_ref()
@@ -447,12 +451,24 @@ pub(crate) fn own_interfaces() -> Vec<(String, IpAddr)> {
         let full: [IpAddr; 2] = [Ipv4Addr::BROADCAST.into(), Ipv6Addr::from(u128::MAX).into()];
         (
             of.flags.contains(InterfaceFlags::IFF_LOOPBACK),
+            addr.is_some_and(|addr| deprecated.contains(&addr.ip())),
             mask.is_some_and(|mask| full.contains(&mask)),
         )
     });
     up.into_iter()
         .filter_map(|of| Some((of.interface_name, socket_addr(of.address.as_ref()?)?.ip())))
         .collect()
+}
+
+/// The IPv6 addresses that are no source of new connections. In the kernel's table, the address is
+/// the first column and its flags are the fifth.
+fn deprecated_addresses(table: &str) -> Vec<IpAddr> {
+    const IFA_F_DEPRECATED: u128 = 0x20;
+    let parse = |line: &str| {
+        let column = |at| u128::from_str_radix(line.split_whitespace().nth(at)?, 16).ok();
+        (column(4)? & IFA_F_DEPRECATED != 0).then_some(Ipv6Addr::from(column(0)?).into())
+    };
+    table.lines().filter_map(parse).collect()
 }
 
 /// Whether a socket that is bound to `bound` can send to IPv4 addresses, and to IPv6 addresses.
@@ -483,4 +499,14 @@ pub(crate) fn route_to(to: SocketAddr) -> io::Result<IpAddr> {
     let socket = UdpSocket::bind((any, 0))?;
     socket.connect(to)?;
     Ok(socket.local_addr()?.ip().to_canonical())
+}
+
+#[test]
+fn a_floating_ipv6_address_is_recognized_as_deprecated() {
+    let table = "fd000000000000000000000000000100 02 40 00 20     eth0\n\
+                 fd000000000000000000000000000001 02 40 00 80     eth0\n";
+    assert_eq!(
+        deprecated_addresses(table),
+        ["fd00::100".parse::<IpAddr>().unwrap()]
+    );
 }

@@ -153,7 +153,7 @@ async fn run_instance(
             agent::load_keys(&settings, &clock).await?,
         ))
     };
-    let Some(((sockets, identity, (key_manager, ring)), missed)) =
+    let Some(((sockets, mut identity, (key_manager, ring)), missed)) =
         unless_stopped(step, &signals).await?
     else {
         tracing::info!("ended-before-start");
@@ -175,7 +175,7 @@ async fn run_instance(
     let (memory, store) = {
         let _slow =
             report::warn_if_slow("the data directory is not responding; its disk may be hung");
-        agent::open_storage(&settings, default_dirs.flatten()).map_err(AgentError::from)?
+        agent::open_storage(&mut settings, default_dirs.flatten()).map_err(AgentError::from)?
     };
     for doubt in settings.doubts() {
         tracing::warn!(doubt, "doubtful-settings");
@@ -184,6 +184,7 @@ async fn run_instance(
     let http = open_http(&settings)?;
     let discovery = discovery::Sockets::bind(&settings)?;
     let seed = agent::generate_seed().map_err(system("generate random numbers"))?;
+    identity.name = settings.name.clone();
     let origin = identity.instance.0;
     let node = Node::with_settings(settings.protocol(), identity, memory, seed, clock.now());
     let mut node = node.map_err(AgentError::from)?;

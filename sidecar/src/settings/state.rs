@@ -32,6 +32,25 @@ fn folder(given: impl Fn(&str) -> Option<OsString>, is_root: bool) -> Option<Pat
     Some(of_user?.join("muster"))
 }
 
+impl super::Settings {
+    /// The stored name, if this member is named after its host and the two differ only in that one
+    /// has a domain.
+    pub(crate) fn earlier_host_name(&self, stored: &str) -> Option<Name> {
+        let host = self
+            .default_name
+            .as_ref()
+            .filter(|host| **host == self.name)?;
+        Name::new(stored)
+            .ok()
+            .filter(|_| differ_by_domain(host.as_str(), stored))
+    }
+}
+
+fn differ_by_domain(one: &str, other: &str) -> bool {
+    let extends = |long: &str, short| long.split_once('.').is_some_and(|(host, _)| host == short);
+    extends(one, other) || extends(other, one)
+}
+
 fn places(folder: &Path, member: &Name) -> [PathBuf; 2] {
     let own = format!("data-{}", member.as_str().replace('/', "_"));
     [folder.join("data"), folder.join(own)]
@@ -40,6 +59,12 @@ fn places(folder: &Path, member: &Name) -> [PathBuf; 2] {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_host_name_may_only_gain_or_lose_its_domain() {
+        assert!(differ_by_domain("db3", "db3.example.org") && differ_by_domain("db3.lan", "db3"));
+        assert!(!differ_by_domain("db3.east", "db3.west") && !differ_by_domain("db3", "db30.lan"));
+    }
 
     #[test]
     fn state_directory_follows_systemd_root_and_xdg() {

@@ -31,4 +31,4 @@ pub use signatures::VoterKey;
 #[cfg(test)]
 pub(crate) use signatures::key_of;
 pub(crate) use signatures::{MessageId, Signature, SignedHash};
-pub(crate) use state::{AgreedTiming, ShortName, StateUpdate, Version};
+pub(crate) use state::{AgreedTiming, ReservedSlots, ShortName, StateUpdate, Version};

@@ -229,6 +229,7 @@ impl Roster {
     /// Sets the timing without a cut, in a roster that begins a generation.
     pub(crate) fn restart_with(&mut self, timing: AgreedTiming) {
         (self.state.timing, self.state.silent_voters) = (Some(timing), 0);
+        self.state.reserved_slots = Default::default();
         if !self.state.version.has_fields() {
             self.write_notes();
         }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::base::config::Timing;
-use crate::base::{Field, Fields, limits};
+use crate::base::{Field, Fields, VoterId, limits};
 use crate::members::Name;
 
 // The fields of cuts and rosters.
@@ -17,9 +17,10 @@ const SILENT_VOTERS: Field<u64> = Field::new(3);
 const DISMISSED: Field<Name> = Field::new(4);
 /// Only in a roster: a bit for each of its removals.
 pub(super) const DISMISSALS: Field<Vec<u8>> = Field::new(5);
+const RESERVED_SLOTS: Field<ReservedSlots> = Field::new(6);
 
 /// The fields from this number on belong to later releases.
-const FIRST_UNKNOWN: u8 = 6;
+const FIRST_UNKNOWN: u8 = 7;
 
 /// The room that the known fields leave in a roster.
 const UNKNOWN_BYTES: usize = limits::FIELDS_BYTES - 256;
@@ -65,6 +66,9 @@ pub(crate) struct AgreedTiming {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct ShortName(pub(super) u64);
 
+/// The voters whose slots are restored after a sole voter has stood in for them.
+pub(crate) type ReservedSlots = [Option<(ShortName, VoterId)>; 2];
+
 impl ShortName {
     pub(crate) fn of(name: &Name) -> ShortName {
         ShortName(xxh3_64(name.as_str().as_bytes()) >> 24 | 1)
@@ -79,6 +83,7 @@ pub(crate) struct AgreedState {
     /// A bit for the position of each voter that is alive, but whose grants do not reach the
     /// coordinator. A new term or configuration clears them.
     pub(crate) silent_voters: u64,
+    pub(crate) reserved_slots: ReservedSlots,
     pub(super) unknown: Fields,
 }
 
@@ -92,6 +97,7 @@ impl AgreedState {
             .filter(|of| of.bound <= limits::LOCK_LEASE);
         self.timing = timing.or(self.timing);
         self.silent_voters = fields.get(SILENT_VOTERS).unwrap_or(self.silent_voters);
+        self.reserved_slots = fields.get(RESERVED_SLOTS).unwrap_or(self.reserved_slots);
         for (number, bytes) in fields.iter().filter(|of| of.0 >= FIRST_UNKNOWN) {
             let next = self
                 .unknown
@@ -108,6 +114,10 @@ impl AgreedState {
             .with(VERSION, Some(&self.version))
             .with(TIMING, self.timing.as_ref())
             .with(SILENT_VOTERS, Some(&self.silent_voters))
+            .with(
+                RESERVED_SLOTS,
+                Some(&self.reserved_slots).filter(|of| **of != ReservedSlots::default()),
+            )
     }
 }
 
@@ -117,6 +127,7 @@ pub(crate) struct StateUpdate {
     pub(crate) version: Option<Version>,
     pub(crate) timing: Option<AgreedTiming>,
     pub(crate) silent_voters: Option<u64>,
+    pub(crate) reserved_slots: Option<ReservedSlots>,
     /// An operator has removed this member, so it is not expected back.
     pub(crate) dismissed: Option<Name>,
 }
@@ -128,6 +139,7 @@ impl StateUpdate {
             .with(TIMING, self.timing.as_ref())
             .with(SILENT_VOTERS, self.silent_voters.as_ref())
             .with(DISMISSED, self.dismissed.as_ref())
+            .with(RESERVED_SLOTS, self.reserved_slots.as_ref())
     }
 }
 

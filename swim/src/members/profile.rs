@@ -21,6 +21,8 @@ pub(crate) struct Profile {
     /// The epoch of a history that the member has left. Its present one must pass that.
     pub(crate) abandoned_epoch: Option<Epoch>,
     pub(crate) intent: Intent,
+    /// Its `voters` setting.
+    pub(crate) voters: u8,
 }
 
 /// The part that a member means to play, which its voter id alone does not show.
@@ -42,6 +44,7 @@ impl Profile {
             version_limit: (settings.protocol as u8)
                 .clamp(limits::OLDEST_PROTOCOL, settings.release),
             is_prepared: false,
+            voters: settings.voters as u8,
             timing,
             longest_lock_lease_ms: timing.longest_lease().as_millis() as u32,
             abandoned_epoch: None,

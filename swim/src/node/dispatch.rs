@@ -51,13 +51,19 @@ impl Node {
             &mut self.agenda,
             local,
         );
-        let version = |of: &Replica| (of.wire_version(), of.is_prepared());
-        let before = version(&self.replica);
+        let published = |of: &Replica| {
+            (
+                of.wire_version(),
+                of.is_prepared(),
+                of.coordinator().abandoned_epoch(),
+            )
+        };
+        let before = published(&self.replica);
         let result = act(&mut self.replica, cx);
         while let Some(output) = self.agenda.next_output() {
             self.route(output);
         }
-        if version(&self.replica) != before {
+        if published(&self.replica) != before {
             self.queue(ToMembership::RefreshProfile);
         }
         result

@@ -25,11 +25,12 @@ impl Profile {
             .map_or_else(String::new, |epoch| epoch.to_string());
         let intent = self.intent as u8;
         let text = format!("{protocol},{tolerance},{bound},{epoch},{grace},{lease},{intent}");
-        match self.version_limit != protocol || self.is_prepared {
+        match self.version_limit != protocol || self.is_prepared || self.voters > 0 {
             true => format!(
-                "{text},{},{}",
+                "{text},{},{},{}",
                 self.version_limit,
-                u8::from(self.is_prepared)
+                u8::from(self.is_prepared),
+                self.voters
             ),
             false => text,
         }
@@ -49,6 +50,7 @@ impl Profile {
             intent: *intents.get(next()? as usize)?,
             version_limit: next().map_or(protocol, |limit| limit as u8),
             is_prepared: next() == Some(1),
+            voters: next().unwrap_or(0) as u8,
         };
         (profile.text() == text).then_some(profile)
     }

@@ -63,7 +63,7 @@ pub(crate) enum ToMembership {
     NotifyLaterInstance(Name, Instance),
     /// An operator has removed this member, so it is no longer expected back.
     Dismiss(Name),
-    /// The cluster version has changed, or the progress of a downgrade.
+    /// The cluster version has changed, or a part of the profile that the replica keeps.
     RefreshProfile,
     /// Publish this voter id, unless this member is leaving already.
     SetVoter(VoterId),

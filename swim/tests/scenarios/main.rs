@@ -40,6 +40,7 @@ mod releases;
 mod replay;
 mod services;
 mod shards;
+mod shared_trouble;
 mod simulated_faults;
 mod slow_links;
 mod storage;

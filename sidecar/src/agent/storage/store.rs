@@ -104,8 +104,7 @@ impl Store {
     /// `None`: the agent then runs without storage.
     pub(crate) fn open_default(
         default_dirs: &[PathBuf; 2],
-        cluster: &Name,
-        member: &Name,
+        mut open: impl FnMut(&Path) -> Result<(Store, PersistentState), MemoryError>,
     ) -> Result<Option<(Store, PersistentState)>, MemoryError> {
         let [first, second] = default_dirs;
         let belongs_to_another = |error: &MemoryError| {
@@ -114,9 +113,9 @@ impl Store {
                 MemoryError::InUse { .. } | MemoryError::OfAnother { .. }
             )
         };
-        let mut opened = Store::open(first, cluster, member);
+        let mut opened = open(first);
         if opened.as_ref().is_err_and(belongs_to_another) {
-            opened = Store::open(second, cluster, member);
+            opened = open(second);
         }
         match opened {
             Err(error @ (MemoryError::System { .. } | MemoryError::NotADirectory { .. })) => {

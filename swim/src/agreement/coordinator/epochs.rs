@@ -112,6 +112,13 @@ impl Coordinator {
         learner.roster().is_some() && self.epochs.abandoned.is_some_and(is_ahead)
     }
 
+    /// A cluster that this one has replaced by a recovery has used the epoch `theirs`.
+    pub(crate) fn note_foreign_epoch(&mut self, theirs: Epoch, ours: Epoch) {
+        if theirs >= ours {
+            self.epochs.abandoned = self.epochs.abandoned.max(Some(theirs));
+        }
+    }
+
     pub(crate) fn abandoned_epoch(&self) -> Option<Epoch> {
         self.epochs.abandoned
     }

@@ -9,6 +9,8 @@ mod history_check;
 mod link;
 mod next_cut;
 mod reports;
+mod reserved_slots;
+mod roll_call;
 mod silent_voters;
 mod term;
 mod timing;
@@ -24,6 +26,7 @@ use self::arbitration::{Arbitration, Ruling};
 use self::epochs::Epochs;
 use self::flapping::Flapping;
 use self::history_check::Prospects;
+use self::roll_call::RollCall;
 use self::term::all_names;
 use self::timing::TimingReview;
 use self::version::VersionReview;
@@ -102,6 +105,7 @@ struct Term {
     /// When each member was admitted during this term.
     admitted: BTreeMap<Name, Time>,
     prospects: Prospects,
+    roll_call: RollCall,
     flapping: Flapping,
     /// When each voter stopped gracefully during this term.
     stopped: BTreeMap<Name, Time>,
@@ -289,6 +293,7 @@ impl Coordinator {
             rulings: VecDeque::new(),
             admitted: BTreeMap::new(),
             prospects: Prospects::default(),
+            roll_call: RollCall::default(),
             flapping: Flapping::default(),
             stopped: BTreeMap::new(),
             few_since: None,

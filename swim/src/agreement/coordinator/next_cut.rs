@@ -61,20 +61,22 @@ impl ActiveTerm<'_> {
             timing: self.next_timing(&changes, voter, cx),
             silent_voters: self.next_silent_voters(voter, cx),
             dismissed: self.term.dismissed.pop_first(),
+            reserved_slots: None,
         };
         let cut = roster.cut_of(changes, &update);
         if cut != Cut::default() {
             return Some(cut);
         }
         let voters = self.next_voters(voter, cx)?;
-        let downgrade = StateUpdate {
+        let update = StateUpdate {
+            reserved_slots: self.next_reserved_slots(&voters, cx),
             version: self.term.version.requested.take(),
             ..StateUpdate::default()
         };
         Some(Cut {
             leader: self.successor_as_leader(&voters, cx),
             voters: Some(voters),
-            ..roster.cut_of(Vec::new(), &downgrade)
+            ..roster.cut_of(Vec::new(), &update)
         })
     }
 

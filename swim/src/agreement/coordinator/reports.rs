@@ -90,6 +90,10 @@ impl ActiveTerm<'_> {
         cx.set_timer(Timer::Govern, cx.now);
     }
 
+    pub(crate) fn handle_lateness(&mut self, late: std::time::Duration) {
+        self.term.arbitration.postpone_inquiries(late);
+    }
+
     /// Handles a refutation: a member has incremented its incarnation.
     pub(crate) fn note_refutation(&mut self, name: &Name, cx: &mut RoleContext<'_>) {
         self.term.arbitration.on_refutation(name, cx.now);

@@ -9,7 +9,7 @@ use super::voter_choice::{
 };
 use super::{ActiveTerm, Term};
 use crate::agreement::{LocalVoter, NodeState, Output, RoleContext, Timer};
-use crate::base::{Lifecycle, Time};
+use crate::base::{Lifecycle, Time, limits};
 use crate::history::{Leader, RosterEntry, Verdict, View, Voter, VoterId, Voters};
 use crate::members::{Intent, Name, Record, Status};
 use crate::wire::{LineageHash, ViewHeader};
@@ -67,23 +67,30 @@ impl Term {
 }
 
 impl ActiveTerm<'_> {
-    /// The desired number of voters, given the present members and the absent voters.
+    /// The desired number of voters, given the present members and the absent voters. It is the
+    /// highest that the settings of any of them call for.
     fn voters_target(&mut self, candidates: &[Candidate], cx: &NodeState<'_>) -> usize {
         let is_live = |candidate: &&Candidate| candidate.presence != Presence::Gone;
         let live = candidates.iter().filter(is_live).count();
-        let target = match cx.config.voters {
-            // Deaths alone never leave fewer than three slots.
-            0 => suitable_voters(live.max(candidates.len().min(3))),
-            fixed => fixed,
-        };
+        let settings: Vec<usize> = candidates
+            .iter()
+            .filter_map(|of| self.voters_setting(&of.voter.name, cx))
+            .chain([cx.config.voters])
+            .collect();
+        let (fixed, is_automatic) = (
+            settings.iter().copied().max().unwrap_or(0),
+            settings.contains(&0),
+        );
+        // Deaths alone never leave fewer than three slots.
+        let automatic = suitable_voters(live.max(candidates.len().min(3)));
         let roster = self.learner.roster();
         let voters = roster.map_or(0, |roster| roster.head.voters.voters.len());
         let tolerance = |slots: usize| live.min(slots).checked_sub(slots / 2 + 1);
-        let spread = |slots| match cx.config.voters {
-            0 => without_zone_majority(slots, candidates),
-            _ => slots,
+        let spread = |slots| match is_automatic {
+            true => without_zone_majority(slots, candidates).max(fixed),
+            false => slots,
         };
-        let target = spread(target);
+        let target = spread(if is_automatic { automatic } else { fixed });
         if voters <= target || tolerance(voters) < tolerance(target) || spread(voters) < voters {
             self.term.surplus_since = None;
             return target;
@@ -94,6 +101,15 @@ impl ActiveTerm<'_> {
         } else {
             target
         }
+    }
+
+    /// Release 0.5 does not publish it.
+    fn voters_setting(&self, name: &Name, cx: &NodeState<'_>) -> Option<usize> {
+        let profile = self
+            .learner
+            .profile_of(&cx.members.get(name.as_str())?.statement.record)?;
+        (profile.protocol > limits::OLDEST_PROTOCOL)
+            .then(|| usize::from(profile.voters).min(limits::VOTERS))
     }
 
     /// The next configuration, if one is due: the voters change, another voter takes the lead, or
@@ -125,17 +141,27 @@ impl ActiveTerm<'_> {
         // committed only now, while they still vote.
         let absent = if few { Vec::new() } else { absent };
         candidates.extend(absent);
-        let next = choose_voters(self.voters_target(&candidates, cx), candidates);
+        candidates.extend(self.restored_slot(&candidates, cx));
+        let mut next = choose_voters(self.voters_target(&candidates, cx), candidates);
         if !long && self.awaits_prospects(&next, &present.voters, cx) {
             return None;
         }
-        let mut old: Vec<&Voter> = present.voters.iter().collect();
-        let mut new: Vec<&Voter> = next.iter().collect();
-        old.sort();
-        new.sort();
+        let is_same =
+            next.len() == present.voters.len() && next.iter().all(|of| present.voters.contains(of));
+        if !is_same && !next.is_empty() && !self.term.roll_call.has_majority(&next, cx) {
+            if !long {
+                self.term.voters_checked = VotersChecked {
+                    with: Some(choice),
+                    until: Some(cx.now + PROBE_INTERVAL),
+                };
+                return None;
+            }
+            next.clear();
+        }
+        self.term.roll_call = Default::default();
         let successor = next.last().filter(|last| last.name != cx.me.name);
         let successor = successor.filter(|_| self.gives_up_the_lead(cx));
-        let changes = !next.is_empty() && (old != new || successor.is_some());
+        let changes = !next.is_empty() && (!is_same || successor.is_some());
         if let Some(successor) = successor {
             self.resign(&successor.name, cx);
         }
@@ -217,7 +243,8 @@ impl ActiveTerm<'_> {
             .filter(|_| theirs.lineage == self.learner.lineage_hash());
         let is_behind =
             roster.is_some_and(|of| theirs.view < of.head.base && of.entry(from).is_some());
-        if !is_behind && self.term.prospects.observe(from, theirs.lineage) {
+        let has_answered = roster.is_some() && self.term.roll_call.on_heard(from, cx.now);
+        if !is_behind && self.term.prospects.observe(from, theirs.lineage) || has_answered {
             self.term.voters_checked = VotersChecked::default();
             self.term.review.extend(Name::new(from));
             cx.set_timer(Timer::Govern, cx.now);
@@ -362,7 +389,7 @@ impl ActiveTerm<'_> {
 
     /// Whether an absent voter may return with its storage. One that returns without it, or leaves
     /// permanently, loses its slot.
-    fn may_return(&self, voter: &Voter, cx: &NodeState<'_>) -> bool {
+    pub(super) fn may_return(&self, voter: &Voter, cx: &NodeState<'_>) -> bool {
         let Some(held) = cx.members.get(voter.name.as_str()) else {
             return true;
         };

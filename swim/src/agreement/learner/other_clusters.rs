@@ -125,10 +125,13 @@ impl Learner {
             theirs if theirs.family == ours.family => (theirs > ours, met.has_quorum),
             _ => (met.is_asked, !met.is_deserted && !self.is_deserted(cx)),
         };
-        if may_merge {
+        // The roster of a cluster that this one has replaced shows its epoch.
+        let is_replaced = met.lineage.family == ours.family && met.lineage < ours;
+        if may_merge || is_replaced && met.has_quorum {
             self.others.pending = Some(met);
             self.catch_up(met.addr, Duration::ZERO, cx);
-        } else if is_conflict {
+        }
+        if !may_merge && is_conflict {
             self.report_conflict(met.lineage, met.addr, cx.now);
         }
     }

@@ -190,6 +190,7 @@ impl Replica {
     /// other members.
     pub(crate) fn handle_lateness(&mut self, late: Duration, cx: &mut RoleContext<'_>) {
         self.voter.postpone_saves(late);
+        self.in_term(|term| term.handle_lateness(late));
         self.learner.postpone_quorum(late);
         cx.agenda.timers.catch_up(cx.around.now);
     }

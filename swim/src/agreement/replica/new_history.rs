@@ -25,7 +25,15 @@ impl Replica {
         signature: Option<Signature>,
         cx: &mut RoleContext<'_>,
     ) {
-        if self.lineage() != Some(theirs.head.lineage) && !self.voter.may_return_to(&theirs) {
+        let their = theirs.head.lineage;
+        if self
+            .lineage()
+            .is_some_and(|our| our.family == their.family && their < our)
+        {
+            self.coordinator
+                .note_foreign_epoch(theirs.epoch(), self.learner.epoch());
+        }
+        if self.lineage() != Some(their) && !self.voter.may_return_to(&theirs) {
             return;
         }
         match self

@@ -214,9 +214,17 @@ impl Cluster {
                     let late = members.position(|member| member.me.name == voter);
                     self.set_instance(late.expect("one of the three"), instance.next());
                 }
+                // Only the header of the answer matters.
+                Output::Ping { name } => {
+                    let other = NAMES.iter().position(|of| *of == name.as_str());
+                    self.send(
+                        other.expect("one of the three"),
+                        addr(of),
+                        CoordinatorMessage::View,
+                    );
+                }
                 Output::Send { .. }
                 | Output::Dismissed(_)
-                | Output::Ping { .. }
                 | Output::Save { .. }
                 | Output::Answered { .. }
                 | Output::Probe { .. }

@@ -224,12 +224,33 @@ impl Detection {
     }
 
     /// This node ran late. What it failed to hear meanwhile counts against nobody (Lifeguard,
-    /// section IV-A).
+    /// section IV-A): a brief delay extends its rounds, and a long one discards them.
     pub(crate) fn handle_lateness(&mut self, late: Duration, cx: &mut Context<'_>) {
-        self.doubt_self(1, cx);
-        for seq in self.probes.void() {
-            cx.stats.probes_void += 1;
-            self.clean_up_round(seq, cx);
+        let is_brief = cx.config.parts.verdicts && late < cx.config.probe_timeout_max * 2;
+        // The rounds make up for the delay, so the timeouts grow only in proportion to it.
+        if !is_brief || late >= self.health.stretch(cx.config.probe_timeout_max / 5) {
+            self.doubt_self(1, cx);
+        }
+        for (seq, lost) in self.probes.lose(late) {
+            match self
+                .timers
+                .due(&Timer::Round(seq))
+                .filter(|_| is_brief && lost < cx.config.stall_timeout)
+            {
+                // An ack may be waiting in the socket, or may have been dropped there.
+                Some(due) => {
+                    self.ping_again(seq, cx);
+                    self.timers.set(
+                        Timer::Round(seq),
+                        (due + late).max(cx.now + cx.config.probe_timeout_min),
+                    );
+                }
+                None => {
+                    cx.stats.probes_void += 1;
+                    self.probes.end(seq);
+                    self.clean_up_round(seq, cx);
+                }
+            }
         }
         self.unanswered.clear();
         self.expected.postpone(late);

@@ -72,6 +72,8 @@ pub(crate) struct Round {
     /// The ring, if the ping is a heartbeat.
     pub(crate) ring: Option<u8>,
     pub(crate) sent: Time,
+    /// The time since then in which this node did not run.
+    pub(crate) lost: Duration,
     pub(crate) stage: Stage,
     pub(crate) stream: StreamProbe,
     /// Whether the ping caused an ICMP "port unreachable" error.
@@ -121,6 +123,7 @@ impl Round {
             purpose,
             ring: None,
             sent: now,
+            lost: Duration::ZERO,
             stage: Stage::Direct,
             stream: StreamProbe::Untried,
             port_refused: false,
@@ -165,7 +168,7 @@ impl Round {
     /// firewall does that briefly while it is being reloaded.
     pub(crate) fn should_ping_again(&self, now: Time) -> bool {
         let refused = self.port_refused || self.stream == StreamProbe::Refused;
-        refused && !self.ended && now.since(self.sent) < REFUSED
+        refused && !self.ended && now.since(self.sent) < REFUSED + self.lost
     }
 
     /// Classifies the failure of the round (design: Watching).
@@ -371,7 +374,19 @@ impl Probes {
         Some(round)
     }
 
-    /// Discards all rounds, because this node ran late and their results cannot be trusted.
+    /// This node ran late. Returns each round's number, and the time that it has lost in all.
+    pub(crate) fn lose(&mut self, late: Duration) -> Vec<(u32, Duration)> {
+        self.rounds
+            .values_mut()
+            .for_each(|round| round.lost += late);
+        self.rounds
+            .iter()
+            .map(|(seq, round)| (*seq, round.lost))
+            .collect()
+    }
+
+    /// Discards all rounds.
+    #[cfg(test)]
     pub(crate) fn void(&mut self) -> Vec<u32> {
         self.by_target.clear();
         self.as_witness.clear();

@@ -182,7 +182,7 @@ impl Detection {
         if round.is_patient && round.stream != StreamProbe::Accepted {
             wait = wait.max(cx.config.slowest_answer());
         }
-        let deadline = round.sent + wait;
+        let deadline = round.sent + round.lost + wait;
         if deadline <= cx.now || round.silence() == ProbeFailure::Refused {
             return self.fail_round(seq, None, cx);
         }
@@ -428,10 +428,12 @@ impl Detection {
         if let Some(pinged) = pinged {
             self.contacts
                 .note_answered(round.target.as_str(), cx.members.rings(), cx.now);
-            cx.emit(ToMembership::RoundTrip(
-                round.target.clone(),
-                cx.now.since(pinged),
-            ));
+            if round.lost.is_zero() {
+                cx.emit(ToMembership::RoundTrip(
+                    round.target.clone(),
+                    cx.now.since(pinged),
+                ));
+            }
         } else {
             notify_suspect(round, cx);
         }

@@ -47,8 +47,10 @@ impl Detection {
     }
 
     fn ping_interval(&self, subject: &Name, cx: &Context<'_>) -> Duration {
-        let usual = self.health.stretch(cx.config.probe_timeout_max);
-        self.probe_timeout(subject, cx).min(usual) / PINGS
+        // The coordinator does not wait longer for a witness with poor local health.
+        self.probe_timeout(subject, cx)
+            .min(cx.config.probe_timeout_max)
+            / PINGS
     }
 
     /// Sends the next ping, or ends the round after the last one.

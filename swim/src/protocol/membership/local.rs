@@ -67,6 +67,7 @@ impl Membership {
         if self.stays(cx) && self.me.tags != tags {
             self.me.tags = tags;
             self.publish_urgently(cx);
+            notify_coordinator(&self.me.name, cx);
         }
     }
 

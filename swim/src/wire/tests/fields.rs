@@ -28,7 +28,7 @@ pub(super) fn greeting(protocol: u8) -> Frame {
 }
 
 fn record(tags: &Tags) -> Record {
-    let profile = Profile::parse("8,2000,6100,9,1000,2400,1,7,1");
+    let profile = Profile::parse("8,2000,6100,9,1000,2400,1,7,1,3");
     let summary = Summary::try_from("0123456789abcdefpw").ok();
     Record {
         tags: tags
@@ -61,6 +61,7 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
             kept_for: [Some(ShortName::of(&name("n3"))), None, None],
         }),
         silent_voters: Some(1),
+        reserved_slots: Some([Some((ShortName::of(&name("n3")), VoterId(3))), None]),
         dismissed: Some(name("n2")),
     };
     let instance = Instance(5);
@@ -130,7 +131,7 @@ fn at_version_7_the_fields_of_a_record_travel_as_tags() {
     let sent = record.at_version(7, Status::Alive);
     assert!(sent.tags.fields().is_none());
     assert!(sent.tags.iter().eq([
-        ("muster.protocol", "8,2000,6100,9,1000,2400,1,7,1"),
+        ("muster.protocol", "8,2000,6100,9,1000,2400,1,7,1,3"),
         ("muster.services", "0123456789abcdefpw")
     ]));
     assert_eq!(

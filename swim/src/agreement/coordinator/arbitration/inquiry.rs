@@ -390,6 +390,15 @@ impl Arbitration {
         self.finish(now);
     }
 
+    /// The coordinator ran late, so the witnesses' answers may be unread.
+    pub(crate) fn postpone_inquiries(&mut self, late: Duration) {
+        for case in self.cases.values_mut() {
+            if let Stage::Inquiry { until, .. } = &mut case.stage {
+                *until += late;
+            }
+        }
+    }
+
     /// The initial stage of an inquiry, before the caller has chosen witnesses.
     pub(super) fn first_inquiry(&self, now: Time) -> Stage {
         Stage::Inquiry {

@@ -174,6 +174,29 @@ impl Run {
         self.run(self.longest_lease());
     }
 
+    /// Any set of agents is restarted together, just after a host has failed. That can leave no
+    /// majority for longer than a lease, but the quorum must return.
+    pub(super) fn restart_together_after_a_failure(&mut self) {
+        if self.able().len() < 3 {
+            return;
+        }
+        let dead = *self.dice.pick(&self.running());
+        self.power_off(dead);
+        let pause = self.dice.duration(&(ms(0)..secs(4)));
+        self.run(pause);
+        let all = self.running();
+        let count = self.dice.number(2..all.len() + 1);
+        let hosts = self.dice.sample(&all, count);
+        self.log(format_args!("restart {hosts:?} together"));
+        self.allow_standstill();
+        hosts
+            .iter()
+            .for_each(|at| self.cluster.leave(self.hosts[*at].pid));
+        hosts.iter().for_each(|at| self.await_exit(*at, secs(20)));
+        hosts.iter().for_each(|at| self.start(*at));
+        self.within(secs(60), "one decides", |run| run.leader().is_some());
+    }
+
     fn lose(&mut self, hosts: &[usize]) {
         hosts.iter().for_each(|at| self.power_off(*at));
         self.start_cron_job();

@@ -79,10 +79,12 @@ fn run_with(seed: u64, mut steering: Option<Dice>) {
         }
         run.end_lasting_fault(fault);
     }
-    run.restart_beside_a_silent_host();
+    match steering.is_some_and(|mut dice| dice.chance(0.3)) {
+        true => run.restart_together_after_a_failure(),
+        false => run.restart_beside_a_silent_host(),
+    }
     run.cluster.check();
 }
-
 impl Run {
     fn new(seed: u64) -> Run {
         let mut dice = Dice::of_topic(seed, "operations");

@@ -1,0 +1,140 @@
+//! Conditions that all hosts share, and operations on several hosts at once.
+
+use std::time::Duration;
+
+use muster_swim::sim::{Cluster, Launch, Pid};
+use muster_swim::{ProtocolSettings, State};
+
+use crate::jobs::Jobs;
+use crate::support::*;
+use crate::verdicts::{agree, agreed, agreed_with, coordinator};
+
+fn restart(cluster: &mut Cluster, pids: &[Pid]) -> Vec<Pid> {
+    pids.iter().for_each(|pid| cluster.leave(*pid));
+    must(cluster, secs(10), "they exit", |cluster| {
+        pids.iter().all(|pid| !cluster.up().contains(pid))
+    });
+    pids.iter().map(|pid| cluster.restart(*pid)).collect()
+}
+
+fn voters(cluster: &Cluster) -> usize {
+    let pid = coordinator(cluster).expect("there is a coordinator");
+    cluster.node(pid).agreement(cluster.clock(pid)).voters.len()
+}
+
+#[test]
+fn agents_that_stop_together_do_not_appoint_a_dead_host() {
+    for seed in seeds_for_cases(0..30, 10) {
+        let mut cluster = Cluster::new(seed, options());
+        cluster.set_tolerance(ProtocolSettings::default().with_outage_tolerance(secs(10)));
+        let mut pids = agree(&mut cluster, 3 + seed as usize % 5, Launch::numbered);
+        cluster.crash_host(pids.remove(1));
+        cluster.run_for(secs(seed % 2 * 4));
+        restart(&mut cluster, &pids);
+        must(&mut cluster, secs(15), "one decides", |cluster| {
+            coordinator(cluster).is_some()
+        });
+    }
+}
+
+#[test]
+fn a_restart_keeps_the_slot_of_a_host_that_is_in_repair() {
+    for seed in seeds_for_cases(0..20, 4) {
+        let (mut cluster, pids) = agreed(seed, 3);
+        cluster.crash_host(pids[2]);
+        cluster.run_for(secs(10));
+        restart(&mut cluster, &[pids[seed as usize % 2]]);
+        cluster.run_for(secs(10));
+        assert_eq!(voters(&cluster), 3);
+        let failed = cluster.up()[seed as usize / 2 % 2];
+        cluster.crash_host(failed);
+        cluster.restart(pids[2]);
+        must(
+            &mut cluster,
+            secs(25),
+            "any two have a quorum",
+            Cluster::is_unanimous,
+        );
+        cluster.check();
+    }
+}
+
+#[test]
+fn the_number_of_voters_does_not_follow_the_coordinator() {
+    let (mut cluster, pids) = agreed_with(1, 3, |at| {
+        let mut launch = Launch::numbered(at);
+        launch.config.voters = usize::from(at == 2);
+        launch
+    });
+    let odd = restart(&mut cluster, &pids[2..])[0];
+    cluster.run_for(secs(3));
+    restart(&mut cluster, &pids[..1]);
+    cluster.run_for(secs(70));
+    assert_eq!((coordinator(&cluster), voters(&cluster)), (Some(odd), 3));
+}
+
+/// Each of these agents waits 0.2 s for the CPU, twice a second.
+fn run_busy(jobs: &mut Jobs, pids: &[Pid], duration: Duration) {
+    let phases: Vec<usize> = pids
+        .iter()
+        .map(|_| jobs.cluster.dice().number(0..7))
+        .collect();
+    for tick in 0..duration.as_millis() as usize / 50 {
+        let at = |offset| {
+            pids.iter()
+                .zip(&phases)
+                .filter(move |of| tick % 10 == of.1 + offset)
+        };
+        at(0).for_each(|of| jobs.cluster.pause(*of.0));
+        jobs.run(ms(50));
+        at(3).for_each(|of| jobs.cluster.resume(*of.0));
+    }
+}
+
+#[test]
+fn among_busy_hosts_only_a_dead_one_gets_a_verdict() {
+    for seed in seeds_for_cases(0..50, 5) {
+        let mut jobs = Jobs::new(seed, 3 + seed as usize % 5, &ProtocolSettings::default());
+        let mut pids = jobs.pids.clone();
+        run_busy(&mut jobs, &pids, secs(30));
+        let dead = jobs.others(jobs.coordinator())[0];
+        pids.retain(|pid| *pid != dead);
+        jobs.crash_host(dead);
+        run_busy(&mut jobs, &pids, secs(12));
+        assert!(all_see_state(&jobs.cluster, &pids, &[dead], State::Dead));
+        jobs.assert_no_harm("among busy hosts");
+    }
+}
+
+#[test]
+fn a_sole_survivor_with_poor_local_health_gives_a_verdict() {
+    let (mut cluster, pids) = agreed(1, 2);
+    cluster.delay(&pids[1..], ms(40), ms(40));
+    cluster.run_for(secs(30));
+    cluster.crash_host(pids[1]);
+    cluster.slow_timers(pids[0], secs(2));
+    cluster.run_for(secs(30));
+    cluster.slow_timers(pids[0], ms(0));
+    must(&mut cluster, secs(20), "it is dead", |cluster| {
+        cluster.state(pids[0], pids[1]) == Some(State::Dead)
+    });
+}
+
+#[test]
+fn a_recovered_cluster_passes_the_epoch_of_the_one_that_it_replaced() {
+    let (mut cluster, pids) = agreed(1, 3);
+    pids[..2].iter().for_each(|pid| cluster.crash_host(*pid));
+    cluster.run_for(secs(30));
+    let survivors = [cluster.launched(pids[2]).name.clone()];
+    assert_eq!(cluster.recover(pids[2], &survivors), Ok(()));
+    cluster.set_silent(&pids[2..], true);
+    cluster.run_for(secs(10));
+    let returned = [0, 1].map(|at| cluster.restart(pids[at]));
+    cluster.run_for(secs(10));
+    let epoch = |cluster: &Cluster, pid| cluster.node(pid).agreement(cluster.clock(pid)).epoch;
+    assert!(epoch(&cluster, pids[2]) < epoch(&cluster, returned[0]));
+    cluster.set_silent(&pids[2..], false);
+    must(&mut cluster, secs(30), "its epoch is higher", |cluster| {
+        epoch(cluster, pids[2]) > epoch(cluster, returned[0])
+    });
+}
