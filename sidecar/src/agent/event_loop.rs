@@ -217,6 +217,9 @@ impl EventLoop {
                 let (signal, code) = (signal.as_str(), signal.exit_code());
                 return Err(AgentError::Interrupted { signal, code });
             }
+            if let Some(memory) = &mut self.memory {
+                memory.submit();
+            }
             let input = self.select().await;
             self.apply(input);
             self.drain();
@@ -536,11 +539,11 @@ impl EventLoop {
         }
     }
 
-    /// Queues a write. A rejection is reported later, because the node is still being drained.
+    /// Stages a write, which is submitted with all others that the current input causes.
     fn save(&mut self, ticket: SaveTicket, writes: Vec<Write>) {
-        if let Some(memory) = &self.memory {
+        if let Some(memory) = &mut self.memory {
             let is_whole = self.handle.read(|node| node.replaces_storage(ticket));
-            memory.save(ticket, writes, is_whole);
+            memory.stage(ticket, writes, is_whole);
         }
     }
 

@@ -113,15 +113,16 @@ impl Recorder {
         self.leases = HeldLeases::inherit(leases.as_deref(), self.store.last_start(), both_times());
         let mut record = own_record("agent-started", me);
         record.since = self.store.last_time().map(history::format_time);
+        let mut added = Vec::new();
         if self.store.has_crashed() {
             let mut crash = own_report("agent-crashed", me);
             (crash.since, crash.instance) = (record.since.clone(), Some(self.origin.0));
-            self.store.add(&crash);
+            added.extend(self.store.add(&crash));
         }
-        self.store.add(&record);
+        added.extend(self.store.add(&record));
         self.store.expire(history::millis_of(SystemTime::now()));
         if let Some(file) = &mut self.file {
-            file.rewrite(&self.store);
+            file.resume(&self.store, added);
         }
     }
 

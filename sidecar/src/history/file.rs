@@ -52,15 +52,17 @@ pub(crate) struct HistoryFile {
     /// The bytes appended since then.
     appended: usize,
     has_expired: bool,
+    /// The number of lines that the file had at the start, unless it was missing or damaged.
+    loaded: Option<usize>,
 }
 
 impl HistoryFile {
     /// Loads the file into `store`, and starts the thread that writes it.
     pub(crate) fn open(dir: &Path, store: &mut Store) -> io::Result<HistoryFile> {
         let path = dir.join(FILE);
-        let damaged = match read(&path, store) {
-            Ok(damaged) => damaged,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
+        let (loaded, damaged) = match read(&path, store) {
+            Ok(counts) => counts,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => (None, 0),
             // A rewrite would destroy what may be readable later.
             Err(error) => return Err(error),
         };
@@ -83,7 +85,18 @@ impl HistoryFile {
             rewritten: Instant::now(),
             appended: 0,
             has_expired: false,
+            loaded,
         })
+    }
+
+    /// Stores the lines that were added to `store` since it was loaded. A rewrite costs a sync,
+    /// which competes with the first votes, so an intact file without dropped records is kept.
+    pub(crate) fn resume(&mut self, store: &Store, added: Vec<Line>) {
+        if self.loaded.map(|lines| lines + added.len()) == Some(store.lines().len()) {
+            added.into_iter().for_each(|line| self.append(line));
+        } else {
+            self.rewrite(store);
+        }
     }
 
     /// The last line that was passed to [`HistoryFile::write_leases`].
@@ -141,14 +154,17 @@ impl HistoryFile {
     }
 }
 
-/// Returns the number of damaged lines.
-fn read(path: &Path, store: &mut Store) -> io::Result<usize> {
+/// Returns the number of lines if all are intact, and the number of damaged ones.
+fn read(path: &Path, store: &mut Store) -> io::Result<(Option<usize>, usize)> {
     let (mut file, mut line, mut damaged) = (BufReader::new(File::open(path)?), Vec::new(), 0);
+    let mut lines = Some(0);
     while (&mut file).take(LINE_BYTES).read_until(b'\n', &mut line)? > 0 {
         damaged += usize::from(!checked(&line).is_some_and(|record| store.restore(record)));
+        let is_intact = damaged == 0 && line.ends_with(b"\n");
+        lines = lines.filter(|_| is_intact).map(|count| count + 1);
         line.clear();
     }
-    Ok(damaged)
+    Ok((lines, damaged))
 }
 
 /// The record in a line. Damage that took a newline has joined what it left to the next record.

@@ -38,7 +38,7 @@ pub(super) const FILE_BYTES: u64 = 1 << 30;
 const CACHE_BYTES: usize = 256 << 10;
 
 // redb's file format (its `docs/design.md`, "Super-header"), version 3.
-const PAGE: usize = 4096;
+pub(super) const PAGE: usize = 4096;
 const MAGIC: std::ops::Range<usize> = 0..9;
 const GOD_BYTE: usize = 9;
 const GEOMETRY: std::ops::Range<usize> = 10..24;
@@ -49,7 +49,9 @@ const FULL_REGIONS: usize = 24;
 const TRAILING_PAGES: usize = 28;
 const SLOTS: [usize; 2] = [64, 192];
 const SLOT_BYTES: usize = 128;
+const SLOT_TRANSACTION: usize = 104;
 const SLOT_SUM: usize = 112;
+const SUPER_HEADER: usize = 320;
 const VERSION: u8 = 3;
 const MAGIC_BYTES: &[u8] = b"redb\x1a\x0a\xa9\x0d\x0a";
 const SECOND_SLOT: u8 = 1;
@@ -96,6 +98,18 @@ pub(super) struct Contents {
     pub(super) rows: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
+/// What a verified file needs before redb opens it.
+#[derive(Debug)]
+pub(super) struct Recovery {
+    /// The length that the file must have at least.
+    pub(super) length: u64,
+    /// Whether the commit that was read is not yet the primary.
+    pub(super) rolls_forward: bool,
+    /// The start of the file with that commit in both slots, so that later writes cannot complete
+    /// a torn one.
+    pub(super) super_header: Vec<u8>,
+}
+
 /// Why a file cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Unreadable {
@@ -122,8 +136,8 @@ pub(super) fn builder() -> Builder {
     builder
 }
 
-/// Begins a transaction with two-phase commit. redb's last commit is then always complete, so redb
-/// never falls back to the previous one, which could lack a vote.
+/// Begins a transaction with two-phase commit. redb's primary commit is then always complete, so
+/// redb never falls back to the previous one, which could lack a vote.
 pub(super) fn begin(database: &Database) -> Result<WriteTransaction, redb::Error> {
     let mut transaction = database.begin_write()?;
     transaction.set_two_phase_commit(true);
@@ -219,22 +233,57 @@ fn geometry(region: Region) -> [u8; GEOMETRY.end - GEOMETRY.start] {
     bytes
 }
 
-/// Verifies a file's bytes. Returns its contents, and the length that the file must have at least.
+/// Verifies a file's bytes. Returns the contents of its last complete commit.
 ///
 /// After a power failure while the file grew, its first page may count pages that do not exist.
 /// They are added as zeros. If they held data, the checksums reveal it.
-pub(super) fn read(mut bytes: Vec<u8>) -> Result<(Contents, usize), Unreadable> {
+pub(super) fn read(mut bytes: Vec<u8>) -> Result<(Contents, Recovery), Unreadable> {
     let length = check_first_page(&bytes)?;
     bytes.resize(length.max(bytes.len()), 0);
     let primary = SLOTS[usize::from(bytes[GOD_BYTE] & SECOND_SLOT)];
     let other = SLOTS[usize::from(bytes[GOD_BYTE] & SECOND_SLOT == 0)];
+    let ids = [primary, other].map(|slot| transaction_id(&bytes[slot..slot + SLOT_BYTES]));
+    let read_slot = |mut bytes: Vec<u8>, slot: usize| {
+        for target in SLOTS {
+            bytes.copy_within(slot..slot + SLOT_BYTES, target);
+        }
+        let recovery = Recovery {
+            length: length as u64,
+            rolls_forward: slot != primary,
+            super_header: bytes[..SUPER_HEADER].to_vec(),
+        };
+        verify(bytes).map(|contents| (contents, recovery))
+    };
+    if matches!(ids, [Some(primary), Some(other)] if other > primary) {
+        match read_slot(bytes.clone(), other) {
+            // The commit is torn, so it was never acknowledged.
+            Err(Unreadable::Damaged(_)) => {}
+            complete => return complete,
+        }
+    }
+    let (contents, recovery) = read_slot(bytes, primary)?;
+    // A slot is never torn, and this one may have held an acknowledged commit.
+    if ids[1].is_none() && contents.header.format > BASE_FORMAT {
+        return Err(Unreadable::damaged("a commit slot has a wrong checksum"));
+    }
+    Ok((contents, recovery))
+}
+
+/// The transaction in a commit slot, unless the slot is damaged.
+fn transaction_id(slot: &[u8]) -> Option<u64> {
+    let (fields, sum) = slot.split_at(SLOT_SUM);
+    let id = fields[SLOT_TRANSACTION..].try_into().expect("eight bytes");
+    (sum == xxh3_128(fields).to_le_bytes()).then_some(u64::from_le_bytes(id))
+}
+
+/// Reads a file that has the same commit in both slots.
+fn verify(mut bytes: Vec<u8>) -> Result<Contents, Unreadable> {
     // With no fallback commit and no clean shutdown, redb must verify every checksum or fail.
-    bytes.copy_within(primary..primary + SLOT_BYTES, other);
     bytes[GOD_BYTE] = (bytes[GOD_BYTE] | RECOVERY_REQUIRED) & !TWO_PHASE;
     let database = builder()
         .create_with_backend(Image::of(bytes))
         .map_err(Unreadable::damaged)?;
-    Ok((contents(&database)?, length))
+    contents(&database)
 }
 
 /// Validates the fields that have no checksum. Returns the file length that the first page implies.

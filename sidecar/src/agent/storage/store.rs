@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 
 use muster_peer::fork::ProcessLocal;
 use muster_swim::{Name, PersistentState, Write};
-use redb::Database;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
 use super::super::generate_voter_key;
 use super::MemoryError;
 use super::backend::FileBackend;
+use super::database::Database;
 use super::image::{self, BASE_FORMAT, FILE_BYTES, Header, NEWEST_FORMAT, Unreadable};
 
 /// The database.
@@ -72,11 +72,12 @@ impl Store {
                 what,
             },
         };
-        let (contents, length) = image::read(bytes).map_err(unreadable)?;
+        let (contents, recovery) = image::read(bytes).map_err(unreadable)?;
         check_owner(dir, &contents.header, cluster, member)?;
-        extend(&file, length).map_err(system(dir, "extend its database"))?;
-        let opened =
-            FileBackend::lock(file).and_then(|file| image::builder().create_with_backend(file));
+        extend(&file, recovery.length).map_err(system(dir, "extend its database"))?;
+        let opened = FileBackend::lock(file)
+            .map_err(redb::Error::from)
+            .and_then(|file| Database::recover(file, contents.header.format, &recovery));
         let opened = opened.map_err(Unreadable::damaged).map_err(unreadable)?;
         let store = Store {
             dir: dir.to_owned(),
@@ -87,7 +88,7 @@ impl Store {
             database: opened,
             _lock: lock,
         };
-        if image::contents(&store.database).as_ref() != Ok(&contents) {
+        if store.database.contents().as_ref() != Ok(&contents) {
             let what = "two reads returned different contents";
             return Err(unreadable(Unreadable::damaged(what)));
         }
@@ -140,9 +141,9 @@ impl Store {
     /// Applies the writes atomically. They are durable when this returns.
     pub(crate) fn save<'a>(
         &self,
-        writes: impl Iterator<Item = &'a Write>,
+        writes: impl Iterator<Item = &'a Write> + Clone,
     ) -> Result<(), redb::Error> {
-        image::write_rows(&self.database, writes)
+        self.database.save(writes)
     }
 
     /// Replaces the database with a new file that contains only these writes. After a failed write
@@ -151,19 +152,18 @@ impl Store {
         install(&self.dir, &image::with_rows(&self.header, writes)?)?;
         let open = || OpenOptions::new().read(true).write(true).open(self.file());
         let file = FileBackend::lock(ProcessLocal::open(open)?)?;
-        self.database = image::builder().create_with_backend(file)?;
+        let format = writes.iter().rev().find_map(Write::format);
+        self.database = Database::open(file, format.unwrap_or(self.header.format))?;
         Ok(())
     }
 }
 
 /// After a power failure a file may be shorter than its first page says.
-fn extend(file: &File, length: usize) -> io::Result<()> {
-    let length = length as u64;
+fn extend(file: &File, length: u64) -> io::Result<()> {
     if file.metadata()?.len() >= length {
         return Ok(());
     }
-    file.set_len(length)?;
-    file.sync_all()
+    file.set_len(length)
 }
 
 fn create_directory(dir: &Path) -> Result<(), MemoryError> {

@@ -212,7 +212,7 @@ fn a_truncated_file_opens_only_if_the_lost_pages_were_unused() {
     );
 }
 
-/// Selects which of the file's two commits is the latest. No other field can confirm it.
+/// Selects which of the file's two commits is the primary.
 const GOD_BYTE: usize = 9;
 
 #[test]
@@ -240,7 +240,9 @@ fn no_flipped_bit_goes_unnoticed_or_panics() {
     for bit in 0..8 {
         let mut bytes = whole.clone();
         bytes[GOD_BYTE] ^= 1 << bit;
-        drop(image::read(bytes));
+        if let Ok((found, _)) = image::read(bytes) {
+            assert_eq!(found, contents, "bit {bit}");
+        }
     }
 }
 
@@ -425,6 +427,29 @@ fn a_file_left_by_an_interrupted_start_is_replaced() {
     assert!(!dir.join("voter.redb.new").exists());
 }
 
+fn submit(writer: &mut Writer, ticket: SaveTicket, writes: Vec<Write>, is_whole: bool) {
+    writer.stage(ticket, writes, is_whole);
+    writer.submit();
+}
+
+#[test]
+fn staged_writes_share_one_commit_and_are_flushed_on_close() {
+    let (_folder, dir) = place();
+    let (inputs, answers) = bounded(5000);
+    let mut writer = Writer::start(opened(&dir).0, inputs).expect("a thread");
+    let mut registry = prometheus_client::registry::Registry::default();
+    registry.register("saves", "", writer.metrics().saves);
+    for number in 0..5000 {
+        writer.stage(SaveTicket(number), Vec::new(), false);
+        std::thread::yield_now();
+    }
+    smol::block_on(writer.close());
+    assert!(outcomes(&answers, 5000).iter().all(Result::is_ok));
+    let mut text = String::new();
+    prometheus_client::encoding::text::encode(&mut text, &registry).expect("encoded");
+    assert!(text.contains("saves_count 1\n"), "{text}");
+}
+
 /// The results of `count` writes, which must arrive in order.
 fn outcomes(answers: &Receiver<Input>, count: u64) -> Vec<Result<(), String>> {
     let answer = |number| match answers.recv_blocking() {
@@ -441,11 +466,11 @@ fn outcomes(answers: &Receiver<Input>, count: u64) -> Vec<Result<(), String>> {
 fn writes_are_acknowledged_in_order_and_flushed_on_close() {
     let (_folder, dir) = place();
     let (inputs, answers) = bounded(2000);
-    let writer = Writer::start(opened(&dir).0, inputs).expect("a thread");
+    let mut writer = Writer::start(opened(&dir).0, inputs).expect("a thread");
     for number in 0..500 {
         let key = format!("{number:03}");
         let writes = vec![write(&key, Some("1")), write("last", Some(&key))];
-        writer.save(SaveTicket(number), writes, false);
+        submit(&mut writer, SaveTicket(number), writes, false);
     }
     smol::block_on(writer.close());
     assert!(outcomes(&answers, 500).iter().all(Result::is_ok));
@@ -458,9 +483,10 @@ fn writes_are_acknowledged_in_order_and_flushed_on_close() {
 fn pending_writes_finish_after_the_loop_stops_reading() {
     let (_folder, dir) = place();
     let (inputs, answers) = bounded(1);
-    let writer = Writer::start(opened(&dir).0, inputs).expect("a thread");
+    let mut writer = Writer::start(opened(&dir).0, inputs).expect("a thread");
     for number in 0..100 {
-        writer.save(
+        submit(
+            &mut writer,
             SaveTicket(number),
             vec![write(&number.to_string(), Some("1"))],
             false,

@@ -18,7 +18,9 @@ const CLOSE: Duration = Duration::from_secs(2);
 /// A handle to the storage thread.
 pub(in crate::agent) struct Writer {
     /// The core stops saving when a write is overdue, which limits the length of this queue.
-    queue: mpsc::Sender<QueuedWrite>,
+    queue: mpsc::Sender<Vec<QueuedWrite>>,
+    /// The writes since the last [`Writer::submit`].
+    staged: Vec<QueuedWrite>,
     ended: channel::Receiver<()>,
     metrics: StoreMetrics,
 }
@@ -47,6 +49,7 @@ impl Writer {
             .spawn(work)?;
         Ok(Writer {
             queue,
+            staged: Vec::new(),
             ended,
             metrics,
         })
@@ -56,18 +59,31 @@ impl Writer {
         self.metrics.clone()
     }
 
-    /// Queues a write. After a failure, only one with the whole state can succeed.
-    pub(in crate::agent) fn save(&self, ticket: SaveTicket, writes: Vec<Write>, is_whole: bool) {
-        // If the thread has died, the write misses its deadline.
-        let _ = self.queue.send(QueuedWrite {
+    /// Adds a write to the next group. After a failure, only one with the whole state can succeed.
+    pub(in crate::agent) fn stage(
+        &mut self,
+        ticket: SaveTicket,
+        writes: Vec<Write>,
+        is_whole: bool,
+    ) {
+        self.staged.push(QueuedWrite {
             ticket,
             writes,
             is_whole,
         });
     }
 
+    /// Passes the staged writes to the thread together, so that they share a commit.
+    pub(in crate::agent) fn submit(&mut self) {
+        if !self.staged.is_empty() {
+            // If the thread has died, the writes miss their deadline.
+            let _ = self.queue.send(std::mem::take(&mut self.staged));
+        }
+    }
+
     /// Waits up to two seconds for the pending writes to finish and the directory to be unlocked.
-    pub(in crate::agent) async fn close(self) {
+    pub(in crate::agent) async fn close(mut self) {
+        self.submit();
         drop(self.queue);
         let end = async {
             // Nothing is ever sent: closing the channel is the signal.
@@ -83,13 +99,13 @@ impl Writer {
 /// Commits all queued writes in one transaction (group commit), which helps on a slow disk.
 fn save_all(
     store: &mut Store,
-    incoming: &Receiver<QueuedWrite>,
+    incoming: &Receiver<Vec<QueuedWrite>>,
     inputs: &Sender<Input>,
     metrics: &StoreMetrics,
 ) {
     let mut failure: Option<String> = None;
-    while let Ok(first) = incoming.recv() {
-        let queue: Vec<QueuedWrite> = std::iter::once(first).chain(incoming.try_iter()).collect();
+    while let Ok(mut queue) = incoming.recv() {
+        queue.extend(incoming.try_iter().flatten());
         let whole = queue.iter().rposition(|queued| queued.is_whole);
         if let Some(at) = whole {
             failure = store

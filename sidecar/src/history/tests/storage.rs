@@ -87,6 +87,37 @@ fn save(dir: &std::path::Path, store: &Store) {
 }
 
 #[test]
+fn a_start_rewrites_the_file_only_if_it_is_torn_or_has_dropped_records() {
+    for (cut, now, is_kept) in [
+        (0, 0, true),
+        (1, 0, false),
+        (9, 0, false),
+        (0, 70_000, false),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        save(dir.path(), &store_of([death(0, "n2"), death(1, "n3")]));
+        let path = dir.path().join(FILE);
+        let whole = fs::read(&path).unwrap();
+        fs::write(&path, &whole[..whole.len() - cut]).unwrap();
+        let inode = || std::os::unix::fs::MetadataExt::ino(&fs::metadata(&path).unwrap());
+        let before = inode();
+        let mut store = Store::new(Limits {
+            age: Duration::from_secs(60),
+            ..Limits::DEFAULT
+        });
+        let mut file = HistoryFile::open(dir.path(), &mut store).unwrap();
+        let added = Vec::from_iter(store.add(&death(50_000, "n4")));
+        store.expire(BASE + now);
+        file.resume(&store, added);
+        smol::block_on(file.finish(&store));
+        assert_eq!(inode() == before, is_kept, "{cut} {now}");
+        let mut loaded = store_of([]);
+        HistoryFile::open(dir.path(), &mut loaded).unwrap();
+        assert_eq!(loaded.lines(), store.lines());
+    }
+}
+
+#[test]
 fn damage_to_any_byte_loses_only_the_record_that_has_it() {
     let dir = tempfile::tempdir().unwrap();
     let store = store_of((0..3).map(|number| death(number, &format!("n{number}"))));

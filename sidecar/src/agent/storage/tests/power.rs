@@ -3,12 +3,13 @@
 use std::io;
 use std::sync::{Arc, Mutex};
 
-use muster_swim::VoterKey;
 use muster_swim::sim::Dice;
-use redb::{Database, StorageBackend};
+use muster_swim::{VoterKey, Write};
+use redb::StorageBackend;
 
-use super::super::image::{self, BASE_FORMAT, CORE, Contents, Header};
-use super::{set_format, write};
+use super::super::database::Database;
+use super::super::image::{self, BASE_FORMAT, Contents, Header, Unreadable};
+use super::{GOD_BYTE, set_format, write};
 
 /// A disk operation by redb.
 #[derive(Clone, Debug)]
@@ -35,6 +36,42 @@ fn apply(bytes: &mut Vec<u8>, step: &Step) {
 }
 
 impl Recorder {
+    /// A disk that had the bytes `first` before these steps.
+    fn after(first: &[u8], steps: &[Step]) -> Recorder {
+        let mut bytes = first.to_vec();
+        steps.iter().for_each(|step| apply(&mut bytes, step));
+        Recorder(Arc::new(Mutex::new((bytes, steps.to_vec()))))
+    }
+
+    /// The file as the page cache has it.
+    fn bytes(&self) -> Vec<u8> {
+        self.0.lock().expect("nobody panics with it").0.clone()
+    }
+
+    fn steps(&self) -> Vec<Step> {
+        self.0.lock().expect("nobody panics with it").1.clone()
+    }
+
+    fn count(&self) -> usize {
+        self.0.lock().expect("nobody panics with it").1.len()
+    }
+
+    fn syncs_since(&self, start: usize) -> usize {
+        let steps = self.steps().into_iter().skip(start);
+        steps.filter(|step| matches!(step, Step::Sync)).count()
+    }
+
+    fn open(&self) -> Database {
+        let (contents, recovery) = image::read(self.bytes()).expect("it is whole");
+        if self.len().expect("it has one") < recovery.length {
+            self.note(Step::Resize(recovery.length as usize));
+        }
+        let database = Database::recover(self.clone(), contents.header.format, &recovery);
+        let database = database.expect("it was verified");
+        assert!(database.contents() == Ok(contents));
+        database
+    }
+
     fn note(&self, step: Step) {
         let mut disk = self.0.lock().expect("nobody panics with it");
         let (bytes, steps) = &mut *disk;
@@ -98,22 +135,45 @@ fn torn(first: &[u8], steps: &[Step], end: usize, dice: &mut Dice) -> Vec<u8> {
     bytes
 }
 
-fn save(database: &Database, dice: &mut Dice) {
-    let transaction = image::begin(database).expect("the disk takes it");
-    {
-        let mut table = transaction.open_table(CORE).expect("it is there");
-        for _ in 0..dice.number(1..5) {
-            let key = [dice.number(0..40) as u8];
-            if dice.chance(0.3) {
-                table.remove(&key[..]).expect("the disk takes it");
-            } else {
-                let length = *dice.pick(&[20, 300, 3000, 30_000]);
-                let value = vec![dice.number(0..256) as u8; length];
-                table.insert(&key[..], &*value).expect("the disk takes it");
-            }
-        }
+/// Writes that make the file grow and shrink, and sometimes change its format.
+fn random_writes(dice: &mut Dice) -> Vec<Write> {
+    let mut writes = Vec::new();
+    if dice.chance(0.15) {
+        writes.extend((0..40).map(|key| write(&key.to_string(), None)));
     }
-    transaction.commit().expect("the disk takes it");
+    for _ in 0..dice.number(0..5) {
+        let length = *dice.pick(&[20, 300, 3000, 30_000]);
+        writes.push(Write {
+            key: dice.number(0..40).to_string().into(),
+            value: (dice.chance(0.7)).then(|| vec![dice.number(0..256) as u8; length]),
+        });
+    }
+    if dice.chance(0.15) {
+        writes.push(set_format(*dice.pick(&[2, 3, 3])));
+    }
+    writes
+}
+
+fn save(database: &Database, writes: &[Write]) -> Contents {
+    database.save(writes.iter()).expect("the disk takes it");
+    database.contents().expect("read")
+}
+
+fn new_file(format: u64) -> Vec<u8> {
+    image::with_rows(&header(), &[set_format(format)]).expect("made in memory")
+}
+
+/// The offsets of the primary and the secondary commit slot.
+fn slots(bytes: &[u8]) -> [usize; 2] {
+    [[64, 192], [192, 64]][usize::from(bytes[GOD_BYTE] & 1)]
+}
+
+/// What release 0.5 reads: only the primary commit, and only in its own format.
+fn read_as_previous_release(mut bytes: Vec<u8>) -> Option<Contents> {
+    let [primary, secondary] = slots(&bytes);
+    bytes.copy_within(primary..primary + 128, secondary);
+    let (contents, _) = image::read(bytes).ok()?;
+    (contents.header.format == BASE_FORMAT).then_some(contents)
 }
 
 fn header() -> Header {
@@ -132,14 +192,12 @@ fn the_format_matches_the_rows_after_a_crash_at_each_write_of_a_migration() {
     let mut dice = Dice::new(0);
     for (from, to) in [(2, 3), (3, 2)] {
         let first = image::with_rows(&header(), &writes(from)).expect("made in memory");
-        let disk = Recorder(Arc::new(Mutex::new((first.clone(), Vec::new()))));
-        let database = image::builder().create_with_backend(disk.clone());
-        let database = database.expect("it was just made");
-        let before = image::contents(&database).expect("read");
-        image::write_rows(&database, writes(to).iter()).expect("the disk takes it");
-        let after = image::contents(&database).expect("read");
+        let disk = Recorder::after(&first, &[]);
+        let database = disk.open();
+        let before = database.contents().expect("read");
+        let after = save(&database, &writes(to));
         assert_eq!((before.header.format, after.header.format), (from, to));
-        let steps = disk.0.lock().expect("nobody panics with it").1.clone();
+        let steps = disk.steps();
         for end in (0..=steps.len()).flat_map(|end| [end; 8]) {
             let found = image::read(torn(&first, &steps, end, &mut dice));
             let (found, _) = found.unwrap_or_else(|why| panic!("to {to}, step {end}: {why:?}"));
@@ -149,33 +207,136 @@ fn the_format_matches_the_rows_after_a_crash_at_each_write_of_a_migration() {
     }
 }
 
+/// Cuts the power after these steps. Both releases must find one of the `allowed` states.
+fn assert_survives(first: &[u8], steps: &[Step], allowed: &[&Contents], dice: &mut Dice) {
+    let bytes = torn(first, steps, steps.len(), dice);
+    let (found, _) = image::read(bytes.clone()).expect("a power failure is no damage");
+    assert!(allowed.contains(&&found), "a write is lost");
+    match read_as_previous_release(bytes) {
+        Some(found) => assert!(allowed.contains(&&found), "0.5 loses a write"),
+        None => assert!(allowed.iter().any(|of| of.header.format > BASE_FORMAT)),
+    }
+}
+
 #[test]
 fn committed_writes_survive_a_power_failure_at_any_point() {
-    let header = header();
-    for seed in 0..20 {
+    let (mut has_grown, mut has_shrunk) = (false, false);
+    for seed in 0..12 {
+        println!("seed {seed}");
         let mut dice = Dice::new(seed);
-        let first = image::with_rows(&header, &[]).expect("made in memory");
-        let disk = Recorder(Arc::new(Mutex::new((first.clone(), Vec::new()))));
-        let database = image::builder().create_with_backend(disk.clone());
-        let database = database.expect("it was just made");
-        let count = || disk.0.lock().expect("nobody panics with it").1.len();
-        let mut states: Vec<(usize, Contents)> =
-            vec![(0, image::contents(&database).expect("read"))];
+        let first = new_file(2 + seed % 2);
+        let disk = Recorder::after(&first, &[]);
+        let mut database = disk.open();
         for _ in 0..40 {
-            save(&database, &mut dice);
-            states.push((count(), image::contents(&database).expect("read")));
+            let (start, length) = (disk.count(), disk.bytes().len());
+            let before = database.contents().expect("read");
+            if dice.chance(0.2) {
+                drop(database);
+                database = disk.open();
+            }
+            let after = save(&database, &random_writes(&mut dice));
+            let (steps, end) = (disk.steps(), dice.number(start..disk.count()));
+            assert_survives(&first, &steps[..end], &[&before, &after], &mut dice);
+            assert_survives(&first, &steps, &[&after], &mut dice);
+            has_grown |= disk.bytes().len() > length;
+            has_shrunk |= disk.bytes().len() < length;
         }
-        let steps = disk.0.lock().expect("nobody panics with it").1.clone();
-        for _ in 0..30 {
-            let end = dice.number(0..steps.len() + 1);
-            let found = image::read(torn(&first, &steps, end, &mut dice));
-            // The state must be that of the last acknowledged write, or of the one in progress.
-            let saved = states.iter().rposition(|(at, _)| *at <= end).unwrap_or(0);
-            let in_progress = states.get(saved + 1).map(|(_, state)| state);
-            let (found, _) = found.unwrap_or_else(|why| panic!("seed {seed}, step {end}: {why:?}"));
-            let is_whole = found == states[saved].1 || Some(&found) == in_progress;
-            assert!(is_whole, "seed {seed}, step {end}: something is lost");
+    }
+    assert!(has_grown && has_shrunk);
+}
+
+#[test]
+fn what_is_read_after_a_crash_survives_a_power_failure() {
+    for seed in 0..120 {
+        println!("seed {seed}");
+        let mut dice = Dice::new(seed);
+        let mut first = new_file(2 + seed % 2);
+        let disk = Recorder::after(&first, &[]);
+        let database = disk.open();
+        let before = save(&database, &random_writes(&mut dice));
+        let start = disk.count();
+        let after = save(&database, &random_writes(&mut dice));
+        let mut steps = disk.steps();
+        steps.truncate(start.max(steps.len() - dice.number(0..6)));
+        // Either the host crashes, or only the process, whose writes stay in the page cache.
+        if dice.chance(0.3) {
+            (first, steps) = (torn(&first, &steps, steps.len(), &mut dice), Vec::new());
         }
-        std::mem::forget(database);
+        let (disk, crashed) = (Recorder::after(&first, &steps), steps.len());
+        let database = disk.open();
+        let (read, opened) = (database.contents().expect("read"), disk.count());
+        let next = save(&database, &random_writes(&mut dice));
+        let steps = disk.steps();
+        for end in (crashed..steps.len()).filter(|at| matches!(steps[*at], Step::Sync)) {
+            let allowed = if end < opened {
+                [&before, &after]
+            } else {
+                [&read, &next]
+            };
+            assert_survives(&first, &steps[..end], &allowed, &mut dice);
+        }
+        assert_survives(&first, &steps[..opened], &[&read], &mut dice);
+        assert_survives(&first, &steps, &[&next], &mut dice);
+    }
+}
+
+/// A file with one more save, and the steps up to the sync of that save.
+fn save_until_sync(value: &str) -> (Vec<u8>, Recorder, Vec<Step>) {
+    let first = new_file(3);
+    let disk = Recorder::after(&first, &[]);
+    save(&disk.open(), &[write("vote", Some(value))]);
+    let mut steps = disk.steps();
+    while !matches!(steps.pop().expect("a save syncs"), Step::Sync) {}
+    (first, disk, steps)
+}
+
+#[test]
+fn a_commit_whose_sync_failed_is_written_again_before_it_is_used() {
+    let (mut first, _, steps) = save_until_sync("n2");
+    let cached = Recorder::after(&first, &steps).bytes();
+    let disk = Recorder::after(&cached, &[]);
+    let read = disk.open().contents().expect("read");
+    assert_eq!(read.rows.len(), 2);
+    first.resize(cached.len(), 0);
+    assert_survives(&first, &disk.steps(), &[&read], &mut Dice::new(0));
+}
+
+#[test]
+fn damage_to_the_last_commit_is_refused_and_not_rolled_back() {
+    let (first, disk, steps) = save_until_sync("candidate");
+    let mut page = disk.bytes();
+    let at = page.windows(9).position(|text| text == b"candidate");
+    page[at.expect("it was saved")] ^= 1;
+    let mut slot = Recorder::after(&first, &steps).bytes();
+    let [_, secondary] = slots(&slot);
+    slot[secondary + 20] ^= 1;
+    for bytes in [page, slot] {
+        assert!(matches!(image::read(bytes), Err(Unreadable::Damaged(_))));
+    }
+}
+
+#[test]
+fn a_start_and_a_save_cost_one_sync_and_a_stop_none() {
+    let disk = Recorder::after(&new_file(2), &[]);
+    // The format that each save sets, and its syncs.
+    for saves in [
+        &[(None, 2), (Some(3), 2), (None, 1)][..],
+        &[(None, 1), (Some(3), 1), (Some(2), 2), (None, 2)],
+        &[],
+    ] {
+        let start = disk.count();
+        let database = disk.open();
+        assert_eq!(disk.syncs_since(start), 1);
+        for (format, syncs) in saves {
+            let start = disk.count();
+            // Larger than redb's cache.
+            let mut writes = vec![write("key", Some(&"x".repeat(300_000)))];
+            writes.extend(format.map(set_format));
+            save(&database, &writes);
+            assert_eq!(disk.syncs_since(start), *syncs, "{format:?} in {saves:?}");
+        }
+        let start = disk.count();
+        drop(database);
+        assert_eq!(disk.count(), start);
     }
 }

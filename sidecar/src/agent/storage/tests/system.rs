@@ -42,12 +42,12 @@ fn a_full_disk_fails_the_save_and_all_later_ones_and_keeps_what_was_saved() {
     };
     let dir = Path::new(&disk).join("data");
     let (inputs, answers) = bounded(200);
-    let writer = Writer::start(opened(&dir).0, inputs).expect("a thread");
+    let mut writer = Writer::start(opened(&dir).0, inputs).expect("a thread");
     let mut saved = 0;
     let error = (0..100)
         .find_map(|number| {
             let writes = vec![write(&format!("{number:03}"), Some(&"x".repeat(100_000)))];
-            writer.save(SaveTicket(number), writes, false);
+            submit(&mut writer, SaveTicket(number), writes, false);
             let Ok(Input::Saved(_, outcome)) = answers.recv_blocking() else {
                 panic!("every save is answered");
             };
@@ -60,7 +60,12 @@ fn a_full_disk_fails_the_save_and_all_later_ones_and_keeps_what_was_saved() {
         error.contains("data: ") && error.contains("No space left"),
         "{error}"
     );
-    writer.save(SaveTicket(100), vec![write("one more", None)], false);
+    submit(
+        &mut writer,
+        SaveTicket(100),
+        vec![write("one more", None)],
+        false,
+    );
     let Ok(Input::Saved(SaveTicket(100), Err(again))) = answers.recv_blocking() else {
         panic!("a store that failed is not tried again");
     };
@@ -89,12 +94,13 @@ fn a_save_of_the_whole_state_replaces_the_file_after_a_failure() {
     let dir = Path::new(&disk).join("data");
     let (inputs, answers) = bounded(1);
     let (store, before) = opened(&dir);
-    let (file, writer) = (
+    let (file, mut writer) = (
         store.file(),
         Writer::start(store, inputs).expect("a thread"),
     );
-    let save = |key: &str, bytes: usize, is_whole| {
-        writer.save(
+    let mut save = |key: &str, bytes: usize, is_whole| {
+        submit(
+            &mut writer,
             SaveTicket(0),
             vec![write(key, Some(&"x".repeat(bytes)))],
             is_whole,
