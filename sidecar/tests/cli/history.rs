@@ -286,6 +286,7 @@ fn a_history_that_cannot_be_written_loses_only_itself() {
     // Unlike a permission, a directory in the file's place also stops root.
     let obstacle = dir.path().join("n1/history.log.new");
     stop(start(&dir, "n1", None, &[]));
+    fs::remove_file(dir.path().join("n1/history.log")).unwrap();
     fs::create_dir(&obstacle).unwrap();
     let agent = start(&dir, "n1", None, &[]);
     let is_warning = |line: &str| line.contains("history-not-stored");

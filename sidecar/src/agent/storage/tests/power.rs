@@ -208,12 +208,19 @@ fn the_format_matches_the_rows_after_a_crash_at_each_write_of_a_migration() {
 }
 
 /// Cuts the power after these steps. Both releases must find one of the `allowed` states.
-fn assert_survives(first: &[u8], steps: &[Step], allowed: &[&Contents], dice: &mut Dice) {
+fn assert_survives(
+    first: &[u8],
+    steps: &[Step],
+    allowed: &[&Contents],
+    dice: &mut Dice,
+    seed: u64,
+) {
     let bytes = torn(first, steps, steps.len(), dice);
-    let (found, _) = image::read(bytes.clone()).expect("a power failure is no damage");
-    assert!(allowed.contains(&&found), "a write is lost");
+    let (found, _) =
+        image::read(bytes.clone()).unwrap_or_else(|why| panic!("seed {seed}: {why:?}"));
+    assert!(allowed.contains(&&found), "seed {seed}: a write is lost");
     match read_as_previous_release(bytes) {
-        Some(found) => assert!(allowed.contains(&&found), "0.5 loses a write"),
+        Some(found) => assert!(allowed.contains(&&found), "seed {seed}: 0.5 loses a write"),
         None => assert!(allowed.iter().any(|of| of.header.format > BASE_FORMAT)),
     }
 }
@@ -222,7 +229,6 @@ fn assert_survives(first: &[u8], steps: &[Step], allowed: &[&Contents], dice: &m
 fn committed_writes_survive_a_power_failure_at_any_point() {
     let (mut has_grown, mut has_shrunk) = (false, false);
     for seed in 0..12 {
-        println!("seed {seed}");
         let mut dice = Dice::new(seed);
         let first = new_file(2 + seed % 2);
         let disk = Recorder::after(&first, &[]);
@@ -236,8 +242,8 @@ fn committed_writes_survive_a_power_failure_at_any_point() {
             }
             let after = save(&database, &random_writes(&mut dice));
             let (steps, end) = (disk.steps(), dice.number(start..disk.count()));
-            assert_survives(&first, &steps[..end], &[&before, &after], &mut dice);
-            assert_survives(&first, &steps, &[&after], &mut dice);
+            assert_survives(&first, &steps[..end], &[&before, &after], &mut dice, seed);
+            assert_survives(&first, &steps, &[&after], &mut dice, seed);
             has_grown |= disk.bytes().len() > length;
             has_shrunk |= disk.bytes().len() < length;
         }
@@ -248,7 +254,6 @@ fn committed_writes_survive_a_power_failure_at_any_point() {
 #[test]
 fn what_is_read_after_a_crash_survives_a_power_failure() {
     for seed in 0..120 {
-        println!("seed {seed}");
         let mut dice = Dice::new(seed);
         let mut first = new_file(2 + seed % 2);
         let disk = Recorder::after(&first, &[]);
@@ -273,10 +278,10 @@ fn what_is_read_after_a_crash_survives_a_power_failure() {
             } else {
                 [&read, &next]
             };
-            assert_survives(&first, &steps[..end], &allowed, &mut dice);
+            assert_survives(&first, &steps[..end], &allowed, &mut dice, seed);
         }
-        assert_survives(&first, &steps[..opened], &[&read], &mut dice);
-        assert_survives(&first, &steps, &[&next], &mut dice);
+        assert_survives(&first, &steps[..opened], &[&read], &mut dice, seed);
+        assert_survives(&first, &steps, &[&next], &mut dice, seed);
     }
 }
 
@@ -298,7 +303,7 @@ fn a_commit_whose_sync_failed_is_written_again_before_it_is_used() {
     let read = disk.open().contents().expect("read");
     assert_eq!(read.rows.len(), 2);
     first.resize(cached.len(), 0);
-    assert_survives(&first, &disk.steps(), &[&read], &mut Dice::new(0));
+    assert_survives(&first, &disk.steps(), &[&read], &mut Dice::new(0), 0);
 }
 
 #[test]
