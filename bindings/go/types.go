@@ -1018,6 +1018,9 @@ type Status struct {
 	Seeds []Seed `json:"seeds"`
 	// The open requests of local programs for locks, shards, apps and inboxes.
 	Sessions uint64 `json:"sessions,omitempty"`
+	// How long a write to the data directory takes, in milliseconds: the pending one so far, or the
+	// last one if it ended within a minute. Absent unless that is over 400 ms.
+	SlowSaveMs uint64 `json:"slow_save_ms,omitempty"`
 	// Counters since the agent started. They never decrease.
 	Stats Stats `json:"stats"`
 	// Where those values differ from this member's settings, and why. The texts are for humans.

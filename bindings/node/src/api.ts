@@ -1663,6 +1663,11 @@ export interface Status {
   removed?: Array<string>;
   /** The open requests of local programs for locks, shards, apps and inboxes. */
   sessions?: number;
+  /**
+   * How long a write to the data directory takes, in milliseconds: the pending one so far, or the
+   * last one if it ended within a minute. Absent unless that is over 400 ms.
+   */
+  slow_save_ms?: number;
   /** Where those values differ from this member's settings, and why. The texts are for humans. */
   timing_differences?: Array<string>;
   /**

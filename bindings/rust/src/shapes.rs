@@ -390,6 +390,10 @@ pub struct StatusReport<S = Counters> {
     /// Present and true while `muster downgrade` keeps the cluster version from rising.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub downgrade_held: bool,
+    /// How long a write to the data directory takes, in milliseconds: the pending one so far, or
+    /// the last one if it ended within a minute. Absent unless that is over 400 ms.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slow_save_ms: Option<u64>,
 }
 
 impl<S> From<Status<S>> for StatusReport<S> {
@@ -416,6 +420,7 @@ impl<S> From<Status<S>> for StatusReport<S> {
             removed: Vec::new(),
             cluster_version: None,
             downgrade_held: false,
+            slow_save_ms: None,
         }
     }
 }

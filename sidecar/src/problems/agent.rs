@@ -13,6 +13,14 @@ const DESCRIBED: usize = 4;
 /// An agent whose seeds have failed for this long is not merely the first to start.
 const JOIN_MS: u64 = 60_000;
 
+pub(crate) const SLOW_DISK_ADVICE: &str =
+    "reduce other I/O on the disk, or move the data directory to a faster one";
+
+pub(crate) fn describe_slow_disk(save: Millis) -> String {
+    let time = duration(save);
+    format!("this member's disk is slow: a write to the data directory has taken {time}")
+}
+
 fn plain(what: &str, text: String, advice: &str) -> OpenProblem {
     let mut sentence = Sentence::default();
     sentence.text(text);
@@ -46,6 +54,12 @@ pub(crate) fn of_agent(report: &StatusReport, unready: Option<&str>) -> Vec<Open
             "storage-failed",
             text.to_owned(),
             "free disk space, or repair the disk",
+        ));
+    } else if let Some(save) = report.slow_save_ms {
+        all.push(plain(
+            "storage-slow",
+            describe_slow_disk(save),
+            SLOW_DISK_ADVICE,
         ));
     }
     let full = status.voters.len().saturating_sub(1) as u64 / 2;

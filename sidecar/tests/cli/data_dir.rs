@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Output;
 
-use muster_tests::{Agent, TestDir, muster, output, signal, stdout, wait_for};
+use muster_tests::{Agent, TestDir, compile, muster, output, signal, stdout, wait_for};
 use rustix::process::Signal;
 
 /// Runs an agent that must fail to start on the directory `data`, and returns its error.
@@ -102,6 +102,51 @@ fn corrupt_store_fails_without_a_panic_and_is_left_unchanged() {
         assert!(!text.contains("panicked"), "{text}");
         assert_eq!(fs::read(&file).expect("still there"), bytes);
     }
+}
+
+/// Blocks the syncs of the storage thread while the file `$HELD_DISK` exists.
+const HELD_DISK: &str = r#"
+#define _GNU_SOURCE
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+int fdatasync(int file) {
+    char thread[16] = "";
+    prctl(PR_GET_NAME, thread);
+    while (!strcmp(thread, "muster-memory") && !access(getenv("HELD_DISK"), F_OK)) usleep(1000);
+    return syscall(SYS_fdatasync, file);
+}
+"#;
+
+#[test]
+fn status_blames_the_disk_while_an_election_waits_for_a_save() {
+    let dir = TestDir::new();
+    let (library, mark) = (dir.path().join("held.so"), dir.path().join("held"));
+    compile(HELD_DISK, &["-shared", "-fPIC"], &library);
+    fs::write(&mark, "").expect("written");
+    let agent = Agent::start_custom(&dir, "n1", |command| {
+        command.args(["--bind", "127.0.0.1:0", "--data-dir", &dir.join("data")]);
+        command.env("LD_PRELOAD", &library).env("HELD_DISK", &mark)
+    });
+    let status = || stdout(&mut agent.ask(&["status"]));
+    let text = wait_for("the slow save", status, || {
+        Some(status()).filter(|text| text.contains("disk is slow"))
+    });
+    for label in ["  waits ", "  storage "] {
+        let line = text.lines().find(|line| line.starts_with(label));
+        let blames = |line: &str| line.contains("has taken") && line.contains("reduce other I/O");
+        assert!(line.is_some_and(blames), "{text}");
+    }
+    let open = agent.client().problems().expect("it answers").problems;
+    assert!(open.iter().any(|of| of.what == "storage-slow"), "{open:?}");
+    assert!(agent.status()["slow_save_ms"].as_u64() >= Some(400));
+    fs::remove_file(&mark).expect("it is there");
+    wait_for("a fast save", status, || {
+        (!status().contains("disk is slow")).then_some(())
+    });
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod system;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use muster_swim::{
     Config, Identity, Instance, Name, Node, PersistentState, SaveTicket, Tags, Time, VoterKey,
@@ -14,7 +15,7 @@ use smol::channel::{Receiver, bounded};
 use tempfile::TempDir;
 
 use super::image::{self, BASE_FORMAT, Header, NEWEST_FORMAT, Unreadable};
-use super::{MemoryError, Store, Writer};
+use super::{MemoryError, Store, StoreMetrics, Writer};
 use crate::agent::input::Input;
 
 fn name(text: &str) -> Name {
@@ -425,6 +426,21 @@ fn a_file_left_by_an_interrupted_start_is_replaced() {
     fs::write(dir.join("voter.redb.new"), "half of it").expect("written");
     opened(&dir);
     assert!(!dir.join("voter.redb.new").exists());
+}
+
+#[test]
+fn a_slow_save_is_reported_until_a_fast_one_or_for_a_minute() {
+    let (metrics, start) = (StoreMetrics::of(PathBuf::new()), Instant::now());
+    let at = |ms| start + Duration::from_millis(ms);
+    let slow = |ms| metrics.slow_save(at(ms)).map(|took| took.as_millis());
+    metrics.begin_save(at(0));
+    assert_eq!([slow(400), slow(401)], [None, Some(401)]);
+    metrics.end_save(at(900));
+    assert_eq!([slow(60_899), slow(60_900)], [Some(900), None]);
+    metrics.begin_save(at(1000));
+    assert_eq!(slow(1005), Some(900));
+    metrics.end_save(at(1010));
+    assert_eq!(slow(1010), None);
 }
 
 fn submit(writer: &mut Writer, ticket: SaveTicket, writes: Vec<Write>, is_whole: bool) {

@@ -108,17 +108,19 @@ fn save_all(
         queue.extend(incoming.try_iter().flatten());
         let whole = queue.iter().rposition(|queued| queued.is_whole);
         if let Some(at) = whole {
+            metrics.begin_save(Instant::now());
             failure = store
                 .replace(&queue[at].writes)
                 .err()
                 .map(|error| error.to_string());
+            metrics.end_save(Instant::now());
         }
         // After a failure the stored state is unknown, so no changes are applied to it.
         let changes = &queue[whole.map_or(0, |at| at + 1)..];
         if failure.is_none() && !changes.is_empty() {
-            let start = Instant::now();
+            metrics.begin_save(Instant::now());
             let saved = store.save(changes.iter().flat_map(|queued| &queued.writes));
-            metrics.saves.observe(start.elapsed().as_secs_f64());
+            metrics.end_save(Instant::now());
             failure = saved.err().map(|error| error.to_string());
         }
         for queued in queue {

@@ -50,6 +50,7 @@ pub(in crate::api) fn open_problems(
             Time::ZERO,
             handle.waits_for(),
             handle.paths(),
+            handle.store(),
         );
         all.extend(problems::of_agent(
             &report,

@@ -1,7 +1,7 @@
 //! Routes that read this agent's state: its status, members, rings and events.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use hyper::header::{CACHE_CONTROL, HeaderMap, HeaderValue};
 use hyper::{Response, StatusCode};
@@ -12,12 +12,13 @@ use super::handler::{Handler, Result, json, unknown_parameter, whole, with_type}
 use super::version::Version;
 use super::waiting::{self, Freshness};
 use crate::access::Class;
-use crate::agent::Paths;
 use crate::agent::events::Types;
+use crate::agent::{Paths, StoreMetrics};
 use crate::api::body::member_list::MemberList;
 use crate::api::body::{Chunked, EventStream, ResponseBody};
 use crate::api::problem::{Kind, Problem};
 use crate::clock::Clock;
+use crate::problems::{SLOW_DISK_ADVICE, describe_slow_disk};
 use crate::shapes::{self, Cursor, STATES};
 
 /// Until how long after a new view a list of the members waits for their records.
@@ -43,7 +44,15 @@ impl Handler {
                 let waits_for = self.handle.waits_for();
                 let not_alive: Vec<_> = node.members_not_alive().collect();
                 let paths = self.handle.paths();
-                let mut report = status(node, &not_alive, clock, self.started, waits_for, paths);
+                let mut report = status(
+                    node,
+                    &not_alive,
+                    clock,
+                    self.started,
+                    waits_for,
+                    paths,
+                    self.handle.store(),
+                );
                 super::timing::describe(&mut report, node, clock.now());
                 let listeners = self.handle.listeners();
                 report.sessions = Some(self.sessions.count() as u64);
@@ -197,6 +206,7 @@ pub(super) fn status(
     started: muster_swim::Time,
     waits_for: Option<String>,
     paths: Paths,
+    store: Option<&StoreMetrics>,
 ) -> shapes::StatusReport {
     let me = node.me();
     let agreement = node.agreement(clock.now());
@@ -269,7 +279,23 @@ pub(super) fn status(
     report.keys_kept_for = awaited.iter().map(ToString::to_string).collect();
     report.draining = node.is_draining();
     report.draining_locks = node.is_draining_locks();
+    if let Some(save) = store.and_then(|store| store.slow_save(Instant::now())) {
+        blame_disk(&mut report, save);
+    }
     report
+}
+
+/// Reports a slow save. Without a coordinator, it is also a reason why the agent waits.
+fn blame_disk(report: &mut shapes::StatusReport, save: Duration) {
+    let save = u64::try_from(save.as_millis()).unwrap_or(u64::MAX);
+    report.slow_save_ms = Some(save);
+    let status = &mut report.status;
+    if status.coordinator.is_none() || status.quorum != "held" {
+        let election = "for an election, which needs the voters' disks";
+        let awaited = status.awaits.as_deref().unwrap_or(election);
+        let cause = describe_slow_disk(save);
+        status.awaits = Some(format!("{awaited}; {cause}; {SLOW_DISK_ADVICE}"));
+    }
 }
 
 /// Describes what the agent is blocked on.

@@ -92,6 +92,7 @@ fn check_of(problem: &OpenProblem, me: &str) -> Option<&'static str> {
         | "forming"
         | "not-admitted"
         | "conflict"
+        | "storage-slow"
         | "unsupported-release" => Some("cluster"),
         "fault-tolerance" => Some("voters"),
         what if what.starts_with("members-") => Some("members"),

@@ -9,6 +9,7 @@ use muster_client::{AsyncClient, operations};
 use crate::cli::output::table::{Style, Tone, printable};
 use crate::cli::output::{Format, names, print_json, print_lines, short_duration, tone_of};
 use crate::cli::{Failure, OutputArgs};
+use crate::problems::{SLOW_DISK_ADVICE, describe_slow_disk};
 use crate::shapes::{
     CONFLICT_ADVICE, Dropped, STATES, Seed, Status, StatusReport, describe_conflict,
 };
@@ -111,6 +112,9 @@ fn status_lines(report: &StatusReport, style: Style) -> Vec<String> {
         let text = "a write to the data directory failed; this member does not vote until the disk \
             works again (see its log)";
         fact("storage", style.paint(text, Tone::Bad));
+    } else if let Some(save) = report.slow_save_ms {
+        let text = format!("{}; {SLOW_DISK_ADVICE}", describe_slow_disk(save));
+        fact("storage", style.paint(&text, Tone::Warning));
     }
     fact("members", counts(status, style));
     fact("health", health(status.health, style));
