@@ -31,7 +31,9 @@ impl Publisher {
         self.log_limit.log_summary(now);
         while let Some(event) = handle.change(|node| node.poll_event()) {
             handle.note_member(&event.member.name);
-            if !self.is_new(&event.member) {
+            if !self.is_new(&event.member)
+                && !handle.read(|node| has_died_since(&event.member, &node.me()))
+            {
                 continue;
             }
             handle.read(|node| self.prune(node));
@@ -76,6 +78,13 @@ impl Publisher {
     }
 }
 
+/// Whether a member was declared dead after this one's admission. After a power failure, no agent
+/// has seen it live.
+fn has_died_since(member: &MemberInfo, me: &MemberInfo) -> bool {
+    (member.verdict, me.verdict) == (Some(Verdict::Dead), Some(Verdict::Up))
+        && member.view > me.view
+}
+
 #[cfg(test)]
 pub(super) mod tests {
     use std::net::SocketAddr;
@@ -105,6 +114,19 @@ pub(super) mod tests {
             view: View(1),
             voter: false,
         }
+    }
+
+    #[test]
+    fn a_death_after_the_own_admission_is_news() {
+        let dead = member("a", 5, State::Dead, Some(Verdict::Dead));
+        let later = MemberInfo {
+            view: View(2),
+            ..dead.clone()
+        };
+        let me = |verdict| member("me", 9, State::Alive, verdict);
+        assert!(has_died_since(&later, &me(Some(Verdict::Up))));
+        assert!(!has_died_since(&dead, &me(Some(Verdict::Up))));
+        assert!(!has_died_since(&later, &me(None)));
     }
 
     #[test]

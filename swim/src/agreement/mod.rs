@@ -37,7 +37,6 @@ pub(crate) use coordinator::LockLimits;
 pub(crate) use coordinator::SETTLED;
 #[cfg(test)]
 pub(crate) use coordinator::encoded_size_bound;
-#[cfg(feature = "sim")]
 pub(crate) use coordinator::readmission_wait;
 pub(crate) use learner::{Encounter, RosterParts, roster_frames, state_with_verdict};
 #[cfg(any(test, feature = "fuzz"))]
@@ -55,4 +54,5 @@ use consensus::{Consensus, ConsensusSettings, LEASE, Outgoing, StoredError, Vote
 use coordinator::{ActiveTerm, Coordinator, CoordinatorLink, FIRST_REPORTERS};
 use formation::Formation;
 use learner::{Adoption, Learner, VoteStatus};
+pub(crate) use voter::StoredRecord;
 use voter::{LocalVoter, Participation, Performed};

@@ -255,6 +255,7 @@ impl Node {
             node.follow_agreed_timing();
             step!(node.membership.refresh_profile());
             node.participation.remember_voters(voters, now);
+            node.membership.load_records(&memory.stored);
             step!(node.membership.on_new_view());
             // The stored view may have removed this instance number, but nobody knows of it yet.
             node.shared.outputs.events.clear();

@@ -47,6 +47,8 @@ struct Disk {
     /// Pending writes, which complete in order.
     under_way: VecDeque<(Pid, SaveTicket, Vec<Write>)>,
     busy_until: Time,
+    /// When the last commit begins. As in the agent, all writes until then are part of it.
+    last_begins: Option<Time>,
 }
 
 /// How long a durable write takes.
@@ -168,7 +170,11 @@ impl Cluster {
         let took = self.dice.duration(&FSYNC);
         let name = self.process(pid).launch.disk();
         let disk = self.disks.disks.entry(name).or_default();
-        let done = now.max(disk.busy_until) + took + disk.slow;
+        let done = if disk.last_begins >= Some(now) {
+            disk.busy_until
+        } else {
+            *disk.last_begins.insert(now.max(disk.busy_until)) + took + disk.slow
+        };
         disk.busy_until = done;
         disk.under_way.push_back((pid, ticket, writes));
         self.agenda.at(done, SimEvent::Saved { pid, ticket });

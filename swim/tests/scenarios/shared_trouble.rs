@@ -138,3 +138,117 @@ fn a_recovered_cluster_passes_the_epoch_of_the_one_that_it_replaced() {
         epoch(cluster, pids[2]) > epoch(cluster, returned[0])
     });
 }
+
+fn on_slow_disks(seed: u64, save: Duration) -> Jobs {
+    let mut jobs = Jobs::new(seed, 3 + seed as usize % 5, &ProtocolSettings::default());
+    for pid in &jobs.pids {
+        jobs.cluster.slow_disk(*pid, save);
+    }
+    jobs.run(secs(10));
+    jobs
+}
+
+#[test]
+fn on_slow_disks_the_loss_of_the_coordinator_terminates_no_other_job() {
+    for seed in seeds_for_cases(0..60, 15) {
+        let mut jobs = on_slow_disks(seed, ms(400));
+        let leader = jobs.coordinator();
+        jobs.may_fail(leader);
+        [Cluster::crash_host, Cluster::crash, Cluster::retire][seed as usize % 3](
+            &mut jobs.cluster,
+            leader,
+        );
+        jobs.run(secs(20));
+        jobs.assert_no_harm("on slow disks");
+    }
+}
+
+#[test]
+fn an_election_ends_although_a_save_takes_two_seconds() {
+    for seed in seeds_for_cases(0..30, 5) {
+        let mut jobs = on_slow_disks(seed, secs(2));
+        jobs.crash_host(jobs.coordinator());
+        must(&mut jobs.cluster, secs(20), "one decides", |cluster| {
+            coordinator(cluster).is_some()
+        });
+        must(
+            &mut jobs.cluster,
+            secs(40),
+            "all agree",
+            Cluster::is_unanimous,
+        );
+    }
+}
+
+#[test]
+fn renewals_do_not_wait_for_the_save_of_a_cut() {
+    let mut jobs = Jobs::new(1, 5, &ProtocolSettings::default());
+    for pid in &jobs.pids {
+        jobs.cluster.hang_disk(*pid, true);
+    }
+    let killed = jobs.others(jobs.coordinator())[0];
+    jobs.may_fail(killed);
+    jobs.cluster.crash(killed);
+    jobs.run(secs(4));
+    jobs.assert_no_harm("while a verdict is being saved");
+}
+
+#[test]
+fn agents_that_restart_together_elect_without_waiting_for_a_lease() {
+    for seed in seeds_for_cases(0..30, 5) {
+        let (mut cluster, pids) = agreed(seed, 3 + seed as usize % 5);
+        cluster.run_for(secs(3));
+        restart(&mut cluster, &pids);
+        must(&mut cluster, secs(1), "one decides", |cluster| {
+            coordinator(cluster).is_some()
+        });
+    }
+}
+
+#[test]
+fn a_dead_member_stays_listed_over_restarts_until_it_is_removed_or_forgotten() {
+    for is_removed in [false, true] {
+        let (mut cluster, mut pids) = agreed_with(1, 5, |at| {
+            let mut launch = Launch::numbered(at);
+            launch.config.forget_after = secs(120);
+            launch
+        });
+        let dead = pids.remove(4);
+        cluster.crash_host(dead);
+        cluster.run_for(secs(20));
+        for _ in 0..2 {
+            pids = restart(&mut cluster, &pids);
+            cluster.run_for(secs(20));
+            assert!(all_see_state(&cluster, &pids, &[dead], State::Dead));
+        }
+        if is_removed {
+            cluster.remove(pids[0], "n4", false);
+        }
+        cluster.run_for(secs(if is_removed { 2 } else { 70 }));
+        pids = restart(&mut cluster, &pids);
+        cluster.run_for(secs(10));
+        assert!(pids.iter().all(|pid| cluster.state(*pid, dead).is_none()));
+    }
+}
+
+#[test]
+fn a_free_lock_ends_the_longer_wait_for_readmission() {
+    let (mut cluster, pids) = agreed(1, 3);
+    for _ in 0..2 {
+        cluster.set_silent(&pids[2..], true);
+        cluster.run_for(secs(8));
+        cluster.set_silent(&pids[2..], false);
+        cluster.run_for(secs(12));
+    }
+    let left = cluster.node(pids[2]).readmission_in(cluster.clock(pids[2]));
+    assert!((Some(secs(18))..Some(secs(24))).contains(&left), "{left:?}");
+    cluster
+        .lock(pids[2], crate::jobs::lock_of(pids[2]))
+        .expect("it is valid");
+    must(
+        &mut cluster,
+        secs(2),
+        "it is readmitted",
+        Cluster::is_unanimous,
+    );
+}

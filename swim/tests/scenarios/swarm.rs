@@ -604,6 +604,7 @@ fn swarm(range: std::ops::Range<u64>) {
         run(seed);
         delays::run(seed);
         operations::run(seed);
+        operations::conditions::run(seed);
     }
 }
 

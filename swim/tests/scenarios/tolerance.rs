@@ -37,7 +37,12 @@ pub(crate) fn has_all_voters(cluster: &Cluster) -> bool {
     };
     let largest_odd = (able.min(most).max(1) - 1) / 2 * 2 + 1;
     let slots = voters(cluster, leader);
-    slots >= largest_odd && running_voters(cluster, leader).len() == slots.min(able)
+    slots >= largest_odd
+        && running_voters(cluster, leader)
+            .into_iter()
+            .filter(can_vote)
+            .count()
+            == slots.min(able)
 }
 
 #[test]

@@ -306,9 +306,20 @@ fn awaits(node: &Node, now: Time) -> Option<String> {
     let takes_part = matches!(node.lifecycle(), Lifecycle::Joining | Lifecycle::Member);
     let is_agreed = node.me().verdict == Some(Verdict::Up);
     let waits = takes_part && !is_agreed && node.quorum(now) == Quorum::Held;
-    let taken_in = "for admission to the agreed view; a removed member is readmitted after 5 s, or \
-                    up to 5 minutes after repeated removals";
-    waits.then(|| taken_in.into())
+    waits.then(|| {
+        match node
+            .readmission_in(now)
+            .map(|left| left.as_millis().div_ceil(1000))
+        {
+            None => "for admission to the agreed view".into(),
+            Some(0) => {
+                "for admission to the agreed view; the wait starts again after a failed probe \
+                    or a change of coordinator"
+                    .into()
+            }
+            Some(left) => format!("for admission to the agreed view, in about {left} s"),
+        }
+    })
 }
 
 fn cursor(source: &str, text: &str) -> Result<Cursor> {

@@ -59,13 +59,13 @@ impl Consensus {
             self.leases.lock_leases.bound = bound;
             self.log.lock().set_lock_bound(bound);
             self.save_changes();
-            self.bound_save = (self.last_save, durable);
+            self.bound_save = (self.disk.last, durable);
         }
     }
 
     pub(super) fn durable_bound(&self) -> Duration {
         let (ticket, before) = self.bound_save;
-        if self.saved >= ticket {
+        if self.disk.saved >= ticket {
             self.lock_bound()
         } else {
             before

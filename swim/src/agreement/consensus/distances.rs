@@ -1,4 +1,4 @@
-//! How long the other voters take to grant the leader's lease requests.
+//! How long the other voters take to grant the leader's lease requests, or to save.
 
 use std::time::Duration;
 

@@ -16,7 +16,8 @@
 //!   more ([`Leases::forget_own`]).
 //! - Grants are not saved, but the promise that precedes them is. So a restarted voter keeps
 //!   granting to the voter that it promised, and promises nobody else until any grant from before
-//!   the restart has expired.
+//!   the restart has expired. If it promised only itself or nobody, it need not wait: the only
+//!   lease that could rest on it has ended with its process.
 //! - Voters may grant leases of different lengths, so each grant states its length.
 //! - A configuration has no lease once its last cut is decided. The leader that decided it has
 //!   stopped. Any later leader finds that cut in its log, and cannot decide before the cut has been
@@ -57,6 +58,8 @@ pub(super) struct Leases {
     /// When all of its own leases, and all of its grants to others, have expired.
     obliged_until: Time,
     distances: Distances,
+    /// How long each voter takes for a save.
+    pub(super) save_times: Distances,
     pub(super) lock_leases: LockLeases,
 }
 
@@ -70,6 +73,8 @@ struct Granted {
     held: bool,
     /// Whether that leader has answered a heartbeat since the grant expired.
     is_back: bool,
+    /// Whether a later instance of that leader has sent a heartbeat.
+    is_superseded: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -119,6 +124,7 @@ impl Leases {
             held_until: None,
             obliged_until: now,
             distances: Distances::default(),
+            save_times: Distances::default(),
             lock_leases,
         }
     }
@@ -238,6 +244,18 @@ impl Leases {
         }
     }
 
+    pub(super) fn on_heartbeat(&mut self, pid: u64, instance: Instance) {
+        if let Some(granted) = &mut self.granted {
+            granted.is_superseded |= granted.ballot.pid == pid && granted.instance < instance;
+        }
+    }
+
+    /// Whether the valid grant went to an earlier instance of this voter.
+    pub(super) fn is_for_earlier_instance(&self, pid: u64, now: Time) -> bool {
+        self.grant(now)
+            .is_some_and(|of| of.ballot.pid == pid && of.is_superseded)
+    }
+
     /// Records a grant, without shortening the previous one.
     fn grant_to(&mut self, ballot: Ballot, instance: Instance, held: bool, now: Time) {
         let before = self.granted.map_or(now, |granted| granted.until);
@@ -248,6 +266,7 @@ impl Leases {
             until: before.max(now + self.lasts),
             held,
             is_back: false,
+            is_superseded: false,
         });
     }
 
@@ -288,6 +307,8 @@ impl Leases {
             .distances
             .to_nearest(self.voters / 2 + 1)
             .max(self.waited(now));
+        // Any voter may be that successor, and each step of its election needs a save.
+        let round_trip = round_trip + self.save_times.to_nearest(self.voters);
         let lock_window = match self.left(now).is_some() || self.lock_leases.has_holders(now) {
             true => self.lock_leases.length_for(self.longest, round_trip),
             false => Duration::ZERO,
@@ -374,6 +395,13 @@ impl Leases {
         self.rounds.clear();
         self.lock_leases.forget_own();
         self.held_until = None;
+    }
+
+    pub(super) fn resume_after(&mut self, former: &Leases) {
+        self.silent_until = self
+            .silent_until
+            .max(former.obliged_until)
+            .max(former.silent_until);
     }
 
     /// When the wait after a restart ends.

@@ -38,14 +38,16 @@ impl Consensus {
         }
         // While an entry is undecided, a message about it may have been lost, even if the logs
         // match.
-        if promised && ours == (accepted, decided) && accepted == decided {
+        if promised && (ours == (accepted, decided) && accepted == decided || self.disk.is_saving())
+        {
             self.behind = None;
             return;
         }
         let (since, times) = *self.behind.get_or_insert((now, 1));
         let own = self.round_trips[VoterNumber(ballot.pid).place()];
         let round_trip = own.max(trailer.pacing.map(|pacing| pacing.round_trip));
-        let sync = (round_trip.unwrap_or_default() * 3).min(self.settings.lease * 2);
+        let sync =
+            ((round_trip.unwrap_or_default() + self.disk.time) * 3).min(self.settings.lease * 2);
         if now.since(since) >= sync.max(self.leases.lasts() / BEHIND * times) {
             self.behind = Some((now, (times * 2).min(BEHIND)));
             if let Some(paxos) = &mut self.paxos {
@@ -96,6 +98,7 @@ impl Consensus {
         );
         let trailer = Trailer {
             is_stored: true,
+            save_time: self.disk.time,
             lock_expiry: Some(self.leases.lock_leases.left(now)),
             pacing: None,
         };
@@ -126,6 +129,9 @@ impl Consensus {
             return;
         }
         self.last_grants[from.place()] = now;
+        self.leases
+            .save_times
+            .record(from.0, trailer.save_time, now);
         let begins = self.leases.left(now).is_none();
         self.leases.on_grant(from.0, round, lasts, now);
         // The new lease may be shorter than the previous ones.
@@ -173,6 +179,9 @@ impl Consensus {
         let Some(ballot) = self.leading else {
             return;
         };
+        self.leases
+            .save_times
+            .record(self.facts.me, self.disk.time, now);
         self.leases.ask(self.facts.me, ballot, now);
         let length = self.paced_length(now);
         let round_trip = self.leases.round_trip();
@@ -222,6 +231,7 @@ impl Consensus {
         let trailer = Trailer {
             lock_expiry: Some(self.leases.lock_window()),
             is_stored: false,
+            save_time: Duration::ZERO,
             pacing: Some(Pacing {
                 round_trip: self.leases.round_trip().max(self.leases.waited(now)),
                 next: self.next_ask.since(now),

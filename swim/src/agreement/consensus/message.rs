@@ -50,6 +50,8 @@ pub(super) struct Trailer {
     pub(super) pacing: Option<Pacing>,
     /// Only in a grant: the voter has stored a bound that covers the request.
     pub(super) is_stored: bool,
+    /// Only in a grant: how long a save takes at the voter. It is sent in milliseconds.
+    pub(super) save_time: Duration,
 }
 
 /// How the leader's requests fare. Both times are sent in milliseconds.
@@ -67,7 +69,7 @@ impl ConsensusMessage {
         let bytes = match (trailer.lock_expiry, trailer.pacing) {
             (None, _) => postcard::to_allocvec(self),
             (Some(expiry), None) if trailer.is_stored => {
-                postcard::to_allocvec(&(self, expiry, true))
+                postcard::to_allocvec(&(self, expiry, true, millis(trailer.save_time)))
             }
             (Some(expiry), None) => postcard::to_allocvec(&(self, expiry)),
             (Some(expiry), Some(Pacing { round_trip, next })) => {
@@ -83,10 +85,14 @@ impl ConsensusMessage {
         let Ok((lock_expiry, rest)) = postcard::take_from_bytes::<Duration>(rest) else {
             return Ok((message, Trailer::default()));
         };
-        let pacing = postcard::from_bytes::<[u16; 2]>(rest).ok().map(|times| {
-            let [round_trip, next] = times.map(|ms| Duration::from_millis(ms.into()));
-            Pacing { round_trip, next }
-        });
+        let is_request = matches!(message, ConsensusMessage::Ask { .. });
+        let pacing = postcard::from_bytes::<[u16; 2]>(rest)
+            .ok()
+            .filter(|_| is_request)
+            .map(|times| {
+                let [round_trip, next] = times.map(|ms| Duration::from_millis(ms.into()));
+                Pacing { round_trip, next }
+            });
         let lock_expiry = Some(lock_expiry.min(crate::base::limits::LOCK_LEASE));
         Ok((
             message,
@@ -94,6 +100,8 @@ impl ConsensusMessage {
                 lock_expiry,
                 pacing,
                 is_stored: rest.first() == Some(&1),
+                save_time: postcard::from_bytes::<(bool, u16)>(rest)
+                    .map_or(Duration::ZERO, |of| Duration::from_millis(of.1.into())),
             },
         ))
     }
@@ -174,6 +182,10 @@ impl Facts {
                 let waits = self.leads.is_some_and(|(_, promised)| !promised);
                 let sync = promise.log_sync.as_ref();
                 waits && sync.is_some_and(|sync| sync.sync_idx < self.decided)
+            }
+            // A leader that crashed may have lost a cut that it had sent.
+            ConsensusMessage::Log(PaxosMsg::Accepted(accepted)) => {
+                self.is_mine(accepted.n) && self.leads != Some((accepted.n, true))
             }
             ConsensusMessage::Log(_)
             | ConsensusMessage::Beat(_)

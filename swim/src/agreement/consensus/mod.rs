@@ -7,6 +7,7 @@
 
 mod bound;
 mod distances;
+mod durability;
 mod election_pace;
 mod lease;
 mod lease_length;
@@ -35,6 +36,7 @@ use crate::base::{Time, limits};
 use crate::history::{Cut, MessageId, Voter, Voters};
 use crate::members::Instance;
 use crate::wire::DropReason;
+use durability::Durability;
 use election_pace::Pace;
 use lease::Leases;
 use lease_length::LeaseLength;
@@ -111,10 +113,11 @@ pub(crate) struct Consensus {
     /// sync. A sync that is requested again too soon never completes.
     behind: Option<(Time, u32)>,
     saves: VecDeque<Output>,
-    /// Outputs that are held back, each with the save that it waits for.
+    /// The log's messages and commits, in order, each with the save that it waits for.
+    held_log: VecDeque<(u64, Output)>,
+    /// The same for elections and leases, which do not wait for the log.
     held: VecDeque<(u64, Output)>,
-    last_save: u64,
-    saved: u64,
+    disk: Durability,
     /// The number of committed cuts that were queued as outputs.
     queued: usize,
     /// How many of them the caller has taken.
@@ -178,7 +181,7 @@ impl Consensus {
         if count > 1 {
             log.lock().allow_lease(settings.lease);
         }
-        let silence = if restarted {
+        let silence = if restarted && log.lock().has_promised_other(me) {
             log.lock().lease()
         } else {
             Duration::ZERO
@@ -211,8 +214,8 @@ impl Consensus {
             behind: None,
             saves: VecDeque::new(),
             held: VecDeque::new(),
-            last_save: 0,
-            saved: 0,
+            held_log: VecDeque::new(),
+            disk: Durability::default(),
             queued: 0,
             taken: 0,
             inherited: 0,
@@ -260,6 +263,11 @@ impl Consensus {
         self.leases.lock_leases.inherit(&former.leases.lock_leases);
         self.lease_length = former.lease_length;
         self.leases.set_grant_length(self.lease_length.lasts());
+    }
+
+    /// Continues in the same process after a failed disk. Its clients may still rely on its lease.
+    pub(crate) fn resume_after(&mut self, former: &Consensus) {
+        self.leases.resume_after(&former.leases);
     }
 
     /// Records the round-trip time to another voter, if it was measured.
@@ -344,7 +352,13 @@ impl Consensus {
             ConsensusMessage::Log(message) => paxos.handle_incoming(facts.addressed_log(message)),
             // The others elect a leader as if this one were silent.
             ConsensusMessage::Beat(HeartbeatMsg::Reply(_)) if is_outpaced => {}
+            // A voter that cannot get this one's promise must not count on it.
+            ConsensusMessage::Beat(HeartbeatMsg::Request(request))
+                if self.leases.is_silent(now)
+                    && paxos.get_promise().pid != from.0
+                    && !survey::is_ping(request.round) => {}
             ConsensusMessage::Beat(beat) => {
+                self.leases.on_heartbeat(from.0, message_id.instance);
                 if let HeartbeatMsg::Reply(reply) = &beat {
                     self.pace.on_answer(reply.round);
                     self.leases.on_answer(from.0, now);
@@ -414,6 +428,9 @@ impl Consensus {
         } else if self.may_ask(now) && self.repeat.is_some_and(|(at, _)| at <= now) {
             self.ask_again(now);
         }
+        if self.disk.is_blocked() && self.next_tick <= now {
+            self.next_tick = now + self.tick();
+        }
         if self.may_elect(now) && self.next_tick <= now {
             self.unheard = self.unheard.saturating_add(1);
             self.pace.next_round(self.tick(), self.facts.voters);
@@ -463,12 +480,6 @@ impl Consensus {
         self.leading.is_some() && !self.leases.is_silent(now)
     }
 
-    /// Records that a save, and every save before it, is durable.
-    pub(crate) fn handle_saved(&mut self, ticket: u64, now: Time) {
-        self.saved = self.saved.max(ticket);
-        self.collect(now);
-    }
-
     /// The whole state in the form in which it is stored, including what was not saved yet.
     pub(crate) fn state(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
         self.log.lock().rows()
@@ -482,6 +493,7 @@ impl Consensus {
         self.leases.forget_own();
         self.saves.clear();
         self.held.clear();
+        self.held_log.clear();
     }
 
     /// Proposes a cut. Returns it as an error if this voter cannot decide, or another is in flight.
@@ -614,7 +626,7 @@ impl Consensus {
             "more cuts were taken than queued"
         );
         assert!(
-            self.saved <= self.last_save,
+            self.disk.saved <= self.disk.last,
             "a save completed that was never requested"
         );
     }

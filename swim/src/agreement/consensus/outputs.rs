@@ -36,11 +36,9 @@ impl Consensus {
         if let Some(save) = self.saves.pop_front() {
             return Some(save);
         }
-        let (after, _) = self.held.front()?;
-        if *after > self.saved {
-            return None;
-        }
-        let (_, output) = self.held.pop_front()?;
+        let mut queues = [&mut self.held_log, &mut self.held].into_iter();
+        let ready = queues.find(|queue| queue.front().is_some_and(|of| of.0 <= self.disk.saved))?;
+        let (_, output) = ready.pop_front()?;
         if let Output::Committed(_) = output {
             self.taken += 1;
         }
@@ -56,11 +54,11 @@ impl Consensus {
         if let Some(paxos) = &mut self.paxos {
             paxos.take_outgoing_messages(&mut messages);
         }
-        self.save_changes();
+        self.save_log(now);
         for message in messages {
             let (to, message) = match message {
                 Message::SequencePaxos(message) => (message.to, ConsensusMessage::Log(message.msg)),
-                Message::BLE(message) => (message.to, self.beat(message.msg, now)),
+                Message::BLE(message) => (message.to, self.beat(message.to, message.msg, now)),
             };
             self.write(to, &message);
         }
@@ -75,20 +73,12 @@ impl Consensus {
             self.queued += 1;
             // Entries after a configuration's last cut do not count as decided.
             self.finished = cut.voters.is_some();
-            self.hold(Output::Committed(cut));
+            self.held_log
+                .push_back((self.disk.last, Output::Committed(cut)));
             if self.finished {
-                break;
+                // No later save of this log follows.
+                return self.save_changes();
             }
-        }
-    }
-
-    /// All later outputs wait for this save.
-    pub(super) fn save_changes(&mut self) {
-        let writes = self.log.lock().take_writes();
-        if self.settings.durable && !writes.is_empty() {
-            self.last_save += 1;
-            let ticket = self.last_save;
-            self.saves.push_back(Output::Save { ticket, writes });
         }
     }
 
@@ -96,11 +86,13 @@ impl Consensus {
     /// happy with its leader. The flag starts as true, and is updated only in an election round. A
     /// voter that just restarted runs no rounds, so it reports being happy only while it grants a
     /// lease.
-    fn beat(&self, mut beat: HeartbeatMsg, now: Time) -> ConsensusMessage {
-        if let HeartbeatMsg::Reply(reply) = &mut beat
-            && self.leases.is_silent(now)
-        {
-            reply.happy = self.leases.granted_to_other(self.facts.me, now);
+    fn beat(&self, to: u64, mut beat: HeartbeatMsg, now: Time) -> ConsensusMessage {
+        if let HeartbeatMsg::Reply(reply) = &mut beat {
+            if self.leases.is_silent(now) {
+                reply.happy = self.leases.granted_to_other(self.facts.me, now);
+            }
+            // A leader that has restarted is the only one whom this voter can elect.
+            reply.happy &= !self.leases.is_for_earlier_instance(to, now);
         }
         ConsensusMessage::Beat(beat)
     }
@@ -132,15 +124,20 @@ impl Consensus {
     pub(super) fn write_with(&mut self, to: u64, message: &ConsensusMessage, trailer: Trailer) {
         let bytes = message.write(trailer);
         if bytes.len() <= limits::CONSENSUS_BYTES {
-            self.hold(Output::Send(Outgoing {
-                to: VoterNumber(to),
-                is_ordered: matches!(message, ConsensusMessage::Log(_)),
-                bytes,
-            }));
+            let (to, is_ordered) = (VoterNumber(to), matches!(message, ConsensusMessage::Log(_)));
+            let queue = if is_ordered {
+                &mut self.held_log
+            } else {
+                &mut self.held
+            };
+            queue.push_back((
+                self.disk.needed_for(message),
+                Output::Send(Outgoing {
+                    to,
+                    is_ordered,
+                    bytes,
+                }),
+            ));
         }
-    }
-
-    fn hold(&mut self, output: Output) {
-        self.held.push_back((self.last_save, output));
     }
 }

@@ -43,6 +43,8 @@ struct Changed {
     accepted: bool,
     decided: bool,
     lease: bool,
+    /// Whether `lease` or `lock_bound` has risen.
+    raised: bool,
     /// The index of the first changed cut.
     from: Option<usize>,
     /// The number of cuts in storage.
@@ -124,6 +126,7 @@ impl LogState {
     /// voter may restart again before it has waited that out.
     pub(super) fn allow_lease(&mut self, lasts: Duration) {
         self.changed.lease |= lasts > self.lease;
+        self.changed.raised |= lasts > self.lease;
         self.lease = self.lease.max(lasts);
     }
 
@@ -142,12 +145,37 @@ impl LogState {
         let before = self.lock_bound();
         self.lock_bound = bound;
         self.changed.lease |= self.lock_bound() != before;
+        self.changed.raised |= self.lock_bound() > before;
     }
 
     /// Appends a cut and decides it immediately. Only a sole voter may do this.
     pub(super) fn decide_alone(&mut self, cut: Cut) {
         self.append(vec![cut]);
         self.set_decided(self.cuts.len());
+    }
+
+    /// Whether another voter than `me` may have a grant from this one.
+    pub(super) fn has_promised_other(&self, me: u64) -> bool {
+        self.promise
+            .is_some_and(|of| of != Ballot::default() && of.pid != me)
+    }
+
+    /// Whether grants depend on the unsaved changes.
+    pub(super) fn is_binding(&self) -> bool {
+        self.changed.promise || self.changed.raised
+    }
+
+    /// Whether the number of decided cuts is the only unsaved change.
+    pub(super) fn has_only_decided(&self) -> bool {
+        let Changed {
+            promise,
+            accepted,
+            decided,
+            lease,
+            from,
+            ..
+        } = self.changed;
+        decided && !(promise || accepted || lease || from.is_some())
     }
 
     /// Takes the changes that must be saved.
@@ -164,6 +192,7 @@ impl LogState {
             accepted: true,
             decided: true,
             lease: true,
+            raised: true,
             from: Some(0),
             stored: 0,
         };

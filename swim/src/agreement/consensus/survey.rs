@@ -175,6 +175,10 @@ impl Survey {
     }
 }
 
+pub(super) fn is_ping(round: u32) -> bool {
+    round & PING != 0
+}
+
 fn ping_number(now: Time) -> u32 {
     now.since(Time::ZERO).as_millis() as u32 | PING
 }
@@ -200,7 +204,7 @@ impl Consensus {
         let ConsensusMessage::Beat(HeartbeatMsg::Reply(reply)) = message else {
             return false;
         };
-        let is_ping = reply.round & PING != 0;
+        let is_ping = is_ping(reply.round);
         if is_ping && let Some(round_trip) = self.survey.on_answer(facts, reply.round, now) {
             self.pace.allow_for(round_trip);
         }

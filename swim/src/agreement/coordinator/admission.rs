@@ -32,6 +32,11 @@ impl ActiveTerm<'_> {
         cx.set_timer(Timer::Govern, cx.now);
     }
 
+    pub(crate) fn on_needed(&mut self, name: &Name, cx: &mut RoleContext<'_>) {
+        self.term.arbitration.hasten_readmission(name, cx.now);
+        cx.set_timer(Timer::Govern, cx.now);
+    }
+
     pub(super) fn review_members(&mut self, cx: &mut RoleContext<'_>) {
         let mut names = std::mem::take(&mut self.term.review);
         if self.term.next_review <= cx.now {

@@ -38,7 +38,6 @@ use crate::history::{Change, Epoch, OpenCase};
 use crate::members::{Instance, Name};
 
 pub(crate) use arbitration::FIRST_REPORTERS;
-#[cfg(feature = "sim")]
 pub(crate) use arbitration::readmission_wait;
 pub(crate) use epochs::vacancy;
 pub(crate) use link::CoordinatorLink;

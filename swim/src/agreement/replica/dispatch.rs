@@ -77,6 +77,8 @@ pub(crate) enum Input {
     Ask(Ticket, CoordinatorRequest),
     /// As the coordinator, commit a new epoch.
     NewEpoch,
+    /// As the coordinator, this member has a free lock that waits for this other one.
+    Needed(Name),
     /// As the coordinator, this member has answered a request for the lease of a lock or shard.
     LeaseRequested { round_trip: std::time::Duration },
     /// The caller has stored the writes of [`Output::Save`], or failed to.
@@ -143,6 +145,7 @@ impl Replica {
                 .change_vote(|voter, learner| voter.handle_saved(ticket, is_stored, learner, cx)),
             Input::NewEpoch => coordinator.begin_epoch(learner, cx),
             Input::MemberChanged(name) => self.in_term(|term| term.schedule_review(&name, cx)),
+            Input::Needed(name) => self.in_term(|term| term.on_needed(&name, cx)),
             Input::Refuted(name) => self.in_term(|term| term.note_refutation(&name, cx)),
             Input::LookForFounders => cx.set_timer(Timer::Found, cx.now),
             Input::FollowView => self.follow(cx),

@@ -62,8 +62,16 @@ impl LocalVoter {
             return BTreeSet::new();
         }
         let names = successors.iter().map(|voter| &voter.name);
+        // One that stops too may have exited, and learns it after its restart.
+        let has_left = |name: &Name| {
+            cx.members
+                .get(name.as_str())
+                .is_some_and(|of| of.statement.status == Status::Left)
+        };
         names
-            .filter(|name| **name != cx.me.name && !handover.aware.contains(*name))
+            .filter(|name| {
+                **name != cx.me.name && !has_left(name) && !handover.aware.contains(*name)
+            })
             .cloned()
             .collect()
     }

@@ -3,6 +3,7 @@
 mod configuration;
 mod handover;
 mod messages;
+mod records;
 mod storage;
 mod storage_failure;
 
@@ -17,6 +18,7 @@ use crate::wire::encryption::Windows;
 pub(crate) use configuration::Performed;
 #[cfg(feature = "sim")]
 pub(crate) use configuration::VoterLog;
+pub(crate) use records::StoredRecord;
 #[cfg(test)]
 pub(crate) use storage::ROSTER;
 

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::configuration::Voting;
+use super::records::{RECORD, StoredRecords};
 use super::storage_failure::Retries;
 use super::{LocalVoter, Participation};
 use crate::agreement::learner::{decode_roster, encode_roster};
@@ -36,6 +37,9 @@ pub(crate) struct Saves {
     waiting: BTreeMap<SaveTicket, (u32, u64)>,
     /// When each unfinished save started.
     in_flight: BTreeMap<SaveTicket, Time>,
+    /// The last save that did not wait behind another, and how long such a save takes.
+    timed: (SaveTicket, Duration),
+    records: StoredRecords,
 }
 
 /// The history, the voters whose signatures count, the wait of a recovery, and the format.
@@ -71,6 +75,8 @@ impl Saves {
             stored: None,
             waiting: BTreeMap::new(),
             in_flight: BTreeMap::new(),
+            timed: (SaveTicket(0), Duration::ZERO),
+            records: StoredRecords::default(),
         }
     }
 
@@ -93,6 +99,7 @@ impl LocalVoter {
         cx: &mut RoleContext<'_>,
     ) -> Result<Vec<SocketAddr>, NewError> {
         let mut known = Vec::new();
+        self.saves.records = StoredRecords::load(&memory.stored, cx);
         if memory.stored.is_empty() {
             return Ok(known);
         }
@@ -196,7 +203,11 @@ impl LocalVoter {
         }
         self.saves.stored = learner.roster().map(Essentials::of);
         let old = self.saves.keys.iter();
-        let old = old.filter(|key| *key != ADDRESSES && key.strip_prefix(CONSENSUS) != Some(LEASE));
+        let old = old.filter(|key| {
+            *key != ADDRESSES
+                && !key.starts_with(RECORD)
+                && key.strip_prefix(CONSENSUS) != Some(LEASE)
+        });
         let deletions = old.cloned().map(|key| Write { key, value: None });
         let writes = deletions.chain(self.roster_writes(learner)).collect();
         self.save(writes, None, learner, cx);
@@ -261,6 +272,7 @@ impl LocalVoter {
             .collect();
         self.saves.addresses = self.voters_addresses(learner, cx);
         writes.push(self.saves.addresses_write());
+        self.saves.records.clear();
         self.start_save(writes, cx)
     }
 
@@ -290,6 +302,7 @@ impl LocalVoter {
             self.saves.addresses = addresses;
             writes.push(self.saves.addresses_write());
         }
+        writes.extend(self.saves.records.changes(learner, cx));
         let ticket = self.start_save(writes, cx);
         if let Some(waiting) = consensus {
             self.saves.waiting.insert(ticket, waiting);
@@ -308,6 +321,7 @@ impl LocalVoter {
             }
         }
         if saves.in_flight.is_empty() {
+            saves.timed.0 = ticket;
             let due = cx.now + limits::SAVE_TIMEOUT;
             cx.set_timer(Timer::Disk, due);
         }
@@ -382,7 +396,18 @@ impl LocalVoter {
         cx: &mut RoleContext<'_>,
     ) -> Participation {
         let waiting = self.saves.waiting.remove(&ticket);
-        self.saves.in_flight.remove(&ticket);
+        let (timed, time) = &mut self.saves.timed;
+        if let Some(since) = self
+            .saves
+            .in_flight
+            .remove(&ticket)
+            .filter(|_| ticket == *timed)
+        {
+            *time = cx.now.since(since).min(limits::SAVE_TIMEOUT / 2);
+        }
+        if let Some(voting) = &mut self.voting {
+            voting.consensus.set_save_time(*time);
+        }
         let mut participation = Participation::Unchanged;
         if !done {
             participation = self.on_storage_failed(cx);

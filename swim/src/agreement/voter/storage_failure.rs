@@ -100,6 +100,9 @@ impl LocalVoter {
             Some(voting) => {
                 let restarted = self.restart_voting(&voting.consensus.state(), learner, cx);
                 debug_assert!(restarted.is_ok(), "the state comes from a valid log");
+                if let Some(resumed) = &mut self.voting {
+                    resumed.consensus.resume_after(&voting.consensus);
+                }
                 Participation::Unchanged
             }
             None => self.reconfigure(learner, cx),

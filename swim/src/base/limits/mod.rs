@@ -307,8 +307,8 @@ pub const FRAME_CONSENSUS_BYTES: usize = CONSENSUS_BYTES + 1024;
 pub const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A voter that has saved nothing for this long makes a test write, so that a failed disk is
-/// detected before it is needed.
-pub const SAVE_PAUSE: Duration = Duration::from_secs(10);
+/// detected before it is needed, and a slow one lengthens the leases.
+pub const SAVE_PAUSE: Duration = Duration::from_secs(8);
 
 /// Maximum number of consensus messages that arrive from one voter on streams concurrently. For all
 /// voters together, that bounds the buffers at 12 MiB. No other stream buffers more than

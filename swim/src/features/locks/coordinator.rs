@@ -350,9 +350,14 @@ impl Locks {
                     .is_some()
         };
         let Some(place) = table.next_waiter(name, cx).filter(can_reach) else {
-            let may_recover = |of: &Waiter| !of.is_drained && of.terms.ineligible.is_none();
-            if table.locks[name].waiting.values().any(may_recover) {
-                // Its member may be readmitted or restored at any moment.
+            let may_recover = |of: &&Waiter| !of.is_drained && of.terms.ineligible.is_none();
+            let waiting = table.locks[name].waiting.values().filter(may_recover);
+            for member in waiting
+                .map(|of| of.requester.name.clone())
+                .collect::<Vec<_>>()
+            {
+                cx.emit(crate::agreement::Input::Needed(member));
+                // It may be readmitted or restored at any moment.
                 self.timers.set(Timer::Ends(name.clone()), cx.now + RETRY);
             }
             return None;

@@ -67,7 +67,11 @@ impl Local {
 
     /// Whether the only remaining locks are those that stay held while this member restarts.
     pub(super) fn is_ready_to_stop(&self) -> bool {
-        self.wanted.values().all(LocalRequest::is_kept) && self.freed.is_empty()
+        self.keeps_all() && self.freed.is_empty()
+    }
+
+    pub(super) fn keeps_all(&self) -> bool {
+        self.wanted.values().all(LocalRequest::is_kept)
     }
 }
 

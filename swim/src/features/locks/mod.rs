@@ -264,6 +264,8 @@ impl Feature for Locks {
     fn drain_time(&self, _: Time) -> Duration {
         match self.local.is_ready_to_stop() {
             true => Duration::ZERO,
+            // The coordinator may be stopping too, and the kept locks need the restart.
+            false if self.local.keeps_any() && self.local.keeps_all() => RELEASE_TIME / 4,
             false => RELEASE_TIME,
         }
     }

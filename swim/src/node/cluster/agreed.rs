@@ -94,6 +94,24 @@ impl Node {
         self.replica.roster().into_iter().flat_map(Roster::entries)
     }
 
+    /// If this member was removed: the least time until its readmission, unless a lock needs it.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (node, now) = founder()?;
+    /// assert_eq!(node.readmission_in(now), None);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn readmission_in(&self, now: Time) -> Option<std::time::Duration> {
+        let removal = self
+            .replica
+            .roster()?
+            .removal(self.membership.me().name.as_str())?;
+        let wait =
+            crate::agreement::readmission_wait(self.shared.config.readmission, removal.removals);
+        Some((self.membership.removed_at? + wait).since(now))
+    }
+
     /// The evidence so far in the open case about a member. Only the coordinator has it. See the
     /// example of [`CaseFile`].
     pub fn open_case(&self, name: &str) -> Option<OpenCase> {

@@ -47,10 +47,13 @@ impl Detection {
     }
 
     fn ping_interval(&self, subject: &Name, cx: &Context<'_>) -> Duration {
-        // The coordinator does not wait longer for a witness with poor local health.
-        self.probe_timeout(subject, cx)
-            .min(cx.config.probe_timeout_max)
-            / PINGS
+        // The coordinator waits longer for a slow link, but not for poor local health.
+        let awaited = cx
+            .round_trip(subject)
+            .probe_timeout(cx.config)
+            .max(cx.config.probe_timeout_max);
+        let usual = self.health.stretch(cx.config.probe_timeout_max);
+        self.probe_timeout(subject, cx).min(usual).min(awaited) / PINGS
     }
 
     /// Sends the next ping, or ends the round after the last one.

@@ -10,6 +10,7 @@ mod merge;
 #[path = "../../previous_release/own_record.rs"]
 mod previous_release;
 mod retention;
+mod stored;
 mod suspicion;
 mod views;
 
@@ -45,6 +46,7 @@ pub(crate) struct Membership {
     table: Table,
     records: Records,
     tombstones: retention::Tombstones,
+    unmet: stored::Unmet,
     /// Whether a new round-trip time counts as a change of its member.
     tracks_round_trips: bool,
     /// Set while members are merged that all others know already.
@@ -60,8 +62,8 @@ pub(crate) struct Membership {
     unnoticed_pause: Option<Time>,
     /// The last instance of this node that was in the view, until its removal is reported.
     admitted_as: Option<Instance>,
-    /// Whether an instance of this process was removed, and no later one has been admitted.
-    was_removed: bool,
+    /// When this process learned of its removal, until a later instance is admitted.
+    pub(crate) removed_at: Option<Time>,
     /// Whether this node has given up its name, and is about to stop.
     is_replaced: bool,
     timers: Timers<Timer>,
@@ -75,6 +77,7 @@ impl Membership {
             table: Table::new(Statement { record, status }, rings, now),
             records: Records::default(),
             tombstones: retention::Tombstones::default(),
+            unmet: stored::Unmet::new(),
             tracks_round_trips: false,
             is_copying: false,
             local_apps: local_apps::LocalApps::default(),
@@ -83,7 +86,7 @@ impl Membership {
             unnoticed_pause: None,
             omits_summary: false,
             admitted_as: None,
-            was_removed: false,
+            removed_at: None,
             is_replaced: false,
             timers: Timers::default(),
         }

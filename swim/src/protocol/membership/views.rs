@@ -90,6 +90,7 @@ impl Membership {
         {
             self.supersede(last, cx);
         }
+        self.recall_earlier_deaths(cx);
         self.plan_trim(cx.now);
         cx.emit(ToReplica::FollowView);
         cx.emit(ToSync::ViewChanged);
@@ -127,6 +128,7 @@ impl Membership {
             }
             Transition::Gone(name, instance, Verdict::Dead | Verdict::Up) => {
                 let evidence = evidence();
+                self.recall(name, *instance, cx);
                 self.note_host_failure(name, evidence.as_deref(), cx);
                 let cause = evidence.map_or(DeadCause::Unknown, |evidence| DeadCause::Convicted {
                     evidence,
@@ -185,7 +187,7 @@ impl Membership {
     ) {
         if (name, instance) == (&self.me.name, self.me.instance) {
             self.admitted_as = Some(instance);
-            if std::mem::take(&mut self.was_removed) {
+            if self.removed_at.take().is_some() {
                 self.report_own(EventKind::SelfReadmitted, cx);
             }
         } else {
@@ -240,7 +242,7 @@ impl Membership {
         if !self.stays(cx) || !is_ours {
             return;
         }
-        (self.admitted_as, self.was_removed) = (None, true);
+        (self.admitted_as, self.removed_at) = (None, Some(cx.now));
         // A whole roster may bring a removal long after its view.
         let verdict = cx
             .agreed
@@ -271,7 +273,7 @@ impl Membership {
             .agreed
             .newer_instance(self.me.name.as_str(), self.me.instance);
         let Some(instance) =
-            successor.filter(|_| self.was_removed && wire::checks_names(cx.config))
+            successor.filter(|_| self.removed_at.is_some() && wire::checks_names(cx.config))
         else {
             return false;
         };

@@ -9,7 +9,7 @@ use super::{Participation, Timer};
 use crate::agreement::SETTLED;
 use crate::base::{Lifecycle, Time};
 use crate::history::VoterId;
-use crate::members::{Member, Name, Status};
+use crate::members::{Instance, Member, Name, Status};
 use crate::runtime::{Change, Context, Effect, Stop, ToDetection, ToMembership, ToSync};
 use crate::wire::Message;
 use crate::wire::updates::Notice;
@@ -45,6 +45,9 @@ struct Farewell {
     sent: BTreeSet<Name>,
     acked: BTreeSet<Name>,
     seq: u32,
+    /// The instance of each other voter when this began.
+    voters: Vec<(Name, Option<Instance>)>,
+    since: Time,
     /// From then on, it waits only for members that have acknowledged.
     patient_until: Time,
     until: Time,
@@ -141,6 +144,14 @@ impl Participation {
 
     pub(super) fn on_leave_timeout(&mut self, cx: &mut Context<'_>) {
         if let Some(farewell) = &mut self.departure.farewell {
+            // A successor that acknowledged earlier may have failed since.
+            let successors = cx
+                .agreed
+                .voter()
+                .unaware_successors(cx.agreed, &cx.around());
+            farewell
+                .acked
+                .retain(|name| !(successors.contains(name) && farewell.sent.contains(name)));
             farewell.sent.clear();
             // A voter may have missed the cut that replaced it. The ack shows the latest view.
             let coordinator = cx
@@ -195,7 +206,13 @@ impl Participation {
             true => until.min(cx.now + patience(cx)),
             false => until,
         };
+        let voters = cx.agreed.other_voters(&cx.around()).into_iter();
+        let voters = voters
+            .map(|name| (name.clone(), instance_of(&name, cx)))
+            .collect();
         self.departure.farewell = Some(Farewell {
+            voters,
+            since: cx.now,
             sent,
             acked,
             seq,
@@ -223,7 +240,14 @@ impl Participation {
                 .agreed
                 .voter()
                 .leaves_as_voter(counts, cx.agreed, &cx.around());
-        if is_done || cx.now >= farewell.until {
+        // Voters that have restarted meanwhile cannot work with this instance, and may need the next.
+        let is_overtaken = self.departure.is_urgent
+            && cx.now.since(farewell.since) >= PATIENCE.0
+            && farewell
+                .voters
+                .iter()
+                .any(|(name, before)| instance_of(name, cx) > *before);
+        if is_done || is_overtaken || cx.now >= farewell.until {
             return self.halt(Lifecycle::Left, Some(Stop::Left), cx);
         }
         for name in waiting.difference(&farewell.sent) {
@@ -266,6 +290,10 @@ impl Participation {
         }
         cx.emit(Effect::CheckDrained);
     }
+}
+
+fn instance_of(name: &Name, cx: &Context<'_>) -> Option<Instance> {
+    cx.record(name).map(|of| of.instance)
 }
 
 /// How long to wait for acknowledgements while leases are not renewed.

@@ -382,12 +382,24 @@ fn a_new_leader_decides_only_after_its_inherited_cuts_are_saved() {
             .filter_map(|number| cluster.nodes[place(*number)].consensus.as_ref());
         up.any(|consensus| consensus.leases.left(cluster.now).is_some())
     };
+    let promise = |cluster: &Cluster, number: u64| {
+        cluster.nodes[place(number)]
+            .consensus
+            .as_ref()
+            .unwrap()
+            .paxos
+            .as_ref()
+            .unwrap()
+            .get_promise()
+            .pid
+    };
+    cluster.until(ms(20_000), |cluster| {
+        up.iter()
+            .any(|next| up.iter().all(|of| promise(cluster, *of) == *next))
+    });
+    let next = promise(&cluster, up[0]);
+    cluster.node(next).hangs = true;
     cluster.until(ms(20_000), held);
-    for number in &up {
-        let now = cluster.now;
-        let leads = cluster.consensus(*number).leases.left(now).is_some();
-        cluster.node(*number).hangs = leads;
-    }
     cluster.loses = Box::new(|_, _, _| false);
     cluster.run_for(LEASE / 2);
     assert_eq!(cluster.leader(), None);
@@ -533,4 +545,30 @@ fn a_grant_whose_time_is_not_stored_gives_no_lease() {
         cluster.step();
     }
     assert!(!cluster.leads(leader));
+}
+
+#[test]
+fn a_leader_sends_a_cut_while_it_saves_it_but_publishes_no_decision() {
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.elect();
+    cluster.run_for(ms(100));
+    let (follower, absent) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    cluster.crash(absent);
+    cluster.node(leader).hangs = true;
+    cluster.propose(leader, cut(1));
+    cluster.run_for(2 * LEASE);
+    assert_eq!(cluster.consensus(follower).log.lock().cuts, [cut(1)]);
+    assert!(cluster.leads(leader) && cluster.agreed.is_empty());
+}
+
+#[test]
+fn a_leader_that_resumes_in_the_same_process_waits_for_its_lease() {
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.elect();
+    let (now, mut former) = (cluster.now, cluster.node(leader).consensus.take().unwrap());
+    former.handle_save_failed();
+    cluster.restart(leader);
+    assert!(cluster.consensus(leader).may_elect(now));
+    cluster.consensus(leader).resume_after(&former);
+    assert!(!cluster.consensus(leader).may_elect(now));
 }

@@ -252,7 +252,7 @@ fn invalid_messages_are_refused() {
         ConsensusMessage::Log(PaxosMsg::ProposalForward(vec![cut(1)])),
         ConsensusMessage::Log(PaxosMsg::Compaction(Compaction::Trim(1))),
         ConsensusMessage::Log(PaxosMsg::Accepted(Accepted {
-            n: mine,
+            n: theirs,
             accepted_idx: 1,
         })),
         ConsensusMessage::Log(PaxosMsg::AcceptSync(AcceptSync {
@@ -288,4 +288,18 @@ fn invalid_messages_are_refused() {
     let long = vec![0; limits::CONSENSUS_BYTES + 1];
     let heard = consensus.handle_message(VoterNumber(2), written(4), &long, now);
     assert_eq!(heard, Err(DropReason::TooLong));
+}
+
+#[test]
+fn a_leader_refuses_an_acceptance_beyond_its_log() {
+    let mut cluster = Cluster::new(3);
+    let (leader, now) = (cluster.elect(), cluster.now);
+    let consensus = cluster.consensus(leader);
+    let accepted = Accepted {
+        n: consensus.leading.unwrap(),
+        accepted_idx: 1,
+    };
+    let bytes = ConsensusMessage::Log(PaxosMsg::Accepted(accepted)).write(Default::default());
+    let result = consensus.handle_message(VoterNumber(leader % 3 + 1), written(1), &bytes, now);
+    assert_eq!(result, Err(DropReason::Malformed));
 }

@@ -45,7 +45,6 @@ use outage::OutageTiming;
 use readmission::Candidates;
 use trust::Trust;
 
-#[cfg(feature = "sim")]
 pub(crate) use readmission::wait as readmission_wait;
 pub(crate) use weights::FIRST_REPORTERS;
 
@@ -387,6 +386,11 @@ impl Arbitration {
         let news = self.candidates.on_candidate(name, instance, removals, now);
         self.finish(now);
         news
+    }
+
+    pub(crate) fn hasten_readmission(&mut self, name: &Name, now: Time) {
+        self.candidates.hasten(name);
+        self.finish(now);
     }
 
     /// Whether a removed member is waiting for readmission.

@@ -44,6 +44,8 @@ struct Check {
 struct Candidate {
     instance: Instance,
     wait: Duration,
+    /// Whether a free lock has no other candidate.
+    is_needed: bool,
     /// Since when it has been continuously reachable.
     since: Time,
     /// When it last asked to be admitted.
@@ -110,7 +112,11 @@ impl Candidates {
             && candidate.instance >= instance
         {
             if candidate.instance == instance {
-                candidate.wait = wait;
+                candidate.wait = if candidate.is_needed {
+                    self.readmission
+                } else {
+                    wait
+                };
                 candidate.heard = now;
             }
             return false;
@@ -121,6 +127,7 @@ impl Candidates {
         let candidate = Candidate {
             instance,
             wait,
+            is_needed: false,
             since: now,
             heard: now,
             reached: now,
@@ -198,6 +205,14 @@ impl Candidates {
             self.conclude(name, now)
         } else {
             None
+        }
+    }
+
+    /// Reduces a candidate's wait to that after a first removal.
+    pub(super) fn hasten(&mut self, name: &Name) {
+        if let Some(candidate) = self.candidates.get_mut(name).filter(|of| !of.is_needed) {
+            (candidate.is_needed, candidate.wait) = (true, self.readmission);
+            candidate.next = candidate.next.min(candidate.since + candidate.wait);
         }
     }
 

@@ -93,7 +93,7 @@ impl Run {
     }
 
     /// All hosts lose power, and one does not come back.
-    fn power_failure_but(&mut self, missing: usize) {
+    pub(super) fn power_failure_but(&mut self, missing: usize) {
         let all = self.running();
         self.allow_standstill();
         all.iter().for_each(|at| self.power_off(*at));
@@ -101,6 +101,18 @@ impl Run {
         all.iter()
             .filter(|at| **at != missing)
             .for_each(|at| self.start(*at));
+    }
+
+    pub(super) fn await_death(&mut self, at: usize, limit: std::time::Duration) {
+        self.within(limit, "all list the host as dead", |run| {
+            let pids: Vec<Pid> = run.running().iter().map(|at| run.hosts[*at].pid).collect();
+            all_see_state(
+                &run.cluster,
+                &pids,
+                &[run.hosts[at].pid],
+                muster_swim::State::Dead,
+            )
+        });
     }
 
     fn hang_disk(&mut self, at: usize) {

@@ -20,7 +20,7 @@ pub(super) struct Fleet {
     zones: &'static [&'static str],
     non_voting: f64,
     at_limits: f64,
-    deviating: f64,
+    pub(super) deviating: f64,
     /// The highest settings that any host has had.
     highest: ProtocolSettings,
 }
@@ -179,7 +179,8 @@ impl Run {
     }
 
     pub(super) fn is_running(&self, at: usize) -> bool {
-        *self.cluster.condition(self.hosts[at].pid) == Condition::Running
+        let pid = self.hosts[at].pid;
+        *self.cluster.condition(pid) == Condition::Running || self.is_stalled(at)
     }
 
     pub(super) fn running(&self) -> Vec<usize> {

@@ -1,6 +1,7 @@
 //! Random clusters, on which an operator works while faults occur. Every harm needs a cause: each
 //! step announces what the manual allows it to cost, and anything else fails the run.
 
+pub(super) mod conditions;
 mod faults;
 mod harms;
 mod hosts;
@@ -30,6 +31,7 @@ struct Run {
     hosts: Vec<Host>,
     leadership: Leadership,
     harms: Harms,
+    stalls: Option<conditions::Stalls>,
     /// The hosts on which the previous release is installed.
     previous_release: Vec<usize>,
     /// The locks of the jobs in a second cluster.
@@ -85,6 +87,7 @@ fn run_with(seed: u64, mut steering: Option<Dice>) {
     }
     run.cluster.check();
 }
+
 impl Run {
     fn new(seed: u64) -> Run {
         let mut dice = Dice::of_topic(seed, "operations");
@@ -95,6 +98,7 @@ impl Run {
             hosts: Vec::new(),
             leadership: Leadership::default(),
             harms: Harms::default(),
+            stalls: None,
             previous_release: Vec::new(),
             foreign_locks: Vec::new(),
         }
@@ -107,6 +111,7 @@ impl Run {
     fn run(&mut self, duration: Duration) {
         let end = self.cluster.now() + duration;
         while self.cluster.now() < end {
+            self.stall();
             self.cluster.run_for(TICK);
             self.run_programs();
             for (pid, lock) in &self.foreign_locks {

@@ -155,7 +155,9 @@ impl Program {
 impl Run {
     pub(super) fn run_programs(&mut self) {
         for at in 0..self.hosts.len() {
-            self.run_programs_of(at);
+            if !self.is_stalled(at) {
+                self.run_programs_of(at);
+            }
         }
         let (now, holders) = (self.cluster.now(), self.holders());
         assert!(holders.len() <= 1, "two holders: {holders:?}");

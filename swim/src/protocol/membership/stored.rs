@@ -1,0 +1,78 @@
+//! Lists dead members from their stored records, when no running agent has met them (design:
+//! Restarts).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Context, Membership, spread};
+use crate::agreement::StoredRecord;
+use crate::history::Verdict;
+use crate::members::ring::RingSet;
+use crate::members::{Instance, Merge, Name, Statement, Status};
+use crate::runtime::Priority;
+
+/// The stored records of the members that this process has not heard of.
+pub(super) type Unmet = BTreeMap<Name, StoredRecord>;
+
+impl Membership {
+    pub(crate) fn load_records(&mut self, stored: &[(Vec<u8>, Vec<u8>)]) {
+        self.unmet = StoredRecord::all_in(stored)
+            .map(|of| (of.record.name.clone(), of))
+            .collect();
+    }
+
+    /// Adds a member that has just been declared dead, without an event. A verdict before this
+    /// node's admission is not news.
+    pub(super) fn recall(&mut self, name: &Name, instance: Instance, cx: &mut Context<'_>) {
+        if self.admitted_as.is_none() || self.table.get(name.as_str()).is_some() {
+            return;
+        }
+        let Some(stored) = self.unmet.remove(name) else {
+            return;
+        };
+        if stored.record.instance != instance {
+            // The verdict's event will not be about this instance.
+            self.merge(unreachable(stored), None, cx);
+        } else if let Merge::New(_) = self.table.merge(unreachable(stored), cx.now) {
+            self.on_absent(name, RingSet::default(), cx.config.forget_after, cx);
+            spread(name, Priority::Normal, cx);
+        }
+    }
+
+    /// Adds the members that were dead already, once this node's admission shows a current view.
+    pub(super) fn recall_earlier_deaths(&mut self, cx: &mut Context<'_>) {
+        let Some(roster) = cx.agreed.roster().filter(|_| self.admitted_as.is_some()) else {
+            return;
+        };
+        let started = Duration::from_micros(self.me.instance.0);
+        for (name, stored) in std::mem::take(&mut self.unmet) {
+            if self.table.get(name.as_str()).is_some() {
+                continue;
+            }
+            let is_dead = roster.removal(name.as_str()).is_some_and(|of| {
+                of.verdict == Verdict::Dead
+                    && !of.is_dismissed
+                    && of.instance == stored.record.instance
+            });
+            let lost_for = stored.lost_at.map(|at| started.saturating_sub(at));
+            if let Some(lost_for) =
+                lost_for.filter(|time| is_dead && *time < cx.config.forget_after)
+            {
+                let statement = unreachable(stored);
+                let rank = statement.rank();
+                self.merge(statement, None, cx);
+                self.backdate(&name, rank, lost_for, cx);
+            } else if roster.entry(name.as_str()).is_some() {
+                self.unmet.insert(name, stored);
+            }
+        }
+    }
+}
+
+fn unreachable(stored: StoredRecord) -> Statement {
+    Statement {
+        record: Arc::new(stored.record),
+        status: Status::Unreachable,
+    }
+}
