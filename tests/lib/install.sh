@@ -233,7 +233,7 @@ need_browser() {
 need_slow_links() { need_packages tc:iproute2 vde_switch:vde-switch wirefilter:vde-wirefilter; }
 
 need_chaos_tools() {
-    need_slow_links || return
+    need_slow_links && need_packages cc:gcc || return
     need_packages /usr/bin/python3:python3 ip:iproute2 nsenter:util-linux nft:nftables mkfs.ext4:e2fsprogs mount:mount curl:curl &&
         { /usr/bin/python3 -c "import cffi" 2>/dev/null || need_packages no-program:python3-cffi; } && need_go && need_node_client
 }

@@ -26,6 +26,8 @@ class Host:
         self.folder = folder / self.name
         self.folder.mkdir(parents=True)
         self.processes: list[Process] = []
+        #: The prefix of the command of each process with this name.
+        self.launchers: dict[str, list[str | Path]] = {}
         self.holder = subprocess.Popen(["unshare", "--net", "sleep", "infinity"])
         namespace, own = f"/proc/{self.holder.pid}/ns/net", os.readlink("/proc/thread-self/ns/net")
         eventually(lambda: os.readlink(namespace) != own, "a network namespace", interval=0.005)
@@ -46,7 +48,7 @@ class Host:
     def start(self, name: str, *command: str | Path) -> Process:
         with self.log(name).open("ab") as log:
             process = subprocess.Popen(
-                [*self.enter, *command],
+                [*self.enter, *self.launchers.get(name, []), *command],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
