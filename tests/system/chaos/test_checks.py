@@ -1,11 +1,14 @@
 """The checker finds each kind of violation in a small history, and accepts its correct twin."""
 
+import itertools
 import unittest
 
 from chaos_run import checks
 from chaos_run.checks.apps import untaken_jobs
+from chaos_run.checks.causes import excused_shares
 from chaos_run.checks.harms import Effect
 from chaos_run.checks.progress import missing_progress
+from chaos_run.history import Entry
 
 HOSTS = ["h1", "h2", "h3"]
 
@@ -69,8 +72,20 @@ def terminated(t, host="h2", job="lock"):
     return daemon("terminated", t, host, job)
 
 
-def vacant(first, last):
-    return holds("h2", 1, first, resource="go lock") + holds("h3", 2, last, resource="go lock")
+def vacant(first, last, resource="go lock"):
+    """It passes from h2 to h3."""
+    return holds("h2", 1, first, resource=resource) + holds("h3", 2, last, resource=resource)
+
+
+def unowned(first: float, last: float) -> list[Entry]:
+    return vacant(first, last, "muster shard 0")
+
+
+def restart(*hosts: str, began: float = 10, down: float = 0.1) -> list[Entry]:
+    """The agents are ready 1.5 s after their start."""
+    end = began + down + 1.5
+    each = [[entry("exited", began, host), settings(host, 2, began + down), entry("ready", end, host)] for host in hosts]
+    return [fault("stop", down + 1.5, *hosts, began=began), *itertools.chain(*each)]
 
 
 def second(*history):
@@ -111,7 +126,7 @@ SPLIT = entry("step", 3, name="reinstall-alone", hosts=["h2"], voids=["one clust
 # h2 has a cluster of its own, with higher tokens, until h1 admits it.
 MERGE = [SPLIT | {"t": 20}, *holds("h1", 2, 2), *holds("h2", 9, 3), up(10, "h2/2")]
 RAN_TWICE = [entry("cron-ran", 12, "h2", due=12), entry("cron-ran", 15, "h3", due=12)]
-KEPT = entry("write", 4, resource="register", token=1, holder="restarted")
+KEPT = entry("write", 4, resource="register", token=1, holder=1)
 STORED = entry("stored", 1, job="j", step=2)
 KILLED = fault("kill", 1, "h2")
 SKIPPED = entry("cron", 14, due=13, status=124)
@@ -123,6 +138,8 @@ RETIRED = [entry("retired", -70, "h3"), entry("steady", -60)]
 LAGGING = [entry("live", t, wrong=["h2"]) for t in range(9)]
 DIED = [fault("kill", 9, "h2"), dead(12)]
 CRASHED = [fault("crash", 1, "h2", has_failed=True)]
+SLOW_DISKS = entry("conditions", 0, sync=0.1, round_trip=0, stall=0)
+SERVING = [daemon("started", 1), listed(9, 80)]
 END = entry("steady", 100)
 
 # For each rule: what both histories begin with, the correct end, and the wrong end.
@@ -182,7 +199,8 @@ CASES = {
         (MERGE, holds("h2", 10, 9), holds("h2", 3, 9)),
         (MERGE, holds("h3", 3, 5), holds("h3", 1, 5)),
         (holds("h1", 9, 2) + [SPLIT], holds("h2", 10, 4), holds("h2", 8, 4)),
-        (holds("h1", 1, 1) + holds("h2", 9, 2) + [SPLIT], [KEPT], [KEPT | {"token": 2}]),
+        (holds("h1", 1, 1) + holds("h2", 9, 2) + [SPLIT], [KEPT], [KEPT | {"token": 2, "holder": 2}]),
+        (holds("h1", 1, 1), [KEPT], [KEPT | {"holder": "restarted"}]),
         (holds("h1", 1, 1), holds("h2", 2, 2), holds("h2", 1, 2)),
     ],
     "true outcomes": [
@@ -229,7 +247,8 @@ CASES = {
         ([dead(11)], [KILLED], [fault("kill", 1, "h3")]),
         ([dead(13)], [fault("outage", 2.1, "h2")], [fault("outage", 1.8, "h2")]),
         ([fault("outage", 9, "h2")], [dead(13)], [dead(11)]),
-        ([fault("outage", 3, "h2"), dead(18)], [], [entry("steady", 17)]),
+        ([fault("outage", 3, "h2"), dead(16)], [], [entry("steady", 15)]),
+        ([fault("outage", 3, "h2")], [dead(16)], [dead(20)]),
         ([dead(16)], [fault("pause-agent", 7, "h2")], [fault("pause-agent", 5, "h2")]),
         ([fault("pause-agent", 7, "h2")], [view(11, 2, gone=["h2/1"], answered=17)], [view(11, 2, gone=["h2/1"])]),
         ([dead(15)], [fault("loss", 6, "h2", percent=60)], [fault("loss", 6, "h2", percent=10)]),
@@ -238,6 +257,10 @@ CASES = {
         ([slow(1.6, "h2")], [], [dead(15, "h3/1")]),
     ],
     "unexplained terminated lock job": [
+        ([terminated(13)], restart(*HOSTS, down=1.5), restart(*HOSTS)),
+        ([terminated(13), *restart("h2")], [fault("power-off", 30, "h3", began=0)], [SLOW_DISKS]),
+        ([terminated(14), *restart("h2", began=11.6)], [fault("kill", 1.5, "h3")], restart("h3", began=9.9)),
+        ([fault("outage", 3, "h2")], [terminated(15)], [terminated(20)]),
         ([terminated(13)], [fault("stop", 3, "h2")], [fault("stop", 1, "h2")]),
         ([terminated(13), fault("power-off", 9, "h1", began=9)], [fault("disk", 9, "h3")], []),
         ([terminated(13), fault("outage", 1.5, "h2")], [fault("outage", 1, "h2", began=11.6)], []),
@@ -293,19 +316,41 @@ CASES = {
         (RAN_TWICE, [fault("outage", 5, "h2", began=12)], [fault("outage", 1, "h2", began=12)]),
     ],
     "unexplained vacant lock": [
+        *((vacant(10, 15), [fault("power-off", 9, host)], [fault("power-off", 9, "h4")]) for host in HOSTS),
+        (vacant(10, 15), [KILLED], [fault("join", 1, "h4")]),
+        (vacant(10, 15), [KILLED], [fault("programs", 9, "h2")]),
+        (vacant(10, 15), [fault("outage", 3, "h2")], [fault("outage", 1, "h2")]),
+        ([*vacant(10, 15), fault("power-off", 9, "h4")], [entry("granted", 12, hosts={"go lock": "h4"})], []),
+        ([*vacant(10, 15), fault("loss", 6, "h4", percent=60)], [event(11, subject="h4/1")], []),
+        (vacant(10, 15), [fault("kill", 1, "h1")], restart("h1")),
+        ([*vacant(10, 15), *restart("h1")], [event(8)], [event(1)]),
+        (vacant(10, 15), [entry("starved", 11, began=10)], [entry("starved", 10.2, began=10)]),
+        ([fault("power-off", 60, "h1")], vacant(10, 17), vacant(10, 20)),
+        ([*vacant(10, 17), fault("power-off", 60, "h2")], [SLOW_DISKS], []),
+        ([fault("programs", 30, "h2", candidates=["h2"])], vacant(10, 40), vacant(10, 40, "muster lock")),
         ([], vacant(10, 11), vacant(10, 14)),
         ([fault("power-off", 60, "h2")], vacant(10, 15), vacant(10, 40)),
         (vacant(10, 60), [fault("power-off", 50, "h2", "h3")], [fault("power-off", 50, "h2")]),
     ],
+    "unexplained unowned shard": [
+        ([SLOW_DISKS], unowned(10, 11), unowned(10, 13)),
+        ([fault("power-off", 60, "h2")], unowned(10, 15), unowned(10, 18)),
+        (unowned(10, 15), restart("h1"), restart("h4")),
+        (unowned(10, 20), [fault("fail", 3, "h2")], [fault("drain", 9, "h2", has_standby=True)]),
+    ],
     "unexplained empty service": [
-        ([listed(11)], [KILLED], []),
+        ([*SERVING, listed(11)], [KILLED], []),
+        ([*SERVING, listed(11)], [KILLED], [fault("kill", 1, "h3")]),
         ([listed(11), listed(60)], [fault("programs", 50, *HOSTS)], [fault("programs", 50, "h2")]),
     ],
     "unexplained lost quorum": [
+        ([event(13, type="quorum-lost"), *restart("h2")], restart("h3", began=11), restart("h3", began=11.7)),
+        ([fault("outage", 3, "h1")], [event(13, type="quorum-lost")], [event(18, type="quorum-lost")]),
         ([event(13, type="quorum-lost")], [fault("outage", 9, "h1")], [fault("outage", 9, "h2")]),
         ([event(13, type="quorum-lost")], [fault("kill", 9, "h2", "h3")], [fault("leave", 9, "h2", "h3")]),
     ],
     "unexplained reduction to one voter": [
+        ([status(1), status(80, voters=1)], restart("h2", "h3", down=9), restart("h2", "h3")),
         ([status(1), status(80, voters=1)], [fault("leave", 1, "h2")], [fault("disk", 75, "h2")]),
     ],
 }
@@ -324,7 +369,13 @@ class Checks(unittest.TestCase):
         for check in checks.CHECKS:
             self.assertTrue(any(list(check(history)) for history in histories), check.__name__)
         for effect in Effect:
-            self.assertIn(f"unexplained {effect.value}", CASES)
+            self.assertIn(f"unexplained {effect.value}", list(CASES))
+
+    def test_overlapping_excuses_count_once_and_only_after_the_start(self) -> None:
+        hangs = [fault("hang", 9, "h2", began=began) for began in (-20, 10, 15)]
+        shares = excused_shares([*hangs, entry("steady", 0), END])
+        self.assertEqual(shares[Effect.LEADER_JOB], (0.15, 0))
+        self.assertEqual(shares[Effect.LOST_QUORUM], (0, 0))
 
     def test_a_job_that_was_given_up_must_be_taken_over(self):
         history = [STORED, entry("stored", 2, job="next", step=0), KILLED]

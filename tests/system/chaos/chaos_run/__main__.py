@@ -15,6 +15,7 @@ from testbed.report import Failure, log
 from . import checks, report, schedule
 from .checks.base import Violation
 from .cluster import Cluster
+from .conditions import CONDITIONS, Conditions, draw_conditions
 from .machine import PROGRAMS, Deployment
 from .scene import Scene
 from .settings import MOST_MEMBERS, Fleet
@@ -29,6 +30,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--seed", type=int, default=random.randrange(1_000_000))
     parser.add_argument("--members", type=int, choices=range(1, MOST_MEMBERS + 1))
     parser.add_argument("--steps", "--faults", nargs="+", choices=STEPS, metavar="STEP")
+    parser.add_argument("--conditions", nargs="*", choices=CONDITIONS)
     parser.add_argument("--agent-flag", action="append", default=[])
     parser.add_argument("--earlier-agents", action="store_true")
     parser.add_argument("--output", type=Path, required=True)
@@ -49,7 +51,10 @@ def main() -> int:
     fleet = Fleet(options.seed)
     fleet.size = options.members or fleet.size
     binaries = os.environ["MUSTER_BIN"], os.environ.get("MUSTER_EARLIER")
-    scene = Scene(Cluster(fleet, Deployment(folder / "history", *binaries, options.agent_flag, options.earlier_agents)))
+    conditions = draw_conditions(options.seed, fleet.preset) if options.conditions is None else options.conditions
+    log(f"conditions: {', '.join(conditions) or 'none'}")
+    deployment = Deployment(folder / "history", *binaries, options.agent_flag, options.earlier_agents)
+    scene = Scene(Cluster(fleet, deployment, Conditions(conditions)))
     subprocess.Popen([sys.executable, "-BS", PROGRAMS / "starvation.py", folder / "history"])
     try:
         schedule.run(scene, random.Random(options.seed), options.steps, options.seconds)
@@ -60,6 +65,7 @@ def main() -> int:
     history = scene.history.read()
     found = checks.violations(history) + found
     (folder / "report.html").write_text(report.page(f"Seed {options.seed}", history, found, began))
+    print(report.excuses(history))
     for violation in found[:19] + found[19:][-1:]:
         print(f"{violation.t - began:.1f} s: {violation.rule}: {violation.detail}")
     print(f"{report.summary(history)}: {len(found)} violations. The report is {folder / 'report.html'}")

@@ -11,6 +11,7 @@ from testbed.network import Host
 from testbed.processes import output_of
 from testbed.report import log
 
+from .conditions import Conditions
 from .history import host_of
 from .machine import Deployment, Machine
 from .settings import Fleet
@@ -22,8 +23,8 @@ def names(machines: Iterable[Machine]) -> list[str]:
 
 
 class Cluster:
-    def __init__(self, fleet: Fleet, deployment: Deployment) -> None:
-        self.fleet, self.deployment = fleet, deployment
+    def __init__(self, fleet: Fleet, deployment: Deployment, conditions: Conditions) -> None:
+        self.fleet, self.deployment, self.conditions = fleet, deployment, conditions
         self.machines: list[Machine] = []
         # The victims of the faults that are in progress.
         self.impaired: list[Machine] = []
@@ -37,6 +38,7 @@ class Cluster:
         keys = self.healthy()[0].key_file.read_text() if self.machines else new_key()
         machine = Machine(link, self.deployment, self.fleet.draw_member(number, is_essential), keys)
         log(f"  {machine.name}: {machine.settings}")
+        cleanup.enter_context(self.conditions.imposed_on(machine))
         self.links[machine] = cleanup
         self.machines.append(machine)
         self.update_seeds()

@@ -12,6 +12,9 @@ from typing import Any
 
 Entry = dict[str, Any]
 
+# The locks for which only some hosts compete.
+CANDIDATE_LOCKS = ["leader lock", "go lock", "node lock"]
+
 
 def having(op: str, history: Iterable[Entry]) -> list[Entry]:
     return sorted((entry for entry in history if entry["op"] == op), key=lambda entry: entry["t"])

@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -20,11 +21,10 @@ from testbed.network import Host
 from testbed.processes import Process, kill_group, output_of
 from testbed.wait import Unavailable
 
-from .history import Recorder, Sabotage
+from .history import CANDIDATE_LOCKS, Recorder, Sabotage
 from .settings import Settings
 
 PROGRAMS = Path(__file__).with_name("programs")
-CANDIDATE_LOCKS = ["leader lock", "go lock", "node lock"]
 LOCKS = ["muster lock", "library lock", *CANDIDATE_LOCKS]
 RESOURCES = LOCKS + [f"{kind} shard {number}" for kind in ("muster", "library") for number in range(3)]
 PORTS = itertools.count(10_000)
@@ -69,6 +69,8 @@ class Machine:
         self.binary = (deployment.is_earlier and deployment.earlier) or deployment.binary
         self.programs: list[Process] = []
         self.port = 0
+        # Held while the agent is suspended.
+        self.suspension = threading.Lock()
         self.disk.mkdir()
         # The image is in RAM, so that other users of the real disk cannot delay a write.
         with tempfile.NamedTemporaryFile(dir="/dev/shm") as image:
@@ -93,6 +95,10 @@ class Machine:
         self.agent.niceness = AGENT_NICENESS
         self.agent.start()
         self.first_instance, self.first_lease = self.status().get("instance", 0), self.settings.timing.lease
+
+    def agent_process(self) -> Process | None:
+        """None until an agent has been spawned."""
+        return getattr(getattr(self, "agent", None), "process", None)
 
     def stop_agent(self, number: int) -> None:
         if (status := self.agent.process.poll()) is not None:
@@ -152,9 +158,10 @@ class Machine:
     def power_off(self) -> None:
         self.host.disconnect()
         # The agent must not see its programs end.
-        self.agent.process.send_signal(signal.SIGSTOP)
-        self.kill_programs()
-        self.stop_agent(signal.SIGKILL)
+        with self.suspension:
+            self.agent.process.send_signal(signal.SIGSTOP)
+            self.kill_programs()
+            self.stop_agent(signal.SIGKILL)
 
     def power_on(self) -> None:
         self.host.connect()

@@ -5,6 +5,7 @@ from html import escape
 
 from .checks.accounts import score
 from .checks.base import Violation, windows
+from .checks.causes import excused_shares
 from .checks.holders import tenures
 from .history import Entry
 
@@ -23,6 +24,12 @@ def summary(history: list[Entry]) -> str:
         f"{count['stored']} ledger writes, {count['taken']} takeovers, {count['event']} events, "
         f"{' of '.join(map(str, score(history)))} faults told correctly"
     )
+
+
+def excuses(history: list[Entry]) -> str:
+    """A run cannot find a harm while that is excused."""
+    rows = [f"{effect.value:<24}{some:>14.0%}{every:>14.0%}" for effect, (some, every) in excused_shares(history).items()]
+    return "\n".join([f"{'Share of time excused':<24}{'for a host':>14}{'for all':>14}", *rows])
 
 
 def timeline(history: list[Entry], found: list[Violation], began: float) -> str:
@@ -64,7 +71,8 @@ def page(title: str, history: list[Entry], found: list[Violation], began: float)
     return (
         f'<!doctype html><html lang="en"><meta charset="utf-8"><title>{escape(title)}</title>'
         f'<body style="font-family: sans-serif"><h1>{escape(title)}: {len(found)} violations</h1>'
-        f"<p>{summary(history)}.</p><p>A bar is the time in which a holder wrote, on {legend}.</p>"
+        f"<p>{summary(history)}.</p><pre>{excuses(history)}</pre>"
+        f"<p>A bar is the time in which a holder wrote, on {legend}.</p>"
         f'<div style="overflow-x: auto">{timeline(history, found, began)}</div><ul>'
         + "".join(f"<li>{t - began:.1f} s: {line}</li>" for t, line in sorted(lines))
         + "</ul></body></html>"

@@ -99,6 +99,7 @@ class Scene:
 
     def await_ready(self, machine: Machine) -> None:
         eventually(machine.is_ready, f"the readiness of {machine.name}", RECOVERY, 0.2)
+        machine.record("ready")
 
     def await_lock(self, machine: Machine) -> None:
         """Waits until a program of this host has used a lock."""

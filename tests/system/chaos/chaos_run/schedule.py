@@ -10,6 +10,7 @@ from testbed.wait import eventually
 
 from .checks.progress import missing_progress
 from .cluster import names
+from .conditions import ADAPTATION
 from .machine import RESOURCES
 from .scene import RECOVERY, Scene, Victims
 from .steps import FOREGROUND, STEPS
@@ -41,12 +42,16 @@ def run_round(scene: Scene, dice: random.Random, enabled: list[str], end: float)
 
 def start_cluster(scene: Scene) -> None:
     machines = [scene.cluster.add(is_essential=index == 0) for index in range(scene.cluster.fleet.size)]
+    conditions, began = scene.cluster.conditions, time.monotonic()
+    scene.record("conditions", sync=conditions.sync, round_trip=conditions.round_trip, stall=conditions.stall)
     with scene.disturbing("join", machines):
         for machine in machines:
             machine.start_agent()
         scene.await_whole()
         for machine in machines:
             machine.start_programs()
+    if conditions.names:
+        pause(max(0, began + ADAPTATION - time.monotonic()))
     scene.await_steady()
 
 

@@ -1,5 +1,6 @@
 """The timing settings, and what the manual derives from them. All times are in seconds."""
 
+import math
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
@@ -9,11 +10,14 @@ class Timing(NamedTuple):
     termination_grace: float
     lease: float
 
+    def lock_lease(self, latency: float) -> float:
+        """It outlasts an outage or a failover, and grows with the round trip among the voters and the time of a save."""
+        over_outage = 1.02 * (self.outage_tolerance + self.termination_grace + 0.75)
+        return max(over_outage, 1.65 * self.lease + 0.45, 3) + min(max(12 * latency - 0.1, 0), 2.3)
+
     @property
     def longest_lock_lease(self) -> float:
-        """It outlasts an outage or a failover, and includes the allowance for distance."""
-        over_outage = 1.02 * (self.outage_tolerance + self.termination_grace + 0.75)
-        return max(over_outage, 1.65 * self.lease + 0.45, 3) + 2.3
+        return self.lock_lease(math.inf)
 
 
 PRESETS = {

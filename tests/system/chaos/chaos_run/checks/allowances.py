@@ -1,15 +1,13 @@
-"""The harm that the manual allows for each disturbance."""
+"""The harm that the manual allows for each disturbance, apart from `vacancies`."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from .deadlines import TAKEOVER
 from .disturbances import AGENT_DOWN, HOST_DOWN, NOT_VOTING, SILENT, Disturbance
-from .harms import JOBS, Effect
+from .harms import JOBS, Effect, Role
 
 EVERYWHERE = None
 TERMINATION = set(JOBS.values())
-VACANCY = {Effect.VACANT_LOCK, Effect.EMPTY_SERVICE}
 
 # The lowest `stall_timeout` of the presets, and the time that a restarted agent takes to renew its leases.
 STALL_TIMEOUT = 6
@@ -28,8 +26,10 @@ class Allowance:
     hosts: set[str] | None
     first: float
     last: float
-    # Whether its hosts may repeat a cron job of another host.
-    is_for_repeater: bool = False
+    # The part that one of its hosts must have in the harm.
+    role: Role = Role.VICTIM
+    # Whether it is limited to the workloads that only candidates run.
+    needs_candidate: bool = False
 
 
 def silent_since(one: Disturbance) -> float:
@@ -43,7 +43,7 @@ def silent_since(one: Disturbance) -> float:
 def beyond(limit: float, one: Disturbance, end: float, effects: set[Effect], hosts: set[str] | None) -> list[Allowance]:
     """These effects are allowed once the disturbance has lasted for `limit`."""
     exceeded = silent_since(one) + 0.95 * limit
-    return [Allowance(effects, hosts, max(one.first, exceeded), one.horizon)] if exceeded <= end else []
+    return [Allowance(effects, hosts, max(one.first, exceeded), one.expiry)] if exceeded <= end else []
 
 
 def is_light_loss(one: Disturbance) -> bool:
@@ -66,10 +66,10 @@ def lost_leases(one: Disturbance) -> Iterator[Allowance]:
     """docs/locks.md, "Which outages terminate a job"."""
     tolerance, effects = one.lowest.outage_tolerance, {*TERMINATION, Effect.SKIPPED_CRON}
     end = one.last + RESUMPTION if one.kind in AGENT_DOWN else one.last
-    if is_light_loss(one):
+    if is_light_loss(one) or one.is_routine:
         return
     if one.kind in {*HOST_DOWN, "programs"}:
-        yield Allowance({*TERMINATION, Effect.SHORT_GRACE}, one.hosts, one.first, one.horizon)
+        yield Allowance({*TERMINATION, Effect.SHORT_GRACE}, one.hosts, one.first, one.expiry)
     elif one.kind in {*SILENT, "pause-programs"}:
         yield from beyond(tolerance, one, end, TERMINATION, one.hosts)
     if one.kind in ("pause-host", "pause-programs"):
@@ -81,6 +81,8 @@ def lost_leases(one: Disturbance) -> Iterator[Allowance]:
 
 def interrupted_cron_jobs(one: Disturbance) -> Iterator[Allowance]:
     """A host can fail between the grant of the lock and the start of the job, or no host can run it."""
+    if one.is_routine:
+        return
     is_long = one.last - silent_since(one) >= 0.95 * one.lowest.outage_tolerance
     if one.kind in {*AGENT_DOWN, "programs"} or (one.kind in {*SILENT, "pause-programs"} and is_long):
         last = one.last if one.kind == "loss" else one.first + 1
@@ -96,12 +98,12 @@ def repeated_cron_jobs(one: Disturbance) -> Iterator[Allowance]:
     effects = {Effect.REPEATED_CRON}
     if one.kind in {*HOST_DOWN, "programs"}:
         yield Allowance(effects, one.hosts, one.first, one.last)
-    elif one.kind in {*SILENT, "pause-programs"} and not is_light_loss(one):
+    elif one.kind in {*SILENT, "pause-programs"} and not is_light_loss(one) and not one.is_routine:
         # If a majority is silent, it is the other hosts that are cut off.
         yield from beyond(one.lowest.outage_tolerance, one, one.last, effects, EVERYWHERE if one.breaks_quorum else one.hosts)
     starts_late = one.kind in ("pause-host", "pause-programs") and one.last - one.first >= 0.8 * MIN_HOLD
     if starts_late or one.kind == "reinstall":
-        yield Allowance(effects, one.hosts, one.first, one.last, is_for_repeater=True)
+        yield Allowance(effects, one.hosts, one.first, one.last, Role.SUCCESSOR)
 
 
 def slow_links(one: Disturbance) -> Iterator[Allowance]:
@@ -111,19 +113,20 @@ def slow_links(one: Disturbance) -> Iterator[Allowance]:
     round_trip, tolerance = one.facts["round_trip"], one.lowest.outage_tolerance
     hosts = EVERYWHERE if one.breaks_quorum else one.hosts
     if round_trip > 0.75 * tolerance:
-        yield Allowance({Effect.VERDICT}, hosts, one.first, one.horizon)
+        yield Allowance({Effect.VERDICT}, hosts, one.first, one.expiry)
     if round_trip > min(tolerance, one.facts["lease"]) / 2:
-        yield Allowance({Effect.LOST_QUORUM}, hosts, one.first, one.horizon)
+        yield Allowance({Effect.LOST_QUORUM}, hosts, one.first, one.expiry)
     if round_trip > tolerance / 2 or (one.breaks_quorum and round_trip > one.facts["lease"] / 2):
-        yield Allowance({*TERMINATION, Effect.SKIPPED_CRON}, hosts, one.first, one.horizon)
+        yield Allowance({*TERMINATION, Effect.SKIPPED_CRON}, hosts, one.first, one.expiry)
 
 
 def lost_quorums(one: Disturbance) -> Iterator[Allowance]:
     """docs/cluster.md, "Voters"."""
-    if one.kind in NOT_VOTING:
-        yield Allowance({Effect.LOST_QUORUM}, EVERYWHERE if one.breaks_quorum else one.hosts, one.first, one.horizon)
-    if one.kind in ("leave", "remove", "recovery") or (one.kind == "stop" and one.breaks_quorum):
-        yield Allowance({Effect.SOLE_VOTER}, EVERYWHERE, one.first, one.horizon)
+    if one.kind in NOT_VOTING and not one.is_too_short_for_election:
+        hosts = EVERYWHERE if one.breaks_quorum else one.hosts
+        yield Allowance({Effect.LOST_QUORUM}, hosts, one.first, min(one.voting + one.election, one.steady))
+    if one.kind in ("leave", "remove", "recovery") or (one.kind == "stop" and one.breaks_quorum and not one.is_routine):
+        yield Allowance({Effect.SOLE_VOTER}, EVERYWHERE, one.first, one.expiry)
 
 
 def planned_stops(one: Disturbance) -> Iterator[Allowance]:
@@ -140,28 +143,6 @@ def planned_stops(one: Disturbance) -> Iterator[Allowance]:
         yield Allowance({Effect.LEADER_JOB}, {one.facts["holder"]}, one.first, one.last)
 
 
-def vacancies(one: Disturbance) -> Iterator[Allowance]:
-    """docs/locks.md, "Behavior during failures"."""
-    if one.kind == "fail":
-        return
-    takeover = one.highest.longest_lock_lease + TAKEOVER
-    has_no_candidate = one.affected() >= set(one.facts["candidates"])
-    # Such a host keeps asking for locks, but uses them late or not at all.
-    is_limping = one.kind in ("hang", "pause-programs", "loss", "slow")
-    if has_no_candidate or is_limping or (one.kind in NOT_VOTING and one.breaks_quorum):
-        yield Allowance(VACANCY, EVERYWHERE, one.first, one.horizon)
-    elif one.kind in ("drain", "move"):
-        yield Allowance({Effect.EMPTY_SERVICE}, EVERYWHERE, one.first, one.back)
-        if one.kind == "move":
-            yield Allowance(VACANCY, EVERYWHERE, one.first, one.last)
-    else:
-        # The holder's lease runs out, and then that of a waiter which was granted the lock as it failed.
-        yield Allowance(VACANCY, EVERYWHERE, one.first, min(one.first + 2 * takeover, one.horizon))
-        # The coordinator can change when the hosts return.
-        yield Allowance(VACANCY, EVERYWHERE, one.last, min(one.back + takeover, one.horizon))
-        yield Allowance({Effect.EMPTY_SERVICE}, one.hosts, one.first, one.horizon)
-
-
 RULES = [
     verdicts,
     lost_leases,
@@ -170,5 +151,4 @@ RULES = [
     slow_links,
     lost_quorums,
     planned_stops,
-    vacancies,
 ]

@@ -3,14 +3,14 @@
 import itertools
 from collections import defaultdict
 from collections.abc import Iterator
-from dataclasses import dataclass
-from enum import Enum
+from dataclasses import dataclass, field
+from enum import Enum, auto
 
-from ..history import Entry, having, host_of
+from ..history import CANDIDATE_LOCKS, Entry, having, host_of
 from .events import instances_gone
 from .timeline import Timeline
 
-# The seconds that a lock or the leader's endpoint may take to pass from one healthy program to the next.
+# The seconds that a lock, a shard or the leader's endpoint may take to pass from one healthy program to the next.
 HANDOVER = 2
 
 
@@ -23,9 +23,16 @@ class Effect(Enum):
     SKIPPED_CRON = "skipped cron job"
     REPEATED_CRON = "repeated cron job"
     VACANT_LOCK = "vacant lock"
+    UNOWNED_SHARD = "unowned shard"
     EMPTY_SERVICE = "empty service"
     LOST_QUORUM = "lost quorum"
     SOLE_VOTER = "reduction to one voter"
+
+
+class Role(Enum):
+    VICTIM = auto()
+    HOLDER = auto()
+    SUCCESSOR = auto()
 
 
 JOBS = {"lock": Effect.LOCK_JOB, "shard": Effect.SHARD_JOB, "leader": Effect.LEADER_JOB}
@@ -39,8 +46,15 @@ class Harm:
     first: float
     last: float
     detail: str
-    # The host that ran a cron job again.
-    repeater: str | None = None
+    # The hosts that had the lock, the shard or an endpoint before, and those that got it.
+    holders: set[str] = field(default_factory=set)
+    successors: set[str] = field(default_factory=set)
+    # Whether it concerns a workload that some hosts do not run.
+    needs_candidate: bool = False
+
+    def hosts_as(self, role: Role) -> set[str]:
+        victims = {self.host} if self.host else set()
+        return {Role.VICTIM: victims, Role.HOLDER: self.holders, Role.SUCCESSOR: self.successors}[role]
 
 
 def verdicts(history: list[Entry]) -> Iterator[Harm]:
@@ -97,30 +111,46 @@ def repeated_cron_jobs(history: list[Entry]) -> Iterator[Harm]:
     for run in having("cron-ran", history):
         if before := latest.get(run["due"]):
             detail = f"on {before['host']}, and {run['t'] - before['t']:.1f} s later on {run['host']}"
-            yield Harm(Effect.REPEATED_CRON, before["host"], run["due"], run["t"], detail, run["host"])
+            yield Harm(Effect.REPEATED_CRON, before["host"], run["due"], run["t"], detail, successors={run["host"]})
         latest[run["due"]] = run
 
 
-def vacant_locks(history: list[Entry]) -> Iterator[Harm]:
+def grantees(grants: list[Entry], resource: str, first: float, last: float) -> set[str]:
+    return {one["hosts"][resource] for one in grants if first <= one["t"] <= last and resource in one["hosts"]}
+
+
+def vacancies(history: list[Entry]) -> Iterator[Harm]:
     """A vacancy that does not end is a lack of progress."""
-    latest: dict[str, float] = {}
+    latest, grants = dict[str, Entry](), having("granted", history)
     for write in having("write", history):
-        lock, t = write["resource"], write["t"]
-        if lock.endswith(" lock") and t - latest.get(lock, t) > HANDOVER:
-            yield Harm(Effect.VACANT_LOCK, None, latest[lock], t, f"{lock}, for {t - latest[lock]:.1f} s")
-        latest[lock] = t
+        resource = write["resource"]
+        before, latest[resource] = latest.get(resource, write), write
+        first, last = before["t"], write["t"]
+        if last - first > HANDOVER and (resource.endswith(" lock") or " shard " in resource):
+            effect = Effect.UNOWNED_SHARD if " shard " in resource else Effect.VACANT_LOCK
+            holders = {before["host"]}
+            successors = (grantees(grants, resource, first, last) - holders) | {write["host"]}
+            detail = f"{resource}, from {before['host']} to {write['host']}, for {last - first:.1f} s"
+            yield Harm(effect, None, first, last, detail, holders, successors, resource in CANDIDATE_LOCKS)
 
 
 def empty_services(history: list[Entry]) -> Iterator[Harm]:
+    owners, grants = {one["port"]: one["host"] for one in having("started", history)}, having("granted", history)
     answers: dict[tuple[str, str], list[Entry]] = defaultdict(list)
     for listed in having("listed", history):
         answers[listed["host"], listed["service"]].append(listed)
     for (host, service), entries in answers.items():
+        holders: set[str] = set()
         for has_endpoints, group in itertools.groupby(entries, lambda entry: bool(entry["ports"])):
-            if not has_endpoints:
-                times = [entry["t"] for entry in group]
-                first, last = times[0], times[-1]
-                yield Harm(Effect.EMPTY_SERVICE, host, first, last, f"{service} on {host}, for {last - first:.1f} s")
+            lists = list(group)
+            first, last = lists[0]["t"], lists[-1]["t"]
+            if has_endpoints:
+                holders = {owners[port] for port in lists[-1]["ports"] if port in owners}
+                continue
+            # A holder may have failed before this host listed it.
+            granted = grantees(grants, f"{service} lock", first - HANDOVER, last + HANDOVER)
+            detail = f"{service} on {host}, for {last - first:.1f} s"
+            yield Harm(Effect.EMPTY_SERVICE, host, first, last, detail, holders | granted, granted - holders, True)
 
 
 def lost_quorums(history: list[Entry]) -> Iterator[Harm]:
@@ -141,7 +171,7 @@ FINDERS = [
     short_graces,
     skipped_cron_jobs,
     repeated_cron_jobs,
-    vacant_locks,
+    vacancies,
     empty_services,
     lost_quorums,
     sole_voters,

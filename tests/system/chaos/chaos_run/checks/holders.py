@@ -22,10 +22,6 @@ class Tenure:
     first: float
     last: float
 
-    @property
-    def lease(self) -> tuple[str, str, int]:
-        return self.resource, self.host, self.token
-
     def __str__(self) -> str:
         return f"{self.host} with token {self.token}"
 
@@ -73,10 +69,6 @@ def check_tokens(history: list[Entry]) -> Iterator[Violation]:
     earlier: dict[str, list[Tenure]] = defaultdict(list)
     for new in tenures(history):
         rivals = [old for old in earlier[new.resource] if old.token >= new.token]
-        if any(old.lease == new.lease for old in rivals):
-            # A lease has several tenures if its work is long or restarts, and a merge does not end it.
-            rivals = [old for old in rivals if old.token > new.token]
-            rivals = [old for old in rivals if not is_void("one cluster", faults, old.first, old.first)]
         if rivals := [old for old in rivals if not any(are_separate(old, new, split) for split in splits)]:
             top = max(rivals, key=lambda one: one.token)
             yield Violation(new.first, "tokens increase", f"{new.resource}: {new} follows {top}")

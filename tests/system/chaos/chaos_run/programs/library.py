@@ -8,6 +8,7 @@ PORT identifies this run of the program. ENDPOINT is the port that it publishes,
 import contextlib
 import itertools
 import json
+import math
 import os
 import random
 import sys
@@ -49,10 +50,12 @@ def lead(client: muster.Client) -> None:
 
 def own_shards(client: muster.Client) -> None:
     def work(shard: muster.Shard) -> None:
-        while not shard.stop.is_set():
+        def is_working() -> bool:
             if sabotage.fails.exists():
                 raise ConnectionError("no database")
-            write_while(f"library shard {shard.number}", shard, lambda: not shard.stop.is_set(), 1)
+            return not shard.stop.is_set()
+
+        write_while(f"library shard {shard.number}", shard, is_working, math.inf)
 
     client.run_shards("library", count=3, work=work, progress_timeout=3)
 
@@ -109,6 +112,18 @@ def list_services(client: muster.Client) -> None:
         now, service = time.monotonic(), client.service(name)
         if not service.stale:
             record("listed", t=now, service=name, ports=sorted(one.port for one in service.endpoints))
+
+
+def list_grants(client: muster.Client) -> None:
+    """A successor that fails before its first write shows only here."""
+    pause(1)
+    kinds = {"wrapped": "muster"}
+    holders = {f"{kinds.get(one.name, one.name)} lock": one.holder.member for one in client.locks() if one.holder}
+    for group in "wrapped", "library":
+        with contextlib.suppress(muster.Refused):
+            shards = client.shards(group).shards
+            holders |= {f"{kinds.get(group, group)} shard {one.number}": one.member for one in shards if one.member}
+    record("granted", hosts={resource: host_of(member) for resource, member in holders.items()})
 
 
 def instance_of(member: muster.Member) -> str:
@@ -169,7 +184,7 @@ def repeat(workload: Callable[[muster.Client], None]) -> None:
         pause(0.1)
 
 
-observers = list_services, watch, list_members, compare_live_lists
+observers = list_services, list_grants, watch, list_members, compare_live_lists
 for workload in lead, own_shards, call, answer, keep_ledger, take_over, *observers:
     if not selected or workload.__name__ in selected:
         threading.Thread(target=repeat, args=[workload]).start()

@@ -1,9 +1,9 @@
 """The faults and the operations. Each begins in a whole cluster or during a fault, and ends what it has begun."""
 
-from . import disks, moves, network, other_clusters, processes, rollouts, scaling, slow_links, steering
+from . import disks, moves, network, other_clusters, processes, rollouts, scaling, slow_links, steering, together
 
-FAULTS = processes.STEPS | network.STEPS | slow_links.STEPS | disks.STEPS | other_clusters.STEPS
-OPERATIONS = rollouts.STEPS | scaling.STEPS | moves.STEPS | steering.STEPS
+FAULTS = processes.STEPS | network.STEPS | slow_links.STEPS | disks.STEPS | other_clusters.STEPS | together.FAULTS
+OPERATIONS = rollouts.STEPS | scaling.STEPS | moves.STEPS | steering.STEPS | together.OPERATIONS
 STEPS = FAULTS | OPERATIONS
 
 # The steps that can happen during a fault.

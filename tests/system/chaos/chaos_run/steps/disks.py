@@ -95,7 +95,7 @@ def restore_snapshots(scene: Scene, victims: Victims) -> None:
     """All hosts return to an earlier state, so they forget the views and epochs of a rolling restart."""
     scene.await_steady()
     for victim in victims:
-        with scene.disturbing("pause-agent", [victim]), victim.agent.paused():
+        with scene.disturbing("pause-agent", [victim]), victim.suspension, victim.agent.paused():
             output_of("cp", "--archive", victim.disk / "muster", victim.disk / "snapshot")
     rolling_restart(scene, victims)
     scene.await_steady()

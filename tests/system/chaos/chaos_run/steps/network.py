@@ -32,7 +32,8 @@ def unplug(scene: Scene, victims: Victims) -> None:
 
 
 def short_outages(scene: Scene, victims: Victims) -> None:
-    tolerance = scene.cluster.timing().outage_tolerance
+    """A stall just before or after an outage is part of the silence."""
+    tolerance = max(scene.cluster.timing().outage_tolerance - 2 * scene.cluster.conditions.stall, 0)
     for _ in range(3 if tolerance < 5 else 1):
         with scene.disturbing("outage", victims), packet_loss(hosts(victims), 100):
             pause(tolerance * scene.dice.choice([0.85, scene.dice.uniform(0.1, 0.85)]))

@@ -10,7 +10,8 @@ from testbed.wait import eventually
 
 from ..checks.disturbances import Kind
 from ..cluster import names
-from ..machine import CANDIDATE_LOCKS, RESOURCES
+from ..history import CANDIDATE_LOCKS
+from ..machine import RESOURCES
 from ..scene import RECOVERY, Scene, Victims
 from ..settings import MOST_MEMBERS
 from .step import Action, Step, minority, up_to
@@ -46,6 +47,7 @@ def suspend(kind: Kind) -> Action:
             stack.enter_context(scene.disturbing(kind, victims))
             for victim in victims:
                 if kind != "pause-programs":
+                    stack.enter_context(victim.suspension)
                     stack.enter_context(victim.agent.paused())
                 if kind != "pause-agent":
                     victim.signal_programs(signal.SIGSTOP)

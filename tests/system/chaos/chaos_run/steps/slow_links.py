@@ -23,10 +23,12 @@ class Slowdown:
         self.direction = self.dice.choice(DIRECTIONS)
         # A round trip between two slow hosts crosses both of their links.
         self.per_link = self.round_trip / min(len(victims), 2)
+        self.distance = scene.cluster.conditions.round_trip
 
     def delay(self, fraction: float) -> None:
         for link in self.links:
-            link.delay(0.9 * fraction * self.per_link, 0.1 * fraction * self.per_link, self.direction)
+            added = fraction * self.per_link
+            link.delay(self.distance / 2 + 0.9 * added, 0.1 * added, self.direction if added else "both")
 
     def step(self) -> None:
         self.delay(1)
@@ -61,7 +63,7 @@ def slow_down(shape: Callable[[Slowdown], None]) -> Step:
         slowdown = Slowdown(scene, victims)
         lease = min(min(one.first_lease, one.settings.timing.lease) for one in scene.cluster.eligible())
         log(f"  round trips of up to {slowdown.round_trip:.2f} s")
-        with scene.disturbing("slow", victims, round_trip=slowdown.round_trip, lease=lease):
+        with scene.disturbing("slow", victims, round_trip=slowdown.round_trip + slowdown.distance, lease=lease):
             shape(slowdown)
             slowdown.delay(0)
 

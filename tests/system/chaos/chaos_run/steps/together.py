@@ -1,0 +1,77 @@
+"""Steps that affect any set of hosts at the same moment."""
+
+import signal
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+
+from testbed.wait import eventually
+
+from ..cluster import names
+from ..machine import Machine
+from ..scene import Scene, Victims
+from .rollouts import some_or_all
+from .step import Action, Step, minority
+
+# The seconds beyond the tolerance within which all members list a host that stays off as dead.
+LISTED_WITHIN = 60
+
+
+def in_parallel(action: Callable[[Machine], None], machines: Victims) -> None:
+    with ThreadPoolExecutor(len(machines)) as pool:
+        list(pool.map(action, machines))
+
+
+def restart_together(number: int) -> Action:
+    def restart(machine: Machine) -> None:
+        machine.stop_agent(number)
+        machine.start_agent()
+
+    def run(scene: Scene, victims: Victims) -> None:
+        with scene.disturbing("stop" if number == signal.SIGTERM else "kill", victims):
+            in_parallel(restart, victims)
+        in_parallel(scene.await_ready, victims)
+
+    return run
+
+
+def await_death(scene: Scene, lost: Machine) -> None:
+    def lists_it(machine: Machine) -> bool:
+        members = machine.agent.api.get("/v1/members")["members"]
+        return any(one["name"] == lost.settings.name and one["state"] == "dead" for one in members)
+
+    def unaware() -> list[str]:
+        return names(machine for machine in scene.others([lost]) if not lists_it(machine))
+
+    timeout = scene.cluster.timing().outage_tolerance + LISTED_WITHIN
+    eventually(lambda: not unaware(), lambda: f"{unaware()} to list {lost.name} as dead", timeout, 0.2)
+
+
+def power_failure(scene: Scene, victims: Victims) -> None:
+    """The first host stays off until all others list it as dead. It may have been dead before they lose power."""
+    lost, *returning = victims
+    was_dead = scene.dice.random() < 0.3
+    with scene.disturbing("power-off", [lost]):
+        if was_dead:
+            lost.power_off()
+            await_death(scene, lost)
+        with scene.disturbing("power-off", returning):
+            in_parallel(Machine.power_off, returning if was_dead else victims)
+            scene.hold(scene.dice.uniform(0.3, 3))
+            in_parallel(Machine.power_on, returning)
+        await_death(scene, lost)
+        lost.power_on()
+
+
+def one_lost_and_others(scene: Scene) -> Victims:
+    """Requires three hosts, and a quorum without the first."""
+    lost = minority(scene)[:1]
+    if not lost or len(scene.cluster.machines) < 3:
+        return []
+    return lost + ([machine for machine in some_or_all(scene) if machine not in lost] or scene.others(lost))
+
+
+FAULTS = {
+    "kill-together": Step(restart_together(signal.SIGKILL), some_or_all),
+    "power-failure": Step(power_failure, one_lost_and_others),
+}
+OPERATIONS = {"restart-together": Step(restart_together(signal.SIGTERM), some_or_all)}
