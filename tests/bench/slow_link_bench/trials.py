@@ -1,4 +1,4 @@
-"""Runs trials at the same time, each on its own five hosts, and collects their samples."""
+"""Runs trials at the same time, each on its own hosts, and collects their samples."""
 
 import ctypes
 import tempfile
@@ -29,7 +29,7 @@ class Samples:
         print("\t".join([*labels, f"{value:.5g}\n"]), end="", flush=True)
 
 
-def run_all(trials: Sequence[Trial], folder: Path, rounds: int = 1) -> str:
+def run_all(trials: Sequence[Trial], folder: Path, rounds: int = 1, members: int = MEMBERS) -> str:
     """Returns a sentence about the CPU load, because a saturated machine distorts all figures."""
 
     def repeat(trial: Trial, logs: Path) -> None:
@@ -37,7 +37,7 @@ def run_all(trials: Sequence[Trial], folder: Path, rounds: int = 1) -> str:
         network = Network(logs)
         for _ in range(rounds):
             try:
-                with network.hosts("run", MEMBERS) as hosts:
+                with network.hosts("run", members) as hosts:
                     disable_neighbour_discovery(hosts)
                     trial(hosts)
             except Failure as failure:

@@ -199,9 +199,9 @@ def phases(results: Results) -> str:
     return report("\n".join(line for line in results.output("bench-phases").splitlines() if line.startswith("|")))
 
 
-def slow_links(results: Results) -> str:
-    """Only the first table, because others have the figures of a fast network."""
-    lines = repeated_report("tests/bench/slow-links", results).splitlines()
+def first_table(command: str, results: Results) -> str:
+    """With its note, and without the samples."""
+    lines = repeated_report(command, results).splitlines()
     note, rows, *_ = re.split(r"\n\n+", "\n".join(line for line in lines if "\t" not in line).strip())
     return f"{note}\n\n{rows}"
 
@@ -238,7 +238,9 @@ TABLES: dict[str, tuple[Callable[[Results], str], str]] = {
     "summary": (lambda results: verdicts(results, lambda columns: medians(columns, " s")), "outages"),
     "outages": (outages, "outages"),
     "effects": (effects, "outages"),
-    "slow-links": (slow_links, "slow-links"),
+    "slow-links": (lambda results: first_table("tests/bench/slow-links", results), "slow-links"),
+    "slow-disks": (lambda results: first_table("tests/bench/busy-hosts", results), "slow-disks"),
+    "stalls": (lambda results: first_table("tests/bench/busy-hosts", results), "stalls"),
     "idle": (idle, "idle"),
     "faults": (faults, "faults"),
     "coordinator": (lambda results: failover_table("coordinator", results), "failover"),
