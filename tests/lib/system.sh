@@ -18,7 +18,7 @@ readonly SYSTEM_STEPS=(
     "promises:backward compatibility with earlier releases"
     "servers:the agent with nginx, HAProxy, Prometheus, Redis and Helm, with full disks, and with generated requests"
     "cluster:clusters of up to thirty real agents in network namespaces"
-    "chaos:about a minute of random faults, judged by what the clients saw"
+    "chaos:a minute and a half of random faults, judged by what the clients saw"
     "sanitizer:C and C++ programs under AddressSanitizer, with pkg-config and CMake"
     "async:the conformance of the clients for asyncio, tokio and smol"
     "go:the Go module and its conformance, under the race detector"
@@ -118,12 +118,14 @@ step_cluster() { run_tests 'binary(cluster)' --test-threads "$WAITING_TESTS"; }
 needs_chaos() { need_root && need_chaos_tools; }
 
 # The first seed draws hosts with full tags. The second draws a non-voting member, and operations during the power cut.
+# The third restarts all three voters.
 step_chaos() {
     local status=0
     PYTHONPATH=$PWD/tests/lib env --chdir tests/system/chaos python3 -m unittest --quiet || return
-    MUSTER_EARLIER='' tests/chaos --once --seed 48 --steps reinstall-alone recover-twice mistaken-join &
-    MUSTER_EARLIER='' tests/chaos --once --seed 42 --steps power-off reload-timing drain short-outages || status=1
-    wait $! && return "$status"
+    MUSTER_EARLIER='' tests/chaos --once --seed 48 --conditions --steps reinstall-alone recover-twice mistaken-join &
+    MUSTER_EARLIER='' tests/chaos --once --seed 42 --conditions --steps power-off reload-timing drain short-outages || status=1
+    wait $! || status=1
+    MUSTER_EARLIER='' tests/chaos --once --seed 1 --conditions disks --steps restart-together && return "$status"
 }
 
 needs_sanitizer() { need_packages "${FFI_PACKAGES[@]}" && need_clang; }

@@ -1,5 +1,6 @@
 """Steps that affect any set of hosts at the same moment."""
 
+import re
 import signal
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -46,10 +47,17 @@ def await_death(scene: Scene, lost: Machine) -> None:
     eventually(lambda: not unaware(), lambda: f"{unaware()} to list {lost.name} as dead", timeout, 0.2)
 
 
+def await_verdict_event(scene: Scene, instance: int) -> None:
+    """It reads the logs, because the verdict may precede the streams of the restarted programs."""
+    event = re.compile(rf"member-dead .* instance={instance} ")
+    logs = [one.host.log("agent") for one in scene.cluster.healthy()]
+    eventually(lambda: any(event.search(log.read_text()) for log in logs), "the event `member-dead`", interval=0.2)
+
+
 def power_failure(scene: Scene, victims: Victims) -> None:
     """The first host stays off until all others list it as dead. It may have been dead before they lose power."""
     lost, *returning = victims
-    was_dead = scene.dice.random() < 0.3
+    was_dead, instance = scene.dice.random() < 0.3, lost.status()["instance"]
     with scene.disturbing("power-off", [lost]):
         if was_dead:
             lost.power_off()
@@ -59,6 +67,7 @@ def power_failure(scene: Scene, victims: Victims) -> None:
             scene.hold(scene.dice.uniform(0.3, 3))
             in_parallel(Machine.power_on, returning)
         await_death(scene, lost)
+        await_verdict_event(scene, instance)
         lost.power_on()
 
 
