@@ -139,6 +139,7 @@ LAGGING = [entry("live", t, wrong=["h2"]) for t in range(9)]
 DIED = [fault("kill", 9, "h2"), dead(12)]
 CRASHED = [fault("crash", 1, "h2", has_failed=True)]
 SLOW_DISKS = entry("conditions", 0, sync=0.1, round_trip=0, stall=0)
+WAITED = holds("h4", 0, 9, resource="go lock")
 SERVING = [daemon("started", 1), listed(9, 80)]
 END = entry("steady", 100)
 
@@ -318,6 +319,8 @@ CASES = {
     "unexplained vacant lock": [
         *((vacant(10, 15), [fault("power-off", 9, host)], [fault("power-off", 9, "h4")]) for host in HOSTS),
         (vacant(10, 15), [KILLED], [fault("join", 1, "h4")]),
+        ([*vacant(10, 13), fault("outage", 9, "h4")], WAITED, []),
+        ([*WAITED, fault("outage", 9, "h4")], vacant(10, 13), vacant(10, 13.8)),
         (vacant(10, 15), [KILLED], [fault("programs", 9, "h2")]),
         (vacant(10, 15), [fault("outage", 3, "h2")], [fault("outage", 1, "h2")]),
         ([*vacant(10, 15), fault("power-off", 9, "h4")], [entry("granted", 12, hosts={"go lock": "h4"})], []),

@@ -1,5 +1,6 @@
 """The harm that the manual allows for each disturbance, apart from `vacancies`."""
 
+import math
 from collections.abc import Iterator
 from dataclasses import dataclass
 
@@ -30,6 +31,8 @@ class Allowance:
     role: Role = Role.VICTIM
     # Whether it is limited to the workloads that only candidates run.
     needs_candidate: bool = False
+    # The most seconds of one vacancy that it excuses.
+    most: float = math.inf
 
 
 def silent_since(one: Disturbance) -> float:

@@ -1,6 +1,7 @@
 """Every harm needs a cause."""
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 
 from ..history import Entry, having
 from . import allowances, vacancies
@@ -20,7 +21,8 @@ def check_causes(history: list[Entry]) -> Iterator[Violation]:
     allowed = allowances_of(history)
     for harm in harms(history):
         causes = [allowance for allowance in allowed if applies(allowance, harm)]
-        unexplained = harm.last - harm.first - excused_seconds(causes, harm.first, harm.last)
+        trimmed = [replace(one, last=min(one.last, max(one.first, harm.first) + one.most)) for one in causes]
+        unexplained = harm.last - harm.first - excused_seconds(trimmed, harm.first, harm.last)
         if not causes or (harm.effect in VACANCY and unexplained > HANDOVER):
             excess = f", of which {unexplained:.1f} s have no cause" if causes else ""
             yield Violation(harm.first, f"unexplained {harm.effect.value}", harm.detail + excess)

@@ -33,6 +33,7 @@ class Role(Enum):
     VICTIM = auto()
     HOLDER = auto()
     SUCCESSOR = auto()
+    WAITER = auto()
 
 
 JOBS = {"lock": Effect.LOCK_JOB, "shard": Effect.SHARD_JOB, "leader": Effect.LEADER_JOB}
@@ -51,10 +52,12 @@ class Harm:
     successors: set[str] = field(default_factory=set)
     # Whether it concerns a workload that some hosts do not run.
     needs_candidate: bool = False
+    # The hosts that compete for the lock.
+    waiters: set[str] = field(default_factory=set)
 
     def hosts_as(self, role: Role) -> set[str]:
         victims = {self.host} if self.host else set()
-        return {Role.VICTIM: victims, Role.HOLDER: self.holders, Role.SUCCESSOR: self.successors}[role]
+        return {Role.VICTIM: victims, Role.HOLDER: self.holders, Role.SUCCESSOR: self.successors, Role.WAITER: self.waiters}[role]
 
 
 def verdicts(history: list[Entry]) -> Iterator[Harm]:
@@ -122,6 +125,7 @@ def grantees(grants: list[Entry], resource: str, first: float, last: float) -> s
 def vacancies(history: list[Entry]) -> Iterator[Harm]:
     """A vacancy that does not end is a lack of progress."""
     latest, grants = dict[str, Entry](), having("granted", history)
+    writers = {(write["resource"], write["host"]) for write in having("write", history)}
     for write in having("write", history):
         resource = write["resource"]
         before, latest[resource] = latest.get(resource, write), write
@@ -131,7 +135,8 @@ def vacancies(history: list[Entry]) -> Iterator[Harm]:
             holders = {before["host"]}
             successors = (grantees(grants, resource, first, last) - holders) | {write["host"]}
             detail = f"{resource}, from {before['host']} to {write['host']}, for {last - first:.1f} s"
-            yield Harm(effect, None, first, last, detail, holders, successors, resource in CANDIDATE_LOCKS)
+            waiters = {host for written, host in writers if written == resource}
+            yield Harm(effect, None, first, last, detail, holders, successors, resource in CANDIDATE_LOCKS, waiters)
 
 
 def empty_services(history: list[Entry]) -> Iterator[Harm]:

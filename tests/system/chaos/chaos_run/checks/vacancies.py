@@ -4,6 +4,7 @@ Only a disturbance of the holder, its successor, the coordinator or a majority e
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from .allowances import EVERYWHERE, STALL_TIMEOUT, Allowance, silent_since
 from .disturbances import AGENT_DOWN, NOT_VOTING, RETURN, SILENT, Disturbance
@@ -16,6 +17,9 @@ SHARD_PAUSE = 16
 
 # The seconds in which a coordinator that stops hands over its locks.
 TABLE_TRANSFER = 0.5
+
+# The seconds for which the coordinator offers a lock to a waiter that does not answer.
+OFFER = 1.5
 
 
 def until(one: Disturbance, last: float, role: Role | None = None, effects: set[Effect] = VACANCY) -> Allowance:
@@ -47,6 +51,14 @@ def of_holders(one: Disturbance) -> Iterator[Allowance]:
         # A waiter can be granted a lease until its failure is known.
         unnoticed = STALL_TIMEOUT if one.kind in ("pause-agent", "pause-host") else one.highest.outage_tolerance
         yield until(one, min(one.all_down + unnoticed, one.last) + one.lock_lease, Role.SUCCESSOR)
+
+
+def of_offers(one: Disturbance) -> Iterator[Allowance]:
+    """docs/locks.md, "Behavior during failures". No list shows an offer, so any silent waiter may be the successor."""
+    if one.kind in SILENT and not one.is_too_short_for_election:
+        most = (OFFER + one.latency) * len(one.hosts)
+        noticed = one.last if one.is_limping else one.all_down + max(STALL_TIMEOUT, one.highest.outage_tolerance)
+        yield replace(until(one, min(noticed, one.last) + most, Role.WAITER, {Effect.VACANT_LOCK}), most=most)
 
 
 def of_coordinator(one: Disturbance) -> Iterator[Allowance]:
@@ -87,4 +99,4 @@ def of_observer(one: Disturbance) -> Iterator[Allowance]:
         yield until(one, one.back, Role.VICTIM, {Effect.EMPTY_SERVICE})
 
 
-RULES = [of_holders, of_coordinator, of_majority, of_all_successors, of_observer]
+RULES = [of_holders, of_offers, of_coordinator, of_majority, of_all_successors, of_observer]
