@@ -507,6 +507,6 @@ fn a_floating_ipv6_address_is_recognized_as_deprecated() {
                  fd000000000000000000000000000001 02 40 00 80     eth0\n";
     assert_eq!(
         deprecated_addresses(table),
-        ["fd00::100".parse::<IpAddr>().unwrap()]
+        ["fd00::100".parse::<IpAddr>().expect("an address")]
     );
 }

@@ -252,8 +252,14 @@ impl Learner {
     pub(crate) fn on_catch_up_closed(&mut self, stream: StreamId, cx: &mut RoleContext<'_>) {
         if self.catch_up_state.stream == Some(stream) {
             self.catch_up_state.stream = None;
-            let ours = self.view();
-            self.catch_up_state.finish_pull(ours, cx.now);
+            self.judge_pull(cx.now);
+        }
+    }
+
+    /// A pull's progress shows only when its cuts have been applied.
+    pub(crate) fn judge_pull(&mut self, now: Time) {
+        if self.catch_up_state.stream.is_none() && !self.has_queued_cuts() {
+            self.catch_up_state.finish_pull(self.view(), now);
         }
     }
 

@@ -82,6 +82,7 @@ impl Replica {
             if !self.take_cut(&signed, cx) {
                 self.learner.discard_queued_cuts();
             }
+            self.learner.judge_pull(cx.now);
             return true;
         }
         let Some(round) = cx.agenda.round else {

@@ -219,3 +219,8 @@ fn a_retiring_voter_learns_that_it_was_replaced() {
 fn the_version_waits_for_the_handover_of_the_last_member_of_the_previous_release() {
     run(1822);
 }
+
+#[test]
+fn a_member_that_has_delivered_one_cut_is_asked_for_the_next() {
+    run(50);
+}
