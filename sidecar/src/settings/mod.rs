@@ -129,8 +129,6 @@ pub struct Settings {
     /// The number of events kept for clients that reconnect.
     pub event_buffer: usize,
     pub(crate) history: Limits,
-    /// The host name, if no setting gives the member another name.
-    pub(crate) default_name: Option<Name>,
     /// The log level.
     pub log_level: LevelFilter,
     /// The log format.
@@ -425,7 +423,6 @@ impl Settings {
             bind: SocketAddr::from((Ipv4Addr::LOCALHOST, DEFAULT_PORT)),
             advertise: None,
             bind_selector: None,
-            default_name: None,
             advertise_selector: None,
             seeds: Vec::new(),
             key_file: None,
@@ -475,7 +472,7 @@ fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
     if !origins.contains_key("name") {
         let host = rustix::system::uname();
         match Name::new(&host.nodename().to_string_lossy()) {
-            Ok(name) => (settings.default_name, settings.name) = (Some(name.clone()), name),
+            Ok(name) => settings.name = name,
             Err(error) => problems.push(Problem::HostName(error)),
         }
     }

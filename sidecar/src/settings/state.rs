@@ -36,13 +36,11 @@ impl super::Settings {
     /// The stored name, if this member is named after its host and the two differ only in that one
     /// has a domain.
     pub(crate) fn earlier_host_name(&self, stored: &str) -> Option<Name> {
-        let host = self
-            .default_name
-            .as_ref()
-            .filter(|host| **host == self.name)?;
+        let (system, name) = (rustix::system::uname(), self.name.as_str());
+        let is_host = system.nodename().to_bytes() == name.as_bytes();
         Name::new(stored)
             .ok()
-            .filter(|_| differ_by_domain(host.as_str(), stored))
+            .filter(|_| is_host && differ_by_domain(name, stored))
     }
 }
 

@@ -240,7 +240,7 @@ impl Participation {
                 .agreed
                 .voter()
                 .leaves_as_voter(counts, cx.agreed, &cx.around());
-        // Voters that have restarted meanwhile cannot work with this instance, and may need the next.
+        // Voters that have restarted cannot work with this instance, and may need the next.
         let is_overtaken = self.departure.is_urgent
             && cx.now.since(farewell.since) >= PATIENCE.0
             && farewell
