@@ -354,7 +354,10 @@ impl Consensus {
             ConsensusMessage::Beat(HeartbeatMsg::Reply(_)) if is_outpaced => {}
             // A voter that cannot get this one's promise must not count on it.
             ConsensusMessage::Beat(HeartbeatMsg::Request(request))
-                if self.leases.is_silent(now)
+                if (self.leases.is_silent(now)
+                    || self
+                        .leases
+                        .is_for_earlier_instance(paxos.get_promise().pid, now))
                     && paxos.get_promise().pid != from.0
                     && !survey::is_ping(request.round) => {}
             ConsensusMessage::Beat(beat) => {

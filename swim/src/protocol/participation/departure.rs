@@ -53,6 +53,26 @@ struct Farewell {
     until: Time,
 }
 
+impl Farewell {
+    /// Whether other voters are restarting too. They cannot work with this instance then, and may
+    /// need the next.
+    fn is_overtaken(&self, cx: &Context<'_>) -> bool {
+        let has_restarted = |(name, before): &(Name, _)| instance_of(name, cx) > *before;
+        let voters = self
+            .voters
+            .iter()
+            .filter_map(|of| cx.members.get(of.0.as_str()));
+        let stopping = voters
+            .filter(|of| {
+                of.statement.status == Status::Left && self.since.since(of.since) < PATIENCE.1
+            })
+            .count();
+        let most_stop = stopping > 0 && 2 * stopping >= self.voters.len();
+        most_stop && cx.now >= self.patient_until
+            || cx.now.since(self.since) >= PATIENCE.0 && self.voters.iter().any(has_restarted)
+    }
+}
+
 impl Participation {
     /// `is_permanent`: the member will not return, so another one gets its vote first.
     pub(crate) fn leave(&mut self, is_permanent: bool, cx: &mut Context<'_>) {
@@ -165,7 +185,7 @@ impl Participation {
                 true => farewell.patient_until,
                 false => farewell.until,
             };
-            let again = deadline.min(cx.now + cx.config.probe_timeout_max / 2);
+            let again = deadline.min(cx.now + cx.config.probe_timeout_max.min(PATIENCE.0) / 2);
             self.set_timer(Timer::Leave, again);
             return self.continue_leaving(cx);
         }
@@ -240,13 +260,7 @@ impl Participation {
                 .agreed
                 .voter()
                 .leaves_as_voter(counts, cx.agreed, &cx.around());
-        // Voters that have restarted cannot work with this instance, and may need the next.
-        let is_overtaken = self.departure.is_urgent
-            && cx.now.since(farewell.since) >= PATIENCE.0
-            && farewell
-                .voters
-                .iter()
-                .any(|(name, before)| instance_of(name, cx) > *before);
+        let is_overtaken = self.departure.is_urgent && farewell.is_overtaken(cx);
         if is_done || is_overtaken || cx.now >= farewell.until {
             return self.halt(Lifecycle::Left, Some(Stop::Left), cx);
         }
