@@ -28,7 +28,9 @@ impl Replica {
             return false;
         };
         let is_known = |instance: Instance| {
-            roster.entries().iter().any(|of| of.instance == instance)
+            // Until its epoch is committed, a new coordinator names the previous one.
+            roster.removed().any(|of| of.instance == instance)
+                || roster.entries().iter().any(|of| of.instance == instance)
                 || cx
                     .members
                     .iter()

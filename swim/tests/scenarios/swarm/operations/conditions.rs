@@ -210,6 +210,9 @@ pub(in crate::swarm) fn run(seed: u64) {
 
 #[test]
 fn shared_conditions_do_no_harm() {
-    // With seed 63, voters are back while the coordinator is still stopping.
-    seeds(4_000..4_040).into_iter().chain([63]).for_each(run);
+    // With the further seeds, voters are back during a handover or an election.
+    seeds(4_000..4_040)
+        .into_iter()
+        .chain([63, 600, 1483, 1971])
+        .for_each(run);
 }
