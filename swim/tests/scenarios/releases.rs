@@ -91,9 +91,9 @@ fn upgraded_without_the_last(count: usize) -> (Cluster, Vec<Pid>, Pid) {
 #[test]
 fn an_absent_voter_holds_the_version_back_until_it_is_upgraded() {
     let (mut cluster, pids, last) = upgraded_without_the_last(3);
-    // After a power failure, nobody has its record.
+    // After a long power failure, nobody has its record.
     pids.iter().for_each(|pid| cluster.crash_host(*pid));
-    cluster.run_for(secs(1));
+    cluster.run_for(muster_swim::Config::lan().forget_after);
     pids.iter().for_each(|pid| _ = cluster.restart(*pid));
     cluster.run_for(secs(60));
     assert!(has_version(&cluster, 7));
