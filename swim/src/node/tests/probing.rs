@@ -569,6 +569,28 @@ fn a_witness_repeats_an_unanswered_ping_before_it_reports() {
     }
 }
 
+/// The coordinator does not wait longer for such a witness, which may be the only one.
+#[test]
+fn a_witness_with_poor_local_health_reports_in_the_usual_time() {
+    let (mut node, peers) = among_five();
+    let (subject, asker) = (&peers[0], &peers[1]);
+    for _ in 0..limits::HEALTH {
+        node.sleep(secs(2));
+        node.wait(ms(1));
+    }
+    assert_eq!(node.node.health(), limits::HEALTH);
+    let to = Some((NameHash::of(asker.name), asker.addr));
+    node.witness(name("a"), Instance(subject.instance), to);
+    node.wait(Config::lan().probe_timeout_max + ms(10));
+    let is_report = |of| {
+        matches!(
+            of,
+            Message::Coordinator(CoordinatorMessage::ProbeReport { .. })
+        )
+    };
+    assert!(node.messages_to(asker.addr).into_iter().any(is_report));
+}
+
 /// An answer proves only that the member was alive when the ping was sent.
 #[test]
 fn a_witness_reports_a_late_ack_unless_its_ping_is_older_than_the_tolerance() {
