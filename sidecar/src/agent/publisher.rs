@@ -32,7 +32,7 @@ impl Publisher {
         while let Some(event) = handle.change(|node| node.poll_event()) {
             handle.note_member(&event.member.name);
             if !self.is_new(&event.member)
-                && !handle.read(|node| has_died_since(&event.member, &node.me()))
+                && !handle.read(|node| self.has_stayed_away(&event.member, &node.me()))
             {
                 continue;
             }
@@ -69,6 +69,14 @@ impl Publisher {
         is_live
     }
 
+    /// Whether a member that this agent has never seen live was declared dead after this one's
+    /// admission, as after a power failure. One that is back has only restarted with the others.
+    fn has_stayed_away(&self, member: &MemberInfo, me: &MemberInfo) -> bool {
+        (member.verdict, me.verdict) == (Some(Verdict::Dead), Some(Verdict::Up))
+            && member.view > me.view
+            && !self.first.contains_key(&member.name)
+    }
+
     /// Prunes the names that the node has forgotten, once there are many.
     fn prune(&mut self, node: &Node) {
         if self.first.len() > 2 * node.remembered() + SPARE {
@@ -76,13 +84,6 @@ impl Publisher {
                 .retain(|name, _| node.member(name.as_str()).is_some());
         }
     }
-}
-
-/// Whether a member was declared dead after this one's admission. After a power failure, no agent
-/// has seen it live.
-fn has_died_since(member: &MemberInfo, me: &MemberInfo) -> bool {
-    (member.verdict, me.verdict) == (Some(Verdict::Dead), Some(Verdict::Up))
-        && member.view > me.view
 }
 
 #[cfg(test)]
@@ -117,16 +118,19 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_death_after_the_own_admission_is_news() {
+    fn a_death_after_the_own_admission_is_news_unless_the_member_is_back() {
+        let mut publisher = Publisher::default();
         let dead = member("a", 5, State::Dead, Some(Verdict::Dead));
         let later = MemberInfo {
             view: View(2),
             ..dead.clone()
         };
         let me = |verdict| member("me", 9, State::Alive, verdict);
-        assert!(has_died_since(&later, &me(Some(Verdict::Up))));
-        assert!(!has_died_since(&dead, &me(Some(Verdict::Up))));
-        assert!(!has_died_since(&later, &me(None)));
+        assert!(publisher.has_stayed_away(&later, &me(Some(Verdict::Up))));
+        assert!(!publisher.has_stayed_away(&dead, &me(Some(Verdict::Up))));
+        assert!(!publisher.has_stayed_away(&later, &me(None)));
+        assert!(publisher.is_new(&member("a", 7, State::Alive, None)));
+        assert!(!publisher.has_stayed_away(&later, &me(Some(Verdict::Up))));
     }
 
     #[test]

@@ -62,8 +62,8 @@ pub(super) fn check(dir: Option<&Path>, agent: Option<Agent>) -> Vec<Finding> {
     }
     if !is_responsive(dir) {
         let found = format!("{}: a test write did not finish within 5 s", dir.display());
-        let advice = "the disk is hung, the file system is frozen, or the network storage is \
-            unreachable; the agent resumes by itself once that is fixed";
+        let advice = "the disk is hung or very slow, the file system is frozen, or the network \
+            storage is unreachable; the agent resumes by itself once that is fixed";
         return vec![Finding::fail("data", found, advice)];
     }
     let directory = directory(dir, agent.is_some());
