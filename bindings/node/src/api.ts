@@ -1703,6 +1703,22 @@ export interface Suspicion {
   accusers: Array<string>;
 }
 
+/** A tag of this member. */
+export interface Tag {
+  /** The tag's key. */
+  key: string;
+  /** The published value. */
+  value: string;
+  /** `settings` if the settings have this value, and otherwise `api`. More values may be added. */
+  source: string;
+}
+
+/** The response of `GET /v1/tags`. */
+export interface TagList {
+  /** The tags, sorted by key. */
+  tags: Array<Tag>;
+}
+
 /** The targets in Prometheus' `http_sd` format. */
 export type TargetGroups = Array<{
   /** Labels whose names start with `__meta_muster_`. */

@@ -36,6 +36,7 @@ mod rtt;
 mod schema;
 mod services;
 mod shards;
+mod tags;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -70,6 +71,7 @@ pub use shards::{
     PastShard, SHARD_EVENT_TYPES, Shard, ShardEvent, ShardGroup, ShardGroups, ShardLine,
     ShardTable, ShardToken, ShardTokens, ShardWorker,
 };
+pub use tags::{Tag, TagList};
 
 /// A value from a set that may grow, such as a state, an event type or a cause.
 pub type Word = Cow<'static, str>;

@@ -177,6 +177,7 @@ impl EventLoop {
         let result = self.run_until_end(missed, early).await;
         // The loop no longer reads its inputs, and the storage thread must not block on them.
         self.inputs.close();
+        self.handle.tags_stored().await;
         if let Some(memory) = self.memory.take() {
             memory.close().await;
         }
@@ -211,7 +212,7 @@ impl EventLoop {
             }
             if self.has_new_address {
                 self.requests.close();
-                return Ok(End::NewAddress(self.handle.read(|node| node.me().tags)));
+                return Ok(End::NewAddress(self.handle.tags()));
             }
             if let Some(signal) = self.second_signal {
                 let (signal, code) = (signal.as_str(), signal.exit_code());
@@ -570,7 +571,8 @@ impl EventLoop {
             }
             Stop::NameFree => {
                 let now = self.handle.clock().now();
-                let free = self.handle.read(|node| End::name_free(node, now));
+                let tags = self.handle.tags();
+                let free = self.handle.read(|node| End::name_free(node, tags, now));
                 (Err(CommandError::Stopping), Ok(free))
             }
             Stop::NameTaken { addr, instance } => {

@@ -165,6 +165,7 @@ impl Handle {
             && let Ok(outcome) = answered.recv().await
         {
             self.services_applied().await;
+            self.tags_stored().await;
             return outcome;
         }
         let why = self.waits_for().map(CommandError::WaitsForApp);

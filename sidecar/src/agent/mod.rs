@@ -25,6 +25,7 @@ mod recorder;
 pub(crate) mod report;
 pub(crate) mod required_app;
 mod sockets;
+pub(crate) mod state_file;
 mod storage;
 mod streams;
 mod trigger;
@@ -35,8 +36,7 @@ use std::path::{self, Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use muster_swim::{
-    Identity, Instance, Keyring, NewError, Node, PersistentState, Seed, SeedError, Tags, Time,
-    VoterKey,
+    Identity, Instance, Keyring, NewError, Node, PersistentState, Seed, SeedError, Time, VoterKey,
 };
 use rustix::io::Errno;
 use smol::Timer;
@@ -53,7 +53,7 @@ pub use command::{
 pub use events::EventLog;
 pub(crate) use features::{
     AppSnapshot, Delivery, DismissError, Drain, FOREIGN_ADDRESS, Resumption, Selection,
-    ServiceFailure, Serving, ShardFailure, Worker, local_or_loopback,
+    ServiceFailure, Serving, ShardFailure, TagState, TagStore, Worker, local_or_loopback,
 };
 pub use handle::Handle;
 pub(crate) use handle::{Listeners, Paths};
@@ -172,24 +172,24 @@ pub(crate) enum End {
     /// It left the cluster as requested.
     Left,
     /// The host has got a better address to advertise. These are its last tags.
-    NewAddress(Tags),
+    NewAddress(TagState),
     /// It had lost its name to another member, and the name is now free.
     NameFree {
         /// The voters' addresses, through which the next instance can rejoin even without seeds.
         voters: Vec<String>,
         /// Its last tags.
-        tags: Tags,
+        tags: TagState,
     },
 }
 
 impl End {
-    fn name_free(node: &Node, now: Time) -> End {
+    fn name_free(node: &Node, tags: TagState, now: Time) -> End {
         let voters = node.agreement(now).voters;
         let known = voters.iter().filter_map(|name| node.member(name.as_str()));
         let others = known.filter(|member| !member.is_self);
         End::NameFree {
             voters: others.map(|member| member.addr.to_string()).collect(),
-            tags: node.me().tags,
+            tags,
         }
     }
 }

@@ -355,6 +355,15 @@ paths:
               x-data-schema:
                 $ref: '#/components/schemas/StreamData'
 
+  /v1/tags:
+    get:
+      operationId: tags
+      summary: List the tags of this member, with their sources.
+      responses:
+        200:
+          description: The tags.
+          json: TagList
+
   /v1/tags/{key}:
     path:
       key:
@@ -365,7 +374,7 @@ paths:
       summary: Set a tag on this member.
       description: >-
         The body is the raw value, without quotes. The form content type that `curl -d VALUE` sends is treated as plain
-        text.
+        text. The tag survives a restart of the agent, but not a reboot of the host.
       requestBody:
         description: >-
           The raw value. An empty body sets an empty value. The content type `application/x-www-form-urlencoded`, which
@@ -381,6 +390,7 @@ paths:
     delete:
       operationId: remove_tag
       summary: Remove a tag from this member.
+      description: A tag from the settings returns when the host reboots, or when its value in the settings changes.
       responses:
         204:
           description: The tag was removed.

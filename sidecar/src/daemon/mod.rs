@@ -8,7 +8,7 @@ mod tests;
 
 use std::cell::Cell;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::rc::Rc;
 
 use muster_swim::{Node, limits};
@@ -21,7 +21,7 @@ pub use member::{Member, MemberBuilder, MemberError};
 use crate::access::Rules;
 use crate::agent::{
     self, AgentError, AppWait, End, EventLog, EventLoop, Handle, Listeners, Reactor, Signal,
-    Sockets, Store, notify, process, report, required_app, system,
+    Sockets, Store, TagState, TagStore, notify, process, report, required_app, state_file, system,
 };
 use crate::api::{self, HttpError, HttpListener, SocketError};
 use crate::clock::Clock;
@@ -89,7 +89,7 @@ async fn run_member(
     log: Option<Log>,
     serving: impl FnOnce(PathBuf),
 ) -> Result<(), DaemonError> {
-    let (mut claim, mut serving) = (NameClaim::New, Some(serving));
+    let (mut previous, mut serving) = (None, Some(serving));
     loop {
         let (executor, signals, log) = (Rc::clone(&executor), signals.clone(), log.clone());
         let serving = |path| {
@@ -104,11 +104,11 @@ async fn run_member(
             signals,
             log,
             serving,
-            claim,
+            previous,
         );
-        match member.await? {
+        let tags = match member.await? {
             End::Left => return Ok(()),
-            End::NewAddress(tags) => (settings.tags, claim) = (tags, NameClaim::Held),
+            End::NewAddress(tags) => tags,
             End::NameFree { voters, tags } => {
                 tracing::info!(name = %settings.name, "name-free");
                 let voters = voters.into_iter();
@@ -116,23 +116,16 @@ async fn run_member(
                 let more: Vec<String> = more.collect();
                 settings.seeds.extend(more);
                 settings.seeds.truncate(limits::SEEDS);
-                settings.tags = tags;
-                claim = NameClaim::Held;
+                tags
             }
-        }
+        };
+        settings.tags = tags.configured.clone();
+        previous = Some(tags);
     }
 }
 
-/// What a member does if another member has its name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum NameClaim {
-    /// It exits, unless it held the name before.
-    New,
-    /// An earlier instance held the name, so it waits for the name to become free.
-    Held,
-}
-
-/// Runs one instance of the member.
+/// Runs one instance of the member. `previous` has the tags of the instance before it in this
+/// process. That one held the name, so this one waits if the name is taken, instead of exiting.
 async fn run_instance(
     mut settings: Settings,
     executor: Rc<LocalExecutor<'static>>,
@@ -140,7 +133,7 @@ async fn run_instance(
     signals: Receiver<Signal>,
     log: Option<Log>,
     serving: impl FnOnce(PathBuf),
-    claim: NameClaim,
+    previous: Option<TagState>,
 ) -> Result<End, DaemonError> {
     let clock = Clock::start();
     let step = async {
@@ -185,27 +178,36 @@ async fn run_instance(
     let discovery = discovery::Sockets::bind(&settings)?;
     let seed = agent::generate_seed().map_err(system("generate random numbers"))?;
     identity.name = settings.name.clone();
+    let data_dir = store.as_ref().map(Store::dir);
+    // The tags of an embedding program end with it, as its endpoints do.
+    let tag_file = log
+        .as_ref()
+        .map(|_| state_file::path("tags", data_dir, &socket));
+    let has_held_name = previous.is_some();
+    let (tag_store, tags) = TagStore::open(tag_file, &settings, previous);
+    identity.tags = tags;
     let origin = identity.instance.0;
     let node = Node::with_settings(settings.protocol(), identity, memory, seed, clock.now());
     let mut node = node.map_err(AgentError::from)?;
     node.set_keys(ring, settings.plaintext.unwrap_or_default(), clock.now());
     let (ipv4, ipv6) = sockets.address_families();
     node.set_socket(ipv4, ipv6);
-    if claim == NameClaim::Held {
+    if has_held_name {
         node.insist();
     }
     agent::announce(&node, &sockets, &socket);
     if let Some(http) = &http {
         announce_http(http);
     }
-    let drain_file = drain_file(store.as_ref().map(Store::dir), &socket);
+    let drain_file = state_file::path("draining", data_dir, &socket);
     serving(socket);
 
     let events = EventLog::new(origin, settings.event_buffer);
     let (handle, requests) = Handle::new(node, Rc::new(events.into()), clock);
-    handle.set_paths(agent::paths(&settings, store.as_ref().map(Store::dir)));
+    handle.set_paths(agent::paths(&settings, data_dir));
     handle.set_executor(&executor);
-    handle.start_history(&settings, store.as_ref().map(Store::dir));
+    handle.start_tags(tag_store).await;
+    handle.start_history(&settings, data_dir);
     handle.start_services(&settings, drain_file, log.is_none());
     handle.set_listeners(Listeners {
         http: http.as_ref().map(HttpListener::addr),
@@ -291,13 +293,6 @@ async fn unless_stopped<T>(
     let step = async { step.await.map(Some) };
     let step = smol::future::or(ended, step).await?;
     Ok(step.map(|step| (step, missed.take())))
-}
-
-/// The file that marks this member as drained: in the data directory, or else next to the socket.
-fn drain_file(data_dir: Option<&Path>, socket: &Path) -> PathBuf {
-    let mut fallback = socket.as_os_str().to_owned();
-    fallback.push(".draining");
-    data_dir.map_or(fallback.into(), |dir| dir.join("draining"))
 }
 
 fn open_http(settings: &Settings) -> Result<Option<HttpListener>, HttpError> {

@@ -32,7 +32,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use muster_swim::{Config, Name, Plaintext, TagError, Tags, limits};
+use muster_swim::{Config, Name, Plaintext, Tags, limits};
 use tracing::level_filters::LevelFilter;
 
 use crate::access::Access;
@@ -334,29 +334,6 @@ impl Settings {
         };
         let fixed = fixed.filter(|name| !is_reloadable(name));
         fixed.filter(|name| !same(name)).collect()
-    }
-
-    /// Applies the difference between the tags of `before` and of `self` to `published`. Tags that
-    /// were set through the API in the meantime are kept.
-    pub(crate) fn changed_tags(
-        &self,
-        before: &Settings,
-        published: &Tags,
-    ) -> Result<Tags, TagError> {
-        let mut tags = published.clone();
-        for (key, _) in before
-            .tags
-            .iter()
-            .filter(|(key, _)| self.tags.value(key).is_none())
-        {
-            tags = tags.without(key);
-        }
-        for (key, value) in self.tags.iter() {
-            if before.tags.value(key) != Some(value) {
-                tags = tags.with(key, value)?;
-            }
-        }
-        Ok(tags)
     }
 
     /// The path of the settings file, if there is one.

@@ -555,12 +555,8 @@ fn reload_applies_level_and_tags_and_lists_what_needs_a_restart() {
     let after = before.reload().expect("valid settings");
     assert_eq!(after.log_level, LevelFilter::DEBUG);
     assert_eq!(before.waiting_for_restart(&after), ["rings"]);
-    let published = before.tags.with("runtime", "x").expect("valid settings");
-    let tags = after
-        .changed_tags(&before, &published)
-        .expect("valid settings");
-    let tags: Vec<_> = tags.iter().collect();
-    assert_eq!(tags, [("fixed", "1"), ("runtime", "x"), ("zone", "b")]);
+    let tags: Vec<_> = after.tags.iter().collect();
+    assert_eq!(tags, [("fixed", "1"), ("zone", "b")]);
 
     std::fs::write(file.path(), "log_level = \"trace\"\nrings = 0\n").expect("written");
     let error = after

@@ -188,7 +188,7 @@ fn tags_are_set_listed_and_removed() {
     stdout(&mut agent.ask(&["tag", "remove", "a b/ü", "empty"]));
     assert_eq!(
         stdout(&mut agent.ask(&["tag", "list"])),
-        "KEY   VALUE\nzone  a\n"
+        "KEY   VALUE  SOURCE\nzone  a      api\n"
     );
     let missing = output(&mut agent.ask(&["tag", "remove", "none"]));
     assert_eq!(missing.status.code(), Some(1));

@@ -42,6 +42,7 @@ mod shards;
 mod simulate;
 mod socket;
 mod steering;
+mod tags;
 mod timing;
 mod tool;
 mod watch;

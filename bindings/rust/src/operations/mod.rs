@@ -34,7 +34,7 @@ use crate::http::uri::{percent_encoded, query, target};
 use crate::shapes::{
     Apps, Attach, Coordinator, Downgrade, Ended, Evidence, Health, History, Join, Ledger,
     LeftLedgers, Member, Members, OpenProblems, Recover, Reloaded, Removed, Rings, Rtt, Status,
-    StatusReport, WrittenLedger,
+    StatusReport, TagList, WrittenLedger,
 };
 use crate::transport::pending::Response;
 
@@ -304,6 +304,16 @@ pub fn rtt(zones: &[&str], members: &[&str]) -> Operation<'static, Rtt> {
     let members = members.iter().map(|member| ("member", *member));
     let target = target("/v1/rtt", &query(&zones.chain(members).collect::<Vec<_>>()));
     Operation::new("GET", target, document).with_agent_wait(CLUSTER_WAIT)
+}
+
+/// `GET /v1/tags`.
+///
+/// ```
+/// # use muster_client::operations;
+/// assert_eq!(operations::tags().request().target(), "/v1/tags");
+/// ```
+pub fn tags() -> Operation<'static, TagList> {
+    Operation::new("GET", "/v1/tags".to_owned(), document)
 }
 
 /// `PUT /v1/tags/{key}`. Returns the incarnation with that change.

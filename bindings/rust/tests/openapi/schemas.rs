@@ -47,7 +47,7 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
             shapes::Reset, shapes::Rings, shapes::Services, shapes::StatusReport<Stats>,
             shapes::WrittenLedger, ResumableAppLine, ResumableLockLine, shapes::ShardEvent,
             shapes::ShardGroups, shapes::ShardLine, shapes::ShardTable, shapes::Rtt,
-            shapes::History, shapes::OpenProblems, shapes::Downgrade,
+            shapes::History, shapes::OpenProblems, shapes::Downgrade, shapes::TagList,
             shapes::LockWaiters, shapes::Failover,
             shapes::LockReport, shapes::AnswerReceipt,
         ]

@@ -111,9 +111,11 @@ impl EventLoop {
         loaded: LoadedKeys,
         now: Time,
     ) -> Result<Vec<&'static str>, String> {
-        let tags = self.handle.read(|node| node.identity().tags.clone());
-        let changed = reloaded.changed_tags(&self.current, &tags);
-        let changed = changed.map_err(|error| error.to_string())?;
+        let tags = self.handle.tags();
+        let (changed, dropped) = tags.merge(&reloaded.tags);
+        if let Some((_, error)) = dropped.first() {
+            return Err(error.to_string());
+        }
         let has_room = self.handle.read(|node| node.check_tags(&changed));
         has_room.map_err(|error| error.to_string())?;
         self.handle.check_services(&reloaded)?;
@@ -123,10 +125,11 @@ impl EventLoop {
         self.drain_once();
         timed.map_err(|error| error.to_string())?;
         self.handle.configure_services(&reloaded);
-        if changed != tags {
+        if changed.iter().ne(tags.published.iter()) {
             self.handle.change(|node| node.set_tags(changed, now));
             self.drain_once();
         }
+        self.handle.configure_tags(&reloaded);
         self.apply_keys(loaded, reloaded.plaintext.unwrap_or_default(), now);
         if let Some(log) = &self.log {
             log.set_level(reloaded.log_level);

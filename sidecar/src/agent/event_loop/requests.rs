@@ -49,10 +49,12 @@ impl EventLoop {
                 Command::SetTag { key, value } => self
                     .handle
                     .change(|node| node.set_tag(&key, &value, now))
+                    .map(|()| self.handle.store_tags())
                     .map_err(CommandError::Tag),
                 Command::RemoveTag { key } => {
                     let removed = self.handle.change(|node| node.remove_tag(&key, now));
                     if removed {
+                        self.handle.store_tags();
                         Ok(())
                     } else {
                         Err(CommandError::NoSuchTag(key))

@@ -13,6 +13,7 @@ mod ledgers;
 mod locks;
 mod services;
 mod shards;
+mod tags;
 mod tenures;
 mod watchers;
 
@@ -27,6 +28,7 @@ pub(crate) use history::DismissError;
 pub(crate) use latency::Selection;
 pub(crate) use services::{Drain, FOREIGN_ADDRESS, ServiceFailure, Serving, local_or_loopback};
 pub(crate) use shards::{ShardFailure, Worker};
+pub(crate) use tags::{TagState, TagStore};
 
 /// How a request for a lock or for shards relates to a restart of the agent.
 pub(crate) enum Resumption<S> {

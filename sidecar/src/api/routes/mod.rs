@@ -21,6 +21,7 @@ mod shards;
 mod state;
 mod succession;
 mod table;
+mod tags;
 mod timing;
 mod version;
 mod waiting;
@@ -192,6 +193,7 @@ impl Handler {
             | Endpoint::Locks
             | Endpoint::LockWaiters
             | Endpoint::ShardGroups
+            | Endpoint::Tags
             | Endpoint::Tag
             | Endpoint::App
             | Endpoint::AppHealth
@@ -224,18 +226,11 @@ impl Handler {
             Endpoint::Rtt => self.rtt(&query).await,
             Endpoint::Coordinator => self.coordinator(&query).await,
             Endpoint::Events => self.events(&query, &head.headers).await,
-            Endpoint::Tag if deletes => {
-                self.command(Command::RemoveTag { key: argument }).await?;
-                Ok(self.published())
-            }
+            Endpoint::Tags => self.tags(),
+            Endpoint::Tag if deletes => self.change_tag(Command::RemoveTag { key: argument }).await,
             Endpoint::Tag => {
-                let value = self.tag_value(&head.headers, body).await?;
-                self.command(Command::SetTag {
-                    key: argument,
-                    value,
-                })
-                .await?;
-                Ok(self.published())
+                let (key, value) = (argument, self.tag_value(&head.headers, body).await?);
+                self.change_tag(Command::SetTag { key, value }).await
             }
             Endpoint::Apps => self.apps(&query),
             Endpoint::App if deletes => self.end_app(argument, &head.headers, body).await,

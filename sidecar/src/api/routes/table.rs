@@ -20,6 +20,7 @@ pub(crate) enum Endpoint {
     Dismiss,
     Coordinator,
     Events,
+    Tags,
     Tag,
     Apps,
     App,
@@ -72,7 +73,7 @@ type Methods = &'static [(&'static str, Class)];
 /// A route of the class `App` that names an app, a lock or a ledger also checks who holds it; see
 /// [`super::ownership`].
 #[rustfmt::skip]
-pub(crate) const ROUTES: [(&str, Endpoint, Methods); 53] = [
+pub(crate) const ROUTES: [(&str, Endpoint, Methods); 54] = [
     ("/v1/status", Endpoint::Status, &[("GET", Read)]),
     ("/v1/members", Endpoint::Members, &[("GET", Read)]),
     ("/v1/members/{name}", Endpoint::Member, &[("GET", Read), ("DELETE", Admin)]),
@@ -84,6 +85,7 @@ pub(crate) const ROUTES: [(&str, Endpoint, Methods); 53] = [
     ("/v1/problems/{id}", Endpoint::Dismiss, &[("DELETE", Admin)]),
     ("/v1/coordinator", Endpoint::Coordinator, &[("GET", Read)]),
     ("/v1/events", Endpoint::Events, &[("GET", Read)]),
+    ("/v1/tags", Endpoint::Tags, &[("GET", Read)]),
     ("/v1/tags/{key}", Endpoint::Tag, &[("PUT", Admin), ("DELETE", Admin)]),
     ("/v1/apps", Endpoint::Apps, &[("GET", Read)]),
     ("/v1/apps/{app}", Endpoint::App, &[("POST", App), ("DELETE", App)]),

@@ -246,6 +246,7 @@ fn every_operation_answers_as_described() {
         let mut stream = Stream::open(path, "?since=1.1", "").await;
         assert_eq!(stream.next().await.expect("a reset").event, "reset");
         ask(path, "PUT", "/v1/tags/a", "", b"1").await;
+        get(path, "/v1/tags").await;
         assert_eq!(
             stream.next().await.expect("an event").event,
             "member-updated"

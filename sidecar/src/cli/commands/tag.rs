@@ -1,16 +1,16 @@
 //! `muster tag`: lists and changes the local member's tags.
 
 use clap::{Args, Subcommand};
-use muster_client::AsyncClient;
+use muster_client::{AsyncClient, operations};
 
 use crate::cli::output::table::{Cell, Style, Table, Tone};
 use crate::cli::output::{Format, print_json, print_line, print_lines};
 use crate::cli::{Failure, OutputArgs};
-use crate::shapes::Member;
 
 const EXAMPLES: &str = "\
 Tags are key-value pairs that all members see in `muster members`. A member can have up to 64 tags,
-with a total size of 1 KiB.
+with a total size of 1 KiB. Changes survive a restart of the agent, but not a reboot of the host.
+Put permanent tags in the settings.
 
 Examples:
   muster tag set zone=a role=db
@@ -26,7 +26,7 @@ pub(crate) struct TagArgs {
 
 #[derive(Debug, Subcommand)]
 enum TagCommand {
-    /// List the tags of this member
+    /// List the tags of this member, and whether each is from the settings or the API
     List(OutputArgs),
     /// Set one or more tags
     Set {
@@ -52,10 +52,7 @@ pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
 
 pub(crate) async fn run(client: &AsyncClient, args: &TagArgs) -> Result<(), Failure> {
     match &args.command {
-        TagCommand::List(output) => {
-            let name = client.status().await?.name;
-            list(&client.member(&name).await?, output.output)
-        }
+        TagCommand::List(output) => list(client, output.output).await,
         TagCommand::Set { tags } => {
             for (key, value) in tags {
                 client.set_tag(key, value).await?;
@@ -71,7 +68,8 @@ pub(crate) async fn run(client: &AsyncClient, args: &TagArgs) -> Result<(), Fail
     }
 }
 
-fn list(member: &Member, format: Format) -> Result<(), Failure> {
+async fn list(client: &AsyncClient, format: Format) -> Result<(), Failure> {
+    let member = client.member(&client.status().await?.name).await?;
     if format == Format::Json {
         return print_json(&member.tags);
     }
@@ -81,9 +79,26 @@ fn list(member: &Member, format: Format) -> Result<(), Failure> {
             member.name
         ));
     }
-    let mut table = Table::new(&["KEY", "VALUE"]);
-    for (key, value) in &member.tags {
-        table.row([Cell::new(key, Tone::Strong), Cell::plain(value)]);
+    let mut table = Table::new(&["KEY", "VALUE", "SOURCE"]);
+    let mut row = |key: &str, value: &str, source: &str| {
+        table.row([
+            Cell::new(key, Tone::Strong),
+            Cell::plain(value),
+            Cell::plain(source),
+        ]);
+    };
+    match client.ask(&operations::tags()).await {
+        // The agent runs release 0.5.
+        Err(error) if error.is_problem("no-such-route") => {
+            for (key, value) in &member.tags {
+                row(key, value, "unknown");
+            }
+        }
+        list => {
+            for tag in list?.tags {
+                row(&tag.key, &tag.value, &tag.source);
+            }
+        }
     }
     print_lines(&table.lines(Style::of_stdout()))
 }

@@ -8,7 +8,7 @@ use muster_swim::{Node, Time};
 use smol::lock::{Mutex, MutexGuard};
 
 use super::ServiceFailure;
-use crate::agent::blocking;
+use crate::agent::{blocking, state_file};
 
 /// What the file contains if the locks are drained too. Earlier releases only see that it exists.
 const LOCKS: &[u8] = b"locks\n";
@@ -65,8 +65,7 @@ impl File {
 
 fn write(path: &Path, drain: Drain) -> io::Result<()> {
     if drain == Drain::Off {
-        let is_gone = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
-        fs::remove_file(path).or_else(|error| if is_gone(&error) { Ok(()) } else { Err(error) })?;
+        state_file::remove(path)?;
     } else {
         let mut options = fs::File::options();
         let mut file = options
