@@ -1,7 +1,7 @@
 //! `muster tag`: lists and changes the local member's tags.
 
 use clap::{Args, Subcommand};
-use muster_client::{AsyncClient, operations};
+use muster_client::{AsyncClient, Error, operations};
 
 use crate::cli::output::table::{Cell, Style, Table, Tone};
 use crate::cli::output::{Format, print_json, print_line, print_lines};
@@ -89,7 +89,7 @@ async fn list(client: &AsyncClient, format: Format) -> Result<(), Failure> {
     };
     match client.ask(&operations::tags()).await {
         // The agent runs release 0.5.
-        Err(error) if error.is_problem("no-such-route") => {
+        Err(Error::OtherVersion { .. }) => {
             for (key, value) in &member.tags {
                 row(key, value, "unknown");
             }
