@@ -56,6 +56,10 @@ def status(t, tolerance=2, voters=3):
     return entry("status", t, tolerance=tolerance, voters=voters)
 
 
+def ran(t: float, host: str, due: int, delay: float = 0) -> Entry:
+    return entry("cron-ran", t, host, due=due, begun_by=due + delay)
+
+
 def dead(t, subject="h2/1"):
     return event(t, type="member-dead", subject=subject)
 
@@ -125,7 +129,8 @@ EXECUTED = entry("execute", 1, call="c")
 SPLIT = entry("step", 3, name="reinstall-alone", hosts=["h2"], voids=["one cluster"], began=1.5)
 # h2 has a cluster of its own, with higher tokens, until h1 admits it.
 MERGE = [SPLIT | {"t": 20}, *holds("h1", 2, 2), *holds("h2", 9, 3), up(10, "h2/2")]
-RAN_TWICE = [entry("cron-ran", 12, "h2", due=12), entry("cron-ran", 15, "h3", due=12)]
+RAN_TWICE = [ran(12, "h2", 12), ran(15, "h3", 12)]
+TAGGED = [entry("tagged", 1, key="a", value="1"), entry("tagged", 2, key="b", value=None)]
 KEPT = entry("write", 4, resource="register", token=1, holder=1)
 STORED = entry("stored", 1, job="j", step=2)
 KILLED = fault("kill", 1, "h2")
@@ -305,16 +310,33 @@ CASES = {
         ),
     ],
     "unexplained skipped cron job": [
-        ([SKIPPED], [entry("cron-ran", 13, "h2", due=13)], []),
+        ([SKIPPED], [ran(13, "h2", 13)], []),
+        ([SKIPPED], [ran(12, "h2", 1)], [ran(10, "h2", 1)]),
+        ([SKIPPED], [ran(12, "h2", 1)], [ran(12, "h2", 4)]),
+        ([SKIPPED, ran(1, "h2", 1), fault("power-off", 20, "h2", began=2)], [settings("h1", 20)], []),
+        ([SKIPPED, settings("h1", 20), fault("power-off", 20, "h2", began=2)], [ran(1, "h2", 1)], [ran(1, "h3", 1)]),
         ([SKIPPED, *TOLERANT], [fault("stop", 6, *HOSTS)], [fault("stop", 4, *HOSTS)]),
         ([SKIPPED, fault("outage", 5, *HOSTS)], [], TOLERANT),
         ([SKIPPED], [fault("power-off", 9, "h2", began=13)], [fault("power-off", 9, "h2")]),
     ],
+    "unexplained late cron job": [
+        ([ran(12, "h2", 12), ran(15, "h3", 12, delay=3)], [fault("pause-programs", 5, "h3")], [wrong])
+        for wrong in (fault("pause-programs", 1, "h3", began=12), fault("pause-programs", 5, "h2"))
+    ],
     "unexplained repeated cron job": [
-        (RAN_TWICE, [fault("power-off", 9, "h2", began=13)], [fault("power-off", 9, "h1", began=13)]),
-        (RAN_TWICE, [fault("pause-programs", 5, "h3")], [fault("pause-programs", 1, "h3", began=12)]),
+        *(
+            (RAN_TWICE, [fault(kind, 5, "h2", began=12, is_mixed=True)], [fault(kind, 5, "h2", began=12)])
+            for kind in ("power-off", "outage", "kill", "programs", "pause-host")
+        ),
+        (RAN_TWICE, [fault("recovery", 9, *HOSTS)], [fault("power-off", 9, *HOSTS)]),
         (RAN_TWICE, [fault("reinstall", 5, "h3")], [fault("kill", 5, "h3")]),
-        (RAN_TWICE, [fault("outage", 5, "h2", began=12)], [fault("outage", 1, "h2", began=12)]),
+        (RAN_TWICE[:1], [], [RAN_TWICE[1], fault("pause-programs", 5, "h3")]),
+        (RAN_TWICE[:1], [], [RAN_TWICE[1], fault("power-off", 9, "h1", began=13, is_mixed=True)]),
+        (RAN_TWICE[:1], [], [RAN_TWICE[1], fault("outage", 1, "h2", began=12, is_mixed=True)]),
+    ],
+    "tags survive": [
+        (TAGGED, [entry("tags", 4, tags={"a": "1"})], [entry("tags", 4, tags={"a": "1", "b": "1"})]),
+        ([*TAGGED, entry("tags", 4, tags={})], [entry("wiped", 3)], [entry("wiped", 3, "h2")]),
     ],
     "unexplained vacant lock": [
         *((vacant(10, 15), [fault("power-off", 9, host)], [fault("power-off", 9, "h4")]) for host in HOSTS),

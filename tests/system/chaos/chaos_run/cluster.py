@@ -28,6 +28,8 @@ class Cluster:
         self.machines: list[Machine] = []
         # The victims of the faults that are in progress.
         self.impaired: list[Machine] = []
+        # Whether the cluster may run at the version of the previous release.
+        self.is_mixed = deployment.is_earlier
         self.numbers = itertools.count(1)
         self.links: dict[Machine, contextlib.ExitStack] = {}
 

@@ -13,6 +13,7 @@ import threading
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 from testbed.agent import Agent
 from testbed.http import Server
@@ -95,6 +96,8 @@ class Machine:
         self.agent.niceness = AGENT_NICENESS
         self.agent.start()
         self.first_instance, self.first_lease = self.status().get("instance", 0), self.settings.timing.lease
+        if self.binary == self.deployment.binary:
+            self.record("tags", tags=self.agent.api.get(f"/v1/members/{quote(self.settings.name)}")["tags"])
 
     def agent_process(self) -> Process | None:
         """None until an agent has been spawned."""
@@ -170,6 +173,7 @@ class Machine:
 
     def wipe_disk(self) -> None:
         shutil.rmtree(self.disk / "muster")
+        self.record("wiped")
 
     def thaw_disk(self) -> None:
         subprocess.run(["fsfreeze", "--unfreeze", self.disk], capture_output=True, check=False)

@@ -1,7 +1,7 @@
 """Judges a history. It shares no code with Muster, and knows only what the programs and the steps recorded."""
 
 from ..history import Entry
-from . import accounts, apps, causes, deadlines, events, holders, isolation, views
+from . import accounts, apps, causes, deadlines, events, holders, isolation, tags, views
 from .base import Violation
 
 CHECKS = [
@@ -11,6 +11,7 @@ CHECKS = [
     apps.check_ledgers,
     apps.check_services,
     apps.check_crashes,
+    tags.check_tags,
     views.check_admissions,
     views.check_members,
     views.check_coordinators,

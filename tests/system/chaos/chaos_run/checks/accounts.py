@@ -99,7 +99,9 @@ def invented(period: Period) -> Iterator[str]:
             causes = each[0] if all(each) else without_quorum
             if len(period.faults) == 1 and causes == period.faults and not without_quorum:
                 yield from mistimed(incident, causes[0])
-        if not causes:
+        revoked = {lock for entry in having("revoked", period.history) for lock in entry["locks"]}
+        is_requested = incident["type"] == "lock-lost" and incident["names"] and revoked.issuperset(incident["names"])
+        if not causes and not is_requested:
             yield f"no fault explains: {summary}"
         if end is None and incident["type"] not in OUTLASTING and not is_for_good(incident, period):
             yield f"it has not ended: {summary}"

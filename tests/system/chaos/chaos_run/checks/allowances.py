@@ -4,6 +4,7 @@ import math
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from ..crontab import MIN_HOLD, PERIOD
 from .disturbances import AGENT_DOWN, HOST_DOWN, NOT_VOTING, SILENT, Disturbance
 from .harms import JOBS, Effect, Role
 
@@ -16,9 +17,6 @@ RESUMPTION = 0.5
 
 # `muster lock` fails if no agent answers for these seconds.
 WAIT_FOR_AGENT = 5
-
-# The `--min-hold` of the cron jobs.
-MIN_HOLD = 2
 
 
 @dataclass(frozen=True)
@@ -96,17 +94,32 @@ def interrupted_cron_jobs(one: Disturbance) -> Iterator[Allowance]:
         yield Allowance({Effect.SKIPPED_CRON}, EVERYWHERE, one.first, one.back)
 
 
+def unreleased_cron_locks(one: Disturbance) -> Iterator[Allowance]:
+    """A long lease of a host that fails during a run lasts until the same line is due again."""
+    if one.kind in {*SILENT, "pause-programs"} and not one.is_routine:
+        end = min(one.all_down + one.lock_lease, one.steady if one.kind in AGENT_DOWN else one.back)
+        if (next_due := one.first + PERIOD - MIN_HOLD - 1) <= end:
+            yield Allowance({Effect.SKIPPED_CRON}, one.hosts, next_due, end, Role.HOLDER)
+
+
+def late_cron_jobs(one: Disturbance) -> Iterator[Allowance]:
+    if one.kind in ("pause-host", "pause-programs") and one.last - one.first >= 0.8 * MIN_HOLD:
+        yield Allowance({Effect.LATE_CRON}, one.hosts, one.first, one.last)
+
+
 def repeated_cron_jobs(one: Disturbance) -> Iterator[Allowance]:
-    """The host that ran the job loses the lock, or another one starts late or has a cluster of its own."""
+    """Only a recovery, a host with a cluster of its own, or the previous release repeats a job."""
     effects = {Effect.REPEATED_CRON}
+    if one.kind in ("recovery", "reinstall"):
+        for role in Role.VICTIM, Role.SUCCESSOR:
+            yield Allowance(effects, one.hosts, one.first, one.last, role)
+    if not one.facts.get("is_mixed"):
+        return
     if one.kind in {*HOST_DOWN, "programs"}:
         yield Allowance(effects, one.hosts, one.first, one.last)
     elif one.kind in {*SILENT, "pause-programs"} and not is_light_loss(one) and not one.is_routine:
         # If a majority is silent, it is the other hosts that are cut off.
         yield from beyond(one.lowest.outage_tolerance, one, one.last, effects, EVERYWHERE if one.breaks_quorum else one.hosts)
-    starts_late = one.kind in ("pause-host", "pause-programs") and one.last - one.first >= 0.8 * MIN_HOLD
-    if starts_late or one.kind == "reinstall":
-        yield Allowance(effects, one.hosts, one.first, one.last, Role.SUCCESSOR)
 
 
 def slow_links(one: Disturbance) -> Iterator[Allowance]:
@@ -150,6 +163,8 @@ RULES = [
     verdicts,
     lost_leases,
     interrupted_cron_jobs,
+    unreleased_cron_locks,
+    late_cron_jobs,
     repeated_cron_jobs,
     slow_links,
     lost_quorums,

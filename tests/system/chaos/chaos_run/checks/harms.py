@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
+from ..crontab import MIN_HOLD, PERIOD
 from ..history import CANDIDATE_LOCKS, Entry, having, host_of
 from .events import instances_gone
 from .timeline import Timeline
@@ -21,6 +22,7 @@ class Effect(Enum):
     LEADER_JOB = "terminated leader"
     SHORT_GRACE = "shortened grace"
     SKIPPED_CRON = "skipped cron job"
+    LATE_CRON = "late cron job"
     REPEATED_CRON = "repeated cron job"
     VACANT_LOCK = "vacant lock"
     UNOWNED_SHARD = "unowned shard"
@@ -99,19 +101,27 @@ def short_graces(history: list[Entry]) -> Iterator[Harm]:
 
 
 def skipped_cron_jobs(history: list[Entry]) -> Iterator[Harm]:
-    ran, end = {entry["due"] for entry in having("cron-ran", history)}, max(entry["t"] for entry in history)
+    """A job must be skipped if a delayed run of the same line is within its `--min-hold`."""
+    runs, end = having("cron-ran", history), max(entry["t"] for entry in history)
+    ran, hosts = {run["due"]: {run["host"]} for run in runs}, {entry["host"] for entry in history}
     attempts: dict[int, list[Entry]] = defaultdict(list)
     for entry in having("cron", history):
         attempts[entry["due"]].append(entry)
     for due, exits in attempts.items():
         if due not in ran and exits[-1]["t"] < end - HANDOVER:
             statuses = {entry["host"]: entry["status"] for entry in exits}
-            yield Harm(Effect.SKIPPED_CRON, None, due, exits[-1]["t"], f"with the exit statuses {statuses}")
+            last, holders = exits[-1]["t"], ran.get(due - PERIOD, hosts)
+            if not any((run["due"] - due) % PERIOD == 0 and due - MIN_HOLD < run["t"] < last + HANDOVER for run in runs):
+                yield Harm(Effect.SKIPPED_CRON, None, due, last, f"with the exit statuses {statuses}", holders)
 
 
 def repeated_cron_jobs(history: list[Entry]) -> Iterator[Harm]:
+    """A wrapper that begins after `--min-hold` asks for a new run. Its lateness needs a cause instead."""
     latest: dict[int, Entry] = {}
     for run in having("cron-ran", history):
+        if (delay := run["begun_by"] - run["due"]) >= MIN_HOLD:
+            yield Harm(Effect.LATE_CRON, run["host"], run["due"], run["begun_by"], f"by {delay:.1f} s on {run['host']}")
+            continue
         if before := latest.get(run["due"]):
             detail = f"on {before['host']}, and {run['t'] - before['t']:.1f} s later on {run['host']}"
             yield Harm(Effect.REPEATED_CRON, before["host"], run["due"], run["t"], detail, successors={run["host"]})

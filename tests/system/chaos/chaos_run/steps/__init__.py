@@ -1,8 +1,22 @@
 """The faults and the operations. Each begins in a whole cluster or during a fault, and ends what it has begun."""
 
-from . import disks, moves, network, other_clusters, processes, rollouts, scaling, slow_links, steering, together
+from . import (
+    acknowledged,
+    disks,
+    moves,
+    network,
+    other_clusters,
+    processes,
+    rollouts,
+    scaling,
+    slow_links,
+    steering,
+    tags,
+    together,
+)
 
 FAULTS = processes.STEPS | network.STEPS | slow_links.STEPS | disks.STEPS | other_clusters.STEPS | together.FAULTS
+FAULTS |= acknowledged.STEPS | tags.STEPS
 OPERATIONS = rollouts.STEPS | scaling.STEPS | moves.STEPS | steering.STEPS | together.OPERATIONS
 STEPS = FAULTS | OPERATIONS
 
