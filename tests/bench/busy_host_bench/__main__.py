@@ -4,6 +4,6 @@ import sys
 
 from slow_link_bench.parts import run_parts
 
-from . import disks, stalls
+from . import cron, disks, stalls
 
-sys.exit(run_parts("tests/bench/busy-hosts", {"disks": disks.run, "stalls": stalls.run}))
+sys.exit(run_parts("tests/bench/busy-hosts", {"disks": disks.run, "stalls": stalls.run, "cron": cron.run}))

@@ -1,4 +1,4 @@
-"""What both parts compare, and how they time and print it."""
+"""What the parts compare, and how they time and print it."""
 
 import math
 import os

@@ -240,6 +240,7 @@ TABLES: dict[str, tuple[Callable[[Results], str], str]] = {
     "effects": (effects, "outages"),
     "slow-links": (lambda results: first_table("tests/bench/slow-links", results), "slow-links"),
     "slow-disks": (lambda results: first_table("tests/bench/busy-hosts", results), "slow-disks"),
+    "cron": (lambda results: first_table("tests/bench/busy-hosts", results), "cron"),
     "stalls": (lambda results: first_table("tests/bench/busy-hosts", results), "stalls"),
     "idle": (idle, "idle"),
     "faults": (faults, "faults"),
