@@ -214,6 +214,16 @@ fn user_id(user: &str) -> Result<u32, UnknownName> {
     id_in("user", user, "/etc/passwd")
 }
 
+/// The first name of this id in `/etc/passwd`.
+pub(crate) fn user_name(uid: u32) -> Option<String> {
+    let list = fs::read("/etc/passwd").ok()?;
+    String::from_utf8_lossy(&list).lines().find_map(|line| {
+        let mut fields = line.split(':');
+        let name = fields.next()?;
+        (fields.nth(1)?.parse() == Ok(uid)).then(|| name.to_owned())
+    })
+}
+
 /// Resolves a group name or id.
 pub(crate) fn group_id(group: &str) -> Result<u32, UnknownName> {
     id_in("group", group, "/etc/group")

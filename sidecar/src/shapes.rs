@@ -6,6 +6,7 @@ mod apps;
 mod conflict;
 mod events;
 mod keys;
+mod lock_entries;
 mod locks;
 mod rtt;
 mod services;
@@ -23,6 +24,7 @@ pub use apps::{app, apps_of, ending, health, signal_name};
 pub(crate) use conflict::{CONFLICT_ADVICE, describe_conflict};
 pub use events::event;
 pub use keys::keys;
+pub(crate) use lock_entries::{lock_action, lock_run, run_decision};
 pub(crate) use locks::{DRAINED, INELIGIBLE, annotate_lock_line, lock_reports, lock_waiters};
 pub use locks::{lock, lock_event, lock_line};
 pub use muster_client::shapes::{

@@ -32,6 +32,7 @@ mod ledgers;
 mod locks;
 mod problems;
 mod rtt;
+mod runs;
 #[cfg(feature = "schema")]
 mod schema;
 mod services;
@@ -62,9 +63,14 @@ pub use keys::{KEY_STATES, Key, KeyMember, Keys, PLAINTEXTS};
 pub use ledgers::{Ledger, LeftLedger, LeftLedgers, WrittenLedger};
 #[doc(hidden)]
 pub use locks::ResumableLockLine;
-pub use locks::{Failover, Lock, LockHolder, LockLine, LockWaiter, LockWaiters, Locks, PastLock};
+pub use locks::{
+    Failover, Lock, LockAction, LockHolder, LockLine, LockWaiter, LockWaiters, Locks, PastLock,
+};
 pub use problems::{OpenProblem, OpenProblems};
 pub use rtt::{MemberRtt, Rtt, ZoneRtt};
+pub use runs::LockRun;
+#[doc(hidden)]
+pub use runs::{MissedRun, RunDecision};
 pub use services::{Check, Endpoint, InvalidCheck, Registration, Service, Services};
 pub use shards::{
     PastShard, SHARD_EVENT_TYPES, Shard, ShardEvent, ShardGroup, ShardGroups, ShardLine,

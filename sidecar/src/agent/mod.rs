@@ -28,6 +28,7 @@ mod sockets;
 mod storage;
 mod streams;
 mod trigger;
+mod user_names;
 
 use std::io;
 use std::net::SocketAddr;
@@ -67,6 +68,7 @@ pub use sockets::SocketsError;
 pub(crate) use sockets::{own_addresses, own_interfaces};
 pub use storage::MemoryError;
 pub(crate) use storage::StoreMetrics;
+pub(crate) use user_names::UserNames;
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "paths of release 0.1")]

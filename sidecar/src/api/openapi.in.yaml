@@ -957,7 +957,7 @@ paths:
       responses:
         204:
           description: The lock was revoked.
-      errors: [LockFree, StaleToken, EarlierRelease, NoCoordinator]
+      errors: [LockFree, StaleToken, LocksFull, EarlierRelease, NoCoordinator]
 
   /v1/locks/{name}/waiters:
     path: { name: *lock_name }
@@ -1038,6 +1038,73 @@ paths:
           json: Failover
       errors: [StaleToken, UnsupportedMediaType, EarlierRelease, NoCoordinator]
 
+  /v1/locks/{name}/run:
+    path: { name: *lock_name }
+    post:
+      operationId: begin_run
+      summary: Ask whether the holder may start its cron job.
+      description: >-
+        The voters commit the run before the response is `start`. Keep reading the lock's lines meanwhile. The request
+        can be repeated with the same token. It requires cluster version 8.
+      query:
+        token:
+          description: The holder's fencing token.
+          schema: *u64
+          required: true
+        min_hold:
+          description: Jobs that are due until this long after the start of this run are skipped.
+          schema: *duration
+          required: true
+        due:
+          description: >-
+            When the job became due, in seconds of `CLOCK_BOOTTIME`. Without it, the job starts regardless of the last
+            run.
+          schema: { type: number, format: double, minimum: 0 }
+      header:
+        Muster-Clock-Offset: *clock_offset
+      responses:
+        200:
+          description: The decision.
+          json: RunDecision
+      errors: [StaleToken, LocksFull, EarlierRelease, NoCoordinator]
+    put:
+      operationId: end_run
+      summary: Report how a run has ended.
+      description: >-
+        Send it before you release the lock, or the run counts as `interrupted` until the report arrives. The request
+        can be repeated.
+      query:
+        token:
+          description: The fencing token with which the run began.
+          schema: *u64
+          required: true
+        state:
+          description: How it has ended.
+          schema: { type: string, enum: [exited, interrupted, not-started] }
+          required: true
+        status:
+          description: The exit status, which `exited` requires.
+          schema: { type: integer, minimum: 0, maximum: 255 }
+      responses:
+        204:
+          description: The outcome is committed.
+      errors: [StaleToken, EarlierRelease, NoCoordinator]
+
+  /v1/locks/{name}/run/missed:
+    path: { name: *lock_name }
+    post:
+      operationId: report_missed_run
+      summary: Record in the history that a cron job gave up without a run.
+      description: It requires neither the lock nor a quorum.
+      requestBody:
+        description: The reason.
+        required: true
+        json: MissedRun
+      responses:
+        204:
+          description: It is recorded.
+      errors: [UnsupportedMediaType]
+
   /v1/locks/{name}/pause:
     path: { name: *lock_name }
     put:
@@ -1083,7 +1150,7 @@ paths:
         202:
           description: The move has begun. The response is the lock as it was.
           json: Lock
-      errors: [LockFree, NoWaiter, EarlierRelease, NoCoordinator]
+      errors: [LockFree, NoWaiter, LocksFull, EarlierRelease, NoCoordinator]
 
   /v1/shards:
     get:

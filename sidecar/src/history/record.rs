@@ -66,6 +66,9 @@ pub(crate) const CONDITIONS: [&str; 4] = [
     "shards-failing",
 ];
 
+/// The types of the records of what an operator has done to a lock.
+pub(super) const ACTIONS: [&str; 4] = ["lock-paused", "lock-resumed", "lock-moved", "lock-revoked"];
+
 /// How long an app may take to pass its first check.
 pub(crate) const START: Millis = 120_000;
 
@@ -87,6 +90,7 @@ pub(crate) fn is_failure_of_work(record: &Record) -> bool {
         }
         ("app-down", Some("lost"))
         | ("shard-failed" | "shard-lost" | "lock-failed" | "lock-lost", _) => true,
+        ("run-exited", _) => record.status != Some(0),
         ("lock-free", Some(cause)) => cause != "moved",
         _ => false,
     }
@@ -113,6 +117,20 @@ pub(super) fn is_condition(record: &Record) -> bool {
     CONDITIONS.contains(&&*record.kind)
 }
 
+/// Whether it is about an operator's action or a cron job, other than the job's failure.
+pub(super) fn is_action_or_run(record: &Record) -> bool {
+    ACTIONS.contains(&&*record.kind) || is_of_run(record) && !is_failure_of_work(record)
+}
+
+pub(super) fn is_of_run(record: &Record) -> bool {
+    record.kind.starts_with("run-")
+}
+
+/// Whether a drained or ineligible candidate has left a cron job to the others.
+pub(super) fn is_passed_over(record: &Record) -> bool {
+    record.kind == "run-missed" && record.cause.as_deref() == Some("passed-over")
+}
+
 /// Whether an app has ended only because its member has.
 pub(super) fn ends_with_member(record: &Record) -> bool {
     let cause = record.cause.as_deref();
@@ -123,7 +141,8 @@ pub(super) fn ends_with_member(record: &Record) -> bool {
 pub(super) fn is_reported(record: &Record) -> bool {
     is_condition(record)
         || record.kind == "app-down" && record.by.is_some()
-        || matches!(&*record.kind, "member-left" | "member-dead") && record.id.is_some()
+        || matches!(&*record.kind, "member-left" | "member-dead" | "run-missed")
+            && record.id.is_some()
         || matches!(
             &*record.kind,
             "lock-failed"
@@ -168,7 +187,7 @@ pub(super) fn class(record: &Record) -> Class {
         Some("app" | "service") => Class::Apps,
         Some("resolved") if record.instance.is_some() => Class::Decisions,
         Some("resolved") if record.service.is_some() => Class::Apps,
-        Some("lock" | "shard" | "shards" | "resolved") => Class::Leases,
+        Some("lock" | "run" | "shard" | "shards" | "resolved") => Class::Leases,
         _ => Class::Members,
     }
 }
@@ -188,7 +207,7 @@ pub(super) fn audience(record: &Record) -> Audience {
     match record.kind.split('-').next() {
         _ if is_reported(record) => Audience::All,
         Some("self" | "agent" | "clock") => Audience::Nobody,
-        Some("lock" | "shard" | "coordinator" | "quorum") => Audience::All,
+        Some("lock" | "run" | "shard" | "coordinator" | "quorum") => Audience::All,
         _ => Audience::Absent,
     }
 }

@@ -62,7 +62,7 @@ pub(crate) struct Streak {
 }
 
 impl Troubles {
-    /// Returns whether the record begins, continues or ends a trouble.
+    /// Returns whether the record begins, continues or ends a trouble, or is kept as if it did.
     pub(super) fn note(&mut self, record: &Record, time: Millis) -> bool {
         let id = record.id.unwrap_or_default();
         if is_condition(record) {
@@ -76,6 +76,14 @@ impl Troubles {
             insert_within(&mut self.resolved, id);
             self.note_resolution(record, time);
             return true;
+        }
+        if record::is_action_or_run(record) {
+            return match &*record.kind {
+                "run-started" | "run-exited" => false,
+                // A drain can move thousands of locks.
+                "lock-moved" => record.user.is_some(),
+                _ => !record::is_passed_over(record),
+            };
         }
         let subject = subject(record);
         if let Some(instance) = record.instance.filter(|_| record.kind == "member-retired") {

@@ -17,6 +17,8 @@ use std::fmt;
 pub struct Request<'a> {
     method: Cow<'a, str>,
     target: Cow<'a, str>,
+    /// Complete header lines.
+    headers: String,
     /// Media type and content.
     body: Option<(Cow<'a, str>, Cow<'a, [u8]>)>,
 }
@@ -27,6 +29,7 @@ impl<'a> Request<'a> {
         Request {
             method: method.into(),
             target: target.into(),
+            headers: String::new(),
             body: None,
         }
     }
@@ -64,9 +67,14 @@ impl<'a> Request<'a> {
         Request { target, ..self }
     }
 
+    pub(crate) fn with_headers(self, headers: String) -> Request<'a> {
+        Request { headers, ..self }
+    }
+
     /// A copy that borrows nothing.
     pub(crate) fn to_static(&self) -> Request<'static> {
-        let request = Request::new(self.method.to_string(), self.target.to_string());
+        let request = Request::new(self.method.to_string(), self.target.to_string())
+            .with_headers(self.headers.clone());
         match &self.body {
             Some((media_type, body)) => request.with_body(media_type.to_string(), body.to_vec()),
             None => request,
@@ -101,6 +109,7 @@ impl<'a> Request<'a> {
             self.target,
             env!("CARGO_PKG_VERSION"),
         );
+        head.push_str(&self.headers);
         if let Some((media_type, _)) = &self.body {
             let allowed = |byte: u8| visible(byte) || byte == b' ';
             if media_type.trim().is_empty() || !media_type.bytes().all(allowed) {

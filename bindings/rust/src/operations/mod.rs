@@ -41,6 +41,7 @@ use crate::transport::pending::Response;
 mod keys;
 pub(crate) mod ledgers;
 mod locks;
+mod runs;
 mod services;
 mod shards;
 
@@ -50,6 +51,8 @@ pub use locks::{
     fail_lock, held_lock, lock_report, lock_reports, lock_waiters, locks, move_lock, pause_lock,
     propose_failover, publish_lock, revoke_lock, take_lock, unpause_lock,
 };
+#[doc(hidden)]
+pub use runs::{begin_run, end_run, report_missed_run};
 pub use services::{attach_service, drain, drain_locks, service, service_since, services};
 pub use shards::{shard, shard_for_key, shard_groups, shard_inbox, shard_table};
 

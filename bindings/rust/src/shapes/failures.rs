@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "schema")]
 use super::schema;
-use super::{Lock, ShardToken, Word};
+use super::{Lock, LockAction, LockRun, ShardToken, Word};
 
 /// How the work under a lock or on a shard has failed.
 ///
@@ -67,6 +67,13 @@ pub struct LockReport {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub paused_until: Option<String>,
+    /// The last run of its cron job. Present only in the response for a single lock.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_run: Option<LockRun>,
+    /// Its last pause or resumption, move and revocation, most recent first. Present only in the
+    /// response for a single lock.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub actions: Vec<LockAction>,
 }
 
 /// The response of `GET /v1/locks`, including the fields that [`Lock`] lacks.

@@ -143,7 +143,8 @@ pub struct HistoryRecord {
     pub time: String,
     /// The type of an event or of a condition, or `lock-failed`, `lock-lost`, `shard-failed`,
     /// `shard-lost`, `resolved`, `member-retired`, `agent-started`, `agent-stopped`,
-    /// `agent-crashed` or `clock-set`.
+    /// `agent-crashed`, `clock-set`, `lock-paused`, `lock-resumed`, `lock-moved`, `lock-revoked`,
+    /// `run-started`, `run-exited`, `run-interrupted` or `run-missed`.
     #[serde(rename = "type")]
     pub kind: Word,
     /// The member's name.
@@ -157,8 +158,8 @@ pub struct HistoryRecord {
     /// The member's incarnation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incarnation: Option<u32>,
-    /// Identifies a record that only one agent makes. `resolved` has that of its condition, or the
-    /// instance of a dead member that was removed.
+    /// Identifies a record that only one agent makes, a pause or a resumption. `resolved` has that
+    /// of its condition, or the instance of a dead member that was removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<u64>,
     /// For a suspicion, or the crash of a local app: the agent that has recorded it.
@@ -188,6 +189,15 @@ pub struct HistoryRecord {
     /// The lock's name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock: Option<String>,
+    /// The user on `member` that paused, resumed, moved or revoked the lock, or ran its cron job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// For `lock-moved`: the member of the chosen waiter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<String>,
+    /// For `lock-paused`: the length of the pause, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pause_ms: Option<u64>,
     /// The shard group's name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
@@ -204,7 +214,7 @@ pub struct HistoryRecord {
     /// Why it happened.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Word>,
-    /// The app's exit status.
+    /// The exit status of the app or of the cron job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<u8>,
     /// The signal that ended the app.

@@ -223,3 +223,32 @@ pub struct Failover {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left_ms: Option<u64>,
 }
+
+/// A pause, move or revocation of a lock, and who requested it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct LockAction {
+    /// Whether the lock was `paused`, `resumed`, `moved` or `revoked`. More values may be added.
+    #[serde(rename = "type")]
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["paused", "resumed", "moved", "revoked"])))]
+    pub kind: Word,
+    /// When, by the coordinator's clock. RFC 3339, UTC, milliseconds.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
+    pub time: String,
+    /// The member on which it was requested. Absent if that was before cluster version 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member: Option<String>,
+    /// The local user that requested it: a name, or else a numeric ID. Absent for a drain.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// The holder's fencing token (`moved`, `revoked`).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token: Option<u64>,
+    /// The member of the chosen waiter (`moved`).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<String>,
+    /// The length of the pause, in milliseconds (`paused`).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pause_ms: Option<u64>,
+}

@@ -35,6 +35,7 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
             shapes::ShardTokens,
             shapes::Failure,
             shapes::FailedShards,
+            shapes::MissedRun,
             shapes::AnswerLine
         ]
     );
@@ -48,7 +49,7 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
             shapes::WrittenLedger, ResumableAppLine, ResumableLockLine, shapes::ShardEvent,
             shapes::ShardGroups, shapes::ShardLine, shapes::ShardTable, shapes::Rtt,
             shapes::History, shapes::OpenProblems, shapes::Downgrade,
-            shapes::LockWaiters, shapes::Failover,
+            shapes::LockWaiters, shapes::Failover, shapes::RunDecision,
             shapes::LockReport, shapes::AnswerReceipt,
         ]
     );

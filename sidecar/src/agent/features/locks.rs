@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use muster_swim::{
-    Deferral, Failure, LockChange, LockError, LockId, LockOptions, LockSecret, LockSuccession,
-    LockTicket, LockUpdate, Name, NewLock, Node, Time, Token,
+    Deferral, Failure, LockChange, LockEntry, LockError, LockId, LockOptions, LockSecret,
+    LockSuccession, LockTicket, LockUpdate, Name, NewLock, Node, RunDecision, Time, Token,
 };
 use smol::channel::{Sender, bounded, unbounded};
 
@@ -29,6 +29,8 @@ pub(super) struct Locks {
     operations: BTreeMap<LockTicket, Answer>,
     successions: Pending<LockSuccession>,
     deferrals: Pending<Option<Deferral>>,
+    runs: Pending<RunDecision>,
+    entries: Pending<Vec<LockEntry>>,
     watchers: Watchers,
     pub(super) tenures: Tenures,
 }
@@ -107,16 +109,10 @@ impl Feature for Locks {
             }
         }
         self.tenures.follow_watch(handle);
-        while let Some((ticket, result)) = handle.change(Node::poll_succession) {
-            if let Some(client) = self.successions.remove(&ticket) {
-                let _ = client.try_send(result);
-            }
-        }
-        while let Some((ticket, result)) = handle.change(Node::poll_deferral) {
-            if let Some(client) = self.deferrals.remove(&ticket) {
-                let _ = client.try_send(result);
-            }
-        }
+        answer_all(&mut self.successions, Node::poll_succession, handle);
+        answer_all(&mut self.deferrals, Node::poll_deferral, handle);
+        answer_all(&mut self.runs, Node::poll_run, handle);
+        answer_all(&mut self.entries, Node::poll_lock_entries, handle);
         while let Some((ticket, result)) = handle.change(Node::poll_lock_answer) {
             if let Some(answer) = self.operations.remove(&ticket) {
                 reply(
@@ -168,6 +164,29 @@ impl Handle {
     ) -> Result<Option<Deferral>, CommandError> {
         self.ask_about_lock(propose, |locks| &mut locks.deferrals)
             .await
+    }
+
+    /// A lock's last pause, move, revocation and run.
+    pub(crate) async fn lock_entries(&self, name: Name) -> Result<Vec<LockEntry>, CommandError> {
+        let start = move |node: &mut Node, now| node.list_lock_entries(name, now);
+        self.ask_about_lock(start, |locks| &mut locks.entries).await
+    }
+
+    /// Decides whether a cron job starts. `due` is a reading of `CLOCK_BOOTTIME`, so that no delay
+    /// of the request can make the job seem younger.
+    pub(crate) async fn begin_run(
+        &self,
+        held: (Name, Token),
+        min_hold: Duration,
+        due: Option<Duration>,
+        user: Option<String>,
+    ) -> Result<RunDecision, CommandError> {
+        let clock = self.clock().clone();
+        let start = move |node: &mut Node, now| {
+            let age = due.map(|due| clock.boot_time(now).saturating_sub(due));
+            node.begin_run(held, min_hold, age, user, now)
+        };
+        self.ask_about_lock(start, |locks| &mut locks.runs).await
     }
 
     async fn ask_about_lock<T: 'static>(
@@ -248,6 +267,19 @@ impl Handle {
             locks.tenures.resume(id, until, self);
         }
         Ok(locking)
+    }
+}
+
+/// Passes one kind of answer to the clients that wait for it.
+fn answer_all<T>(
+    pending: &mut Pending<T>,
+    poll: impl Fn(&mut Node) -> Option<(LockTicket, Result<T, LockError>)>,
+    handle: &Handle,
+) {
+    while let Some((ticket, result)) = handle.change(&poll) {
+        if let Some(client) = pending.remove(&ticket) {
+            let _ = client.try_send(result);
+        }
     }
 }
 

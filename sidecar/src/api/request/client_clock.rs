@@ -42,6 +42,11 @@ impl ClientClock {
         seconds + self.seconds_ahead
     }
 
+    /// A reading of the client's clock as one of the agent's.
+    pub(crate) fn convert_back(self, seconds: f64) -> f64 {
+        seconds - self.seconds_ahead
+    }
+
     pub(crate) fn now(self) -> f64 {
         self.convert(since_boot().as_secs_f64())
     }

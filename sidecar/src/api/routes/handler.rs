@@ -13,7 +13,7 @@ use hyper::{Response, StatusCode};
 use serde::Serialize;
 
 use crate::api::body::ResponseBody;
-use crate::api::listener::ListenerName;
+use crate::api::listener::{Caller, ListenerName};
 use crate::api::problem::Problem;
 use crate::api::state::Shared;
 
@@ -43,6 +43,13 @@ pub(crate) trait RequestBody:
 }
 
 impl<B: Body<Data = Bytes, Error: Error + Send + Sync + 'static>> RequestBody for B {}
+
+impl Handler {
+    /// The name of a local caller's user.
+    pub(super) async fn user_of(&self, caller: &Caller) -> Option<String> {
+        Some(self.user_names.of(caller.peer()?.uid).await)
+    }
+}
 
 impl Deref for Handler {
     type Target = Shared;

@@ -6,7 +6,8 @@ use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
 use muster_client::shapes::LockReports;
 use muster_swim::{
-    LockAnswer, LockError, LockInfo, LockOptions, LockUpdate, NewLock, Node, Target, Token, limits,
+    LockAnswer, LockError, LockInfo, LockOptions, LockSteering, LockUpdate, NewLock, Node, Target,
+    Token, limits,
 };
 use smol::future::zip;
 
@@ -17,6 +18,7 @@ use super::succession::{LONGEST_STOP, duration};
 use crate::agent::{Command, CommandError, LockCommand, Outcome, Watching};
 use crate::api::body::ResponseBody;
 use crate::api::body::lock::LockBody;
+use crate::api::listener::Caller;
 use crate::api::problem::{Kind, Problem};
 use crate::api::request::query::{name, number};
 use crate::shapes;
@@ -147,16 +149,21 @@ impl Handler {
         })
     }
 
-    /// Returns one lock, with its earlier holders.
+    /// Returns one lock, with its earlier holders and its committed entries.
     pub(super) async fn show_lock(&self, of: &str) -> Result<Response<ResponseBody>> {
         let of = name("lock name", of)?;
-        let locks = self.list_with_pauses(Some(of)).await?;
-        let reports = self
+        let entries = self.handle.lock_entries(of.clone());
+        let (locks, entries) = zip(self.list_with_pauses(Some(of)), entries).await;
+        let (locks, mut entries) = (locks?, entries?);
+        let mut reports = self
             .handle
             .read(|node| shapes::lock_reports(&locks, node, self.handle.clock()));
         let report = reports
-            .first()
+            .first_mut()
             .expect("a lock that is requested by name is always listed");
+        entries.sort_by_key(|entry| std::cmp::Reverse(entry.time));
+        report.last_run = entries.iter().find_map(shapes::lock_run);
+        report.actions = entries.iter().filter_map(shapes::lock_action).collect();
         json(StatusCode::OK, report)
     }
 
@@ -180,12 +187,13 @@ impl Handler {
     /// Revokes a lock.
     pub(super) async fn revoke_lock(
         &self,
+        caller: &Caller,
         of: &str,
         query: &[(String, String)],
     ) -> Result<Response<ResponseBody>> {
         let (name, token) = (name("lock name", of)?, token(query)?);
-        let command = LockCommand::Take { name, token };
-        self.command(Command::Locks(command)).await?;
+        self.steer_lock(caller, name, LockSteering::Revoke(token))
+            .await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 

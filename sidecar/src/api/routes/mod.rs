@@ -16,6 +16,7 @@ mod ownership;
 pub(super) mod problems;
 mod request_body;
 mod rtt;
+mod runs;
 mod services;
 mod shards;
 mod state;
@@ -173,6 +174,7 @@ impl Handler {
             | Endpoint::LockFailure
             | Endpoint::Failover
             | Endpoint::MoveLock
+            | Endpoint::Run
             | Endpoint::FailShards
             | Endpoint::ShardGroup
             | Endpoint::ReleaseShards
@@ -191,6 +193,7 @@ impl Handler {
             | Endpoint::Dismiss
             | Endpoint::Locks
             | Endpoint::LockWaiters
+            | Endpoint::MissedRun
             | Endpoint::ShardGroups
             | Endpoint::Tag
             | Endpoint::App
@@ -263,7 +266,7 @@ impl Handler {
             Endpoint::Ledger => self.ledger(&argument, &second, &query).await,
             Endpoint::Locks => self.locks().await,
             Endpoint::Lock if posts => self.acquire_lock(&argument, &query, &head).await,
-            Endpoint::Lock if deletes => self.revoke_lock(&argument, &query).await,
+            Endpoint::Lock if deletes => self.revoke_lock(caller, &argument, &query).await,
             Endpoint::Lock => self.show_lock(&argument).await,
             Endpoint::LockWaiters => self.lock_waiters(&argument).await,
             Endpoint::LockValue => self.publish_lock(&argument, &query, body).await,
@@ -272,8 +275,17 @@ impl Handler {
                 self.propose_failover(&argument, &query, &head.headers, body)
                     .await
             }
-            Endpoint::PauseLock => self.pause_lock(&argument, &query, deletes).await,
-            Endpoint::MoveLock => self.move_lock(&argument, &query).await,
+            Endpoint::PauseLock => self.pause_lock(caller, &argument, &query, deletes).await,
+            Endpoint::MoveLock => self.move_lock(caller, &argument, &query).await,
+            Endpoint::Run if posts => {
+                self.begin_run(caller, &argument, &query, &head.headers)
+                    .await
+            }
+            Endpoint::Run => self.end_run(&argument, &query).await,
+            Endpoint::MissedRun => {
+                self.record_missed_run(caller, &argument, &head.headers, body)
+                    .await
+            }
             Endpoint::FailShards => {
                 self.fail_shards(&argument, &query, &head.headers, body)
                     .await

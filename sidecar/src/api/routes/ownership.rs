@@ -9,6 +9,7 @@ use muster_swim::{Attachment, LedgerAnswer, LedgerId, LedgerPick, LockError, New
 use super::handler::{Handler, Result};
 use super::ledgers::pick;
 use super::locks::required_token;
+use super::runs::run_token;
 use super::succession::failover_parameters;
 use super::table::Endpoint;
 use crate::access::{Class, Peer};
@@ -18,6 +19,7 @@ use crate::api::problem::Problem;
 use crate::api::request::query::name;
 use crate::api::state::ledger_owners::Claim;
 use crate::api::state::sessions::Holding;
+use crate::shapes;
 
 impl Handler {
     pub(super) async fn require_owner(
@@ -48,6 +50,10 @@ impl Handler {
                 self.require_own_lock(peer, first, required_token(query)?)
                     .await
             }
+            (Endpoint::Run, &Method::POST) => {
+                self.require_own_lock(peer, first, run_token(query)?).await
+            }
+            (Endpoint::Run, _) => self.require_own_run(peer, first, run_token(query)?).await,
             (Endpoint::Ledger, &Method::DELETE) => {
                 self.require_own_or_orphaned(peer, pick(first, second, query)?)
                     .await
@@ -109,6 +115,24 @@ impl Handler {
             true => Problem::not_own(&format!("the lock {lock:?}"), peer),
             false => CommandError::Lock(LockError::Stale(lock)).into(),
         })
+    }
+
+    /// A run belongs to its user even after the lock was lost.
+    async fn require_own_run(&self, peer: &Peer, lock: &str, token: Token) -> Result<()> {
+        if self.sessions.is_held_by(&Holding::Lock(token), peer.uid) {
+            return Ok(());
+        }
+        let lock = name("lock name", lock)?;
+        let entries = self.handle.lock_entries(lock.clone()).await?;
+        let run = entries.iter().find_map(shapes::lock_run);
+        let Some(run) = run.filter(|run| run.token == token.0) else {
+            return Err(CommandError::Lock(LockError::Stale(lock)).into());
+        };
+        let me = self.handle.read(|node| node.identity().name);
+        match run.member == me.as_str() && run.user == Some(self.user_names.of(peer.uid).await) {
+            true => Ok(()),
+            false => Err(Problem::not_own(&format!("the run of {lock:?}"), peer)),
+        }
     }
 
     async fn require_own_or_orphaned(&self, peer: &Peer, pick: LedgerPick) -> Result<()> {

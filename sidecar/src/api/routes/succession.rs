@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use hyper::{HeaderMap, Response, StatusCode};
 use muster_client::shapes::Failover;
-use muster_swim::{Deferral, LockError, LockInfo, Node, Token, limits};
+use muster_swim::{Deferral, LockError, LockInfo, LockSteering, Name, Node, Token, limits};
 
 use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter};
 use super::leases::failure;
 use super::locks::required_token;
 use crate::agent::{CommandError, LockCommand};
 use crate::api::body::ResponseBody;
+use crate::api::listener::Caller;
 use crate::api::problem::{Kind, Problem};
 use crate::api::request::query::name;
 use crate::shapes;
@@ -53,6 +54,7 @@ impl Handler {
     /// Begins to move a lock to one of its waiters.
     pub(super) async fn move_lock(
         &self,
+        caller: &Caller,
         of: &str,
         query: &[(String, String)],
     ) -> Result<Response<ResponseBody>> {
@@ -76,9 +78,12 @@ impl Handler {
                 MOVE_TIMEOUT.max(own.unwrap_or_default())
             }
         };
-        let (held, target) = ((of.clone(), token), to.clone());
-        let start = move |node: &mut Node, now| node.move_lock(held, target, timeout, now);
-        match self.handle.operate_on_lock(start).await {
+        let steering = LockSteering::Move {
+            token,
+            to: to.clone(),
+            timeout,
+        };
+        match self.steer_lock(caller, of.clone(), steering).await {
             Ok(()) => json(
                 StatusCode::ACCEPTED,
                 &shapes::lock(&before[0], self.handle.clock()),
@@ -127,6 +132,7 @@ impl Handler {
     /// Pauses a lock's failover, or `resumes` it.
     pub(super) async fn pause_lock(
         &self,
+        caller: &Caller,
         of: &str,
         query: &[(String, String)],
         resumes: bool,
@@ -141,8 +147,10 @@ impl Handler {
                 _ => return Err(unknown_parameter(key, "for")),
             }
         }
-        let pause = move |node: &mut Node, now| node.pause_lock(lock, time, now);
-        match self.handle.operate_on_lock(pause).await {
+        match self
+            .steer_lock(caller, lock, LockSteering::Pause(time))
+            .await
+        {
             Ok(()) => self.show_lock(of).await,
             Err(CommandError::Lock(LockError::Free(lock))) => Err(Problem::new(
                 Kind::LockFree,
@@ -159,6 +167,18 @@ impl Handler {
             )),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Pauses, moves or revokes a lock in the caller's name.
+    pub(super) async fn steer_lock(
+        &self,
+        caller: &Caller,
+        lock: Name,
+        steering: LockSteering,
+    ) -> std::result::Result<(), CommandError> {
+        let user = self.user_of(caller).await;
+        let steer = move |node: &mut Node, now| node.steer_lock(lock, steering, user, now);
+        self.handle.operate_on_lock(steer).await
     }
 
     pub(super) async fn lock_waiters(&self, of: &str) -> Result<Response<ResponseBody>> {

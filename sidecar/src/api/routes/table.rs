@@ -45,6 +45,8 @@ pub(crate) enum Endpoint {
     Failover,
     MoveLock,
     PauseLock,
+    Run,
+    MissedRun,
     ShardGroups,
     ShardGroup,
     ReleaseShards,
@@ -72,7 +74,7 @@ type Methods = &'static [(&'static str, Class)];
 /// A route of the class `App` that names an app, a lock or a ledger also checks who holds it; see
 /// [`super::ownership`].
 #[rustfmt::skip]
-pub(crate) const ROUTES: [(&str, Endpoint, Methods); 53] = [
+pub(crate) const ROUTES: [(&str, Endpoint, Methods); 55] = [
     ("/v1/status", Endpoint::Status, &[("GET", Read)]),
     ("/v1/members", Endpoint::Members, &[("GET", Read)]),
     ("/v1/members/{name}", Endpoint::Member, &[("GET", Read), ("DELETE", Admin)]),
@@ -109,6 +111,8 @@ pub(crate) const ROUTES: [(&str, Endpoint, Methods); 53] = [
     ("/v1/locks/{name}/waiters", Endpoint::LockWaiters, &[("GET", Read)]),
     ("/v1/locks/{name}/failure", Endpoint::LockFailure, &[("PUT", App)]),
     ("/v1/locks/{name}/failover", Endpoint::Failover, &[("POST", App)]),
+    ("/v1/locks/{name}/run", Endpoint::Run, &[("POST", App), ("PUT", App)]),
+    ("/v1/locks/{name}/run/missed", Endpoint::MissedRun, &[("POST", App)]),
     ("/v1/locks/{name}/pause", Endpoint::PauseLock, &[("PUT", Admin), ("DELETE", Admin)]),
     ("/v1/locks/{name}/move", Endpoint::MoveLock, &[("POST", Admin)]),
     ("/v1/shards", Endpoint::ShardGroups, &[("GET", Read)]),

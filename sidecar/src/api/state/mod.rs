@@ -13,7 +13,7 @@ use self::member_table::MemberTable;
 use self::sessions::Sessions;
 use super::listener::ListenerTraffic;
 use crate::access::Rules;
-use crate::agent::Handle;
+use crate::agent::{Handle, UserNames};
 
 /// Set when the server stops. Streams then end once they have sent everything.
 pub(crate) type Stopping = Rc<Cell<bool>>;
@@ -24,6 +24,7 @@ pub(crate) struct Shared {
     pub(crate) rules: Rules,
     pub(crate) sessions: Rc<Sessions>,
     pub(crate) ledger_owners: LedgerOwners,
+    pub(crate) user_names: UserNames,
     pub(crate) member_table: Rc<MemberTable>,
     pub(crate) started: muster_swim::Time,
     pub(crate) stopping: Stopping,
@@ -38,6 +39,7 @@ impl Shared {
             rules: rules.into(),
             sessions: Rc::default(),
             ledger_owners: LedgerOwners::default(),
+            user_names: UserNames::default(),
             member_table: Rc::default(),
             stopping: Rc::default(),
             listeners: ListenerTraffic::default(),

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use muster_client::AsyncClient;
-use muster_client::shapes::{Failure as WorkFailure, LockReport, LockWaiter};
+use muster_client::shapes::{Failure as WorkFailure, LockAction, LockReport, LockRun, LockWaiter};
 use muster_swim::limits::LOCK_PAUSE;
 
 use crate::cli::output::table::{Cell, Style, Table, Tone, printable};
@@ -207,6 +207,8 @@ fn history_lines(report: &LockReport, waiters: &[LockWaiter], now: SystemTime) -
         _ => format!("{name} is free; {} waiting.", lock.waiting),
     }];
     lines.extend(pause_line(report));
+    lines.extend(report.last_run.as_ref().map(run_line));
+    lines.extend(report.actions.iter().map(action_line));
     if !waiters.is_empty() {
         lines.push("The waiters, in the order in which they would get it:".to_owned());
         lines.extend(
@@ -228,6 +230,33 @@ fn history_lines(report: &LockReport, waiters: &[LockWaiter], now: SystemTime) -
         lock.known_since
     ));
     lines
+}
+
+fn run_line(run: &LockRun) -> String {
+    let outcome = match (&*run.state, run.status) {
+        (_, Some(status)) => format!("exited with status {status}"),
+        ("running", _) => "still running".to_owned(),
+        (state, _) => state.replace('-', " "),
+    };
+    printable(&format!(
+        "Last run: {} on {}, {outcome}.",
+        run.time, run.member
+    ))
+}
+
+fn action_line(action: &LockAction) -> String {
+    let detail = match (&action.to, action.pause_ms.map(Duration::from_millis)) {
+        (Some(to), _) => format!(" to {to}"),
+        (_, Some(time)) => format!(" for {}", humantime::format_duration(time)),
+        (None, None) => String::new(),
+    };
+    let requester = match (&action.member, &action.user) {
+        (Some(member), Some(user)) => format!(" by {user} on {member}"),
+        (Some(member), None) => format!(" at the request of {member}"),
+        (None, _) => String::new(),
+    };
+    let (kind, time) = (&action.kind, &action.time);
+    printable(&format!("Last {kind}: {time}{detail}{requester}."))
 }
 
 fn waiter_line(waiter: &LockWaiter, turn: usize) -> String {

@@ -191,6 +191,7 @@ impl<'a> Index<'a> {
                 .and_then(|app| self.during(Subject::App(&first.member, app), moment, HEAD_START))
                 .or_else(|| lock(&first.under_lock))
                 .or_else(|| member(EXPIRY)),
+            "run-interrupted" | "run-missed" => member(HEAD_START).or_else(|| quorum(0)),
             "lock-vacant" => lock(&first.lock).or_else(|| quorum(EXPIRY)),
             "shards-unowned" | "shards-failing" => group().or_else(|| quorum(EXPIRY)),
             // A program releases a lock by itself, unless its member has ended.

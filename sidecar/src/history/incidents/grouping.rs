@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::episodes::{self, Episode};
 use super::spells::{self, Spell, TAKEOVER};
-use super::{Draft, Timed};
-use crate::history::record::{CONDITIONS, subject_of_condition};
+use super::{Draft, Timed, runs};
+use crate::history::record::{ACTIONS, CONDITIONS, subject_of_condition};
 use crate::history::{Millis, REPEAT};
 
 /// Similar records form one incident if they are at most this far apart.
@@ -59,6 +59,11 @@ pub(super) fn group<'a>(records: &'a [Timed], down: &BTreeSet<String>) -> Vec<Dr
     grouping.resolved = ends.map(|record| (record.id, record)).collect();
     for record in records.iter().filter(|record| !record.is_taken.get()) {
         grouping.add(record);
+    }
+    for mut run in runs::find(records) {
+        let holder = holder(run.first()).filter(|_| run.is_failure());
+        run.cause = holder.and_then(|holder| grouping.failed.get(&holder).copied());
+        grouping.all.push(run);
     }
     // A release that was only the first half of a move is no incident.
     for (at, count) in grouping.unclaimed {
@@ -212,6 +217,8 @@ impl<'a> Grouping<'a> {
             kind => {
                 if let Some(what) = CONDITIONS.into_iter().find(|what| *what == kind) {
                     self.add_condition(what, record);
+                } else if let Some(what) = ACTIONS.into_iter().find(|what| *what == kind) {
+                    self.place(key(what), record, None);
                 }
             }
         }

@@ -5,6 +5,7 @@ mod deploys;
 mod episodes;
 mod grouping;
 mod isolation;
+mod runs;
 mod spells;
 mod summary;
 
@@ -111,7 +112,7 @@ impl<'a> Draft<'a> {
             "coordinator" => "coordinator",
             "crash-loop" if self.first().lock.is_some() => "locks",
             "tags" | "app-up" | "app-down" | "app-health" | "crash-loop" | "service-down" => "apps",
-            what if what.starts_with("lock-") => "locks",
+            what if what.starts_with("lock-") || what.starts_with("run") => "locks",
             what if what.starts_with("shard") => "shards",
             _ => "failures",
         }
@@ -120,6 +121,7 @@ impl<'a> Draft<'a> {
     fn is_failure(&self) -> bool {
         (self.kind() == "failures" && !self.is_belief())
             || self.first().is_failure
+            || matches!(self.what, "run-interrupted" | "run-missed")
             || is_condition(self.first())
     }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Timed;
 use crate::history::Millis;
-use crate::history::record::is_serving;
+use crate::history::record::{is_action_or_run, is_of_run, is_serving};
 use crate::history::troubles::{CRASH_LOOP, REPEAT};
 
 /// How long after a failure or a release the next holder of a lock ends it.
@@ -183,7 +183,7 @@ fn of_apps(records: &[Timed]) -> Vec<Vec<Spell<'_>>> {
 /// The spells of each lock. Tokens give the order, because the records come from several members.
 fn of_locks(records: &[Timed]) -> Vec<Vec<Spell<'_>>> {
     let mut tenures: BTreeMap<&str, BTreeMap<u64, Vec<&Timed>>> = BTreeMap::new();
-    for record in records {
+    for record in records.iter().filter(|of| !is_action_or_run(of)) {
         if let Some((lock, token)) = record.lock.as_deref().zip(record.token) {
             tenures
                 .entry(lock)
@@ -199,7 +199,9 @@ fn of_locks(records: &[Timed]) -> Vec<Vec<Spell<'_>>> {
 fn spells_of_lock<'a>(tenures: &BTreeMap<u64, Vec<&'a Timed>>) -> Vec<Spell<'a>> {
     let mut spells = Vec::new();
     for (token, own) in tenures {
-        let Some(failure) = own.iter().find(|record| record.is_failure) else {
+        // The holder's own report has more details than the outcome of its run.
+        let failures = own.iter().filter(|record| record.is_failure);
+        let Some(failure) = failures.min_by_key(|record| is_of_run(record)) else {
             continue;
         };
         let mut spell = Spell::new(failure);

@@ -38,6 +38,28 @@ impl Sentence {
         }
     }
 
+    /// ` by alice on db1`.
+    fn requester(&mut self, record: &Timed) -> &mut Sentence {
+        match &record.user {
+            Some(user) => self.text(format!(" by {user} on ")),
+            None => self.text(" at the request of "),
+        };
+        self.name("member", Some(&record.member))
+    }
+
+    fn run(&mut self, record: &Timed) -> &mut Sentence {
+        self.text("the job of ").lock(record);
+        match &*record.kind {
+            "run-started" => self.text(" started"),
+            "run-interrupted" => self.text(" was interrupted"),
+            "run-missed" => self.text(" was not started"),
+            _ => self.ending(record),
+        };
+        self.text(" on ")
+            .name("member", Some(&record.member))
+            .note(record)
+    }
+
     /// Why a lease has ended.
     fn loss(&mut self, record: &Timed) -> &mut Sentence {
         self.text(match record.cause.as_deref() {
@@ -212,6 +234,7 @@ fn describe_spells(line: &mut Sentence, draft: &Draft<'_>) {
         .members(&members)
         .text("; the last time it")
         .ending(last),
+        "lock-failed" if first.kind == "run-exited" => line.run(first),
         "lock-failed" => (line
             .text("the holder of ")
             .lock(first)
@@ -324,6 +347,15 @@ fn describe_records(line: &mut Sentence, draft: &Draft<'_>) {
             .name("group", first.group.as_deref())
             .text(" kept failing")
             .text(resolution()),
+        "run" | "run-interrupted" | "run-missed" => line.run(first),
+        "lock-paused" => (line.lock(first).text(" was paused for "))
+            .text(duration(first.pause_ms.unwrap_or_default()))
+            .requester(first),
+        "lock-resumed" => line.lock(first).text(" was resumed").requester(first),
+        "lock-moved" => (line.lock(first).text(" was moved to "))
+            .name("member", first.to.as_deref())
+            .requester(first),
+        "lock-revoked" => line.lock(first).text(" was revoked").requester(first),
         "lock-held" if count > 1 => (line.lock(first).text(" was acquired").text(often))
             .text(", last by ")
             .name("member", Some(&last.member)),

@@ -1,10 +1,11 @@
 //! Answers queries of the history. `exchange` fetches what this agent has not seen,
-//! `conditions` decides on the coordinator what is wrong with services, locks and shards, and
-//! `absentees` records the deaths that cause no event.
+//! `conditions` decides on the coordinator what is wrong with services, locks and shards,
+//! `absentees` records the deaths that cause no event, and `lock_entries` the committed entries.
 
 mod absentees;
 mod conditions;
 mod exchange;
+mod lock_entries;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -16,6 +17,7 @@ use muster_swim::{MemberInfo, Quorum, State};
 use self::absentees::Absentees;
 pub(crate) use self::conditions::DismissError;
 use self::exchange::{Exchange, Need};
+use self::lock_entries::LockEntries;
 use crate::agent::handle::Handle;
 use crate::agent::recorder::own_report;
 use crate::history::{self, Millis, Query, Record, format_time};
@@ -37,6 +39,7 @@ impl Handle {
         self.recorder().start(settings.history, dir, &settings.name);
         drop(self.feature::<Exchange>());
         drop(self.feature::<Absentees>());
+        drop(self.feature::<LockEntries>());
     }
 
     /// Call this after a graceful stop. The last voter has nobody to record its leave, so a member

@@ -35,7 +35,7 @@ pub(crate) struct ExplainArgs {
     #[arg(required_unless_present_any = ["lock", "shard"], conflicts_with_all = ["lock", "shard"])]
     name: Option<String>,
 
-    /// Explain a lock instead: its current holder, its earlier holders, and why they lost it
+    /// Explain a lock instead: its holders, its last cron run, and who paused, moved or revoked it
     #[arg(long, value_name = "LOCK", value_parser = NonEmptyStringValueParser::new())]
     lock: Option<String>,
 

@@ -9,7 +9,7 @@ use muster_swim::limits::FAILURE_BYTES;
 use smol::Timer;
 use smol::future::{or, pending};
 
-use super::cron::{Delayed, UNDECIDED, longest_delay};
+use super::cron::UNDECIDED;
 use super::{Job, LockArgs};
 use crate::cli::output::messages;
 use crate::cli::output::notice;
@@ -18,9 +18,6 @@ use crate::cli::support::retry::{AGENT_START, RETRY_INTERVAL};
 use crate::cli::support::unit;
 use crate::cli::wrapper::supervisor::Lease;
 use crate::shapes::{DRAINED, LockLine};
-
-/// After an answer that took longer, `--min-hold` checks what has happened meanwhile.
-const LATE: Duration = Duration::from_secs(1);
 
 /// How often a waiter with `--port` checks whether its member is drained.
 const DRAIN_CHECK: Duration = Duration::from_millis(500);
@@ -37,7 +34,7 @@ pub(super) struct Acquired {
 
 impl Acquired {
     /// Reads the renewals, and returns `None` when the lock is lost.
-    async fn until_lost<T>(&mut self) -> Option<T> {
+    pub(super) async fn until_lost<T>(&mut self) -> Option<T> {
         loop {
             let line = self.lines.next().await.ok()??;
             self.held = Some(line).filter(|line| line.state == "held")?;
@@ -49,6 +46,23 @@ impl Acquired {
 pub(super) enum NotAcquired {
     TimedOut(String),
     Refused(String),
+    /// A cron job's candidate is drained or ineligible.
+    PassedOver(String),
+}
+
+impl NotAcquired {
+    pub(super) fn has_run_on(member: &str) -> NotAcquired {
+        NotAcquired::TimedOut(format!("it has run on {} meanwhile", printable(member)))
+    }
+
+    pub(super) fn undecided() -> NotAcquired {
+        let why = "the coordinator cannot determine whether the job has already run";
+        NotAcquired::Refused(why.to_owned())
+    }
+
+    pub(super) fn lost() -> NotAcquired {
+        NotAcquired::Refused("the lock was lost before the job could start".to_owned())
+    }
 }
 
 /// Why one attempt failed.
@@ -110,54 +124,39 @@ async fn request(
     let args = job.args;
     let timeout = args.timeout.or(args.min_hold.map(|_| Duration::ZERO));
     let left = || timeout.map(|all| all.saturating_sub(since.elapsed()));
-    let (mut waiting, mut delayed) = (Waiting::default(), None::<Delayed>);
-    let mut decided_in = UNDECIDED;
+    let (mut waiting, cron) = (Waiting::default(), job.cron);
     // A cron job that no host may have run must not end like one that another host ran.
-    let not_started = match args.min_hold {
+    let not_started = match cron {
         Some(_) => NotAcquired::Refused,
         None => NotAcquired::TimedOut,
     };
+    // If every host skipped a job because none knew of another holder, it would not run at all.
+    let needs_answer = || cron.is_some_and(|cron| since.elapsed() < cron.patience());
+    let mut needs_settings = true;
     loop {
-        if args.min_hold.is_some()
+        if let Some(cron) = cron.filter(|_| needs_settings)
             && let Ok(client) = AsyncClient::find(socket)
             && let Ok(report) = client.status_report().await
         {
             waiting.has_seen_agent = true;
-            decided_in = decided_in.max(longest_delay(&report));
+            cron.note_settings(&report);
             // An agent before release 0.5 has neither this field nor that option.
-            waiting.answer_by = report.longest_lease_ms.map(|_| since + decided_in);
+            waiting.answer_by = report.longest_lease_ms.map(|_| since + cron.patience());
         }
         let outcome = waiting.attempt_while_unchanged(socket, job, left()).await;
-        let took = waiting
-            .asked
-            .take()
-            .map(|at| at.elapsed())
-            .unwrap_or_default();
         let is_undecided = matches!(outcome, Err(Failed::Undecided(_)));
-        if args.min_hold.is_some() && (is_undecided || took > LATE) {
-            waiting.has_seen_agent |= is_undecided;
-            let delayed = delayed.get_or_insert_with(|| Delayed::by(since.elapsed()));
-            delayed.note_request(took);
-            if is_undecided && let Ok(client) = AsyncClient::find(socket) {
-                delayed.note_contact(&args.name, &client).await;
-            }
-        }
-        // If every host skipped a job because none knew of another holder, it would not run at all.
-        let needs_answer = || args.min_hold.is_some() && since.elapsed() < decided_in;
+        waiting.has_seen_agent |= is_undecided && cron.is_some();
+        // An agent that has just started may not have known the cluster's timing.
+        needs_settings = is_undecided || waiting.answer_by.is_none();
         match outcome {
             Ok(mut acquired) => {
-                // The agent has been down or paused, or its link is slow.
-                if args.min_hold.is_some_and(|hold| since.elapsed() > hold / 2) {
-                    delayed.get_or_insert_with(|| Delayed::by(since.elapsed()));
-                }
-                let (Some(delayed), Some(min_hold), None) = (&delayed, args.min_hold, args.timeout)
-                else {
+                let Some(cron) = cron else {
                     return Ok(acquired);
                 };
-                let client = acquired.client.clone();
-                let check = async { Some(delayed.check(&args.name, min_hold, &client).await) };
-                if let Some(objection) = or(check, acquired.until_lost()).await {
-                    return objection.map_or(Ok(acquired), Err);
+                match cron.begin(&mut acquired).await {
+                    Some(decision) => return decision.map(|()| acquired),
+                    None if needs_answer() || left() != Some(Duration::ZERO) => {}
+                    None => return Err(NotAcquired::lost()),
                 }
             }
             Err(Failed::Expired) => {}
@@ -171,12 +170,14 @@ async fn request(
                 unit::ready();
                 Timer::after(DRAIN_CHECK).await;
             }
+            Err(Failed::PassedOver(why)) if cron.is_some() => {
+                return Err(NotAcquired::PassedOver(why));
+            }
             Err(Failed::Undecided(why) | Failed::PassedOver(why)) => return Err(not_started(why)),
-            Err(Failed::Final(NotAcquired::TimedOut(_)))
-                if delayed.is_some()
-                    && args.timeout.is_none()
-                    && needs_answer()
-                    && !Delayed::is_running(&args.name, socket).await => {}
+            Err(Failed::Final(held @ NotAcquired::TimedOut(_))) => match cron {
+                Some(cron) if needs_answer() && cron.is_released_unused(socket).await => {}
+                Some(_) | None => return Err(held),
+            },
             Err(Failed::Final(why)) => return Err(why),
             Err(Failed::Restarting(why)) => {
                 let is_over = left() == Some(Duration::ZERO) && !needs_answer();
@@ -205,8 +206,6 @@ struct Waiting {
     eligibility: Option<Result<(), String>>,
     /// Why the present request is ineligible.
     ineligible: Option<String>,
-    /// When the present request was sent.
-    asked: Option<Instant>,
     /// Until then, a cron job does not withdraw an unanswered request. It may have been granted,
     /// and then the other hosts have skipped the job.
     answer_by: Option<Instant>,
@@ -316,7 +315,6 @@ impl Waiting {
             wanted = wanted.with_answer_timeout(time);
             asking = asking.with_timeout(time + client.timeout());
         }
-        self.asked = Some(now);
         let mut lines = asking.lock_lines(&wanted).await?;
         self.has_seen_agent = true;
         loop {

@@ -1,293 +1,212 @@
-//! What `--min-hold` needs, so that a job runs once although its start is delayed.
+//! `--min-hold`: has the run of a cron job committed before it starts, and reports its outcome.
 
-use std::ops::Range;
+use std::cell::Cell;
 use std::path::Path;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::Duration;
 
-use humantime::{format_rfc3339_millis, parse_rfc3339};
-use muster_client::AsyncClient;
-use muster_client::shapes::{HistoryRecord, Lock, PastLock, StatusReport};
+use humantime::parse_rfc3339;
+use muster_client::operations::{self, Operation};
+use muster_client::shapes::StatusReport;
+use muster_client::{AsyncClient, Error};
 use smol::Timer;
 use smol::future::or;
 
-use super::acquire::NotAcquired;
-use crate::cli::output::table::printable;
+use super::acquire::{Acquired, NotAcquired};
+use super::{LockArgs, previous_release};
+use crate::cli::output::{messages, notice};
 use crate::cli::support::retry::RETRY_INTERVAL;
+use crate::cli::wrapper::supervisor::REPORT_TIMEOUT;
+use crate::clock::since_boot;
 
-/// How long a job retries while it is unknown whether the lock is free, in addition to the times
-/// that follow from the cluster's settings.
+/// How long a job retries while no coordinator answers, in addition to the times that follow from
+/// the cluster's settings.
 pub(super) const UNDECIDED: Duration = Duration::from_secs(15);
 
-/// A member that is connected hears from a new coordinator within this time.
-const CONTACT: Duration = Duration::from_secs(3);
+/// A holder that has begun no run after this time, or after half of `--min-hold`, is taken to use
+/// the lock for work of its own.
+const SETTLED: Duration = Duration::from_secs(5);
 
-/// A holder that does not run the job releases the lock sooner than this.
-const SETTLED: Duration = Duration::from_millis(500);
-
-/// No failed coordinator is replaced sooner than this.
-const ELECTION: Duration = Duration::from_millis(200);
-
-/// The number of tokens in an epoch.
-const TOKENS: u64 = 1_000_000;
-
-/// How long an outage and the leases of the previous coordinator can delay a job.
-pub(super) fn longest_delay(report: &StatusReport) -> Duration {
-    let tolerance = report.outage_tolerance_ms.unwrap_or_default();
-    UNDECIDED + Duration::from_millis(tolerance + report.longest_lease_ms.unwrap_or(tolerance))
+pub(super) struct Cron<'a> {
+    name: &'a str,
+    pub(super) min_hold: Duration,
+    /// When this process began, by `CLOCK_BOOTTIME`. `None` with a positive `--timeout`, with which
+    /// a job runs whenever it gets the lock.
+    due: Option<Duration>,
+    patience: Cell<Duration>,
+    /// The token of a run that may be committed, and whose command has not started.
+    unstarted: Cell<Option<u64>>,
+    is_committed: Cell<bool>,
 }
 
-/// Waits until a working coordinator has seen this holder, or the delayed hosts have given up. A
-/// coordinator with a slow link may only renew locks, and then nobody records the run.
-pub(super) async fn until_known(name: &str, started: Instant, client: &AsyncClient) {
-    let Ok(report) = client.status_report().await else {
-        return;
-    };
-    let given_up = async { _ = Timer::at(started + longest_delay(&report)).await };
-    or(given_up, async { _ = look_up(name, client).await }).await;
-}
+impl Cron<'_> {
+    pub(super) fn of(args: &LockArgs) -> Option<Cron<'_>> {
+        Some(Cron {
+            name: &args.name,
+            min_hold: args.min_hold?,
+            due: args.timeout.unwrap_or_default().is_zero().then(since_boot),
+            patience: Cell::new(UNDECIDED),
+            unstarted: Cell::new(None),
+            is_committed: Cell::new(false),
+        })
+    }
 
-async fn look_up(name: &str, client: &AsyncClient) -> Lock {
-    loop {
-        match client.held_lock(name).await {
-            Ok(lock) => return lock,
-            Err(_) => Timer::after(RETRY_INTERVAL).await,
+    /// How long an outage and the leases of the previous coordinator can delay an answer.
+    pub(super) fn patience(&self) -> Duration {
+        self.patience.get()
+    }
+
+    pub(super) fn note_settings(&self, report: &StatusReport) {
+        let tolerance = report.outage_tolerance_ms.unwrap_or_default();
+        let delay = Duration::from_millis(tolerance + report.longest_lease_ms.unwrap_or(tolerance));
+        self.patience.set(self.patience().max(UNDECIDED + delay));
+    }
+
+    /// After a refusal: whether the lock becomes free, because its holder runs no job. That may be
+    /// a request that is withdrawn or skipped, or one whose host has just died.
+    pub(super) async fn is_released_unused(&self, socket: Option<&Path>) -> bool {
+        let (Some(_), Ok(client)) = (self.due, AsyncClient::find(socket)) else {
+            return false;
         };
-    }
-}
-
-/// A job for which it was unknown at first whether its lock is free.
-pub(super) struct Delayed {
-    due: SystemTime,
-    /// The periods in which a request went unanswered.
-    silences: Vec<Range<SystemTime>>,
-    /// When a coordinator first answered.
-    contact: Option<SystemTime>,
-}
-
-impl Delayed {
-    pub(super) fn by(delay: Duration) -> Delayed {
-        Delayed {
-            due: SystemTime::now() - delay,
-            silences: Vec::new(),
-            contact: None,
-        }
-    }
-
-    /// Notes how long the last request took.
-    pub(super) fn note_request(&mut self, took: Duration) {
-        if took >= ELECTION {
-            let now = SystemTime::now();
-            // The times in the history are rough.
-            self.silences.push(now - took - SETTLED..now);
-        }
-    }
-
-    pub(super) async fn note_contact(&mut self, name: &str, client: &AsyncClient) {
-        if self.contact.is_none() && client.held_lock(name).await.is_ok() {
-            self.contact = Some(SystemTime::now());
-        }
-    }
-
-    /// Whether the lock's holder runs the job. When a wait ends, the lock may first pass through
-    /// requests that are being withdrawn.
-    pub(super) async fn is_running(name: &str, socket: Option<&Path>) -> bool {
-        let held_for = async {
-            let lock = AsyncClient::find(socket).ok()?.held_lock(name).await.ok()?;
-            parse_rfc3339(&lock.since?).ok()?.elapsed().ok()
-        };
-        held_for.await >= Some(SETTLED)
-    }
-
-    /// Why the job must not run now that it has the lock, if it must not. It waits for a
-    /// coordinator, so the caller must stop it when the lock is lost.
-    pub(super) async fn check(
-        &self,
-        name: &str,
-        min_hold: Duration,
-        client: &AsyncClient,
-    ) -> Option<NotAcquired> {
-        let lock = look_up(name, client).await;
-        let objection = self.objection(&lock, min_hold);
-        let gap = parse_rfc3339(&lock.known_since).map(|since| since.duration_since(self.due));
-        let may_have_forgotten = matches!(gap, Ok(Ok(gap)) if gap > min_hold / 10 * 9);
-        if !may_have_forgotten || matches!(objection, Some(NotAcquired::TimedOut(_))) {
-            return objection;
-        }
-        // A coordinator knows nothing of a run that ended before its term, but the voters have
-        // recorded it.
-        let records = self.records(&[("lock", name)], client).await;
-        match self.recorded_run(&lock, &records, min_hold).or(objection) {
-            None => self.missing_records(client).await,
-            objection => objection,
-        }
-    }
-
-    /// The records of the incidents since the job was due.
-    async fn records(&self, filter: &[(&str, &str)], client: &AsyncClient) -> Vec<HistoryRecord> {
-        let from = format_rfc3339_millis(self.due).to_string();
-        let query = [filter, &[("routine", "true"), ("from", &from)]].concat();
-        let incidents = client.history(&query).await.map(|all| all.incidents);
-        let incidents = incidents.into_iter().flatten();
-        incidents.flat_map(|of| of.records).collect()
-    }
-
-    /// A sole voter that stops passes on its vote, but not its records.
-    async fn missing_records(&self, client: &AsyncClient) -> Option<NotAcquired> {
-        let status = client.status().await.ok()?;
-        let [voter] = <[String; 1]>::try_from(status.voters).ok()?;
-        let sources = [Some(voter), status.data_dir.and(Some(status.name))];
-        let records = self.records(&[], client).await;
-        let stopped = records.iter().find(|record| {
-            let is_recent = parse_rfc3339(&record.time).is_ok_and(|time| time > self.due);
-            let is_asked = sources.iter().flatten().any(|name| *name == record.member);
-            record.kind == "member-left" && is_recent && !is_asked
-        })?;
-        Some(NotAcquired::Refused(format!(
-            "{} has stopped meanwhile, and the new coordinator does not know whether the job has run",
-            printable(&stopped.member)
-        )))
-    }
-
-    /// Judges the holders in the history that the coordinator does not know.
-    fn recorded_run(
-        &self,
-        lock: &Lock,
-        records: &[HistoryRecord],
-        min_hold: Duration,
-    ) -> Option<NotAcquired> {
-        let is_known =
-            |token| lock.token == Some(token) || lock.past.iter().any(|of| of.token == token);
-        // A grant to this job's own request was lost with its coordinator.
-        let own = lock.holder.as_ref().map(|holder| &holder.member);
-        let is_unused = |token| {
-            let grants = records.iter().filter(|of| {
-                of.kind == "lock-held" && of.token == Some(token) && Some(&of.member) == own
-            });
-            let mut times = grants.filter_map(|of| parse_rfc3339(&of.time).ok());
-            times.any(|time| self.silences.iter().any(|period| period.contains(&time)))
-        };
-        let forgotten: Vec<_> = records
-            .iter()
-            .filter(|record| record.lock.as_ref() == Some(&lock.name))
-            .filter_map(|record| Some((record, record.token?, parse_rfc3339(&record.time).ok()?)))
-            .filter(|(_, token, _)| !is_known(*token) && !is_unused(*token))
-            .collect();
-        let recent = || forgotten.iter().filter(|(.., time)| *time > self.due);
-        // The times are those at which a voter learned of a change, so they are rough.
-        let lasted = |(_, token, end): &&(_, u64, SystemTime)| {
-            let mut starts = forgotten.iter().filter(|(_, of, _)| of == token);
-            starts.any(|(.., start)| *start + min_hold / 4 <= *end)
-        };
-        if let Some((run, ..)) = recent().find(lasted) {
-            return Some(has_run_on(&run.member));
-        }
-        let member = printable(&recent().next()?.0.member);
-        Some(NotAcquired::Refused(format!(
-            "{member} has held the lock meanwhile, and the new coordinator does not know whether \
-             the job has run there"
-        )))
-    }
-
-    /// What the coordinator's records have against running the job.
-    fn objection(&self, lock: &Lock, min_hold: Duration) -> Option<NotAcquired> {
-        // A request that has just timed out, or a job that is skipped, holds the lock for a moment.
-        let is_run = |past: &&PastLock| match [&past.since, &past.until].map(|at| parse_rfc3339(at))
-        {
-            [Ok(since), Ok(until)] => {
-                // A restart of both its agent and the coordinator hides when a holder began.
-                let is_inherited = lock
-                    .token
-                    .is_some_and(|own| past.token / TOKENS < own / TOKENS);
-                let is_long = is_inherited || until >= since + min_hold / 10 * 9;
-                until > self.due && (past.reason != "freed" || is_long)
+        let settled = SETTLED.min(self.min_hold / 2);
+        let watch = async {
+            loop {
+                let report = retry(&client, operations::lock_report(self.name))
+                    .await
+                    .ok()?;
+                let Some(token) = report.lock.token else {
+                    return Some(());
+                };
+                let since = parse_rfc3339(&report.lock.since?).ok()?;
+                let held_for = since.elapsed().unwrap_or_default();
+                let has_run = report.last_run.is_some_and(|run| run.token == token);
+                if self.unstarted.get() != Some(token) && (has_run || held_for >= settled) {
+                    return None;
+                }
+                Timer::after((held_for / 2).clamp(RETRY_INTERVAL, SETTLED / 5)).await;
             }
-            _ => false,
         };
-        if let Some(last) = lock.past.iter().find(is_run) {
-            return Some(has_run_on(&last.member));
-        }
-        // A holder stays until a working coordinator has seen it after `min_hold`. So a run is
-        // missing from the records only if the cluster has worked without this member.
-        let known_since = parse_rfc3339(&lock.known_since).ok()?;
-        let was_cut_off = known_since + CONTACT < self.contact.unwrap_or_else(SystemTime::now);
-        let gap = known_since.duration_since(self.due).ok()?;
-        let why = "this member was cut off, and the new coordinator does not know whether the job \
-                   has run meanwhile; a --min-hold above outage_tolerance avoids that";
-        (was_cut_off && gap > min_hold).then(|| NotAcquired::Refused(why.to_owned()))
-    }
-}
-
-fn has_run_on(member: &str) -> NotAcquired {
-    NotAcquired::TimedOut(format!("it has run on {} meanwhile", printable(member)))
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn only_a_grant_to_the_unanswered_request_is_no_run() {
-        let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
-        let text = |seconds| format_rfc3339_millis(at(seconds)).to_string();
-        let delayed = Delayed {
-            due: at(100),
-            silences: vec![at(100)..at(104)],
-            contact: None,
-        };
-        let lock = json!({"name": "job", "state": "held", "holder": {"member": "n1", "instance": 1}, "token": 2, "value": "", "waiting": 0, "past": [], "known_since": text(120)});
-        let lock: Lock = serde_json::from_value(lock).unwrap();
-        for (member, granted, has_run) in [
-            ("n1", 101, false),
-            ("n2", 101, true),
-            ("n1", 98, true),
-            ("n1", 105, true),
-        ] {
-            let records = [("lock-held", granted), ("lock-free", 110)].map(|(kind, time)| {
-                let mut record = HistoryRecord::default();
-                (record.kind, record.member, record.time) =
-                    (kind.into(), member.into(), text(time));
-                (record.lock, record.token) = (Some("job".into()), Some(1));
-                record
-            });
-            let found = delayed.recorded_run(&lock, &records, Duration::from_secs(5));
-            assert_eq!(found.is_some(), has_run, "{member} at {granted}");
-        }
+        within(self.patience(), watch).await.flatten().is_some()
     }
 
-    #[test]
-    fn a_delayed_job_runs_unless_another_host_may_have_run_it() {
-        let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
-        let text = |seconds| humantime::format_rfc3339_millis(at(seconds)).to_string();
-        let delayed = Delayed {
-            due: at(100),
-            silences: Vec::new(),
-            contact: Some(at(125)),
+    /// Decides whether the command starts. Returns `None` if the lock is lost first.
+    pub(super) async fn begin(&self, lock: &mut Acquired) -> Option<Result<(), NotAcquired>> {
+        let (client, token) = (lock.client.clone(), lock.held.token.unwrap_or_default());
+        let decided = async {
+            let mut obstacle = "no coordinator answers".to_owned();
+            let decided = within(self.patience(), self.commit(&client, token, &mut obstacle)).await;
+            let why = format!("its run could not be committed: {obstacle}");
+            Some(decided.unwrap_or(Err(NotAcquired::Refused(why))))
         };
-        let objection = |known_since, until| {
-            let past = json!({"member": "n1", "token": 1, "since": text(u64::min(until, 100)), "until": text(until), "reason": "freed"});
-            let lock = json!({"name": "job", "state": "held", "value": "", "waiting": 0, "past": [past], "known_since": text(known_since)});
-            delayed.objection(
-                &serde_json::from_value(lock).unwrap(),
-                Duration::from_secs(5),
+        or(lock.until_lost(), decided).await
+    }
+
+    async fn commit(
+        &self,
+        client: &AsyncClient,
+        token: u64,
+        obstacle: &mut String,
+    ) -> Result<(), NotAcquired> {
+        let held = (self.name, token);
+        let is_last_run_own = self.withdraw(client).await;
+        self.unstarted.set(Some(token));
+        let request = operations::begin_run(held, self.min_hold, self.due);
+        let answer = loop {
+            match client.ask(&request).await {
+                Ok(answer) => break answer,
+                Err(error) if previous_release::lacks_runs(&error) => {
+                    self.unstarted.set(None);
+                    self.is_committed.set(false);
+                    let age = self.due.map(|due| since_boot().saturating_sub(due));
+                    let times = (age.unwrap_or_default(), self.min_hold);
+                    return previous_release::check_delay(held, times, client).await;
+                }
+                // Even a refusal can pass: a restarted agent may not have resumed the lock yet.
+                Err(error) => *obstacle = messages::describe(&error),
+            }
+            Timer::after(RETRY_INTERVAL).await;
+        };
+        if answer.decision == "start" {
+            self.is_committed.set(true);
+            return Ok(());
+        }
+        self.unstarted.set(None);
+        Err(match answer.member {
+            _ if is_last_run_own => NotAcquired::lost(),
+            Some(member) => NotAcquired::has_run_on(&member),
+            None => NotAcquired::undecided(),
+        })
+    }
+
+    /// Reports a run that was committed in vain, and returns whether the last run is one.
+    async fn withdraw(&self, client: &AsyncClient) -> bool {
+        let Some(token) = self.unstarted.get() else {
+            return false;
+        };
+        let request = operations::end_run((self.name, token), "not-started", None);
+        retry(client, request).await.is_ok()
+    }
+
+    pub(super) fn note_start(&self) {
+        self.unstarted.set(None);
+    }
+
+    /// Reports the command's exit status. Keep the lock renewed meanwhile.
+    pub(super) async fn report_exit(&self, client: &AsyncClient, token: u64, status: u8) {
+        let request = operations::end_run((self.name, token), "exited", Some(status));
+        if self.is_committed.get()
+            && !matches!(
+                within(self.patience(), retry(client, request)).await,
+                Some(Ok(()))
             )
-        };
-        assert!(
-            [0, 102, 124]
-                .into_iter()
-                .all(|since| objection(since, 50).is_none())
-        );
-        assert!(objection(0, 101).is_none());
-        let past = json!({"member": "n1", "token": 1, "since": text(104), "until": text(105), "reason": "freed"});
-        let lock = json!({"name": "job", "state": "held", "token": TOKENS + 1, "value": "", "waiting": 0, "past": [past], "known_since": text(104)});
-        let resumed = serde_json::from_value(lock).unwrap();
-        assert!(
-            delayed
-                .objection(&resumed, Duration::from_secs(5))
-                .is_some()
-        );
-        assert!(matches!(objection(0, 105), Some(NotAcquired::TimedOut(_))));
-        assert!(matches!(objection(110, 50), Some(NotAcquired::Refused(_))));
+        {
+            notice!("the exit status was not recorded, so the run may be shown as interrupted");
+        }
     }
+
+    /// If this report is lost, the coordinator comes to the same conclusion.
+    pub(super) async fn report_interruption(&self, client: &AsyncClient, token: u64) {
+        if self.is_committed.get() {
+            let request = operations::end_run((self.name, token), "interrupted", None);
+            within(REPORT_TIMEOUT, client.ask(&request)).await;
+        }
+    }
+
+    /// Waits for the rest of `--min-hold`.
+    pub(super) async fn linger(&self, client: &AsyncClient, token: u64, ran_for: Duration) {
+        Timer::after(self.min_hold.saturating_sub(ran_for)).await;
+        if !self.is_committed.get() {
+            let known = previous_release::until_known((self.name, token), client);
+            within(self.patience(), known).await;
+        }
+    }
+
+    /// Records that this process gives up without having started its command.
+    pub(super) async fn report_miss(&self, socket: Option<&Path>, why: &str, passed_over: bool) {
+        let Ok(client) = AsyncClient::find(socket) else {
+            return;
+        };
+        if within(REPORT_TIMEOUT, self.withdraw(&client)).await != Some(true) {
+            let request = operations::report_missed_run(self.name, why, passed_over);
+            within(REPORT_TIMEOUT, client.ask(&request)).await;
+        }
+    }
+}
+
+/// Repeats a request while the agent or the coordinator is absent or busy.
+async fn retry<T>(client: &AsyncClient, request: Operation<'_, T>) -> Result<T, Error> {
+    loop {
+        match client.ask(&request).await {
+            Err(error) if error.is_transient() || error.is_problem("locks-full") => {}
+            result => return result,
+        }
+        Timer::after(RETRY_INTERVAL).await;
+    }
+}
+
+pub(super) async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> Option<T> {
+    let expiry = async {
+        Timer::after(limit).await;
+        None
+    };
+    or(async { Some(work.await) }, expiry).await
 }

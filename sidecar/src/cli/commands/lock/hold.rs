@@ -12,17 +12,18 @@ use smol::future::{or, pending};
 
 use super::Job;
 use super::acquire::Acquired;
+use super::cron::{Cron, within};
 use super::failover::Failover;
 use crate::cli::Failure;
 use crate::cli::commands::attach::{LOCK_TOKEN, Link, drain, report_end};
 use crate::cli::output::messages;
 use crate::cli::output::notice;
 use crate::cli::output::table::printable;
-use crate::cli::support::switchover::STOP_TIMEOUT;
 use crate::cli::support::unit;
 use crate::cli::wrapper::health::Subject;
 use crate::cli::wrapper::supervisor::{
-    End, Holder, Lease, Outcome, Process, REPORT_TIMEOUT, Role, SharedLease, Signals, Supervised,
+    End, Holder, Lease, Outcome, Problem, Process, REPORT_TIMEOUT, Role, SharedLease, Signals,
+    Supervised,
 };
 use crate::clock::since_boot;
 
@@ -54,7 +55,7 @@ pub(super) async fn hold(
     lock: &mut Acquired,
     job: &Job<'_>,
     signals: &mut Signals,
-) -> Result<Option<Held>, Failure> {
+) -> Result<Option<Held>, Problem> {
     let (args, client) = (job.args, lock.client.clone());
     let (name, token) = (printable(&args.name), lock.held.token.unwrap_or_default());
     let unsupervised = |error| job.program.unsupervised(&error);
@@ -88,20 +89,14 @@ pub(super) async fn hold(
     let Some(command) = Supervised::start(&job.program, &variables, role).await? else {
         return Ok(None);
     };
+    if let Some(cron) = job.cron {
+        cron.note_start();
+    }
     let (started, causes) = (Instant::now(), Causes::default());
     let ((moves, move_asked), (passes, passed)) = (bounded(1), bounded(1));
     let renewals = async {
-        let mut last_notice = None;
         let why = until_lost(&mut lock.lines, |renewed, is_moving| {
             lease.renew(renewed);
-            last_notice = is_moving.then(Instant::now).or(last_notice);
-            // All agents that knew of the move have restarted, so nobody would revoke the lock.
-            if last_notice
-                .take_if(|at| at.elapsed() >= args.time_to_stop().unwrap_or(STOP_TIMEOUT))
-                .is_some()
-            {
-                command.terminate();
-            }
             if is_moving && !causes.is_moving.replace(true) {
                 let _ = moves.try_send(());
             }
@@ -200,20 +195,28 @@ pub(super) async fn hold(
         }
     }
     report(&outcome, &name, causes.is_lost.get() || failure.is_some());
-    if outcome.was_interrupted {
-        return Err(Failure::Signalled(Signal::INT));
-    }
     let is_cut_short = outcome.was_aborted || failure.is_some() || causes.is_moving.get();
-    if !(is_cut_short || causes.is_lost.get() || outcome.was_asked_to_stop)
-        && let Some(min_hold) = args.min_hold
-    {
-        hold_for(
-            min_hold.saturating_sub(started.elapsed()),
-            super::cron::until_known(&job.args.name, started, &lock.client),
-            (&mut lock.lines, &name),
-            signals,
-        )
-        .await?;
+    let mut is_interrupted = outcome.was_interrupted;
+    match job.cron {
+        Some(cron) if is_cut_short || outcome.was_asked_to_stop || is_interrupted => {
+            cron.report_interruption(&client, token).await;
+        }
+        Some(cron) => {
+            let run = (started, outcome.end.code());
+            let finished = finish_run(cron, run, (lock, &name), causes.is_lost.get());
+            if let Err(signal) = signals.unless_terminated(finished).await {
+                is_interrupted = signal == Signal::INT;
+                within(REPORT_TIMEOUT, cron.report_exit(&client, token, run.1)).await;
+            }
+        }
+        None => {}
+    }
+    if is_interrupted {
+        let exit = Err(Failure::Signalled(Signal::INT));
+        return Ok(Some(Held {
+            exit,
+            has_stalled: false,
+        }));
     }
     let is_own_doing = is_cut_short && !outcome.was_asked_to_stop;
     let exit = match outcome.end.code() {
@@ -238,32 +241,30 @@ async fn publish<T>(link: Option<&mut Link>, passed: &Receiver<()>) -> T {
     }
 }
 
-/// Holds the lock for the rest of `--min-hold`, until the next renewal, and then until the run is
-/// `known`. A coordinator that was elected during an outage of this host must learn of it.
-async fn hold_for(
-    time: Duration,
-    known: impl Future<Output = ()>,
-    (lines, name): (&mut AsyncLockLines, &str),
-    signals: &mut Signals,
-) -> Result<(), Failure> {
-    let (began, (ends, ended)) = (Instant::now(), bounded(1));
-    let lost = async {
-        let why = until_lost(lines, |_, _| {
-            if began.elapsed() >= time {
-                let _ = ends.try_send(());
-            }
-        })
-        .await;
-        notice!("the command finished, but the lock {name} was lost during --min-hold: {why}");
+/// Reports a cron job's exit status, and holds the lock until that is recorded and `--min-hold` has
+/// passed.
+async fn finish_run(
+    cron: &Cron<'_>,
+    (started, status): (Instant, u8),
+    (lock, name): (&mut Acquired, &str),
+    is_lost: bool,
+) {
+    let (client, token) = (&lock.client, lock.held.token.unwrap_or_default());
+    let (loses, lost) = bounded(1);
+    let renewals = async {
+        if !is_lost {
+            let why = until_lost(&mut lock.lines, |_, _| {}).await;
+            notice!("the command finished, but the lock {name} was lost during --min-hold: {why}");
+        }
+        let _ = loses.try_send(());
+        pending().await
     };
-    let held = or(lost, async {
-        _ = ended.recv().await;
-        known.await;
-    });
-    match signals.unless_terminated(held).await == Err(Signal::INT) {
-        true => Err(Failure::Signalled(Signal::INT)),
-        false => Ok(()),
-    }
+    let finished = async {
+        cron.report_exit(client, token, status).await;
+        let lingered = cron.linger(client, token, started.elapsed());
+        or(lingered, async { _ = lost.recv().await }).await;
+    };
+    or(renewals, finished).await;
 }
 
 /// Reads the lock's lines, which is what keeps it renewed, and returns why it was lost. `renewed`

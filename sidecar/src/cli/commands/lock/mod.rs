@@ -5,6 +5,7 @@ mod cron;
 mod endpoint;
 mod failover;
 mod hold;
+mod previous_release;
 
 use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr};
@@ -20,6 +21,7 @@ use smol::Timer;
 use smol::future::or;
 
 use self::acquire::NotAcquired;
+use self::cron::Cron;
 use self::endpoint::Endpoint;
 use self::hold::Held;
 use super::attach::EndpointArgs;
@@ -31,7 +33,7 @@ use crate::cli::support::switchover::STOP_TIMEOUT;
 use crate::cli::support::unit;
 use crate::cli::wrapper::health::{Eligibility, Health, HealthArgs, check_fields};
 use crate::cli::wrapper::stop::{LONGEST_STOP, StopArgs};
-use crate::cli::wrapper::supervisor::{Program, Signals};
+use crate::cli::wrapper::supervisor::{Problem, Program, Signals};
 
 /// The exit status when the lock was not acquired in time.
 const TIMED_OUT: u8 = 124;
@@ -87,7 +89,7 @@ pub(crate) struct LockArgs {
     timeout: Option<Duration>,
 
     /// Hold the lock until this long after the command started, even if it exits sooner. Hosts
-    /// that start the same job within that time skip it
+    /// that start the same job within that time skip it, unless they have a positive --timeout
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     min_hold: Option<Duration>,
 
@@ -142,6 +144,7 @@ impl LockArgs {
 /// What runs under the lock.
 struct Job<'a> {
     args: &'a LockArgs,
+    cron: Option<&'a Cron<'a>>,
     program: Program,
     health: Health,
     eligibility: Option<Eligibility>,
@@ -167,25 +170,42 @@ impl Job<'_> {
 }
 
 pub(crate) fn run(socket: Option<&Path>, args: &LockArgs) -> Result<(), Failure> {
+    let cron = Cron::of(args);
+    let cron = cron.as_ref();
+    let cannot_run = async |problem: Problem| {
+        if let Some(cron) = cron {
+            cron.report_miss(socket, &problem.to_string(), false).await;
+        }
+        Failure::from(problem)
+    };
+    let refused = |why| smol::block_on(not_started(NotAcquired::Refused(why), cron, socket));
     let eligibility = args.eligible.as_ref();
     let eligibility = eligibility.map(|fields| args.health.eligibility(fields, args.endpoint.port));
     let job = Job {
         eligibility: eligibility.transpose()?.flatten(),
         args,
+        cron,
         health: args.health.parse(args.endpoint.port)?,
-        endpoint: Endpoint::of(args).map_err(|why| not_started(NotAcquired::Refused(why)))?,
-        program: Program::find(&args.command)?
+        endpoint: Endpoint::of(args).map_err(refused)?,
+        program: Program::find(&args.command)
+            .map_err(|problem| smol::block_on(cannot_run(problem)))?
             .stopped_by(args.stop.signal(), args.stop.stop_timeout),
     };
-    let mut signals =
-        Signals::install(args.stop.signal()).map_err(|error| job.program.unsupervised(&error))?;
+    let mut signals = Signals::install(args.stop.signal())
+        .map_err(|error| smol::block_on(cannot_run(job.program.unsupervised(&error))))?;
     let work = async {
         let since = Instant::now();
         loop {
             let acquired = acquire::wait_for(socket, &job, since);
             let acquired = signals.unless_terminated(acquired).await;
-            let mut lock = acquired.map_err(Failure::Signalled)?.map_err(not_started)?;
-            let status = hold::hold(&mut lock, &job, &mut signals).await;
+            let mut lock = match acquired.map_err(Failure::Signalled)? {
+                Ok(lock) => lock,
+                Err(failure) => return Err(not_started(failure, cron, socket).await),
+            };
+            let status = match hold::hold(&mut lock, &job, &mut signals).await {
+                Ok(held) => Ok(held),
+                Err(problem) => Err(cannot_run(problem).await),
+            };
             // Closing would not do: a daemon may have inherited the descriptor.
             lock.lines.get_mut().release();
             if let Some(Held { exit, has_stalled }) = status? {
@@ -199,11 +219,19 @@ pub(crate) fn run(socket: Option<&Path>, args: &LockArgs) -> Result<(), Failure>
     smol::block_on(or(work, unit::feed_watchdog()))
 }
 
-fn not_started(failure: NotAcquired) -> Failure {
+async fn not_started(
+    failure: NotAcquired,
+    cron: Option<&Cron<'_>>,
+    socket: Option<&Path>,
+) -> Failure {
+    let passed_over = matches!(failure, NotAcquired::PassedOver(_));
     let (status, why) = match failure {
         NotAcquired::TimedOut(why) => (TIMED_OUT, why),
-        NotAcquired::Refused(why) => (NOT_STARTED, why),
+        NotAcquired::Refused(why) | NotAcquired::PassedOver(why) => (NOT_STARTED, why),
     };
     notice!("the command was not started: {why}");
+    if let Some(cron) = cron.filter(|_| status == NOT_STARTED) {
+        cron.report_miss(socket, &why, passed_over).await;
+    }
     Failure::Ended(status)
 }

@@ -1,0 +1,46 @@
+//! The requests of `muster lock --min-hold`.
+
+use std::time::Duration;
+
+use super::{CLUSTER_WAIT, Operation, document, ignore_body, path};
+use crate::shapes::{MissedRun, RunDecision};
+use crate::transport::clock::offset_header;
+
+/// `POST /v1/locks/{name}/run`. `due` is a reading of `CLOCK_BOOTTIME`.
+pub fn begin_run(
+    (name, token): (&str, u64),
+    min_hold: Duration,
+    due: Option<Duration>,
+) -> Operation<'static, RunDecision> {
+    let path = path("/v1/locks/", name);
+    let min_hold = u64::try_from(min_hold.as_millis()).unwrap_or(u64::MAX);
+    let due = due.map_or(String::new(), |due| format!("&due={}", due.as_secs_f64()));
+    let target = format!("{path}/run?token={token}&min_hold={min_hold}ms{due}");
+    let operation = Operation::new("POST", target, document).with_agent_wait(CLUSTER_WAIT);
+    Operation {
+        request: operation.request.with_headers(offset_header()),
+        ..operation
+    }
+}
+
+/// `PUT /v1/locks/{name}/run`.
+pub fn end_run(
+    (name, token): (&str, u64),
+    state: &str,
+    status: Option<u8>,
+) -> Operation<'static, ()> {
+    let path = path("/v1/locks/", name);
+    let status = status.map_or(String::new(), |status| format!("&status={status}"));
+    let target = format!("{path}/run?token={token}&state={state}{status}");
+    Operation::new("PUT", target, ignore_body).with_agent_wait(CLUSTER_WAIT)
+}
+
+/// `POST /v1/locks/{name}/run/missed`.
+pub fn report_missed_run(name: &str, detail: &str, passed_over: bool) -> Operation<'static, ()> {
+    let target = path("/v1/locks/", name) + "/run/missed";
+    let detail = detail.chars().take(200).collect();
+    Operation::new("POST", target, ignore_body).with(&MissedRun {
+        detail,
+        passed_over,
+    })
+}

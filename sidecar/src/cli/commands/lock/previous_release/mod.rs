@@ -1,0 +1,52 @@
+//! `--min-hold` with an agent or a cluster of release 0.5, which commits no runs. Only the lock
+//! itself then keeps a job from running twice.
+
+use std::time::{Duration, SystemTime};
+
+use humantime::parse_rfc3339;
+use muster_client::shapes::{Lock, PastLock};
+use muster_client::{AsyncClient, Error};
+use smol::Timer;
+
+use super::acquire::NotAcquired;
+use crate::cli::support::retry::RETRY_INTERVAL;
+
+/// Whether a run was refused for that reason.
+pub(super) fn lacks_runs(error: &Error) -> bool {
+    error.is_problem("earlier-release") || error.is_problem("no-such-route")
+}
+
+/// Returns the lock once a working coordinator has seen this holder.
+pub(super) async fn until_known((name, token): (&str, u64), client: &AsyncClient) -> Lock {
+    loop {
+        match client.held_lock(name).await {
+            Ok(lock) if lock.token == Some(token) => return lock,
+            Ok(_) | Err(_) => Timer::after(RETRY_INTERVAL).await,
+        };
+    }
+}
+
+/// A job that got its lock late starts only if the coordinator rules out a run in the meantime.
+pub(super) async fn check_delay(
+    held: (&str, u64),
+    (age, min_hold): (Duration, Duration),
+    client: &AsyncClient,
+) -> Result<(), NotAcquired> {
+    if age <= min_hold / 2 {
+        return Ok(());
+    }
+    let due = SystemTime::now() - age;
+    let lock = until_known(held, client).await;
+    let time = |text: &str| parse_rfc3339(text).unwrap_or(due);
+    let known_since = time(&lock.known_since);
+    // A job that is skipped holds the lock for a moment.
+    let is_run = |past: &&PastLock| {
+        let (since, until) = (time(&past.since), time(&past.until));
+        until > due && (past.reason != "freed" || until >= since + min_hold / 2)
+    };
+    match lock.past.iter().find(is_run) {
+        Some(run) => Err(NotAcquired::has_run_on(&run.member)),
+        None if known_since > due + min_hold / 10 * 9 => Err(NotAcquired::undecided()),
+        None => Ok(()),
+    }
+}
