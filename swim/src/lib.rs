@@ -96,9 +96,10 @@ pub use features::ledgers::{
     NewLedger,
 };
 pub use features::locks::{
-    Deferral, InvalidLockSecret, LockAnswer, LockChange, LockEnding, LockError, LockHolder, LockId,
-    LockInfo, LockOptions, LockSecret, LockSuccession, LockTicket, LockUpdate, LockWaiter,
-    LostCause, NewLock, PastHolder, Token, WaiterStanding,
+    Deferral, InvalidLockSecret, LockAnswer, LockChange, LockEnding, LockEntry, LockEntryKind,
+    LockError, LockHolder, LockId, LockInfo, LockOptions, LockSecret, LockSteering, LockSuccession,
+    LockTicket, LockUpdate, LockWaiter, LostCause, NewLock, PastHolder, RunDecision, RunOutcome,
+    Token, WaiterStanding,
 };
 pub use features::records::RecordsMessage;
 pub use features::services::{CatalogState, Endpoint, Listing, ServiceUpdate};

@@ -42,7 +42,7 @@ pub(crate) use learner::{Encounter, RosterParts, roster_frames, state_with_verdi
 #[cfg(any(test, feature = "fuzz"))]
 pub(crate) use learner::{decode_roster, encode_roster};
 pub(crate) use output::{Adopted, Applied, Outcome, Output, VisibleState};
-pub(crate) use replica::{Input, Replica};
+pub(crate) use replica::{Input, Replica, TableInput};
 #[cfg(test)]
 pub(crate) use voter::ROSTER;
 #[cfg(feature = "sim")]
@@ -54,5 +54,5 @@ use consensus::{Consensus, ConsensusSettings, LEASE, Outgoing, StoredError, Vote
 use coordinator::{ActiveTerm, Coordinator, CoordinatorLink, FIRST_REPORTERS};
 use formation::Formation;
 use learner::{Adoption, Learner, VoteStatus};
-pub(crate) use voter::StoredRecord;
+pub(crate) use voter::{AgreedTable, StoredRecord, TableCopy, TableScope};
 use voter::{LocalVoter, Participation, Performed};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::api::{AskError, SaveTicket, Ticket, Write};
 use crate::base::State;
-use crate::history::{Cut, Leader, Signature, Transition, Verdict, View, VoterId};
+use crate::history::{Cut, Leader, Row, Signature, Transition, Verdict, View, VoterId};
 use crate::members::{Instance, MemberId, Name, NameHash};
 use crate::wire::CoordinatorMessage;
 use crate::wire::wiped::Wiped;
@@ -47,6 +47,8 @@ pub(crate) enum Output {
     Ping { name: Name },
     /// Resolve the seeds again.
     ResolveSeeds,
+    /// The agreed table, or who must store it, may have changed. These rows were just committed.
+    Table(Vec<Row>),
     /// A cut was applied.
     Applied(Box<Applied>),
     /// A whole roster replaced the previous one.

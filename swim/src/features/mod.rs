@@ -9,6 +9,7 @@ pub(crate) mod locks;
 pub(crate) mod records;
 pub(crate) mod services;
 pub(crate) mod shards;
+pub(crate) mod table_copies;
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,6 +55,7 @@ impl Features {
                 Box::new(Shards::default()),
                 Box::new(Latency::default()),
                 Box::new(RecordsExchange::default()),
+                Box::new(table_copies::TableCopies::default()),
             ]),
             pending: BTreeMap::new(),
             handover: BTreeSet::new(),

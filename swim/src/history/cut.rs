@@ -8,6 +8,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::evidence::Evidence;
+use super::{LogEntry, TableChange};
 use crate::base::bounded::at_most;
 use crate::base::{Epoch, Fields, Rng, VoterId, limits};
 use crate::members::{Instance, Name};
@@ -204,16 +205,18 @@ pub(crate) struct Cut {
     pub(crate) fields: Fields,
 }
 
-/// How an encoded cut begins.
+/// How an encoded entry of the log begins.
 #[derive(Serialize, Deserialize)]
 enum Opening<L, F> {
     Plain,
     Leader(L),
     Fields(Option<L>, F),
+    /// The other parts of the entry are empty.
+    Table(TableChange),
 }
 
 #[derive(Deserialize)]
-struct EncodedCut(
+struct EncodedEntry(
     Opening<Leader, Fields>,
     Option<Voters>,
     #[serde(deserialize_with = "at_most::<{ limits::CUT_CHANGES }, _, _>")] Vec<Change>,
@@ -232,18 +235,40 @@ impl Serialize for Cut {
 
 impl<'de> Deserialize<'de> for Cut {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Cut, D::Error> {
-        let EncodedCut(opening, voters, changes) = EncodedCut::deserialize(deserializer)?;
+        match LogEntry::deserialize(deserializer)? {
+            LogEntry::Cut(cut) => Ok(cut),
+            LogEntry::Table(_) => Err(D::Error::custom("a change of the table is not a cut")),
+        }
+    }
+}
+
+impl Serialize for LogEntry {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            LogEntry::Cut(cut) => cut.serialize(serializer),
+            LogEntry::Table(change) => {
+                let opening = Opening::<(), ()>::Table(change.clone());
+                (opening, None::<Voters>, Vec::<Change>::new()).serialize(serializer)
+            }
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for LogEntry {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<LogEntry, D::Error> {
+        let EncodedEntry(opening, voters, changes) = EncodedEntry::deserialize(deserializer)?;
         let (leader, fields) = match opening {
             Opening::Plain => (None, Fields::default()),
             Opening::Leader(leader) => (Some(leader), Fields::default()),
             Opening::Fields(leader, fields) => (leader, fields),
+            Opening::Table(change) => return Ok(LogEntry::Table(change)),
         };
-        Ok(Cut {
+        Ok(LogEntry::Cut(Cut {
             leader,
             voters,
             changes,
             fields,
-        })
+        }))
     }
 }
 

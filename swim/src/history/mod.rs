@@ -13,6 +13,7 @@ mod roster;
 mod roster_cache;
 mod signatures;
 mod state;
+mod table;
 
 pub use crate::base::ids::{Epoch, View, VoterId};
 pub(crate) use cut::{Change, Cut, Leader, Voter, Voters};
@@ -32,3 +33,4 @@ pub use signatures::VoterKey;
 pub(crate) use signatures::key_of;
 pub(crate) use signatures::{MessageId, Signature, SignedHash};
 pub(crate) use state::{AgreedTiming, ReservedSlots, ShortName, StateUpdate, Version};
+pub(crate) use table::{LogEntry, Revision, Row, RowKey, TableChange};

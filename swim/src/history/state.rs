@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::Revision;
 use crate::base::config::Timing;
 use crate::base::{Field, Fields, VoterId, limits};
 use crate::members::Name;
@@ -18,12 +19,13 @@ const DISMISSED: Field<Name> = Field::new(4);
 /// Only in a roster: a bit for each of its removals.
 pub(super) const DISMISSALS: Field<Vec<u8>> = Field::new(5);
 const RESERVED_SLOTS: Field<ReservedSlots> = Field::new(6);
+const TABLE: Field<Revision> = Field::new(7);
 
 /// The fields from this number on belong to later releases.
-const FIRST_UNKNOWN: u8 = 7;
+const FIRST_UNKNOWN: u8 = 8;
 
 /// The room that the known fields leave in a roster.
-const UNKNOWN_BYTES: usize = limits::FIELDS_BYTES - 256;
+const UNKNOWN_BYTES: usize = limits::FIELDS_BYTES - 320;
 
 /// The cluster version (design: Releases).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,6 +86,8 @@ pub(crate) struct AgreedState {
     /// coordinator. A new term or configuration clears them.
     pub(crate) silent_voters: u64,
     pub(crate) reserved_slots: ReservedSlots,
+    /// The revision of the agreed table with which this configuration of voters began.
+    pub(crate) table: Revision,
     pub(super) unknown: Fields,
 }
 
@@ -98,6 +102,7 @@ impl AgreedState {
         self.timing = timing.or(self.timing);
         self.silent_voters = fields.get(SILENT_VOTERS).unwrap_or(self.silent_voters);
         self.reserved_slots = fields.get(RESERVED_SLOTS).unwrap_or(self.reserved_slots);
+        self.table = fields.get(TABLE).unwrap_or(self.table);
         for (number, bytes) in fields.iter().filter(|of| of.0 >= FIRST_UNKNOWN) {
             let next = self
                 .unknown
@@ -112,6 +117,10 @@ impl AgreedState {
     pub(super) fn fields(&self) -> Fields {
         self.unknown
             .with(VERSION, Some(&self.version))
+            .with(
+                TABLE,
+                Some(&self.table).filter(|of| **of != Revision::default()),
+            )
             .with(TIMING, self.timing.as_ref())
             .with(SILENT_VOTERS, Some(&self.silent_voters))
             .with(
@@ -128,6 +137,7 @@ pub(crate) struct StateUpdate {
     pub(crate) timing: Option<AgreedTiming>,
     pub(crate) silent_voters: Option<u64>,
     pub(crate) reserved_slots: Option<ReservedSlots>,
+    pub(crate) table: Option<Revision>,
     /// An operator has removed this member, so it is not expected back.
     pub(crate) dismissed: Option<Name>,
 }
@@ -138,6 +148,7 @@ impl StateUpdate {
             .with(VERSION, self.version.as_ref())
             .with(TIMING, self.timing.as_ref())
             .with(SILENT_VOTERS, self.silent_voters.as_ref())
+            .with(TABLE, self.table.as_ref())
             .with(DISMISSED, self.dismissed.as_ref())
             .with(RESERVED_SLOTS, self.reserved_slots.as_ref())
     }

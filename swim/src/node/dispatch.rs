@@ -173,6 +173,7 @@ impl Node {
                 self.queue(ToMembership::Report(EventKind::CoordinatorChanged));
                 self.queue(Change::Coordinator);
             }
+            Output::Table(rows) => self.queue(Change::Table(rows)),
             Output::Resigns { successor } => self.queue(Change::Resigned(successor)),
             Output::QuorumLost(before) => {
                 self.queue(ToMembership::ReportChanges(before));

@@ -3,10 +3,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::coordinator::Form;
 use super::message::{
     Held, ITEMS, Request, Requester, Response, Terms, WANTS, Want, decode_numbered, encode,
 };
-use super::pages::Form;
 use super::{Locks, Token};
 use crate::base::bounded::at_most;
 use crate::features::leases::LeaseContext;
@@ -60,7 +60,7 @@ pub(super) enum ShortRequest {
 
 impl ShortRequest {
     pub(super) fn decode(bytes: &[u8]) -> Option<ShortRequest> {
-        decode_numbered(bytes, &NUMBERS)
+        Some(decode_numbered(bytes, &NUMBERS)?.0)
     }
 }
 
@@ -97,13 +97,15 @@ impl Locks {
             ShortRequest::Waiters { name } => Request::Succession { name },
             // These are sent to a member whose tags leave no room for its profile.
             ShortRequest::Watch { since } | ShortRequest::WatchExplained { since } => {
-                return self.on_watch((sender.offer, Form::Unpaged), since, cx);
+                return self
+                    .coordinator
+                    .on_watch((sender.offer, Form::Unpaged), since, cx);
             }
             ShortRequest::Moving { name, token } => {
-                self.note_move(&name, token);
+                self.holder.note_move(&name, token);
                 return Some(encode(&Response::Done));
             }
         };
-        self.on_message(sender, request, cx)
+        self.on_message((sender, None), request, cx)
     }
 }

@@ -265,6 +265,8 @@ pub(crate) enum Change {
     MemberGone(Name, Instance),
     /// The coordinator may be another one, or this node has begun to decide.
     Coordinator,
+    /// The agreed table, or who must store it, may have changed. These rows were just committed.
+    Table(Vec<crate::history::Row>),
     /// This node stops deciding, and proposes this successor.
     Resigned(Name),
     /// This member continues as a new instance.

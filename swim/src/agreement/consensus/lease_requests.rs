@@ -30,7 +30,7 @@ impl Consensus {
             return self.write(ballot.pid, &outbid);
         }
         let state = self.log.lock();
-        let ours = (state.cuts.len() as u64, state.decided() as u64);
+        let ours = (state.entries.len() as u64, state.decided() as u64);
         drop(state);
         let promised = promised == ballot;
         if promised {
@@ -202,7 +202,7 @@ impl Consensus {
     /// Whether the lease is held and the whole log is decided.
     fn is_settled(&self, now: Time) -> bool {
         let state = self.log.lock();
-        self.leases.left(now).is_some() && state.cuts.len() == state.decided()
+        self.leases.left(now).is_some() && state.entries.len() == state.decided()
     }
 
     /// Resends the last request to the voters that have not granted it.
@@ -219,7 +219,7 @@ impl Consensus {
     fn ask_silent(&mut self, ballot: Ballot, now: Time) {
         let held = self.leases.left(now).is_some();
         let state = self.log.lock();
-        let (accepted, decided) = (state.cuts.len(), state.decided());
+        let (accepted, decided) = (state.entries.len(), state.decided());
         drop(state);
         let ask = ConsensusMessage::Ask {
             ballot,

@@ -10,14 +10,14 @@ use omnipaxos::util::LogSync;
 use serde::{Deserialize, Serialize};
 
 use super::storage::LONGEST;
-use crate::history::Cut;
+use crate::history::LogEntry;
 use crate::wire::DropReason;
 
 /// A message between two voters of one configuration.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum ConsensusMessage {
     /// A message of the replicated log.
-    Log(PaxosMsg<Cut>),
+    Log(PaxosMsg<LogEntry>),
     /// A heartbeat of the leader election.
     Beat(HeartbeatMsg),
     /// A lease request from the leader with this ballot.
@@ -148,7 +148,7 @@ impl Facts {
     }
 
     /// Whether a log suffix fits this voter's log: it leaves no gap and replaces no decided entry.
-    fn fits(&self, sync: &LogSync<Cut>) -> bool {
+    fn fits(&self, sync: &LogSync<LogEntry>) -> bool {
         sync.decided_snapshot.is_none()
             && sync.stopsign.is_none()
             && (self.decided..=self.accepted).contains(&sync.sync_idx)
@@ -157,7 +157,7 @@ impl Facts {
 
     /// Whether a promise fits this voter's log. Its suffix counts only until a majority has
     /// promised, because a later one may lack entries that were decided since.
-    fn takes(&self, promise: &Promise<Cut>) -> bool {
+    fn takes(&self, promise: &Promise<LogEntry>) -> bool {
         let Some((ballot, promised)) = self.leads else {
             return true;
         };
@@ -217,7 +217,7 @@ impl Facts {
         }
     }
 
-    fn allows_log(&self, message: &PaxosMsg<Cut>) -> bool {
+    fn allows_log(&self, message: &PaxosMsg<LogEntry>) -> bool {
         match message {
             PaxosMsg::PrepareReq(request) => self.is_ballot_or_none(request.n),
             PaxosMsg::Prepare(prepare) => {
@@ -257,7 +257,7 @@ impl Facts {
     }
 
     /// Wraps a log message for `omnipaxos`.
-    pub(super) fn addressed_log(&self, msg: PaxosMsg<Cut>) -> Message<Cut> {
+    pub(super) fn addressed_log(&self, msg: PaxosMsg<LogEntry>) -> Message<LogEntry> {
         Message::SequencePaxos(PaxosMessage {
             from: self.from,
             to: self.me,
@@ -266,7 +266,7 @@ impl Facts {
     }
 
     /// Wraps a heartbeat for `omnipaxos`.
-    pub(super) fn addressed_beat(&self, msg: HeartbeatMsg) -> Message<Cut> {
+    pub(super) fn addressed_beat(&self, msg: HeartbeatMsg) -> Message<LogEntry> {
         Message::BLE(BLEMessage {
             from: self.from,
             to: self.me,

@@ -33,7 +33,7 @@ use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
 
 use crate::base::config::shortest_lease;
 use crate::base::{Time, limits};
-use crate::history::{Cut, MessageId, Voter, Voters};
+use crate::history::{Cut, LogEntry, MessageId, Voter, Voters};
 use crate::members::Instance;
 use crate::wire::DropReason;
 use durability::Durability;
@@ -84,7 +84,7 @@ pub(crate) struct Consensus {
     settings: ConsensusSettings,
     log: Log,
     /// `None` if this is the only voter.
-    paxos: Option<Box<OmniPaxos<Cut, Log>>>,
+    paxos: Option<Box<OmniPaxos<LogEntry, Log>>>,
     leases: Leases,
     lease_length: LeaseLength,
     /// The session with each voter, by index.
@@ -243,7 +243,7 @@ impl Consensus {
         let state = self.log.lock();
         Facts {
             from,
-            accepted: state.cuts.len(),
+            accepted: state.entries.len(),
             decided: state.decided(),
             leads: self.wants_to_lead(),
             ..self.facts
@@ -499,15 +499,20 @@ impl Consensus {
         self.held_log.clear();
     }
 
-    /// Proposes a cut. Returns it as an error if this voter cannot decide, or another is in flight.
-    pub(crate) fn propose(&mut self, cut: Cut, now: Time) -> Result<(), Box<Cut>> {
+    /// Returns the entry as an error if this voter cannot decide, or another is in flight.
+    pub(crate) fn propose(
+        &mut self,
+        entry: impl Into<LogEntry>,
+        now: Time,
+    ) -> Result<(), Box<LogEntry>> {
+        let entry = entry.into();
         if !self.leads(now) || !self.is_idle() {
-            return Err(Box::new(cut));
+            return Err(Box::new(entry));
         }
         match &mut self.paxos {
-            None => self.log.lock().decide_alone(cut),
+            None => self.log.lock().decide_alone(entry),
             Some(paxos) => {
-                if let Err(error) = paxos.append(cut) {
+                if let Err(error) = paxos.append(entry) {
                     debug_assert!(
                         false,
                         "append fails only after a stop sign, and none are used: {error:?}"
@@ -529,7 +534,7 @@ impl Consensus {
             "only a sole voter may skip log entries"
         );
         for _ in 0..places.min(limits::LOG_CUTS as u64) {
-            self.log.lock().decide_alone(Cut::default());
+            self.log.lock().decide_alone(Cut::default().into());
         }
         if places > 0 {
             self.collect(now);
@@ -555,19 +560,19 @@ impl Consensus {
         self.leases.left(now)
     }
 
-    /// Whether any cut of the log has fields.
+    /// Whether any entry of the log needs a version with fields.
     pub(crate) fn has_fields(&self) -> bool {
         self.log
             .lock()
-            .cuts
+            .entries
             .iter()
-            .any(|cut| !cut.fields.is_empty())
+            .any(|entry| !matches!(entry, LogEntry::Cut(cut) if cut.fields.is_empty()))
     }
 
     /// Whether every cut in the log is decided and queued as an output.
     pub(crate) fn is_idle(&self) -> bool {
         let state = self.log.lock();
-        state.decided() == state.cuts.len() && self.queued == state.cuts.len()
+        state.decided() == state.entries.len() && self.queued == state.entries.len()
     }
 
     /// The lease holder as far as this voter knows, from the last request that it granted.
@@ -614,14 +619,14 @@ impl Consensus {
     #[cfg(feature = "sim")]
     pub(crate) fn extent(&self) -> ((u32, u64), u64) {
         let state = self.log.lock();
-        (state.accepted(), state.cuts.len() as u64)
+        (state.accepted(), state.entries.len() as u64)
     }
 
     /// Asserts the invariants. For the simulator and tests.
     pub(crate) fn check_invariants(&self) {
         let state = self.log.lock();
         assert!(
-            self.queued <= state.cuts.len(),
+            self.queued <= state.entries.len(),
             "more cuts are queued than the log has"
         );
         assert!(
@@ -635,7 +640,7 @@ impl Consensus {
     }
 }
 
-fn paxos(facts: Facts, log: Log) -> Result<OmniPaxos<Cut, Log>, StoredError> {
+fn paxos(facts: Facts, log: Log) -> Result<OmniPaxos<LogEntry, Log>, StoredError> {
     let config = OmniPaxosConfig {
         cluster_config: ClusterConfig {
             configuration_id: facts.configuration,

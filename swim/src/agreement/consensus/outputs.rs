@@ -8,7 +8,7 @@ use super::message::{ConsensusMessage, Trailer};
 use super::{Consensus, VoterNumber};
 use crate::agreement::Write;
 use crate::base::{Time, limits};
-use crate::history::Cut;
+use crate::history::LogEntry;
 
 /// A message to another voter.
 #[derive(Clone, Debug, PartialEq)]
@@ -26,8 +26,8 @@ pub(crate) enum Output {
     Save { ticket: u64, writes: Vec<Write> },
     /// Send this message.
     Send(Outgoing),
-    /// The next committed cut of this configuration.
-    Committed(Cut),
+    /// The next committed entry of this configuration.
+    Committed(LogEntry),
 }
 
 impl Consensus {
@@ -68,13 +68,13 @@ impl Consensus {
             if self.queued >= state.decided() {
                 break;
             }
-            let cut = state.cuts[self.queued].clone();
+            let entry = state.entries[self.queued].clone();
             drop(state);
             self.queued += 1;
             // Entries after a configuration's last cut do not count as decided.
-            self.finished = cut.voters.is_some();
+            self.finished = matches!(&entry, LogEntry::Cut(cut) if cut.voters.is_some());
             self.held_log
-                .push_back((self.disk.last, Output::Committed(cut)));
+                .push_back((self.disk.last, Output::Committed(entry)));
             if self.finished {
                 // No later save of this log follows.
                 return self.save_changes();
@@ -105,7 +105,7 @@ impl Consensus {
         let ballot = leads.then(|| paxos.get_promise());
         if ballot != self.leading {
             self.leading = ballot;
-            self.inherited = self.log.lock().cuts.len();
+            self.inherited = self.log.lock().entries.len();
             self.leases.forget_own();
             (self.next_ask, self.repeat) = (now, None);
             self.raises_at = None;

@@ -11,9 +11,9 @@ use omnipaxos::storage::{Entry, NoSnapshot, StopSign, Storage, StorageOp, Storag
 use crate::agreement::Write;
 use crate::base::config::longest_under;
 use crate::base::limits;
-use crate::history::Cut;
+use crate::history::LogEntry;
 
-impl Entry for Cut {
+impl Entry for LogEntry {
     type Snapshot = NoSnapshot;
 }
 
@@ -32,7 +32,7 @@ pub(super) struct LogState {
     /// The longest lock lease that it may have allowed. It is stored after `lease`, where releases
     /// before 0.4 ignore it.
     lock_bound: Duration,
-    pub(super) cuts: Vec<Cut>,
+    pub(super) entries: Vec<LogEntry>,
     changed: Changed,
 }
 
@@ -45,9 +45,9 @@ struct Changed {
     lease: bool,
     /// Whether `lease` or `lock_bound` has risen.
     raised: bool,
-    /// The index of the first changed cut.
+    /// The index of the first changed entry.
     from: Option<usize>,
-    /// The number of cuts in storage.
+    /// The number of entries in storage.
     stored: usize,
 }
 
@@ -59,11 +59,11 @@ const PROMISE: &[u8] = b"promise";
 const ACCEPTED: &[u8] = b"accepted";
 const DECIDED: &[u8] = b"decided";
 pub(in crate::agreement) const LEASE: &[u8] = b"lease";
-const CUT: &[u8] = b"cut/";
+const ENTRY: &[u8] = b"cut/";
 
-fn cut_key(at: usize) -> Vec<u8> {
+fn entry_key(at: usize) -> Vec<u8> {
     let at = u32::try_from(at).unwrap_or(u32::MAX);
-    [CUT, &at.to_be_bytes()].concat()
+    [ENTRY, &at.to_be_bytes()].concat()
 }
 
 impl Log {
@@ -80,14 +80,14 @@ impl Log {
                         decode(value).or_else(|_| decode(value).map(|of| (of, Duration::ZERO)));
                     (state.lease, state.lock_bound) = both?;
                 }
-                key if *key == cut_key(state.cuts.len()) => state.cuts.push(decode(value)?),
+                key if *key == entry_key(state.entries.len()) => state.entries.push(decode(value)?),
                 _ => return Err(StoredError),
             }
         }
-        if state.decided > state.cuts.len() {
+        if state.decided > state.entries.len() {
             return Err(StoredError);
         }
-        state.changed.stored = state.cuts.len();
+        state.changed.stored = state.entries.len();
         Ok(Log(Arc::new(Mutex::new(state))))
     }
 
@@ -107,7 +107,7 @@ fn encode(value: &impl serde::Serialize) -> Option<Vec<u8>> {
 
 impl LogState {
     pub(super) fn decided(&self) -> usize {
-        self.decided.min(self.cuts.len())
+        self.decided.min(self.entries.len())
     }
 
     /// The last accepted ballot, as its number and its voter.
@@ -148,10 +148,10 @@ impl LogState {
         self.changed.raised |= self.lock_bound() > before;
     }
 
-    /// Appends a cut and decides it immediately. Only a sole voter may do this.
-    pub(super) fn decide_alone(&mut self, cut: Cut) {
-        self.append(vec![cut]);
-        self.set_decided(self.cuts.len());
+    /// Appends an entry and decides it immediately. Only a sole voter may do this.
+    pub(super) fn decide_alone(&mut self, entry: LogEntry) {
+        self.append(vec![entry]);
+        self.set_decided(self.entries.len());
     }
 
     /// Whether another voter than `me` may have a grant from this one.
@@ -165,7 +165,7 @@ impl LogState {
         self.changed.promise || self.changed.raised
     }
 
-    /// Whether the number of decided cuts is the only unsaved change.
+    /// Whether the number of decided entries is the only unsaved change.
     pub(super) fn has_only_decided(&self) -> bool {
         let Changed {
             promise,
@@ -181,7 +181,7 @@ impl LogState {
     /// Takes the changes that must be saved.
     pub(super) fn take_writes(&mut self) -> Vec<Write> {
         let changed = std::mem::take(&mut self.changed);
-        self.changed.stored = self.cuts.len();
+        self.changed.stored = self.entries.len();
         self.writes(&changed)
     }
 
@@ -215,11 +215,11 @@ impl LogState {
             write(ACCEPTED, self.accepted.as_ref().and_then(encode));
         }
         if let Some(from) = changed.from {
-            for at in from..self.cuts.len() {
-                write(&cut_key(at), encode(&self.cuts[at]));
+            for at in from..self.entries.len() {
+                write(&entry_key(at), encode(&self.entries[at]));
             }
-            for at in self.cuts.len()..changed.stored {
-                write(&cut_key(at), None);
+            for at in self.entries.len()..changed.stored {
+                write(&entry_key(at), None);
             }
         }
         if changed.decided {
@@ -231,18 +231,18 @@ impl LogState {
         writes
     }
 
-    fn append(&mut self, cuts: Vec<Cut>) {
-        self.put_from(self.cuts.len(), cuts);
+    fn append(&mut self, entries: Vec<LogEntry>) {
+        self.put_from(self.entries.len(), entries);
     }
 
-    fn put_from(&mut self, from: usize, cuts: Vec<Cut>) {
-        debug_assert!(from <= self.cuts.len(), "messages were checked before");
-        let from = from.min(self.cuts.len());
-        if from == self.cuts.len() && cuts.is_empty() {
+    fn put_from(&mut self, from: usize, entries: Vec<LogEntry>) {
+        debug_assert!(from <= self.entries.len(), "messages were checked before");
+        let from = from.min(self.entries.len());
+        if from == self.entries.len() && entries.is_empty() {
             return;
         }
-        self.cuts.truncate(from);
-        self.cuts.extend(cuts);
+        self.entries.truncate(from);
+        self.entries.extend(entries);
         let first = self.changed.from.map_or(from, |first| first.min(from));
         self.changed.from = Some(first);
     }
@@ -269,14 +269,14 @@ impl fmt::Debug for Log {
     }
 }
 
-impl Storage<Cut> for Log {
-    fn write_atomically(&mut self, ops: Vec<StorageOp<Cut>>) -> StorageResult<()> {
+impl Storage<LogEntry> for Log {
+    fn write_atomically(&mut self, ops: Vec<StorageOp<LogEntry>>) -> StorageResult<()> {
         let mut state = self.lock();
         for op in ops {
             match op {
-                StorageOp::AppendEntry(cut) => state.append(vec![cut]),
-                StorageOp::AppendEntries(cuts) => state.append(cuts),
-                StorageOp::AppendOnPrefix(from, cuts) => state.put_from(from, cuts),
+                StorageOp::AppendEntry(entry) => state.append(vec![entry]),
+                StorageOp::AppendEntries(entries) => state.append(entries),
+                StorageOp::AppendOnPrefix(from, entries) => state.put_from(from, entries),
                 StorageOp::SetPromise(promise) => state.set_promise(promise),
                 StorageOp::SetDecidedIndex(decided) => state.set_decided(decided),
                 StorageOp::SetAcceptedRound(accepted) => state.set_accepted(accepted),
@@ -290,18 +290,18 @@ impl Storage<Cut> for Log {
         Ok(())
     }
 
-    fn append_entry(&mut self, cut: Cut) -> StorageResult<()> {
-        self.lock().append(vec![cut]);
+    fn append_entry(&mut self, entry: LogEntry) -> StorageResult<()> {
+        self.lock().append(vec![entry]);
         Ok(())
     }
 
-    fn append_entries(&mut self, cuts: Vec<Cut>) -> StorageResult<()> {
-        self.lock().append(cuts);
+    fn append_entries(&mut self, entries: Vec<LogEntry>) -> StorageResult<()> {
+        self.lock().append(entries);
         Ok(())
     }
 
-    fn append_on_prefix(&mut self, from: usize, cuts: Vec<Cut>) -> StorageResult<()> {
-        self.lock().put_from(from, cuts);
+    fn append_on_prefix(&mut self, from: usize, entries: Vec<LogEntry>) -> StorageResult<()> {
+        self.lock().put_from(from, entries);
         Ok(())
     }
 
@@ -328,25 +328,25 @@ impl Storage<Cut> for Log {
         Ok(self.lock().accepted)
     }
 
-    fn get_entries(&self, from: usize, to: usize) -> StorageResult<Vec<Cut>> {
+    fn get_entries(&self, from: usize, to: usize) -> StorageResult<Vec<LogEntry>> {
         let state = self.lock();
         Ok(state
-            .cuts
+            .entries
             .get(from..to)
-            .map(<[Cut]>::to_vec)
+            .map(<[LogEntry]>::to_vec)
             .unwrap_or_default())
     }
 
     fn get_log_len(&self) -> StorageResult<usize> {
-        Ok(self.lock().cuts.len())
+        Ok(self.lock().entries.len())
     }
 
-    fn get_suffix(&self, from: usize) -> StorageResult<Vec<Cut>> {
+    fn get_suffix(&self, from: usize) -> StorageResult<Vec<LogEntry>> {
         let state = self.lock();
         Ok(state
-            .cuts
+            .entries
             .get(from..)
-            .map(<[Cut]>::to_vec)
+            .map(<[LogEntry]>::to_vec)
             .unwrap_or_default())
     }
 

@@ -15,7 +15,7 @@ use super::message::ConsensusMessage;
 use super::{Consensus, ConsensusSettings, Output, VoterNumber};
 use crate::agreement::Write;
 use crate::base::Time;
-use crate::history::{Cut, Epoch, Leader, MessageId, Voter, VoterId, Voters};
+use crate::history::{Cut, Epoch, Leader, LogEntry, MessageId, Voter, VoterId, Voters};
 use crate::members::{Instance, Name};
 use random::Faults;
 
@@ -246,7 +246,8 @@ impl Cluster {
                     self.consensus(number).handle_saved(ticket, now);
                 }
                 Output::Send(message) => self.send(number, message.to.0, message.bytes),
-                Output::Committed(cut) => self.node(number).committed.push(cut),
+                Output::Committed(LogEntry::Table(_)) => panic!("only cuts are proposed"),
+                Output::Committed(LogEntry::Cut(cut)) => self.node(number).committed.push(cut),
             }
         }
         self.check();

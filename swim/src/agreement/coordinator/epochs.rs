@@ -119,6 +119,11 @@ impl Coordinator {
         }
     }
 
+    /// The Unix time, for display.
+    pub(crate) fn unix_time(&self, cx: &NodeState<'_>) -> std::time::Duration {
+        std::time::Duration::from_micros(self.epochs.wall_clock(cx).0)
+    }
+
     pub(crate) fn abandoned_epoch(&self) -> Option<Epoch> {
         self.epochs.abandoned
     }

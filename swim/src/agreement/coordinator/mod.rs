@@ -12,6 +12,7 @@ mod reports;
 mod reserved_slots;
 mod roll_call;
 mod silent_voters;
+mod table;
 mod term;
 mod timing;
 mod version;
@@ -34,7 +35,7 @@ use self::voter_slots::VotersChecked;
 use crate::agreement::{Learner, LocalVoter, NodeState, Output, RoleContext, Timer};
 use crate::base::config::nominal_lease;
 use crate::base::{Time, limits};
-use crate::history::{Change, Epoch, OpenCase};
+use crate::history::{Change, Epoch, OpenCase, TableChange};
 use crate::members::{Instance, Name};
 
 pub(crate) use arbitration::FIRST_REPORTERS;
@@ -58,6 +59,8 @@ pub(crate) struct Coordinator {
     abandoned: Vec<Name>,
     /// The epoch for which [`Output::Decides`] was emitted, while this node still decides.
     announced_epoch: Option<Epoch>,
+    /// The last change of the agreed table that this node has made. It outlasts a gap in the lease.
+    table_change: Option<TableChange>,
 }
 
 /// A planned handover may take the longest lease divided by this, enough for a few saves and round
@@ -105,6 +108,7 @@ struct Term {
     admitted: BTreeMap<Name, Time>,
     prospects: Prospects,
     roll_call: RollCall,
+    copies: table::Copies,
     flapping: Flapping,
     /// When each voter stopped gracefully during this term.
     stopped: BTreeMap<Name, Time>,
@@ -147,6 +151,7 @@ impl Coordinator {
             partners: BTreeSet::new(),
             abandoned: Vec::new(),
             announced_epoch: None,
+            table_change: None,
         }
     }
 
@@ -245,13 +250,16 @@ impl Coordinator {
         }
     }
 
-    /// Does the coordinator's pending work. Returns true if it proposed a cut.
+    /// Does the coordinator's pending work. Returns true if it proposed anything.
     pub(crate) fn coordinate(
         &mut self,
         learner: &Learner,
         voter: &mut LocalVoter,
         cx: &mut RoleContext<'_>,
     ) -> bool {
+        if !learner.version().has_fields() {
+            self.table_change = None;
+        }
         if !voter.leads(cx) {
             self.pause_term(learner, cx);
             return false;
@@ -266,6 +274,7 @@ impl Coordinator {
         }
         self.active(learner)
             .is_some_and(|mut term| term.work(voter, cx))
+            || self.propose_table_change(learner, voter, cx)
     }
 
     pub(super) fn begin_term(
@@ -293,6 +302,7 @@ impl Coordinator {
             admitted: BTreeMap::new(),
             prospects: Prospects::default(),
             roll_call: RollCall::default(),
+            copies: table::Copies::default(),
             flapping: Flapping::default(),
             stopped: BTreeMap::new(),
             few_since: None,
@@ -355,6 +365,7 @@ impl Coordinator {
     pub(crate) fn on_new_history(&mut self, old: Epoch, new: Epoch) {
         self.epochs.on_new_history(old, new);
         self.abandoned.clear();
+        self.table_change = None;
         self.end_term();
     }
 

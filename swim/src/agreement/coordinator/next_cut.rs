@@ -62,6 +62,7 @@ impl ActiveTerm<'_> {
             silent_voters: self.next_silent_voters(voter, cx),
             dismissed: self.term.dismissed.pop_first(),
             reserved_slots: None,
+            table: None,
         };
         let cut = roster.cut_of(changes, &update);
         if cut != Cut::default() {
@@ -71,6 +72,7 @@ impl ActiveTerm<'_> {
         let update = StateUpdate {
             reserved_slots: self.next_reserved_slots(&voters, cx),
             version: self.term.version.requested.take(),
+            table: Some(voter.table.revision()).filter(|of| *of != roster.state.table),
             ..StateUpdate::default()
         };
         Some(Cut {

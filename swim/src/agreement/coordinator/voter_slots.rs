@@ -126,6 +126,7 @@ impl ActiveTerm<'_> {
         if !long && self.term.voters_checked.is_current(choice, cx.now) {
             return None;
         }
+        let awaited = self.term.copies.awaited.take();
         let present = self.learner.roster()?.head.voters.clone();
         let mut candidates = self.voter_candidates(cx);
         let here = candidates
@@ -150,6 +151,23 @@ impl ActiveTerm<'_> {
             next.len() == present.voters.len() && next.iter().all(|of| present.voters.contains(of));
         if !is_same && !next.is_empty() && !self.term.roll_call.has_majority(&next, cx) {
             if !long {
+                self.term.voters_checked = VotersChecked {
+                    with: Some(choice),
+                    until: Some(cx.now + PROBE_INTERVAL),
+                };
+                return None;
+            }
+            next.clear();
+        }
+        let is_due = long || !next.is_empty() && (!is_same || self.gives_up_the_lead(cx));
+        let wanted = if next.is_empty() {
+            &present.voters
+        } else {
+            &next
+        };
+        if is_due && !self.have_table(wanted, voter) {
+            if !(long && self.have_table(&present.voters, voter)) {
+                self.await_table(wanted.clone(), awaited, cx);
                 self.term.voters_checked = VotersChecked {
                     with: Some(choice),
                     until: Some(cx.now + PROBE_INTERVAL),

@@ -80,9 +80,12 @@ pub(crate) enum Input {
     /// As the coordinator, this member has a free lock that waits for this other one.
     Needed(Name),
     /// As the coordinator, this member has answered a request for the lease of a lock or shard.
-    LeaseRequested { round_trip: std::time::Duration },
+    LeaseRequested {
+        round_trip: std::time::Duration,
+    },
     /// The caller has stored the writes of [`Output::Save`], or failed to.
     Saved(SaveTicket, bool),
+    Table(super::TableInput),
     /// The node has halted: decide nothing more, and fail all questions.
     Halt,
 }
@@ -153,6 +156,7 @@ impl Replica {
                 self.on_view_header(view_header, name.as_str(), addr, cx)
             }
             Input::Roster(signed) => self.consider(signed.0, signed.1, cx),
+            Input::Table(input) => self.handle_table(input, cx),
             Input::Halt => self.halt(cx),
         }
     }

@@ -5,6 +5,7 @@ mod dispatch;
 mod new_history;
 mod queries;
 mod restart_check;
+mod table;
 
 use std::net::SocketAddr;
 use std::ops::Deref;
@@ -18,6 +19,7 @@ use crate::base::Time;
 use crate::history::{Cut, Signed, SignedHash, Transition, View};
 
 pub(crate) use dispatch::Input;
+pub(crate) use table::TableInput;
 
 /// One member's part in the agreement. A role may use those before it, and no later one.
 ///
@@ -96,8 +98,10 @@ impl Replica {
             ..
         } = self;
         if let Some(performed) = voter.perform_consensus_output(learner, cx) {
-            if let Performed::Commit(view, cut) = performed {
-                self.on_committed(view, cut, cx);
+            match performed {
+                Performed::Commit(view, cut) => self.on_committed(view, cut, cx),
+                Performed::Table(change) => self.on_table_committed(change, cx),
+                Performed::Other => {}
             }
             return true;
         }
@@ -139,6 +143,7 @@ impl Replica {
 
     fn apply(&mut self, signed: &Signed, bytes: &Arc<[u8]>, cx: &mut RoleContext<'_>) {
         let is_first = self.roster().is_some_and(|of| of.head.leader.is_none());
+        let version = self.version().number;
         let Some(mut applied) = self.learner.apply(signed, bytes, cx) else {
             return;
         };
@@ -149,6 +154,9 @@ impl Replica {
         self.on_changes(&applied.transitions, leader.is_some(), cx);
         applied.is_handover = leader.is_some() && self.coordinator.has_resigned();
         cx.emit(Output::Applied(Box::new(applied)));
+        if self.version().number > version {
+            cx.emit(Output::Table(Vec::new()));
+        }
     }
 
     /// Tells the coordinator and the client what a new view has changed.
@@ -174,6 +182,13 @@ impl Replica {
 
     /// Continues after a new view. The node calls this once it has emitted the view's events.
     fn follow(&mut self, cx: &mut RoleContext<'_>) {
+        if self
+            .learner
+            .roster()
+            .is_some_and(|of| self.voter.table.follow(of))
+        {
+            cx.emit(Output::Table(Vec::new()));
+        }
         if self.learner.note_admission(cx) {
             self.formation.stop_founding(cx);
             self.voter.save_admission(&self.learner, cx);

@@ -151,6 +151,8 @@ impl Replica {
         let abandoned = abandoned.filter(|name| !survivors.contains(name));
         let abandoned = abandoned.filter(|name| **name != cx.me.name);
         let abandoned = abandoned.cloned().collect();
+        let was_voter = self.votes();
+        self.voter.table.recover(was_voter, &mut roster);
         self.adopt(roster, cx);
         self.coordinator.abandon(abandoned);
         cx.schedule_work();

@@ -9,7 +9,7 @@ use crate::agreement::{
     Consensus, ConsensusSettings, Learner, NodeState, RoleContext, Timer, VoterNumber, Write,
 };
 use crate::base::{Lifecycle, LockTiming, Time, limits};
-use crate::history::{Cut, View, Voter, VoterId, Voters};
+use crate::history::{Cut, LogEntry, TableChange, View, Voter, VoterId, Voters};
 use crate::members::{Instance, Name};
 
 /// This node's part in one configuration of voters.
@@ -20,10 +20,12 @@ pub(crate) struct Voting {
     base: View,
     /// When this node joined the configuration, or `None` if that was before a restart.
     pub(crate) since: Option<Time>,
-    /// The number of this configuration's committed cuts that the replica has taken.
+    /// The number of this configuration's committed entries that the replica has taken.
     pub(crate) taken: u64,
     /// Their total encoded size.
     bytes: usize,
+    /// How many of them are cuts.
+    cuts: u64,
     pub(crate) voters: Vec<Voter>,
     pub(crate) consensus: Consensus,
 }
@@ -36,6 +38,7 @@ impl Voting {
             since: None,
             taken: 0,
             bytes: 0,
+            cuts: 0,
             voters: voters.voters,
             consensus,
         }
@@ -61,7 +64,7 @@ impl Voting {
 
     /// The view that the cuts taken so far lead to.
     pub(crate) fn reached(&self) -> View {
-        View(self.base.0.saturating_add(self.taken))
+        View(self.base.0.saturating_add(self.cuts))
     }
 
     /// Whether the log is so long that a new configuration should replace it.
@@ -74,6 +77,8 @@ impl Voting {
 pub(crate) enum Performed {
     /// The cut that leads to this view is committed. The caller must apply it.
     Commit(View, Cut),
+    /// The same for a change of the agreed table.
+    Table(TableChange),
     Other,
 }
 
@@ -188,9 +193,9 @@ impl LocalVoter {
     }
 
     /// Returns false unless this node leads, and no other proposal is in flight.
-    pub(crate) fn propose(&mut self, cut: Cut, cx: &mut RoleContext<'_>) -> bool {
+    pub(crate) fn propose(&mut self, entry: impl Into<LogEntry>, cx: &mut RoleContext<'_>) -> bool {
         let voting = self.voting.as_mut();
-        voting.is_some_and(|voting| voting.consensus.propose(cut, cx.now).is_ok())
+        voting.is_some_and(|voting| voting.consensus.propose(entry, cx.now).is_ok())
     }
 
     pub(crate) fn on_voting_timeout(&mut self, learner: &Learner, cx: &mut RoleContext<'_>) {
@@ -256,10 +261,16 @@ impl LocalVoter {
             ConsensusOutput::Send(message) => {
                 self.send_message(message, configuration, learner, cx)
             }
-            ConsensusOutput::Committed(cut) => {
+            ConsensusOutput::Committed(entry) => {
                 voting.taken += 1;
-                voting.bytes += postcard::to_allocvec(&cut).map_or(0, |bytes| bytes.len());
-                return Some(Performed::Commit(voting.reached(), cut));
+                voting.bytes += postcard::to_allocvec(&entry).map_or(0, |bytes| bytes.len());
+                return Some(match entry {
+                    LogEntry::Cut(cut) => {
+                        voting.cuts += 1;
+                        Performed::Commit(voting.reached(), cut)
+                    }
+                    LogEntry::Table(change) => Performed::Table(change),
+                });
             }
         }
         Some(Performed::Other)

@@ -6,6 +6,7 @@ mod messages;
 mod records;
 mod storage;
 mod storage_failure;
+mod table;
 
 use self::configuration::Voting;
 use self::handover::Handover;
@@ -21,6 +22,7 @@ pub(crate) use configuration::VoterLog;
 pub(crate) use records::StoredRecord;
 #[cfg(test)]
 pub(crate) use storage::ROSTER;
+pub(crate) use table::{AgreedTable, TableCopy, TableScope};
 
 #[derive(Debug)]
 pub(crate) struct LocalVoter {
@@ -30,6 +32,7 @@ pub(crate) struct LocalVoter {
     /// This node's part in the current voter configuration, if it is a voter.
     voting: Option<Voting>,
     saves: Saves,
+    pub(super) table: AgreedTable,
     outbox: Outbox,
     /// Replay windows for consensus messages: one for datagrams, one for streams.
     replay_windows: [Windows; 2],
@@ -56,6 +59,7 @@ impl LocalVoter {
             key: memory.key.clone(),
             voting: None,
             saves: Saves::new(memory),
+            table: AgreedTable::default(),
             outbox: Outbox::new(),
             replay_windows: Default::default(),
             is_unverified: false,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::configuration::Voting;
 use super::records::{RECORD, StoredRecords};
 use super::storage_failure::Retries;
+use super::table::{AgreedTable, TABLE};
 use super::{LocalVoter, Participation};
 use crate::agreement::learner::{decode_roster, encode_roster};
 use crate::agreement::{
@@ -40,6 +41,8 @@ pub(crate) struct Saves {
     /// The last save that did not wait behind another, and how long such a save takes.
     timed: (SaveTicket, Duration),
     records: StoredRecords,
+    /// The last save with a change of the agreed table.
+    table: SaveTicket,
 }
 
 /// The history, the voters whose signatures count, the wait of a recovery, and the format.
@@ -77,6 +80,7 @@ impl Saves {
             in_flight: BTreeMap::new(),
             timed: (SaveTicket(0), Duration::ZERO),
             records: StoredRecords::default(),
+            table: SaveTicket(0),
         }
     }
 
@@ -104,6 +108,8 @@ impl LocalVoter {
             return Ok(known);
         }
         let corrupt = |what| NewError::Stored { what };
+        self.table = AgreedTable::load(&memory.stored, cx.now)
+            .ok_or(corrupt("the table of pauses, moves and runs is corrupt"))?;
         let stored: BTreeMap<&[u8], &[u8]> = memory
             .stored
             .iter()
@@ -206,6 +212,7 @@ impl LocalVoter {
         let old = old.filter(|key| {
             *key != ADDRESSES
                 && !key.starts_with(RECORD)
+                && !key.starts_with(TABLE)
                 && key.strip_prefix(CONSENSUS) != Some(LEASE)
         });
         let deletions = old.cloned().map(|key| Write { key, value: None });
@@ -273,6 +280,7 @@ impl LocalVoter {
         self.saves.addresses = self.voters_addresses(learner, cx);
         writes.push(self.saves.addresses_write());
         self.saves.records.clear();
+        self.table.mark_all_unsaved();
         self.start_save(writes, cx)
     }
 
@@ -309,10 +317,30 @@ impl LocalVoter {
         }
     }
 
-    fn start_save(&mut self, writes: Vec<Write>, cx: &mut RoleContext<'_>) -> SaveTicket {
+    /// Saves the agreed table now. Its changes otherwise wait for another save.
+    pub(crate) fn save_table(&mut self, learner: &Learner, cx: &mut RoleContext<'_>) {
+        if !self.saves.durable {
+            self.table.forget_unsaved();
+        } else if self.saves.stored.is_some() && self.table.is_unsaved() {
+            self.save(Vec::new(), None, learner, cx);
+        }
+    }
+
+    /// Whether the table's revision lasts as long as this voter does, even without the log.
+    pub(crate) fn has_stored_table(&self) -> bool {
+        let is_pending =
+            self.table.is_unsaved() || self.saves.in_flight.contains_key(&self.saves.table);
+        !(self.saves.failed || self.saves.durable && is_pending)
+    }
+
+    fn start_save(&mut self, mut writes: Vec<Write>, cx: &mut RoleContext<'_>) -> SaveTicket {
         let saves = &mut self.saves;
         saves.last += 1;
         let ticket = SaveTicket(saves.last);
+        if self.table.is_unsaved() {
+            saves.table = ticket;
+        }
+        writes.extend(self.table.take_writes(cx.now));
         for write in &writes {
             if write.value.is_some() {
                 saves.keys.insert(write.key.clone());

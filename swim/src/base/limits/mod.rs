@@ -430,6 +430,9 @@ pub const LOCK_PRIORITY: i16 = 1000;
 /// Maximum number of locks whose failover is paused.
 pub const PAUSED_LOCKS: usize = 256;
 
+/// Maximum number of locks whose last cron run is kept. Moves and revocations each have the same.
+pub const LOCK_ENTRIES: usize = LOCKS;
+
 /// The longest pause of a lock's failover.
 pub const LOCK_PAUSE: Duration = Duration::from_secs(7 * 24 * 3600);
 

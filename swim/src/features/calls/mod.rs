@@ -263,6 +263,7 @@ impl Calls {
             | Change::AppGone(_)
             | Change::Summary { .. }
             | Change::Manifest(_)
+            | Change::Table(_)
             | Change::Quorum
             | Change::Stopping { .. } => {}
         }

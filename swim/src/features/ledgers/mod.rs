@@ -450,6 +450,7 @@ impl Feature for Ledgers {
             | Change::Summary { .. }
             | Change::Manifest(_)
             | Change::AddressTaken { .. }
+            | Change::Table(_)
             | Change::Quorum
             | Change::Leaving { .. } => {}
         }

@@ -5,10 +5,9 @@ use std::collections::VecDeque;
 use serde::{Deserialize, Serialize};
 
 use super::Token;
-use super::message::{ENDINGS, Response, decode, encode};
-use super::table::Table;
+use super::message::{ENDINGS, Response, decode};
+
 use crate::features::leases::Failure;
-use crate::members::Name;
 
 /// How many endings a member remembers.
 const KEPT: usize = 8 * ENDINGS;
@@ -55,29 +54,5 @@ impl Endings {
         self.0.extend(endings);
         self.0.drain(..self.0.len().saturating_sub(KEPT));
         decode(&response).filter(|inner| !matches!(inner, Response::Explained { .. }))
-    }
-}
-
-impl Table {
-    pub(super) fn ending(&self, name: &Name, token: Token) -> Option<&LockEnding> {
-        self.past
-            .get(name)?
-            .iter()
-            .find(|of| of.token == token)?
-            .ending
-            .as_ref()
-    }
-
-    /// Adds the endings of these holders to a response, as many as the limit allows.
-    pub(super) fn explain<'a>(
-        &self,
-        response: &Response,
-        holders: impl Iterator<Item = (&'a Name, Token)>,
-    ) -> Response {
-        let ending = |(name, token)| Some((token, self.ending(name, token)?.clone()));
-        Response::Explained {
-            endings: holders.filter_map(ending).take(ENDINGS).collect(),
-            response: encode(response),
-        }
     }
 }

@@ -1,23 +1,26 @@
 //! Lock messages, which are sent as the bodies of internal calls. The order of variants and fields
 //! is the wire format: append, never reorder. A new request also needs a number in [`NUMBERS`].
 
+use std::time::Duration;
+
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Deferral, LockEnding, LockHolder, LockWaiter, LostCause, PastHolder, Token, WaiterStanding,
+    Deferral, LockEnding, LockEntry, LockHolder, LockWaiter, LostCause, PastHolder, RunDecision,
+    RunOutcome, Token, WaiterStanding,
 };
 use crate::base::bounded::at_most;
-use crate::base::limits;
-pub(super) use crate::features::feature::{decode, encode};
-pub(super) use crate::features::leases::Requester;
-use crate::features::leases::{Failure, one_line};
+use crate::base::{CallOutcome, Field, Fields, limits};
+pub(crate) use crate::features::feature::{decode, encode};
+pub(crate) use crate::features::leases::Requester;
+use crate::features::leases::{Failure, millis, one_line};
 use crate::history::Epoch;
-use crate::members::Name;
+use crate::members::{Instance, Name};
 
 /// A request from a member to the coordinator, or from the coordinator to a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Request {
+pub(crate) enum Request {
     /// Renews all of the sender's locks.
     Renew {
         from: Requester,
@@ -109,7 +112,7 @@ pub(super) enum Request {
     },
     /// Pauses a lock's failover. Zero ends a pause.
     Pause { name: Name, for_ms: u32 },
-    /// To any member: some pauses that the sender knows. The response has all of the receiver's.
+    /// From the coordinator: these pauses have changed. The coordinator itself responds with all.
     Pauses(#[serde(deserialize_with = "at_most::<{ limits::PAUSED_LOCKS }, _, _>")] Vec<Pause>),
     /// Lists the first waiters of a lock.
     Succession { name: Name },
@@ -131,38 +134,82 @@ pub(super) enum Request {
         free: Vec<Name>,
         wait_ms: u32,
     },
+    /// Asks whether the holder may start its cron job, and commits that run.
+    BeginRun {
+        name: Name,
+        token: Token,
+        min_hold: Duration,
+        due: Due,
+    },
+    EndRun {
+        name: Name,
+        token: Token,
+        outcome: RunOutcome,
+    },
+    /// Lists the entries of a lock.
+    Entries { name: Name },
 }
+
+/// When a cron job was due.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Due {
+    /// It starts regardless of earlier runs.
+    Always,
+    /// If it matters, the response is the table's clock. An age could not include the time that the
+    /// request spends in the network.
+    Unknown,
+    /// At this time of the table's clock, or later.
+    At(Duration),
+}
+
+/// The optional field of a request that creates an entry.
+pub(crate) const ORIGIN: Field<Origin> = Field::new(1);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Origin {
+    pub(crate) id: OperationId,
+    pub(crate) user: Option<Reason>,
+}
+
+/// The instance and the ticket of an operation, which stay the same when its request is repeated.
+pub(crate) type OperationId = (Instance, u64);
+
+/// A response, or the outcome of a call that got none.
+pub(crate) type Reply<'a> = Result<Response, &'a CallOutcome>;
 
 /// The number of each variant of [`Request`] on the wire. The gaps belong to the
 /// [forms of release 0.5](super::previous_release), and must never be reused.
-const NUMBERS: [u8; 20] = [
-    1, 2, 3, 4, 5, 6, 7, 10, 13, 14, 16, 18, 19, 21, 22, 23, 24, 25, 26, 27,
+const NUMBERS: [u8; 23] = [
+    1, 2, 3, 4, 5, 6, 7, 10, 13, 14, 16, 18, 19, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30,
 ];
 
 /// Encodes an enum whose variants have these numbers, which are below 128.
-pub(super) fn encode_numbered(message: &impl Serialize, numbers: &[u8]) -> Vec<u8> {
+pub(crate) fn encode_numbered(message: &impl Serialize, numbers: &[u8]) -> Vec<u8> {
     let mut bytes = encode(message);
     bytes[0] = numbers[usize::from(bytes[0])];
     bytes
 }
 
-pub(super) fn decode_numbered<T: DeserializeOwned>(bytes: &[u8], numbers: &[u8]) -> Option<T> {
+pub(crate) fn decode_numbered<T: DeserializeOwned>(
+    bytes: &[u8],
+    numbers: &[u8],
+) -> Option<(T, Fields)> {
     let (number, fields) = bytes.split_first()?;
     let variant = numbers.iter().position(|known| known == number)?;
-    decode(&[&[u8::try_from(variant).ok()?], fields].concat())
+    Fields::after(&[&[u8::try_from(variant).ok()?], fields].concat())
 }
 
 impl Request {
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         encode_numbered(self, &NUMBERS)
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Option<Request> {
+    pub(crate) fn decode(bytes: &[u8]) -> Option<(Request, Fields)> {
         decode_numbered(bytes, &NUMBERS)
     }
 
     /// The sender, if the request is made for one of its local programs.
-    pub(super) fn requester(&self) -> Option<&Requester> {
+    pub(crate) fn requester(&self) -> Option<&Requester> {
         match self {
             Request::Want { from, .. }
             | Request::Resume { from, .. }
@@ -183,6 +230,9 @@ impl Request {
             | Request::Move { .. }
             | Request::Moving { .. }
             | Request::Confirm { .. }
+            | Request::BeginRun { .. }
+            | Request::EndRun { .. }
+            | Request::Entries { .. }
             | Request::Explain { .. } => None,
         }
     }
@@ -190,7 +240,7 @@ impl Request {
 
 /// The value that a holder publishes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub(super) struct Value(pub(super) String);
+pub(crate) struct Value(pub(super) String);
 
 impl<'de> Deserialize<'de> for Value {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Value, D::Error> {
@@ -207,37 +257,37 @@ impl<'de> Deserialize<'de> for Value {
 
 /// One program's request for a lock, which it may already hold.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Want {
-    pub(super) name: Name,
-    pub(super) request: u64,
+pub(crate) struct Want {
+    pub(crate) name: Name,
+    pub(crate) request: u64,
     /// Its position in the queue, once the coordinator has assigned one.
-    pub(super) place: Option<u64>,
+    pub(crate) place: Option<u64>,
     /// Its token, if it holds the lock.
-    pub(super) token: Option<Token>,
-    pub(super) app: Option<Name>,
-    pub(super) value: Value,
+    pub(crate) token: Option<Token>,
+    pub(crate) app: Option<Name>,
+    pub(crate) value: Value,
     /// How long it has held the lock.
-    pub(super) held_ms: u64,
+    pub(crate) held_ms: u64,
     /// How much of its lease is left.
-    pub(super) left_ms: u32,
+    pub(crate) left_ms: u32,
 }
 
 /// What decides the turn of a request, other than its place.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Terms {
-    pub(super) priority: i16,
-    pub(super) ineligible: Option<Reason>,
+pub(crate) struct Terms {
+    pub(crate) priority: i16,
+    pub(crate) ineligible: Option<Reason>,
     /// How long it may need to stop as the holder.
-    pub(super) stop_ms: Option<u32>,
+    pub(crate) stop_ms: Option<u32>,
     /// How long ago the last holder on its member has failed.
-    pub(super) failed_ms: Option<u32>,
+    pub(crate) failed_ms: Option<u32>,
     /// The holder from which a coordinator has begun to move the lock to it.
-    pub(super) successor_of: Option<Token>,
+    pub(crate) successor_of: Option<Token>,
 }
 
 /// One short line for humans.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(super) struct Reason(pub(super) String);
+pub(crate) struct Reason(pub(super) String);
 
 impl<'de> Deserialize<'de> for Reason {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Reason, D::Error> {
@@ -247,42 +297,57 @@ impl<'de> Deserialize<'de> for Reason {
 
 /// One version of the pause of a lock's failover.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Pause {
-    pub(super) name: Name,
-    pub(super) version: Token,
+pub(crate) struct Pause {
+    pub(crate) name: Name,
+    pub(crate) version: Token,
     /// Zero once it has ended.
-    pub(super) left_ms: u32,
-    /// How long it must be remembered, because an earlier version would still be in effect.
-    pub(super) kept_ms: u32,
+    pub(crate) left_ms: u32,
+    /// How long release 0.5 remembers it.
+    pub(crate) kept_ms: u32,
+}
+
+impl Pause {
+    pub(crate) fn new(name: &Name, version: Token, left: Duration) -> Pause {
+        Pause {
+            name: name.clone(),
+            version,
+            left_ms: millis(left),
+            kept_ms: millis(limits::LOCK_PAUSE),
+        }
+    }
+
+    pub(crate) fn left(&self) -> Duration {
+        Duration::from_millis(self.left_ms.into()).min(limits::LOCK_PAUSE)
+    }
 }
 
 /// One waiter in a listing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Queued {
-    pub(super) member: Name,
-    pub(super) app: Option<Name>,
-    pub(super) priority: i16,
-    pub(super) standing: WaiterStanding,
+pub(crate) struct Queued {
+    pub(crate) member: Name,
+    pub(crate) app: Option<Name>,
+    pub(crate) priority: i16,
+    pub(crate) standing: WaiterStanding,
 }
 
 /// A held lock, as it is handed over to the next coordinator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Held {
-    pub(super) name: Name,
-    pub(super) by: Requester,
-    pub(super) request: u64,
-    pub(super) token: Token,
+pub(crate) struct Held {
+    pub(crate) name: Name,
+    pub(crate) by: Requester,
+    pub(crate) request: u64,
+    pub(crate) token: Token,
 }
 
 /// Maximum number of lock requests in one call. Further requests go in later calls.
-pub(super) const WANTS: usize = 100;
+pub(crate) const WANTS: usize = 100;
 
 /// The same with terms, which make a request longer.
-pub(super) const WANTS_ON_TERMS: usize = 70;
+pub(crate) const WANTS_ON_TERMS: usize = 70;
 
 /// The response to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Response {
+pub(crate) enum Response {
     Done,
     Refused(Refusal),
     /// The status of each request, in the same order, and the duration of the lease.
@@ -331,24 +396,33 @@ pub(super) enum Response {
         stop_ms: Option<u32>,
     },
     Page(Page),
+    /// Another encoded response, and the pauses of the locks that it concerns.
+    WithPauses {
+        #[serde(deserialize_with = "at_most::<{ WANTS }, _, _>")]
+        pauses: Vec<Pause>,
+        response: Vec<u8>,
+    },
+    Clock(Duration),
+    Run(RunDecision),
+    Entries(#[serde(deserialize_with = "at_most::<PAST, _, _>")] Vec<LockEntry>),
 }
 
 /// Maximum number of locks in one message.
-pub(super) const ITEMS: usize = 1024;
+pub(crate) const ITEMS: usize = 1024;
 
 /// As much of the answer to a watcher as fits into a call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Page {
+pub(crate) struct Page {
     /// The last change that it reflects.
-    pub(super) at: (Epoch, u64),
-    pub(super) scope: Scope,
-    pub(super) has_more: bool,
+    pub(crate) at: (Epoch, u64),
+    pub(crate) scope: Scope,
+    pub(crate) has_more: bool,
     #[serde(deserialize_with = "at_most::<ITEMS, _, _>")]
-    pub(super) changes: Vec<Change>,
+    pub(crate) changes: Vec<Change>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Scope {
+pub(crate) enum Scope {
     /// The changes after the requested position.
     Changes,
     /// Held locks in the order of their names, from a coordinator that may not know all yet.
@@ -358,11 +432,11 @@ pub(super) enum Scope {
 }
 
 /// Maximum number of endings in one response.
-pub(super) const ENDINGS: usize = 64;
+pub(crate) const ENDINGS: usize = 64;
 
 /// Why a request was refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Refusal {
+pub(crate) enum Refusal {
     /// This member is not currently the coordinator.
     NotLeading,
     /// The token is not the current holder's.
@@ -373,7 +447,7 @@ pub(super) enum Refusal {
     Gone,
     /// From release 0.5: this voter does not support locks.
     TooOld(Name),
-    /// Too many locks are paused.
+    /// The agreed table has no room for this kind of entry.
     Full,
     /// The request is unknown or malformed, or claims to come from another member.
     Invalid,
@@ -381,7 +455,7 @@ pub(super) enum Refusal {
 
 /// The status of one program's request for a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Stand {
+pub(crate) enum Stand {
     Held(Token),
     /// `holder` is `None` if no holder is known.
     Waits {
@@ -397,26 +471,30 @@ pub(super) enum Stand {
 
 /// One lock in a listing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Listed {
-    pub(super) name: Name,
-    pub(super) holder: Option<LockHolder>,
-    pub(super) value: Value,
-    pub(super) waiting: u16,
+pub(crate) struct Listed {
+    pub(crate) name: Name,
+    pub(crate) holder: Option<LockHolder>,
+    pub(crate) value: Value,
+    pub(crate) waiting: u16,
     /// Earlier holders, most recent first. Included only if the lock was requested by name.
     #[serde(deserialize_with = "at_most::<{ PAST }, _, _>")]
-    pub(super) past: Vec<PastHolder>,
+    pub(crate) past: Vec<PastHolder>,
     /// How far back the coordinator's records go.
-    pub(super) known_ms: u64,
+    pub(crate) known_ms: u64,
 }
 
 /// The number of earlier holders that are remembered per lock.
-pub(super) const PAST: usize = 8;
+pub(crate) const PAST: usize = 8;
 
 /// A lock was acquired or released.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Change {
-    pub(super) name: Name,
-    pub(super) token: Token,
-    pub(super) member: Name,
-    pub(super) is_held: bool,
+pub(crate) struct Change {
+    pub(crate) name: Name,
+    pub(crate) token: Token,
+    pub(crate) member: Name,
+    pub(crate) is_held: bool,
 }
+
+/// Waiters repeat their requests at this interval. The coordinator drops a waiter after three
+/// intervals.
+pub(crate) const REMIND: Duration = Duration::from_secs(5);

@@ -1,156 +1,72 @@
 //! Locks and leader election (design: Locks).
 //!
-//! [`Locks`] has two sides. Local programs request locks, and hold them for as long as the
-//! coordinator renews their leases ([`local`]). The coordinator grants them, and keeps its
-//! [`table`] only in RAM. A new coordinator therefore waits until all earlier leases have expired,
-//! except for locks that their holders or the previous coordinator have reported. Tokens still
-//! increase, because each one includes the epoch, which the voters commit.
+//! [`Locks`] only dispatches to parts that have their own state, and that reach each other through
+//! messages. The [`holder`] serves local programs, the [`coordinator`] grants the locks, and the
+//! [`watcher`] follows their changes. [`operations`] has the requests that are made once.
 
-mod change_log;
 mod coordinator;
 mod endings;
-mod handover;
-mod listing;
-mod local;
+mod entry;
+mod holder;
 mod message;
-mod moves;
 mod operations;
 mod order;
-mod pages;
 mod pauses;
-mod planned;
 #[path = "../../previous_release/locks.rs"]
 mod previous_release;
-mod request;
-mod resume;
-mod succession;
-mod table;
-mod terms;
+#[path = "../../previous_release/repeater.rs"]
+mod repeater;
 mod types;
-mod watch;
+mod watcher;
 
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::agreement::Ticket;
-use crate::base::{Binding, Time, Timers};
+use crate::base::{Binding, Time, limits};
 use crate::features::calls::CallOutcome;
 use crate::features::feature::{Feature, FeatureContext};
-use crate::features::leases::{LeaseContext, RELEASE_TIME, RESPONSE_TIMEOUT, RETRY};
-use crate::history::Epoch;
-use crate::members::{Instance, Name};
-use crate::runtime::{Change, Deadline, Sender, Topic, Urgency};
+use crate::features::leases::{Failure, LeaseContext};
+use crate::members::Name;
+use crate::runtime::{Change, Deadline, Sender, Topic};
 use crate::wire::stats::Stats;
+use coordinator::Coordinator;
 use endings::Endings;
-use handover::{Inherited, Part};
-use local::Local;
-use message::{Refusal, Request, Response};
-use moves::Order;
-use operations::Operation;
-use pages::Form;
+use entry::Stored;
+use holder::Holder;
+use message::{ORIGIN, Origin, Pause, Refusal, Request, Response};
+use operations::Operations;
 use pauses::Pauses;
-use planned::PlannedMove;
 use previous_release::ShortRequest;
-use request::Sent;
-use table::Table;
-use terms::Failures;
-use watch::Watching;
+use repeater::Repeater;
+use watcher::Watcher;
 
 pub use crate::base::token::Token;
 pub use endings::LockEnding;
+pub use entry::{LockEntry, LockEntryKind, LockSteering, RunDecision, RunOutcome};
+pub use holder::{InvalidLockSecret, LockOptions, LockSecret};
 pub use order::WaiterStanding;
-pub use pauses::Deferral;
-pub use resume::{InvalidLockSecret, LockSecret};
-pub use terms::LockOptions;
 #[cfg(test)]
 pub(crate) use tests::samples;
 pub use types::{
-    LockAnswer, LockChange, LockError, LockHolder, LockId, LockInfo, LockSuccession, LockTicket,
-    LockUpdate, LockWaiter, LostCause, NewLock, PastHolder,
+    Deferral, LockAnswer, LockChange, LockError, LockHolder, LockId, LockInfo, LockSuccession,
+    LockTicket, LockUpdate, LockWaiter, LostCause, NewLock, PastHolder,
 };
 
-/// The purpose of an outgoing call, which determines how its outcome is handled.
-#[derive(Clone, Debug)]
-enum Purpose {
-    /// A request on behalf of local programs.
-    Local(Sent),
-    /// A list, publish or revoke operation.
-    Operation(LockTicket),
-    /// An offer to the next waiter.
-    Offer {
-        name: Name,
-        token: Token,
-    },
-    /// The question whether the waiter in this position can take over.
-    Confirm(Order, u64),
-    /// The notice of a move to the holder.
-    Notice(Name, Token),
-    RepeatedMove(Token, Epoch),
-    /// A version of a lock's pause, for the member of the holder with this token.
-    PauseNotice {
-        name: Name,
-        token: Token,
-        version: Token,
-    },
-    /// This member's pauses, for the coordinator of this epoch.
-    Pauses(Epoch),
-    /// A notification whose outcome is ignored.
-    Notification,
-    Watch(Epoch),
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum Timer {
-    /// Renew the held locks.
-    Renew,
-    /// Retry the requests and releases that failed.
-    Retry,
-    /// Repeat the requests of the waiters.
-    Remind,
-    /// A held lock was not renewed in time.
-    Lost(LockId),
-    /// A waiter's timeout has passed.
-    Timeout(LockId),
-    /// On the coordinator: a lease or an offer expires.
-    Ends(Name),
-    /// On a new coordinator: the waiters have reported, or all earlier leases have expired.
-    Known,
-    /// Retry the watch request.
-    Watch,
-    /// Retry a list, publish or revoke operation.
-    Ask(LockTicket),
-    /// Repeat a planned move, or end it.
-    Move(Token),
-}
-
-/// The local and the coordinator's side of a member's locks.
 #[derive(Debug, Default)]
 pub(crate) struct Locks {
-    /// The instance that this process had at its first lock request. It stays the same if the
-    /// process continues as a new instance.
-    session: Option<Instance>,
-    local: Local,
-    table: Option<Table>,
-    /// The locks that the previous coordinator handed over.
-    inherited: Option<Inherited>,
-    watching: Watching,
-    pauses: Pauses,
-    failures: Failures,
+    pub(crate) holder: Holder,
+    pub(crate) coordinator: Coordinator,
+    pub(crate) watcher: Watcher,
+    pub(crate) operations: Operations,
+    pub(crate) pauses: Pauses,
+    /// The latest entries that this voter has seen committed, until they are polled.
+    pub(crate) committed: VecDeque<LockEntry>,
     endings: Endings,
-    planned: BTreeMap<Token, PlannedMove>,
-    operations: BTreeMap<LockTicket, Operation>,
-    timers: Timers<Timer>,
-    pending_calls: BTreeMap<Ticket, Purpose>,
-    /// The last number used for an id or a ticket.
-    last: u64,
-    news: VecDeque<LockUpdate>,
-    answers: VecDeque<(LockTicket, Result<LockAnswer, LockError>)>,
-    successions: VecDeque<(LockTicket, Result<LockSuccession, LockError>)>,
-    /// The answers to proposed failovers.
-    deferrals: VecDeque<(LockTicket, Result<Option<Deferral>, LockError>)>,
+    repeater: Repeater,
 }
 
 impl Feature for Locks {
@@ -165,8 +81,8 @@ impl Feature for Locks {
         cx: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>> {
         let cx = &mut LeaseContext::new(cx);
-        if let Some(request) = Request::decode(body) {
-            self.on_message(from, request, cx)
+        if let Some((request, fields)) = Request::decode(body) {
+            self.on_message((from, fields.get(ORIGIN)), request, cx)
         } else if let Some(request) = ShortRequest::decode(body) {
             self.on_short_request(from, request, cx)
         } else {
@@ -180,64 +96,67 @@ impl Feature for Locks {
         outcome: &CallOutcome,
         cx: &mut FeatureContext<'_>,
     ) {
-        let Some(purpose) = self.pending_calls.remove(&ticket) else {
-            return;
-        };
-        let response = match outcome {
-            CallOutcome::Answered { body, .. } => message::decode::<Response>(body),
-            CallOutcome::Told | CallOutcome::NotDone(_) | CallOutcome::Unknown(_) => None,
-        };
-        let response = response.and_then(|response| self.endings.take_from(response));
-        let (response, cx) = (response.ok_or(outcome), &mut LeaseContext::new(cx));
-        match purpose {
-            Purpose::Local(sent) => self.on_response(sent, response, cx),
-            Purpose::Operation(ticket) => self.on_operation_response(ticket, response, cx),
-            Purpose::Offer { name, token } => self.on_offered(&name, token, response, cx),
-            Purpose::Confirm(order, place) => self.on_confirmed((order, place), response, cx),
-            Purpose::Notice(name, token) if response.is_ok() => {
-                self.on_notice_delivered(&name, token, cx)
+        let cx = &mut LeaseContext::new(cx);
+        let response = self.unpack(outcome, cx).ok_or(outcome);
+        if self.holder.awaits(ticket) {
+            self.holder.handle_response(ticket, response, cx);
+        } else if self.watcher.awaits(ticket) {
+            self.watcher.handle_response(ticket, response, cx);
+        } else if let Some(request) = self.operations.request_of(ticket) {
+            match (request, &response) {
+                (
+                    Request::Fail { name, token, .. } | Request::Failing { name, token, .. },
+                    Ok(Response::Done),
+                ) => self.holder.note_failure(name, *token, cx.now),
+                (
+                    Request::Move {
+                        name,
+                        token,
+                        to,
+                        timeout_ms,
+                    },
+                    Ok(Response::Done),
+                ) => self
+                    .repeater
+                    .plan_move((name.clone(), *token), to.clone(), *timeout_ms, cx),
+                _ => {}
             }
-            Purpose::RepeatedMove(token, epoch) if response == Ok(Response::Done) => {
-                self.on_move_repeated(token, epoch)
-            }
-            Purpose::PauseNotice {
-                name,
-                token,
-                version,
-            } if response.is_ok() => self.on_pause_delivered(&name, token, version),
-            Purpose::Notification
-            | Purpose::PauseNotice { .. }
-            | Purpose::Notice(..)
-            | Purpose::RepeatedMove(..) => {}
-            Purpose::Pauses(epoch) => self.on_pauses_sent(epoch, response, cx),
-            Purpose::Watch(of) => self.on_watched(of, response, cx),
+            self.operations.handle_response(ticket, response, cx);
+        } else {
+            self.repeater.handle_response(ticket, &response, cx.now);
+            self.coordinator.handle_response(ticket, response, cx);
         }
     }
 
     fn handle_change(&mut self, change: &Change, cx: &mut FeatureContext<'_>) {
-        self.local.is_stopping |= matches!(change, Change::Stopping { .. });
-        if self.local.is_idle()
-            && self.table.is_none()
-            && self.planned.is_empty()
-            && self.pauses.is_empty()
-            && !self.watching.is_wanted
-        {
-            return;
-        }
         match change {
             Change::Coordinator => {
                 let cx = &mut LeaseContext::new(cx);
-                self.drop_stale_table(cx);
-                self.send_requests(cx);
-                self.repeat_moves(cx);
-                self.poll_changes(cx);
+                self.coordinator.drop_stale_table(cx);
+                self.coordinator.review(cx);
+                self.pauses.follow_history(cx);
+                self.repeater.send_pauses(&self.pauses, cx);
+                self.holder.send_requests(cx);
+                self.repeater.repeat_moves(cx);
+                self.watcher.poll_changes(cx);
             }
-            Change::Resigned(successor) => self.resign(successor, &mut LeaseContext::new(cx)),
+            Change::Table(rows) => {
+                let cx = &mut LeaseContext::new(cx);
+                self.committed
+                    .extend(rows.iter().filter_map(Stored::of).map(|of| of.entry));
+                self.committed
+                    .drain(..self.committed.len().saturating_sub(limits::LOCK_ENTRIES));
+                self.coordinator.review(cx);
+                self.repeater.send_pauses(&self.pauses, cx);
+            }
+            Change::Resigned(successor) => self
+                .coordinator
+                .resign(successor, &mut LeaseContext::new(cx)),
             // Locks are not released yet, because a program may not have read that it lost its
             // lock.
-            Change::Stopping { may_return } | Change::Leaving { may_return } => {
-                self.stop_local(*may_return, &mut LeaseContext::new(cx));
-            }
+            Change::Stopping { may_return } | Change::Leaving { may_return } => self
+                .holder
+                .stop_local(*may_return, &mut LeaseContext::new(cx)),
             Change::MemberUp
             | Change::MemberGone(..)
             | Change::NewInstance
@@ -250,32 +169,38 @@ impl Feature for Locks {
     }
 
     fn next_timer(&self) -> Option<Deadline> {
-        Deadline::of(&self.timers, |_| "locks")
+        let all = [
+            self.holder.next_timer(),
+            self.coordinator.next_timer(),
+            self.watcher.next_timer(),
+            self.operations.next_timer(),
+            self.repeater.next_timer(),
+        ];
+        all.into_iter().flatten().min_by_key(|of| of.at)
     }
 
     fn handle_timeout(&mut self, cx: &mut FeatureContext<'_>) {
-        if let Some(timer) = self.timers.take_due(cx.now) {
-            self.on_timer(timer, &mut LeaseContext::new(cx));
+        if self.next_timer().is_some_and(|of| of.at <= cx.now) {
+            let cx = &mut LeaseContext::new(cx);
+            self.holder.handle_timeout(cx);
+            self.coordinator.handle_timeout(cx);
+            self.watcher.handle_timeout(cx);
+            self.operations.handle_timeout(cx);
+            self.repeater
+                .handle_timeout(&mut self.holder, &self.pauses, cx);
         }
     }
 
-    /// A program may not have closed the request for a lost lock, or the coordinator may not have
-    /// acknowledged a release.
     fn drain_time(&self, _: Time) -> Duration {
-        match self.local.is_ready_to_stop() {
-            true => Duration::ZERO,
-            // The coordinator may be stopping too, and the kept locks need the restart.
-            false if self.local.keeps_any() && self.local.keeps_all() => RELEASE_TIME / 4,
-            false => RELEASE_TIME,
-        }
+        self.holder.drain_time()
     }
 
     fn holds_leases(&self) -> bool {
-        self.local.keeps_any()
+        self.holder.keeps_any()
     }
 
     fn holder(&self, lock: &Name, token: Token, now: Time) -> Option<Binding> {
-        self.local
+        self.holder
             .holds(lock, token, now)
             .then_some(Binding::Member)
     }
@@ -283,43 +208,69 @@ impl Feature for Locks {
 
 impl Locks {
     pub(crate) fn poll_news(&mut self, stats: &mut Stats) -> Option<LockUpdate> {
-        let news = self.news.pop_front()?;
+        let news = self
+            .holder
+            .poll_news()
+            .or_else(|| self.watcher.poll_news())?;
         stats.locks_lost += u64::from(matches!(news, LockUpdate::Lost { .. }));
         stats.locks_refused += u64::from(matches!(news, LockUpdate::Refused { .. }));
         Some(news)
-    }
-
-    pub(crate) fn poll_answer(&mut self) -> Option<(LockTicket, Result<LockAnswer, LockError>)> {
-        self.answers.pop_front()
-    }
-
-    pub(crate) fn poll_succession(
-        &mut self,
-    ) -> Option<(LockTicket, Result<LockSuccession, LockError>)> {
-        self.successions.pop_front()
-    }
-
-    pub(crate) fn poll_deferral(
-        &mut self,
-    ) -> Option<(LockTicket, Result<Option<Deferral>, LockError>)> {
-        self.deferrals.pop_front()
     }
 
     pub(crate) fn ending(&self, token: Token) -> Option<&LockEnding> {
         self.endings.get(token)
     }
 
+    pub(crate) fn is_paused(&self, id: LockId, now: Time) -> bool {
+        self.holder
+            .lock_of(id)
+            .is_some_and(|name| self.pauses.get(name, now).is_some())
+    }
+
+    pub(crate) fn secret(&self, id: LockId, member: &Name) -> Option<LockSecret> {
+        self.holder.secret(id, member, |name, at| {
+            self.repeater.carried(&self.pauses, name, at)
+        })
+    }
+
+    pub(crate) fn resume(
+        &mut self,
+        lock: (NewLock, LockOptions),
+        mut secret: LockSecret,
+        until: Time,
+        cx: &mut LeaseContext<'_>,
+    ) -> Result<LockId, LockError> {
+        let pause = secret.pause.take();
+        let id = self.holder.resume(lock, secret, until, cx)?;
+        if let Some(pause) = pause {
+            self.repeater.restore(&mut self.pauses, (&pause, until), cx);
+        }
+        Ok(id)
+    }
+
+    pub(crate) fn propose_failover(
+        &mut self,
+        held: (Name, Token),
+        failure: (Failure, Duration),
+        cx: &mut LeaseContext<'_>,
+    ) -> LockTicket {
+        let pause = self.repeater.carried(&self.pauses, &held.0, cx.now);
+        self.operations.propose_failover(held, failure, pause, cx)
+    }
+
     /// Handles a request from a member. Returns the response, or `None` if it is deferred.
     fn on_message(
         &mut self,
-        from: &Sender,
+        (from, origin): (&Sender, Option<Origin>),
         request: Request,
         cx: &mut LeaseContext<'_>,
     ) -> Option<Vec<u8>> {
-        let offer = from.offer;
+        if let Request::Pauses(pauses) = &request {
+            self.learn_pauses(pauses, cx);
+        }
         #[allow(
             clippy::wildcard_enum_match_arm,
-            reason = "`on_request` matches all others"
+            reason = "the coordinator matches all others"
         )]
         let response = match request {
             _ if request.requester().is_some_and(|of| of.name != from.member) => {
@@ -329,25 +280,9 @@ impl Locks {
                 name,
                 request,
                 token,
-            } => self.on_offer(&name, request, token, cx),
-            Request::HandOver {
-                epoch,
-                index,
-                count,
-                held,
-                free,
-                wait_ms,
-            } => {
-                self.on_handover(
-                    epoch,
-                    (index, count),
-                    (Part { held, free }, wait_ms),
-                    cx.now,
-                );
-                Response::Done
-            }
+            } => self.holder.on_offer(&name, request, token, cx),
             Request::Published { name, token, value } => {
-                self.note_value(&name, token, &value.0);
+                self.holder.note_value(&name, token, &value.0);
                 Response::Done
             }
             Request::Moving {
@@ -356,8 +291,8 @@ impl Locks {
                 to,
                 left_ms,
             } => {
-                self.note_move(&name, token);
-                self.plan_move((name, token), to, left_ms, cx);
+                self.holder.note_move(&name, token);
+                self.repeater.plan_move((name, token), to, left_ms, cx);
                 Response::Done
             }
             Request::Confirm {
@@ -365,80 +300,33 @@ impl Locks {
                 request,
                 token,
                 timeout_ms,
-            } => self.on_confirm((&name, request), (token, timeout_ms), cx),
-            Request::Pauses(all) => self.on_pauses(all, cx.now),
-            Request::Move {
-                name,
-                token,
-                to,
-                timeout_ms,
-            } => {
-                let (timeout, asked) = (Duration::from_millis(timeout_ms.into()), Some(offer));
-                self.find_successor(
-                    Order {
-                        name,
-                        token,
-                        to,
-                        timeout,
-                        asked,
-                    },
-                    cx,
-                );
-                return None;
-            }
-            Request::Watch { since, after: None } => {
-                return self.on_watch((offer, Form::Paged), since, cx);
-            }
-            Request::Watch { after, .. } => match self.active_table(cx) {
-                Ok(table) => return Some(table.encode_page(table.held_page(after), Form::Paged)),
-                Err(refusal) => Response::Refused(refusal),
-            },
-            request => self.on_request(request, cx),
+            } => self
+                .holder
+                .on_confirm((&name, request), (token, timeout_ms), cx),
+            request => return self.coordinator.handle_request((from, origin), request, cx),
         };
         Some(message::encode(&response))
     }
 
-    fn on_timer(&mut self, timer: Timer, cx: &mut LeaseContext<'_>) {
-        match timer {
-            Timer::Renew => self.renew(cx),
-            Timer::Retry => self.send_requests(cx),
-            Timer::Remind => self.remind(cx),
-            Timer::Lost(id) => self.lose(id, None, cx),
-            Timer::Timeout(id) => self.on_timeout(id, cx),
-            Timer::Ends(name) => self.on_lease_end(&name, cx),
-            Timer::Known => self.on_all_known(cx),
-            Timer::Watch => self.poll_changes(cx),
-            Timer::Move(token) => self.on_move_due(token, cx),
-            Timer::Ask(ticket) => self.send_operation(ticket, cx),
+    /// Decodes a response, and keeps the endings and pauses in it.
+    fn unpack(&mut self, outcome: &CallOutcome, cx: &mut LeaseContext<'_>) -> Option<Response> {
+        let CallOutcome::Answered { body, .. } = outcome else {
+            return None;
+        };
+        let outer = self.endings.take_from(message::decode(body)?)?;
+        if let Response::Pauses(pauses) | Response::WithPauses { pauses, .. } = &outer {
+            self.learn_pauses(pauses, cx);
         }
+        if let Response::WithPauses { response, .. } = &outer {
+            return message::decode(response);
+        }
+        Some(outer)
     }
 
-    fn next(&mut self) -> u64 {
-        self.last += 1;
-        self.last
-    }
-
-    /// For a request that may arrive more than once. It takes the same paths as a renewal.
-    fn call_by_any_path(
-        &mut self,
-        purpose: Purpose,
-        to: &Name,
-        request: &Request,
-        cx: &mut LeaseContext<'_>,
-    ) {
-        let ticket = cx.request_urgently(to, (request.encode(), Urgency::Claim), RESPONSE_TIMEOUT);
-        self.pending_calls.insert(ticket, purpose);
-    }
-
-    fn call(
-        &mut self,
-        purpose: Purpose,
-        to: &Name,
-        request: &Request,
-        timeout: Duration,
-        cx: &mut LeaseContext<'_>,
-    ) {
-        let ticket = cx.request((to, None), request.encode(), timeout);
-        self.pending_calls.insert(ticket, purpose);
+    fn learn_pauses(&mut self, pauses: &[Pause], cx: &mut LeaseContext<'_>) {
+        for name in self.pauses.learn(pauses, cx) {
+            self.holder.repeat_lease(&name);
+        }
+        self.repeater.send_pauses(&self.pauses, cx);
     }
 }

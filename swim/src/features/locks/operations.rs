@@ -1,26 +1,53 @@
-//! Lock operations other than acquiring: listing locks, publishing a holder's value or failure, and
-//! revoking, moving or pausing a lock.
+//! The requests that a member makes once: listing locks, publishing a holder's value or failure,
+//! steering a lock, and beginning or ending a cron run.
 
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use super::message::{Listed, Refusal, Request, Response, Value};
-use super::{
-    LockAnswer, LockError, LockInfo, LockSuccession, LockTicket, Locks, Purpose, RESPONSE_TIMEOUT,
-    RETRY, Timer, Token,
+use super::message::{
+    Due, Listed, ORIGIN, Origin, Pause, Reason, Refusal, Reply, Request, Response, Value,
 };
-use crate::base::{Time, limits};
-use crate::features::calls::CallOutcome;
-use crate::features::leases::{COORDINATOR_TIMEOUT, Failure, LeaseContext, millis};
+use super::{
+    Deferral, LockAnswer, LockEntry, LockError, LockInfo, LockSteering, LockSuccession, LockTicket,
+    RunDecision, RunOutcome, Token,
+};
+use crate::agreement::Ticket;
+use crate::base::{Fields, Time, Timers, limits};
+use crate::features::leases::{
+    COORDINATOR_TIMEOUT, Failure, LeaseContext, RESPONSE_TIMEOUT, RETRY, millis, one_line,
+};
 use crate::members::Name;
+use crate::runtime::{Deadline, Urgency};
+
+/// The most cron runs whose requests are repeated in datagrams at one time.
+const URGENT_RUNS: usize = 16;
 
 #[derive(Debug)]
-pub(super) struct Operation {
+struct Operation {
     request: Request,
+    origin: Option<Origin>,
     since: Time,
+    /// For a cron job: how long before `since` it was due.
+    age: Duration,
     found: Vec<LockInfo>,
 }
 
-impl Locks {
+type Answers<T> = VecDeque<(LockTicket, Result<T, LockError>)>;
+
+#[derive(Debug, Default)]
+pub(crate) struct Operations {
+    operations: BTreeMap<LockTicket, Operation>,
+    last_ticket: u64,
+    retries: Timers<LockTicket>,
+    pending_calls: BTreeMap<Ticket, LockTicket>,
+    pub(crate) answers: Answers<LockAnswer>,
+    pub(crate) successions: Answers<LockSuccession>,
+    pub(crate) deferrals: Answers<Option<Deferral>>,
+    pub(crate) runs: Answers<RunDecision>,
+    pub(crate) entries: Answers<Vec<LockEntry>>,
+}
+
+impl Operations {
     /// Lists all locks, or the one with this name.
     pub(crate) fn list(&mut self, name: Option<Name>, cx: &mut LeaseContext<'_>) -> LockTicket {
         self.ask(Request::List { name, after: None }, cx)
@@ -45,16 +72,6 @@ impl Locks {
         Ok(self.ask(Request::Publish { name, token, value }, cx))
     }
 
-    /// Revokes a lock. If a token is given, it must be the current holder's.
-    pub(crate) fn take(
-        &mut self,
-        name: Name,
-        token: Option<Token>,
-        cx: &mut LeaseContext<'_>,
-    ) -> LockTicket {
-        self.ask(Request::Take { name, token }, cx)
-    }
-
     pub(crate) fn fail(
         &mut self,
         (name, token): (Name, Token),
@@ -75,9 +92,10 @@ impl Locks {
         &mut self,
         (name, token): (Name, Token),
         (failure, lasted): (Failure, Duration),
+        pause: Option<Pause>,
         cx: &mut LeaseContext<'_>,
     ) -> LockTicket {
-        let (for_ms, pause) = (millis(lasted), self.pauses.get(&name, cx.now));
+        let for_ms = millis(lasted);
         self.ask(
             Request::Failing {
                 name,
@@ -90,51 +108,130 @@ impl Locks {
         )
     }
 
-    pub(crate) fn pause(
-        &mut self,
-        name: Name,
-        time: Duration,
-        cx: &mut LeaseContext<'_>,
-    ) -> LockTicket {
-        let for_ms = millis(time.min(limits::LOCK_PAUSE));
-        self.ask(Request::Pause { name, for_ms }, cx)
-    }
-
     pub(crate) fn fetch_pauses(&mut self, cx: &mut LeaseContext<'_>) -> LockTicket {
         self.ask(Request::Pauses(Vec::new()), cx)
     }
 
-    pub(crate) fn move_lock(
+    pub(crate) fn list_entries(&mut self, name: Name, cx: &mut LeaseContext<'_>) -> LockTicket {
+        self.ask(Request::Entries { name }, cx)
+    }
+
+    pub(crate) fn steer(
         &mut self,
-        (name, token): (Name, Token),
-        (to, timeout): (Option<Name>, Duration),
+        name: Name,
+        steering: LockSteering,
+        user: Option<String>,
         cx: &mut LeaseContext<'_>,
     ) -> LockTicket {
-        let timeout_ms = millis(timeout);
-        self.ask(
-            Request::Move {
+        let request = match steering {
+            LockSteering::Pause(time) => Request::Pause {
+                name,
+                for_ms: millis(time.min(limits::LOCK_PAUSE)),
+            },
+            LockSteering::Move { token, to, timeout } => Request::Move {
                 name,
                 token,
                 to,
-                timeout_ms,
+                timeout_ms: millis(timeout),
+            },
+            LockSteering::Revoke(token) => Request::Take { name, token },
+        };
+        self.begin(
+            request,
+            Some(self.next_origin(user, cx)),
+            Duration::ZERO,
+            cx,
+        )
+    }
+
+    pub(crate) fn begin_run(
+        &mut self,
+        (name, token): (Name, Token),
+        (min_hold, age): (Duration, Option<Duration>),
+        user: Option<String>,
+        cx: &mut LeaseContext<'_>,
+    ) -> LockTicket {
+        let due = age.map_or(Due::Always, |_| Due::Unknown);
+        let request = Request::BeginRun {
+            name,
+            token,
+            min_hold,
+            due,
+        };
+        self.begin(
+            request,
+            Some(self.next_origin(user, cx)),
+            age.unwrap_or_default(),
+            cx,
+        )
+    }
+
+    pub(crate) fn end_run(
+        &mut self,
+        (name, token): (Name, Token),
+        outcome: RunOutcome,
+        cx: &mut LeaseContext<'_>,
+    ) -> LockTicket {
+        self.ask(
+            Request::EndRun {
+                name,
+                token,
+                outcome,
             },
             cx,
         )
     }
 
+    fn next_origin(&self, user: Option<String>, cx: &LeaseContext<'_>) -> Origin {
+        Origin {
+            id: (cx.me.instance, self.last_ticket + 1),
+            user: user.map(|user| Reason(one_line(&user))),
+        }
+    }
+
     fn ask(&mut self, request: Request, cx: &mut LeaseContext<'_>) -> LockTicket {
-        let ticket = LockTicket(self.next());
-        let operation = Operation {
-            request,
-            since: cx.now,
-            found: Vec::new(),
-        };
-        self.operations.insert(ticket, operation);
+        self.begin(request, None, Duration::ZERO, cx)
+    }
+
+    fn begin(
+        &mut self,
+        request: Request,
+        origin: Option<Origin>,
+        age: Duration,
+        cx: &mut LeaseContext<'_>,
+    ) -> LockTicket {
+        self.last_ticket += 1;
+        let ticket = LockTicket(self.last_ticket);
+        self.operations.insert(
+            ticket,
+            Operation {
+                request,
+                origin,
+                since: cx.now,
+                age,
+                found: Vec::new(),
+            },
+        );
         self.send_operation(ticket, cx);
         ticket
     }
 
-    pub(super) fn send_operation(&mut self, ticket: LockTicket, cx: &mut LeaseContext<'_>) {
+    pub(super) fn next_timer(&self) -> Option<Deadline> {
+        Deadline::of(&self.retries, |_| "locks")
+    }
+
+    pub(super) fn handle_timeout(&mut self, cx: &mut LeaseContext<'_>) {
+        if let Some(ticket) = self.retries.take_due(cx.now) {
+            self.send_operation(ticket, cx);
+        }
+    }
+
+    /// The request that a call has carried.
+    pub(super) fn request_of(&self, call: Ticket) -> Option<&Request> {
+        Some(&self.operations.get(self.pending_calls.get(&call)?)?.request)
+    }
+
+    fn send_operation(&mut self, ticket: LockTicket, cx: &mut LeaseContext<'_>) {
         let Some(operation) = self.operations.get(&ticket) else {
             return;
         };
@@ -145,19 +242,36 @@ impl Locks {
         {
             request = Request::Explain { name };
         }
-        match &cx.leader.clone() {
-            Some((to, ..)) if matches!(request, Request::Move { .. } | Request::Failing { .. }) => {
-                self.call_by_any_path(Purpose::Operation(ticket), to, &request, cx)
-            }
-            Some((to, ..)) => self.call(
-                Purpose::Operation(ticket),
-                to,
-                &request,
-                RESPONSE_TIMEOUT,
-                cx,
-            ),
-            None => self.retry_operation(ticket, cx),
+        let Some((to, ..)) = cx.leader.clone() else {
+            return self.retry_operation(ticket, cx);
+        };
+        if !cx.has_table() && matches!(request, Request::Entries { .. }) {
+            return self.answer(ticket, Ok(LockAnswer::Done));
         }
+        let is_run = matches!(request, Request::BeginRun { .. } | Request::EndRun { .. });
+        if !cx.has_table() && is_run {
+            return self.answer(ticket, Err(LockError::TooOld(to)));
+        }
+        let origin = operation.origin.as_ref().filter(|_| cx.has_table());
+        let body = [
+            request.encode(),
+            Fields::default().with(ORIGIN, origin).trailer(),
+        ]
+        .concat();
+        // Many runs wait for their commit at once, so only a late one takes the other paths.
+        let is_urgent = matches!(request, Request::Move { .. } | Request::Failing { .. })
+            || is_run
+                && cx.now.since(operation.since) >= RESPONSE_TIMEOUT
+                && self
+                    .operations
+                    .keys()
+                    .take(URGENT_RUNS)
+                    .any(|of| *of == ticket);
+        let call = match is_urgent {
+            true => cx.request_urgently(&to, (body, Urgency::Claim), RESPONSE_TIMEOUT),
+            false => cx.request((&to, None), body, RESPONSE_TIMEOUT),
+        };
+        self.pending_calls.insert(call, ticket);
     }
 
     fn retry_operation(&mut self, ticket: LockTicket, cx: &mut LeaseContext<'_>) {
@@ -165,7 +279,7 @@ impl Locks {
         if operation.is_some_and(|operation| cx.now.since(operation.since) >= COORDINATOR_TIMEOUT) {
             return self.answer(ticket, Err(LockError::NoCoordinator));
         }
-        self.timers.set(Timer::Ask(ticket), cx.now + RETRY);
+        self.retries.set(ticket, cx.now + RETRY);
     }
 
     fn answer(&mut self, ticket: LockTicket, result: Result<LockAnswer, LockError>) {
@@ -178,16 +292,25 @@ impl Locks {
             (Some(Request::Failing { .. }), result) => {
                 self.deferrals.push_back((ticket, result.map(|_| None)));
             }
+            (Some(Request::BeginRun { .. }), result) => self
+                .runs
+                .push_back((ticket, result.map(|_| RunDecision::Undecided))),
+            (Some(Request::Entries { .. }), result) => {
+                self.entries.push_back((ticket, result.map(|_| Vec::new())))
+            }
             (_, result) => self.answers.push_back((ticket, result)),
         }
     }
 
-    pub(super) fn on_operation_response(
+    pub(super) fn handle_response(
         &mut self,
-        ticket: LockTicket,
-        response: Result<Response, &CallOutcome>,
+        call: Ticket,
+        response: Reply<'_>,
         cx: &mut LeaseContext<'_>,
     ) {
+        let Some(ticket) = self.pending_calls.remove(&call) else {
+            return;
+        };
         let Some(operation) = self.operations.get_mut(&ticket) else {
             return;
         };
@@ -197,6 +320,9 @@ impl Locks {
             | Request::Fail { name, .. }
             | Request::Failing { name, .. }
             | Request::Pause { name, .. }
+            | Request::BeginRun { name, .. }
+            | Request::EndRun { name, .. }
+            | Request::Entries { name }
             | Request::Move { name, .. } => Some(name.clone()),
             Request::List { name, .. } => name.clone(),
             Request::Want { .. }
@@ -218,22 +344,27 @@ impl Locks {
             None => Err(LockError::NoCoordinator),
         };
         let result = match response {
-            Ok(Response::Done) => {
-                if let Request::Move {
-                    name,
-                    token,
-                    to,
-                    timeout_ms,
-                } = operation.request.clone()
-                {
-                    self.plan_move((name, token), to, timeout_ms, cx);
-                } else if let Request::Fail { name, token, .. }
-                | Request::Failing { name, token, .. } = &operation.request
-                    && self.local.holds(name, *token, cx.now)
-                {
-                    self.failures.add(name, *token, cx.now);
-                }
-                Ok(LockAnswer::Done)
+            Ok(Response::Done | Response::Pauses(_)) => Ok(LockAnswer::Done),
+            Ok(Response::Clock(clock)) => {
+                let Request::BeginRun {
+                    due: due @ Due::Unknown,
+                    ..
+                } = &mut operation.request
+                else {
+                    return self.retry_operation(ticket, cx);
+                };
+                // The clock was read before now, so any delay makes the job look older.
+                let age = operation.age.saturating_add(cx.now.since(operation.since));
+                *due = Due::At(clock.saturating_sub(age));
+                return self.send_operation(ticket, cx);
+            }
+            Ok(Response::Run(decision)) => {
+                self.operations.remove(&ticket);
+                return self.runs.push_back((ticket, Ok(decision)));
+            }
+            Ok(Response::Entries(entries)) => {
+                self.operations.remove(&ticket);
+                return self.entries.push_back((ticket, Ok(entries)));
             }
             Ok(Response::Succession { waiters, stop_ms }) => {
                 self.operations.remove(&ticket);
@@ -246,10 +377,6 @@ impl Locks {
             Ok(Response::Deferred(why)) => {
                 self.operations.remove(&ticket);
                 return self.deferrals.push_back((ticket, Ok(Some(why))));
-            }
-            Ok(Response::Pauses(all)) => {
-                self.merge_pauses(all, cx.now);
-                Ok(LockAnswer::Done)
             }
             Ok(Response::Refused(Refusal::Full)) => Err(LockError::TooManyLocks),
             Ok(Response::Listed { locks, more }) => {
@@ -274,6 +401,7 @@ impl Locks {
                 | Response::Renewed { .. }
                 | Response::Explained { .. }
                 | Response::Page(_)
+                | Response::WithPauses { .. }
                 | Response::Waiters { .. }
                 | Response::Changed { .. },
             )

@@ -284,3 +284,26 @@ pub enum LockError {
     #[error("this member already has {max} open lock requests: close some first", max = limits::LOCKS_WANTED)]
     Busy,
 }
+
+/// Why a holder whose work is failing should keep its lock; see
+/// [`Node::propose_failover`](crate::Node::propose_failover).
+///
+/// ```
+/// use muster_swim::Deferral;
+///
+/// let is_paused = |deferral| matches!(deferral, Deferral::Paused { .. });
+/// assert!(is_paused(Deferral::Paused { left_ms: 1_000 }));
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Deferral {
+    /// An operator has paused the lock's failover.
+    Paused {
+        /// The milliseconds until the pause expires.
+        left_ms: u32,
+    },
+    /// Every candidate has failed recently.
+    BackingOff {
+        /// The milliseconds for which the failure must still last.
+        left_ms: u32,
+    },
+}

@@ -219,6 +219,7 @@ impl Feature for Shards {
             | Change::NewInstance
             | Change::Summary { .. }
             | Change::Manifest(_)
+            | Change::Table(_)
             | Change::Quorum
             | Change::AddressTaken { .. }
             | Change::AppGone(_) => {}

@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::base::{Time, Token};
 use crate::features::leases::{Failure, LeaseContext};
 use crate::features::locks::{
-    Deferral, LockAnswer, LockEnding, LockError, LockId, LockOptions, LockSecret, LockSuccession,
-    LockTicket, LockUpdate, LockWaiter, Locks, LostCause, NewLock,
+    Deferral, LockAnswer, LockEnding, LockError, LockId, LockOptions, LockSecret, LockSteering,
+    LockSuccession, LockTicket, LockUpdate, LockWaiter, Locks, LostCause, NewLock,
 };
 use crate::members::Name;
 use crate::node::Node;
@@ -58,12 +58,12 @@ impl Node {
         now: Time,
     ) -> Result<LockId, LockError> {
         self.on_leases(now, |locks: &mut Locks, cx| {
-            locks.want((lock, options), nonce, cx)
+            locks.holder.want((lock, options), nonce, cx)
         })
     }
 
     /// The secret of a [resumable](Node::lock_resumably) lock while it is held. It changes when the
-    /// published value does, and with each renewal while the lock is [paused](Node::pause_lock).
+    /// published value does, and may change with any renewal.
     pub fn lock_secret(&self, lock: LockId) -> Option<LockSecret> {
         self.features
             .get::<Locks>()
@@ -101,7 +101,7 @@ impl Node {
     /// Records that the program has read the latest notification about its lock. See the example of
     /// [`Node::lock`].
     pub fn note_lock_read(&mut self, lock: LockId) {
-        self.features.get_mut::<Locks>().note_read(lock);
+        self.features.get_mut::<Locks>().holder.note_read(lock);
     }
 
     /// Records whether a waiting program has stopped reading. No lock is moved to it meanwhile. See
@@ -109,12 +109,13 @@ impl Node {
     pub fn set_waiter_stalled(&mut self, lock: LockId, is_stalled: bool) {
         self.features
             .get_mut::<Locks>()
+            .holder
             .set_stalled(lock, is_stalled);
     }
 
     /// Releases a lock, or withdraws the request for it. See the example of [`Node::lock`].
     pub fn unlock(&mut self, lock: LockId, now: Time) {
-        self.on_leases(now, |locks: &mut Locks, cx| locks.free(lock, cx));
+        self.on_leases(now, |locks: &mut Locks, cx| locks.holder.free(lock, cx));
     }
 
     /// The next notification for programs that request or watch locks. There are none unless locks
@@ -153,7 +154,7 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn list_locks(&mut self, name: Option<Name>, now: Time) -> LockTicket {
-        self.on_leases(now, |locks: &mut Locks, cx| locks.list(name, cx))
+        self.on_leases(now, |locks: &mut Locks, cx| locks.operations.list(name, cx))
     }
 
     /// Lists the first waiters of a lock, in order. Answered by [`Node::poll_waiters`], or by
@@ -168,7 +169,9 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn list_waiters(&mut self, name: Name, now: Time) -> LockTicket {
-        self.on_leases(now, |locks: &mut Locks, cx| locks.list_waiters(name, cx))
+        self.on_leases(now, |locks: &mut Locks, cx| {
+            locks.operations.list_waiters(name, cx)
+        })
     }
 
     /// The next list of waiters. See the example of [`Node::list_waiters`].
@@ -181,7 +184,11 @@ impl Node {
     /// Like [`Node::poll_waiters`], with the time that the holder needs to stop.
     #[must_use]
     pub fn poll_succession(&mut self) -> Option<(LockTicket, Result<LockSuccession, LockError>)> {
-        self.features.get_mut::<Locks>().poll_succession()
+        self.features
+            .get_mut::<Locks>()
+            .operations
+            .successions
+            .pop_front()
     }
 
     /// Sets the value that the holder of a lock publishes. See the example of [`Node::list_locks`].
@@ -193,14 +200,14 @@ impl Node {
         now: Time,
     ) -> Result<LockTicket, LockError> {
         self.on_leases(now, |locks: &mut Locks, cx| {
-            locks.publish(name, token, value, cx)
+            locks.operations.publish(name, token, value, cx)
         })
     }
 
     /// Revokes a lock; with `token`, only from that holder. The next waiter acquires the lock once
     /// the holder has closed its request. See the example of [`Node::list_locks`].
     pub fn take_lock(&mut self, name: Name, token: Option<Token>, now: Time) -> LockTicket {
-        self.on_leases(now, |locks: &mut Locks, cx| locks.take(name, token, cx))
+        self.steer_lock(name, LockSteering::Revoke(token), None, now)
     }
 
     /// Records why the holder with this token is about to give up its lock. For ten minutes, the
@@ -213,7 +220,7 @@ impl Node {
         now: Time,
     ) -> LockTicket {
         self.on_leases(now, |locks: &mut Locks, cx| {
-            locks.fail((name, token), failure, cx)
+            locks.operations.fail((name, token), failure, cx)
         })
     }
 
@@ -235,7 +242,11 @@ impl Node {
     /// The next answer to [`Node::propose_failover`].
     #[must_use]
     pub fn poll_deferral(&mut self) -> Option<(LockTicket, Result<Option<Deferral>, LockError>)> {
-        self.features.get_mut::<Locks>().poll_deferral()
+        self.features
+            .get_mut::<Locks>()
+            .operations
+            .deferrals
+            .pop_front()
     }
 
     /// Defers every [proposed failover](Node::propose_failover) of a lock for this time, whoever
@@ -253,18 +264,23 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn pause_lock(&mut self, name: Name, time: Duration, now: Time) -> LockTicket {
-        self.on_leases(now, |locks: &mut Locks, cx| locks.pause(name, time, cx))
+        self.steer_lock(name, LockSteering::Pause(time), None, now)
     }
 
     /// The [paused](Node::pause_lock) locks that this member knows of, each with the time that is
-    /// left. A voter is notified of all, and any member can [fetch](Node::fetch_pauses) them.
+    /// left. A voter has all, and any member can [fetch](Node::fetch_pauses) them.
     pub fn paused_locks(&self, now: Time) -> Vec<(Name, Duration)> {
-        self.features.get::<Locks>().paused(now)
+        self.features
+            .get::<Locks>()
+            .pauses
+            .active(&self.replica, now)
     }
 
     /// Updates [`Node::paused_locks`] from the coordinator. Answered by [`Node::poll_lock_answer`].
     pub fn fetch_pauses(&mut self, now: Time) -> LockTicket {
-        self.on_leases(now, |locks: &mut Locks, cx| locks.fetch_pauses(cx))
+        self.on_leases(now, |locks: &mut Locks, cx| {
+            locks.operations.fetch_pauses(cx)
+        })
     }
 
     /// Whether the lock of this request is among the [paused](Node::paused_locks) ones.
@@ -274,7 +290,7 @@ impl Node {
 
     /// Whether this request is [ineligible](LockOptions::ineligible).
     pub fn is_lock_ineligible(&self, lock: LockId) -> bool {
-        self.features.get::<Locks>().is_ineligible(lock)
+        self.features.get::<Locks>().holder.is_ineligible(lock)
     }
 
     /// Asks the holder with this token to release its lock, and revokes it after `timeout`. The
@@ -288,14 +304,12 @@ impl Node {
         timeout: Duration,
         now: Time,
     ) -> LockTicket {
-        self.on_leases(now, |locks: &mut Locks, cx| {
-            locks.move_lock((name, token), (to, timeout), cx)
-        })
+        self.steer_lock(name, LockSteering::Move { token, to, timeout }, None, now)
     }
 
     /// Whether the program should release this lock, because it is [moved](Node::move_lock).
     pub fn is_lock_moving(&self, lock: LockId) -> bool {
-        self.features.get::<Locks>().is_moving(lock)
+        self.features.get::<Locks>().holder.is_moving(lock)
     }
 
     /// On the coordinator, the locks that have waiters and no holder, with the number of those
@@ -309,7 +323,7 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn vacant_locks(&self, now: Time) -> Vec<(Name, usize)> {
-        self.features.get::<Locks>().vacant(now)
+        self.features.get::<Locks>().coordinator.vacant(now)
     }
 
     /// The failure or move that ended the holder with this token. It is known for the holders that
@@ -328,17 +342,20 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn lock_cause(&self, name: &Name, token: Token) -> Option<LostCause> {
-        self.features.get::<Locks>().cause(name, token)
+        self.features.get::<Locks>().coordinator.cause(name, token)
     }
 
     /// On the coordinator, whether a lock has a holder or is just changing hands.
     pub fn is_lock_in_use(&self, name: &Name, now: Time) -> bool {
-        self.features.get::<Locks>().is_in_use(name, now)
+        self.features
+            .get::<Locks>()
+            .coordinator
+            .is_in_use(name, now)
     }
 
     /// The held locks as the [watch](Node::watch_locks) knows them, once it has its initial state.
     pub fn watched_locks(&self) -> Option<impl Iterator<Item = crate::LockChange>> {
-        self.features.get::<Locks>().watched()
+        self.features.get::<Locks>().watcher.watched()
     }
 
     /// [Drains](Node::set_draining) this member. Until that is undone, its locks also move to the
@@ -347,13 +364,13 @@ impl Node {
     pub fn drain_locks(&mut self, now: Time) {
         self.set_draining(true, now);
         self.run_feature(|locks: &mut Locks, cx| {
-            locks.set_drained(true, &mut LeaseContext::new(cx))
+            locks.holder.set_drained(true, &mut LeaseContext::new(cx))
         });
     }
 
     /// Whether this member's locks are [drained](Node::drain_locks).
     pub fn is_draining_locks(&self) -> bool {
-        self.features.get::<Locks>().is_drained()
+        self.features.get::<Locks>().holder.is_drained()
     }
 
     /// Always `None`, because all supported releases know failures, moves and drained locks.
@@ -365,7 +382,11 @@ impl Node {
     /// [`Node::list_locks`].
     #[must_use]
     pub fn poll_lock_answer(&mut self) -> Option<(LockTicket, Result<LockAnswer, LockError>)> {
-        self.features.get_mut::<Locks>().poll_answer()
+        self.features
+            .get_mut::<Locks>()
+            .operations
+            .answers
+            .pop_front()
     }
 
     /// Enables or disables notifications about changes of lock holders.
@@ -391,7 +412,9 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn watch_locks(&mut self, is_wanted: bool, now: Time) {
-        self.on_leases(now, |locks: &mut Locks, cx| locks.watch(is_wanted, cx));
+        self.on_leases(now, |locks: &mut Locks, cx| {
+            locks.watcher.watch(is_wanted, cx)
+        });
     }
 
     /// Makes [`Node::watch_locks`] wait this long after each batch of changes, so that a busy lock
@@ -408,6 +431,6 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn pace_lock_watch(&mut self, pause: Duration) {
-        self.features.get_mut::<Locks>().pace_watch(pause);
+        self.features.get_mut::<Locks>().watcher.pace_watch(pause);
     }
 }

@@ -3,6 +3,7 @@
 mod calls;
 mod latency;
 mod ledgers;
+mod lock_entries;
 mod locks;
 mod records;
 mod services;

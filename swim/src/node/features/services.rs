@@ -100,11 +100,13 @@ impl Node {
         self.enter(now);
         step!(self.membership.set_draining(is_draining));
         self.run_feature(|shards: &mut Shards, cx| {
-            shards.set_drained(is_draining, &mut LeaseContext::new(cx));
+            shards
+                .holder
+                .set_drained(is_draining, &mut LeaseContext::new(cx));
         });
         if !is_draining {
             self.run_feature(|of: &mut Locks, cx| {
-                of.set_drained(false, &mut LeaseContext::new(cx))
+                of.holder.set_drained(false, &mut LeaseContext::new(cx))
             });
         }
     }

@@ -210,7 +210,7 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn is_starting_watch(&self) -> bool {
-        self.features.get::<Locks>().is_starting_watch()
+        self.features.get::<Locks>().watcher.is_starting_watch()
             || self.features.get::<Shards>().is_starting_watch()
     }
 

@@ -27,12 +27,12 @@ fn index() -> impl Strategy<Value = usize> {
     prop_oneof![8 => 0..6usize, 1 => any::<usize>()]
 }
 
-fn cuts() -> impl Strategy<Value = Vec<Cut>> {
+fn cuts() -> impl Strategy<Value = Vec<LogEntry>> {
     let cut = prop_oneof![4 => (1..9u64).prop_map(cut), 1 => Just(last_cut(2, 3))];
     prop::collection::vec(cut, 0..4)
 }
 
-fn sync() -> impl Strategy<Value = LogSync<Cut>> {
+fn sync() -> impl Strategy<Value = LogSync<LogEntry>> {
     (cuts(), index()).prop_map(|(suffix, sync_idx)| LogSync {
         decided_snapshot: None,
         suffix,
@@ -45,7 +45,7 @@ fn sequence() -> impl Strategy<Value = SequenceNumber> {
     (0..4u64, 0..4u64).prop_map(|(session, counter)| SequenceNumber { session, counter })
 }
 
-fn of_the_log() -> impl Strategy<Value = PaxosMsg<Cut>> {
+fn of_the_log() -> impl Strategy<Value = PaxosMsg<LogEntry>> {
     let prepare =
         (ballot(), index(), ballot(), index()).prop_map(|(n, decided_idx, round, accepted_idx)| {
             PaxosMsg::Prepare(Prepare {
@@ -194,7 +194,7 @@ proptest! {
             }
             drain(consensus, now);
         }
-        let first = consensus.log.lock().cuts.first().cloned();
+        let first = consensus.log.lock().entries.first().cloned();
         prop_assert_eq!(first, Some(cut(1)), "a decided cut never changes");
     }
 

@@ -25,7 +25,15 @@ fn load(disk: &Disk) -> Result<Log, StoredError> {
 }
 
 /// Everything that the consensus reads from a log.
-fn read(log: &Log) -> (Option<Ballot>, Option<Ballot>, usize, Vec<Cut>, Duration) {
+fn read(
+    log: &Log,
+) -> (
+    Option<Ballot>,
+    Option<Ballot>,
+    usize,
+    Vec<LogEntry>,
+    Duration,
+) {
     (
         log.get_promise().expect("in memory"),
         log.get_accepted_round().expect("in memory"),
@@ -73,7 +81,7 @@ fn take(log: &mut Log, step: &Step, next: &mut u64) {
                 *next += 1;
                 cut(*next)
             })
-            .collect::<Vec<Cut>>()
+            .collect::<Vec<LogEntry>>()
     };
     let decided = log.get_decided_idx().expect("in memory");
     let length = log.get_log_len().expect("in memory");
@@ -133,7 +141,7 @@ proptest! {
         let key = if keys[known].is_empty() { key } else { keys[known].to_vec() };
         if let Ok(log) = load(&Disk::from([(key, value)])) {
             let state = log.lock();
-            prop_assert!(state.decided() <= state.cuts.len());
+            prop_assert!(state.decided() <= state.entries.len());
         }
     }
 }

@@ -1,15 +1,17 @@
-//! The coordinator's handling of lock requests.
+//! Grants, renews and releases locks.
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use super::handover::Inherited;
-use super::message::{Refusal, Request, Requester, Response, Stand, Terms, Value, Want};
-use super::table::{Holder, REPORT_TIME, Sender, Table, Waiter};
-use super::{Locks, LostCause, Purpose, RESPONSE_TIMEOUT, RETRY, Timer, Token};
+use super::table::{Grant, REPORT_TIME, Sender, Waiter};
+use super::{Coordinator, Purpose, Timer};
 use crate::base::limits;
 use crate::features::calls::CallOutcome;
-use crate::features::leases::{LeaseContext, millis};
+use crate::features::leases::{LeaseContext, RESPONSE_TIMEOUT, RETRY, millis};
+use crate::features::locks::message::{
+    Refusal, Request, Requester, Response, Stand, Terms, Value, Want,
+};
+use crate::features::locks::{LostCause, Token};
 use crate::members::Name;
 
 /// A waiter that is offered a lock acquires it by renewing it. If it does not within this time, the
@@ -19,147 +21,13 @@ const OFFER_TIMEOUT: Duration = Duration::from_millis(1500);
 /// A holder that has been silent for less time has not stopped renewing its lock.
 const MISSED: Duration = Duration::from_secs(1);
 
-impl Locks {
-    /// Returns the lock table, if this member may currently answer as the coordinator.
-    pub(super) fn active_table(&mut self, cx: &LeaseContext<'_>) -> Result<&mut Table, Refusal> {
-        let leading = cx.leading.as_ref().ok_or(Refusal::NotLeading)?;
-        let is_current = |table: &mut Table| table.tenure.continues(leading);
-        let mut table = match self.table.take_if(is_current) {
-            Some(table) => table,
-            None => {
-                let table = Table::new(leading);
-                self.timers.set(Timer::Known, table.settled_from);
-                table
-            }
-        };
-        let is_over = table.tenure.is_handed_over;
-        let of_last = |last: &mut Inherited| last.is_of(leading.previous, cx.family);
-        if let Some(last) = self.inherited.take_if(of_last) {
-            let ends = table.tenure.known_from;
-            for name in table.inherit(last, cx.now) {
-                self.timers.set(Timer::Ends(name), ends);
-            }
-            self.timers
-                .set(Timer::Known, table.settled_from.max(cx.now));
-        }
-        let table = self.table.insert(table);
-        if is_over {
-            return Err(Refusal::NotLeading);
-        }
-        Ok(table)
-    }
-
-    /// Drops the lock table if another member has become the coordinator.
-    pub(super) fn drop_stale_table(&mut self, cx: &mut LeaseContext<'_>) {
-        if let Some(table) = self.table.take_if(|table| table.tenure.is_over(cx)) {
-            self.timers.cancel(&Timer::Known);
-            self.dismiss_watchers(table.watchers, cx);
-        }
-    }
-
-    pub(super) fn on_request(&mut self, request: Request, cx: &mut LeaseContext<'_>) -> Response {
-        let only_renews = matches!(request, Request::Renew { .. })
-            && self
-                .table
-                .as_ref()
-                .is_some_and(|of| of.tenure.only_renews(cx));
-        if !only_renews && let Err(refusal) = self.active_table(cx) {
-            return Response::Refused(refusal);
-        }
-        let requester = request.requester();
-        if requester.is_some_and(|requester| Some(requester.family) != cx.family) {
-            return Response::Refused(Refusal::NotLeading);
-        }
-        if let Some(requester) = requester {
-            cx.note_request(requester);
-        }
-        let lease_ms = millis(cx.lease());
-        match request {
-            Request::Want {
-                from,
-                is_drained,
-                wants,
-            } => self.on_wants((&from, is_drained), wants, cx),
-            Request::Resume { from, wants } => {
-                self.share_pauses(&from, wants.iter(), cx);
-                let stand = |want: Want| match want.token {
-                    Some(token) => {
-                        self.on_claim((&from, false), token, (want, Terms::default()), cx)
-                    }
-                    None => Stand::Lost(LostCause::Leaving),
-                };
-                Response::Stand {
-                    lease_ms,
-                    stands: wants.into_iter().map(stand).collect(),
-                }
-            }
-            Request::Renew { tokens, .. } if self.table().awaits_claims(&tokens, cx.now) => {
-                Response::Refused(Refusal::NotLeading)
-            }
-            Request::Renew { from, tokens } => Response::Renewed {
-                lease_ms,
-                lost: self.on_renew(&from, tokens, cx),
-            },
-            Request::Free {
-                from,
-                name,
-                request,
-            } => {
-                self.on_free(&from, &name, request, cx);
-                Response::Done
-            }
-            Request::Publish { name, token, value } => self.on_publish(&name, token, value, cx),
-            Request::Take { name, token } => self.on_take(&name, token),
-            Request::Succession { name } => Response::Succession {
-                waiters: self.table().queue(&name, cx),
-                stop_ms: self
-                    .table()
-                    .holder(&name)
-                    .and_then(|of| of.by.terms.stop_ms),
-            },
-            Request::Pause { name, for_ms } => self.on_pause(name, for_ms, cx),
-            Request::Failing {
-                name,
-                token,
-                failure,
-                for_ms,
-                pause,
-            } => {
-                self.merge_pauses(pause.into_iter().collect(), cx.now);
-                self.on_failing((name, token), (failure, for_ms), cx)
-            }
-            Request::List { name, after } => self.on_list(name.as_ref(), after.as_ref(), cx),
-            Request::Explain { name } => {
-                let listed = self.on_list(Some(&name), None, cx);
-                let table = self.table();
-                let past = table.past.get(&name).into_iter().flatten();
-                table.explain(&listed, past.map(|past| (&name, past.token)))
-            }
-            Request::Fail {
-                name,
-                token,
-                failure,
-            } => self.table().fail(&name, token, failure),
-            Request::Offer { .. }
-            | Request::Pauses(_)
-            | Request::Moving { .. }
-            | Request::Confirm { .. }
-            | Request::Move { .. }
-            | Request::Published { .. }
-            | Request::HandOver { .. }
-            | Request::Watch { .. } => {
-                unreachable!("`handle_request` answers these itself")
-            }
-        }
-    }
-
-    fn on_wants(
+impl Coordinator {
+    pub(super) fn on_wants(
         &mut self,
         sender: Sender<'_>,
         wants: Vec<(Want, Terms)>,
         cx: &mut LeaseContext<'_>,
     ) -> Response {
-        self.share_pauses(sender.0, wants.iter().map(|(want, _)| want), cx);
         let lease_ms = millis(cx.lease());
         let stands = wants.into_iter().map(|want| {
             let name = want.0.name.clone();
@@ -171,23 +39,6 @@ impl Locks {
             lease_ms,
             stands: stands.collect(),
         }
-    }
-
-    /// The member may have restarted, or missed a notification.
-    fn share_pauses<'a>(
-        &mut self,
-        to: &Requester,
-        wants: impl Iterator<Item = &'a Want>,
-        cx: &mut LeaseContext<'_>,
-    ) {
-        let pauses = wants.filter_map(|want| self.pauses.get(&want.name, cx.now));
-        self.notify_of_pauses(&to.name, pauses.collect(), cx);
-    }
-
-    pub(super) fn table(&mut self) -> &mut Table {
-        self.table
-            .as_mut()
-            .expect("an active coordinator has a table")
     }
 
     fn on_want(
@@ -251,7 +102,7 @@ impl Locks {
 
     /// Handles a program's claim that it holds a lock. The claim is accepted if it matches the
     /// table, or if this coordinator is new and an earlier one may have granted the lock.
-    fn on_claim(
+    pub(super) fn on_claim(
         &mut self,
         sender: Sender<'_>,
         token: Token,
@@ -266,7 +117,7 @@ impl Locks {
         let holder = lock.and_then(|lock| lock.holder.as_ref());
         let is_same = holder.is_some_and(|holder| holder.token == token);
         // The token is public, and a claim of the member's previous process may arrive late.
-        let is_holder = |holder: &Holder| {
+        let is_holder = |holder: &Grant| {
             let requester = &holder.by.requester;
             holder.by.request == want.request
                 && requester.name == from.name
@@ -290,14 +141,12 @@ impl Locks {
         let held = Duration::from_millis(want.held_ms).max(known.unwrap_or_default());
         let earlier = table.take_holder(&name).filter(|_| is_same);
         let is_new = earlier.as_ref().is_none_or(|earlier| earlier.is_offered);
-        let undelivered = earlier.as_ref().and_then(|of| of.undelivered);
-        let (release_by, ending) = earlier.map_or((None, None), |of| (of.release_by, of.ending));
-        let holder = Holder {
+        let ending = earlier.and_then(|of| of.ending);
+        let holder = Grant {
             before: held,
-            release_by,
-            undelivered,
+
             ending,
-            ..Holder::new(
+            ..Grant::new(
                 Waiter::new(sender, (want, terms), cx.now),
                 token,
                 ends,
@@ -308,9 +157,13 @@ impl Locks {
         if is_new {
             table.note(&name, token, &from.name, true);
         }
+        let is_taken = table.enforce(&name, cx);
         self.timers.set(Timer::Ends(name), ends);
         self.notify_watchers(cx);
-        Stand::Held(token)
+        match is_taken {
+            true => Stand::Lost(LostCause::Taken),
+            false => Stand::Held(token),
+        }
     }
 
     /// Grants a free lock to the next waiter. If that waiter is the requester, whose queue
@@ -374,10 +227,10 @@ impl Locks {
         let offer = OFFER_TIMEOUT + cx.call_time(&by.requester.name);
         let expires = cx.now + if is_asking { lease } else { offer };
         let (to, request) = (by.requester.name.clone(), by.request);
-        lock.successor = None;
-        let holder = Holder {
+
+        let holder = Grant {
             is_offered: !is_asking,
-            ..Holder::new(by, token, expires, cx.now)
+            ..Grant::new(by, token, expires, cx.now)
         };
         table.set_holder(name, holder);
         self.timers.set(Timer::Ends(name.clone()), expires);
@@ -418,7 +271,7 @@ impl Locks {
     }
 
     /// Renews the locks with these tokens, and returns those that are lost.
-    fn on_renew(
+    pub(super) fn on_renew(
         &mut self,
         from: &Requester,
         tokens: Vec<Token>,
@@ -427,13 +280,19 @@ impl Locks {
         let expires = cx.now + cx.lease();
         let mut lost = Vec::new();
         for token in tokens {
-            let own = self.table().with_token(token);
+            let table = self.table();
+            let is_steered = table.entries.steers_any();
+            if is_steered && let Some((name, _)) = table.with_token(token) {
+                let name = name.clone();
+                table.enforce(&name, cx);
+            }
+            let own = table.with_token(token);
             let Some((name, holder)) = own.filter(|(_, holder)| holder.by.requester == *from)
             else {
                 lost.push((token, LostCause::Unknown));
                 continue;
             };
-            holder.is_taken |= holder.release_by.is_some_and(|at| at <= cx.now);
+
             if holder.is_taken {
                 lost.push((token, LostCause::Taken));
                 continue;
@@ -441,16 +300,14 @@ impl Locks {
             // The lease duration can shrink, but a lease that was already granted must not.
             holder.expires = holder.expires.max(expires);
             holder.by.heard = cx.now;
-            let (name, is_moving) = (name.clone(), holder.release_by.is_some());
+            let name = name.clone();
             if std::mem::replace(&mut holder.is_offered, false) {
                 holder.since = cx.now;
                 self.table().note(&name, token, &from.name, true);
             }
-            if !self.pauses.is_empty() {
+            if is_steered {
                 self.notify_holder_of_pause(&name, cx);
-            }
-            // Repeated with each renewal, because the member may have restarted.
-            if is_moving {
+                // Repeated with each renewal, because the member may have restarted.
                 self.notify_of_move(&name, cx);
             }
         }
@@ -458,7 +315,13 @@ impl Locks {
         lost
     }
 
-    fn on_free(&mut self, from: &Requester, name: &Name, request: u64, cx: &mut LeaseContext<'_>) {
+    pub(super) fn on_free(
+        &mut self,
+        from: &Requester,
+        name: &Name,
+        request: u64,
+        cx: &mut LeaseContext<'_>,
+    ) {
         let table = self.table();
         let Some(lock) = table.locks.get_mut(name) else {
             return;
@@ -474,6 +337,7 @@ impl Locks {
                 false => LostCause::NotRenewed,
             };
             table.end(name, cause, cx.now);
+            table.interrupt_run(name);
             self.timers.cancel(&Timer::Ends(name.clone()));
         }
         self.grant_next(name, None, cx);
@@ -493,7 +357,10 @@ impl Locks {
         if let Some(renewed) = expires.filter(|at| *at > cx.now) {
             return self.timers.set(Timer::Ends(name.clone()), renewed);
         }
-        table.end(name, LostCause::NotRenewed, cx.now);
+        if expires.is_some() {
+            table.end(name, LostCause::NotRenewed, cx.now);
+            table.interrupt_run(name);
+        }
         self.grant_next(name, None, cx);
         self.notify_watchers(cx);
     }
@@ -508,6 +375,7 @@ impl Locks {
             return;
         };
         let known_from = table.tenure.known_from;
+        table.interrupt_runs(cx.now);
         let free = table.locks.iter().filter(|(_, lock)| lock.holder.is_none());
         let names: Vec<Name> = free.map(|(name, _)| name.clone()).collect();
         if cx.now < known_from {
@@ -522,7 +390,7 @@ impl Locks {
         self.notify_watchers(cx);
     }
 
-    fn on_publish(
+    pub(super) fn on_publish(
         &mut self,
         name: &Name,
         token: Token,
@@ -531,7 +399,7 @@ impl Locks {
     ) -> Response {
         let lock = self.table().locks.get_mut(name);
         let holder = lock.and_then(|lock| lock.holder.as_mut());
-        let is_held = |holder: &&mut Holder| {
+        let is_held = |holder: &&mut Grant| {
             holder.token == token
                 && !holder.is_offered
                 && !holder.is_taken
@@ -544,22 +412,7 @@ impl Locks {
         let to = holder.by.requester.name.clone();
         let name = name.clone();
         let published = Request::Published { name, token, value };
-        self.call(Purpose::Notification, &to, &published, RESPONSE_TIMEOUT, cx);
+        cx.request((&to, None), published.encode(), RESPONSE_TIMEOUT);
         Response::Done
-    }
-
-    fn on_take(&mut self, name: &Name, token: Option<Token>) -> Response {
-        let lock = self.table().locks.get_mut(name);
-        match lock.and_then(|lock| lock.holder.as_mut()) {
-            None => Response::Refused(Refusal::Free),
-            Some(holder) if token.is_some_and(|token| token != holder.token) => {
-                Response::Refused(Refusal::Stale)
-            }
-            // The holder finds out at its next renewal.
-            Some(holder) => {
-                holder.is_taken = true;
-                Response::Done
-            }
-        }
     }
 }

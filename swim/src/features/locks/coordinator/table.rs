@@ -10,13 +10,12 @@ use std::time::Duration;
 use hashbrown::HashMap;
 
 use super::change_log::ChangeLog;
-use super::local::REMIND;
-use super::message::{Change, PAST, Terms, Value, Want};
+use super::entries::Entries;
 use super::pages::Form;
-use super::{LockEnding, LostCause, Token};
 use crate::base::Time;
-use crate::features::leases::PendingPolls;
-use crate::features::leases::{Leading, Requester, Tenure};
+use crate::features::leases::{Leading, PendingPolls, Requester, Tenure};
+use crate::features::locks::message::{Change, PAST, REMIND, Terms, Value, Want};
+use crate::features::locks::{LockEnding, LostCause, Token};
 use crate::history::Epoch;
 use crate::members::Name;
 
@@ -46,19 +45,18 @@ pub(super) struct Table {
     /// Whether the previous coordinator has handed over all locks that were held.
     pub(super) is_inherited: bool,
     pub(super) changes: ChangeLog,
+    pub(super) entries: Entries,
     pub(super) watchers: PendingPolls<Form>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Lock {
-    pub(super) holder: Option<Holder>,
+    pub(super) holder: Option<Grant>,
     /// The waiters by queue position, which is their order of arrival.
     pub(super) waiting: BTreeMap<u64, Waiter>,
     /// Whether this coordinator has known a holder of the lock. If so, no earlier lease can be
     /// outstanding.
     pub(super) is_known: bool,
-    /// The queue position of the waiter to which it is being moved.
-    pub(super) successor: Option<u64>,
     /// Until when its waiters are still reporting to this coordinator.
     pub(super) gathers_until: Time,
 }
@@ -77,7 +75,7 @@ impl Lock {
 }
 
 #[derive(Debug)]
-pub(super) struct Holder {
+pub(super) struct Grant {
     pub(super) by: Waiter,
     pub(super) token: Token,
     pub(super) since: Time,
@@ -88,18 +86,14 @@ pub(super) struct Holder {
     /// It has been offered the lock, and has not yet confirmed with a renewal.
     pub(super) is_offered: bool,
     pub(super) is_taken: bool,
-    /// When it is revoked, if it is being moved.
-    pub(super) release_by: Option<Time>,
-    /// The timeout of that move, until its member has acknowledged the notice.
-    pub(super) undelivered: Option<Duration>,
     pub(super) ending: Option<LockEnding>,
     /// The last version of the lock's pause that its member has acknowledged.
     pub(super) known_pause: Option<Token>,
 }
 
-impl Holder {
-    pub(super) fn new(by: Waiter, token: Token, expires: Time, now: Time) -> Holder {
-        Holder {
+impl Grant {
+    pub(super) fn new(by: Waiter, token: Token, expires: Time, now: Time) -> Grant {
+        Grant {
             by,
             token,
             since: now,
@@ -107,8 +101,6 @@ impl Holder {
             expires,
             is_offered: false,
             is_taken: false,
-            release_by: None,
-            undelivered: None,
             ending: None,
             known_pause: None,
         }
@@ -187,6 +179,7 @@ impl Table {
             is_complete: known_from == since,
             is_inherited: false,
             changes: ChangeLog::default(),
+            entries: Entries::default(),
             watchers: PendingPolls::default(),
         }
     }
@@ -215,21 +208,21 @@ impl Table {
     }
 
     /// Replaces the holder of a lock.
-    pub(super) fn set_holder(&mut self, name: &Name, holder: Holder) {
+    pub(super) fn set_holder(&mut self, name: &Name, holder: Grant) {
         self.take_holder(name);
         self.tokens.insert(holder.token, name.clone());
         let lock = self.locks.entry(name.clone()).or_default();
         (lock.holder, lock.is_known) = (Some(holder), true);
     }
 
-    pub(super) fn take_holder(&mut self, name: &Name) -> Option<Holder> {
+    pub(super) fn take_holder(&mut self, name: &Name) -> Option<Grant> {
         let holder = self.locks.get_mut(name)?.holder.take()?;
         self.tokens.remove(&holder.token);
         Some(holder)
     }
 
     /// The lock that is held or offered with this token.
-    pub(super) fn with_token(&mut self, token: Token) -> Option<(&Name, &mut Holder)> {
+    pub(super) fn with_token(&mut self, token: Token) -> Option<(&Name, &mut Grant)> {
         let name = self.tokens.get(&token)?;
         Some((name, self.locks.get_mut(name)?.holder.as_mut()?))
     }

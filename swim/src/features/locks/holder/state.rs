@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{LockId, LockOptions, NewLock, RESPONSE_TIMEOUT, Token};
 use crate::base::Time;
+use crate::features::leases::RESPONSE_TIMEOUT;
+use crate::features::locks::{LockId, LockOptions, NewLock, Token};
 use crate::members::Name;
 
 /// One program's request for a lock, which it may already hold.

@@ -1,21 +1,31 @@
 //! Watching locks. A member whose programs watch locks long-polls the coordinator for changes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::time::Duration;
 
 use super::message::{Change, Page, Request, Response, Scope};
-use super::{LockChange, LockUpdate, Locks, Purpose, RETRY, Timer, Token};
+use super::{LockChange, LockUpdate, Token};
+use crate::agreement::Ticket;
+use crate::base::Time;
 use crate::features::calls::CallOutcome;
-use crate::features::leases::{LeaseContext, LongPoll, POLL_TIMEOUT};
+use crate::features::leases::{LeaseContext, LongPoll, POLL_TIMEOUT, RETRY};
 use crate::history::Epoch;
 use crate::members::Name;
+use crate::runtime::Deadline;
 
-pub(super) type Watching = LongPoll<Holders>;
+#[derive(Debug, Default)]
+pub(crate) struct Watcher {
+    watching: LongPoll<Holders>,
+    /// The polls in flight, each with the epoch of its coordinator.
+    pending_calls: BTreeMap<Ticket, Epoch>,
+    next_poll: Option<Time>,
+    news: VecDeque<LockUpdate>,
+}
 
 /// The watching member's copy of the held locks.
 #[derive(Debug, Default)]
-pub(super) struct Holders {
+struct Holders {
     /// False while the initial state arrives, which is not reported as changes.
     is_current: bool,
     held: BTreeMap<Name, (Token, Name)>,
@@ -25,7 +35,28 @@ pub(super) struct Holders {
     listed_at: u64,
 }
 
-impl Locks {
+impl Watcher {
+    pub(super) fn poll_news(&mut self) -> Option<LockUpdate> {
+        self.news.pop_front()
+    }
+
+    pub(super) fn awaits(&self, ticket: Ticket) -> bool {
+        self.pending_calls.contains_key(&ticket)
+    }
+
+    pub(super) fn next_timer(&self) -> Option<Deadline> {
+        self.next_poll.map(|at| Deadline {
+            at,
+            reason: "locks",
+        })
+    }
+
+    pub(super) fn handle_timeout(&mut self, cx: &mut LeaseContext<'_>) {
+        if self.next_poll.take_if(|at| *at <= cx.now).is_some() {
+            self.poll_changes(cx);
+        }
+    }
+
     /// Whether locks are watched, and their initial state has yet to arrive.
     pub(crate) fn is_starting_watch(&self) -> bool {
         self.watching.is_wanted && !self.watching.known.is_current
@@ -46,9 +77,9 @@ impl Locks {
     pub(crate) fn watch(&mut self, is_wanted: bool, cx: &mut LeaseContext<'_>) {
         if !is_wanted {
             self.watching.reset();
-            let is_poll = |purpose: &Purpose| matches!(purpose, Purpose::Watch(_));
-            self.pending_calls.retain(|_, purpose| !is_poll(purpose));
-            return self.timers.cancel(&Timer::Watch);
+            self.pending_calls.clear();
+            self.next_poll = None;
+            return;
         }
         if !std::mem::replace(&mut self.watching.is_wanted, true) {
             self.poll_changes(cx);
@@ -69,21 +100,27 @@ impl Locks {
                 since,
                 after: after.clone(),
             };
-            self.call(Purpose::Watch(epoch), &to, &watch, POLL_TIMEOUT, cx);
+            let ticket = cx.request((&to, None), watch.encode(), POLL_TIMEOUT);
+            self.pending_calls.insert(ticket, epoch);
         }
     }
 
-    pub(super) fn on_watched(
+    pub(super) fn handle_response(
         &mut self,
-        of: Epoch,
+        ticket: Ticket,
         response: Result<Response, &CallOutcome>,
         cx: &mut LeaseContext<'_>,
     ) {
-        if !self.watching.end(of) {
+        if !self
+            .pending_calls
+            .remove(&ticket)
+            .is_some_and(|of| self.watching.end(of))
+        {
             return;
         }
         let Ok(Response::Page(page)) = response else {
-            return self.timers.set(Timer::Watch, cx.now + RETRY);
+            self.next_poll = Some(cx.now + RETRY);
+            return;
         };
         let has_more = page.has_more;
         match page.scope {
@@ -92,7 +129,7 @@ impl Locks {
         }
         self.watching.known.is_current |= !has_more;
         match (!has_more).then(|| self.watching.pause()).flatten() {
-            Some(pause) => self.timers.set(Timer::Watch, cx.now + pause),
+            Some(pause) => self.next_poll = Some(cx.now + pause),
             None => self.poll_changes(cx),
         }
     }

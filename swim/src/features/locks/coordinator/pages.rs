@@ -4,12 +4,14 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use super::Locks;
-use super::message::{Change, ENDINGS, ITEMS, Page, Refusal, Response, Scope, encode};
+use super::Coordinator;
 use super::table::Table;
 use crate::base::limits;
 use crate::features::calls::OfferId;
 use crate::features::leases::{LeaseContext, PendingPolls, Room};
+use crate::features::locks::message::{
+    Change, ENDINGS, ITEMS, Page, Refusal, Response, Scope, encode,
+};
 use crate::history::Epoch;
 use crate::members::Name;
 
@@ -18,16 +20,16 @@ const HEAD_BYTES: usize = 64 + ENDINGS * (limits::FAILURE_BYTES + 16);
 
 /// The responses that a watcher understands.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Form {
-    /// For [release 0.5](super::previous_release): only the first page of the held locks.
+pub(crate) enum Form {
+    /// For release 0.5: only the first page of the held locks.
     Unpaged,
     #[default]
     Paged,
 }
 
-impl Locks {
+impl Coordinator {
     /// Registers a member's long poll for the changes after `since`.
-    pub(super) fn on_watch(
+    pub(crate) fn on_watch(
         &mut self,
         poll: (OfferId, Form),
         since: Option<(Epoch, u64)>,

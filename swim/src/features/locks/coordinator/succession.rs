@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
-use super::message::{Queued, Refusal, Response};
 use super::moves::Order;
-use super::order::{self, Candidate, FAILURE_REMEMBERED};
-use super::table::{Holder, Lock, Past, Table, Waiter};
-use super::{LockEnding, LockWaiter, Token};
+use super::table::{Grant, Lock, Past, Table, Waiter};
 use crate::base::{Time, limits};
 use crate::features::leases::{Failure, LeaseContext};
+use crate::features::locks::entry::Kind;
+use crate::features::locks::message::{Queued, Refusal, Response};
+use crate::features::locks::order::{self, Candidate, FAILURE_REMEMBERED};
+use crate::features::locks::{LockEnding, LockWaiter, Token};
 use crate::members::Name;
 
 impl Past {
@@ -33,7 +34,15 @@ impl Table {
         let is_open = move |moved: Token| {
             self.tenure.is_earlier(moved) && latest.is_none_or(|latest| latest == moved)
         };
-        let successor = lock.and_then(|lock| lock.successor);
+        // The holder and the coordinator may both have failed at the end of the move.
+        let moved = self
+            .entries
+            .get(Kind::Move, name)
+            .filter(|of| match latest {
+                Some(latest) => latest == of.entry.token,
+                None => cx.table_clock().saturating_sub(of.until) < cx.timing().longest() * 2,
+            });
+        let successor = moved.and_then(|of| Some((of.open_move?.place, of.target()?)));
         let waiting = lock.into_iter().flat_map(|lock| &lock.waiting);
         waiting.map(move |(place, waiter)| {
             let (member, terms) = (&waiter.requester.name, &waiter.terms);
@@ -46,7 +55,13 @@ impl Table {
                 is_drained: waiter.is_drained,
                 is_unavailable: !cx.can_serve(member),
                 is_chosen: match successor {
-                    Some(chosen) => chosen == *place,
+                    Some((chosen, _))
+                        if lock.is_some_and(|of| of.waiting.contains_key(&chosen)) =>
+                    {
+                        chosen == *place
+                    }
+                    // Its agent has restarted.
+                    Some((_, to)) => to == member,
                     None => terms.successor_of.is_some_and(is_open),
                 },
                 failed_ago: match last {
@@ -135,7 +150,7 @@ impl Table {
         }
     }
 
-    pub(super) fn holder(&mut self, name: &Name) -> Option<&mut Holder> {
+    pub(super) fn holder(&mut self, name: &Name) -> Option<&mut Grant> {
         let holder = self.locks.get_mut(name)?.holder.as_mut();
         holder.filter(|holder| !holder.is_offered)
     }

@@ -4,11 +4,12 @@ use std::collections::VecDeque;
 use std::ops::Bound;
 use std::time::Duration;
 
-use super::message::{Listed, Response, Value};
-use super::table::{Holder, Lock, Past, Table, Waiter};
-use super::{LockHolder, Locks, PastHolder};
+use super::Coordinator;
+use super::table::{Grant, Lock, Past, Table, Waiter};
 use crate::base::Time;
 use crate::features::leases::LeaseContext;
+use crate::features::locks::message::{ENDINGS, Listed, Response, Value, encode};
+use crate::features::locks::{LockEnding, LockHolder, LostCause, PastHolder, Token};
 use crate::members::Name;
 
 /// Maximum number of locks in one response.
@@ -17,8 +18,8 @@ const PAGE_SIZE: usize = 64;
 /// A lock whose last holder ended less than this long ago is just changing hands.
 const CHANGING_HANDS: Duration = Duration::from_secs(1);
 
-impl Locks {
-    pub(crate) fn cause(&self, name: &Name, token: super::Token) -> Option<super::LostCause> {
+impl Coordinator {
+    pub(crate) fn cause(&self, name: &Name, token: Token) -> Option<LostCause> {
         let table = self.table.as_ref()?;
         let past = table
             .past
@@ -28,7 +29,7 @@ impl Locks {
             .find(|of| of.token == token);
         let was_released = table.is_inherited && table.tenure.is_earlier(token);
         past.map(|of| of.cause)
-            .or(was_released.then_some(super::LostCause::Freed))
+            .or(was_released.then_some(LostCause::Freed))
     }
 
     /// Whether a lock has a holder, or has had one a moment ago.
@@ -114,7 +115,7 @@ impl Table {
         let holder = lock.and_then(|lock| lock.holder.as_ref());
         let holder = holder.filter(|holder| !holder.is_offered);
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        let told = |holder: &Holder| LockHolder {
+        let told = |holder: &Grant| LockHolder {
             member: holder.by.requester.name.clone(),
             instance: holder.by.requester.session,
             app: holder.by.app.clone(),
@@ -137,6 +138,30 @@ impl Table {
             waiting: u16::try_from(waiting).unwrap_or(u16::MAX),
             past: former.into_iter().flatten().map(past).collect(),
             known_ms: ms(self.tenure.age(cx.now)),
+        }
+    }
+}
+
+impl Table {
+    pub(super) fn ending(&self, name: &Name, token: Token) -> Option<&LockEnding> {
+        self.past
+            .get(name)?
+            .iter()
+            .find(|of| of.token == token)?
+            .ending
+            .as_ref()
+    }
+
+    /// Adds the endings of these holders to a response, as many as the limit allows.
+    pub(super) fn explain<'a>(
+        &self,
+        response: &Response,
+        holders: impl Iterator<Item = (&'a Name, Token)>,
+    ) -> Response {
+        let ending = |(name, token)| Some((token, self.ending(name, token)?.clone()));
+        Response::Explained {
+            endings: holders.filter_map(ending).take(ENDINGS).collect(),
+            response: encode(response),
         }
     }
 }

@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::message::Change;
 use crate::base::limits;
+use crate::features::locks::message::Change;
 use crate::members::Name;
 
 const RECENT: u64 = 256;

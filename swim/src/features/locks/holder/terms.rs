@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::message::{Reason, Refusal, Response, Terms};
-use super::order::FAILURE_REMEMBERED;
-use super::request::LocalRequest;
-use super::{Locks, Token};
+use super::Holder;
+use super::state::LocalRequest;
 use crate::base::{Time, limits};
 use crate::features::leases::{LeaseContext, millis, one_line};
+use crate::features::locks::Token;
+use crate::features::locks::message::{Reason, Refusal, Response, Terms};
+use crate::features::locks::order::FAILURE_REMEMBERED;
 use crate::members::Name;
 
 /// How a program wants its lock to pass on; see [`Node::lock_with`](crate::Node::lock_with).
@@ -63,7 +64,7 @@ impl Failures {
     }
 }
 
-impl Locks {
+impl Holder {
     pub(super) fn terms_of(&self, wanted: &LocalRequest, now: Time) -> Terms {
         let options = &wanted.options;
         let chosen = wanted.successor_of.filter(|(_, until)| now < *until);
@@ -81,18 +82,18 @@ impl Locks {
     }
 
     /// The coordinator is about to move the lock from the holder with `token` to this waiter.
-    pub(super) fn on_confirm(
+    pub(crate) fn on_confirm(
         &mut self,
         (name, request): (&Name, u64),
         (token, timeout_ms): (Token, u32),
         cx: &LeaseContext<'_>,
     ) -> Response {
-        let Some(wanted) = self.local.successor(name, request) else {
+        let Some(wanted) = self.successor(name, request) else {
             return Response::Refused(Refusal::Gone);
         };
-        // The holder and the coordinator may both fail at the end of the move.
+        // Without the table, nothing else survives if the holder and the coordinator both fail.
         let time = Duration::from_millis(timeout_ms.into()) + cx.timing().longest() * 2;
-        wanted.successor_of = Some((token, cx.now + time));
+        wanted.successor_of = (!cx.has_table()).then_some((token, cx.now + time));
         Response::Done
     }
 }

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use super::Locks;
-use super::message::{Held, ITEMS, Request, Terms, Value};
-use super::table::{Holder, Lock, Table, Waiter};
+use super::Coordinator;
+use super::table::{Grant, Lock, Table, Waiter};
 use crate::base::{Time, limits};
 use crate::features::leases::{DRIFT_DIVISOR, LeaseContext, Room, millis};
+use crate::features::locks::message::{Held, ITEMS, Request, Terms, Value};
 use crate::history::Epoch;
 use crate::members::Name;
 
@@ -38,9 +38,9 @@ impl Inherited {
     }
 }
 
-impl Locks {
+impl Coordinator {
     /// Sends the held locks to the next coordinator, and answers no more lock requests.
-    pub(super) fn resign(&mut self, successor: &Name, cx: &mut LeaseContext<'_>) {
+    pub(crate) fn resign(&mut self, successor: &Name, cx: &mut LeaseContext<'_>) {
         let Some(table) = &mut self.table else {
             return;
         };
@@ -122,7 +122,7 @@ impl Table {
             };
             self.set_holder(
                 &held.name,
-                Holder::new(by, held.token, self.tenure.known_from, now),
+                Grant::new(by, held.token, self.tenure.known_from, now),
             );
             names.push(held.name);
         }

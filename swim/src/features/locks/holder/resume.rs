@@ -10,11 +10,14 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::message::{Pause, Value};
-use super::request::{Hold, LocalRequest, Stage};
-use super::{LockError, LockId, LockOptions, LockUpdate, Locks, LostCause, NewLock, Timer, Token};
+use super::state::{Hold, LocalRequest, Stage};
+use super::{Holder, Timer};
 use crate::base::Time;
 use crate::features::leases::{LeaseContext, format_secret, parse_secret};
+use crate::features::locks::message::{Pause, Value};
+use crate::features::locks::{
+    LockError, LockId, LockOptions, LockUpdate, LostCause, NewLock, Token,
+};
 use crate::members::Name;
 
 /// Set in the request number of a resumable lock. Other request numbers are easy to guess.
@@ -37,10 +40,9 @@ pub struct LockSecret {
     lock: Name,
     /// The published value may have changed, and the coordinator may be the one that restarts.
     value: Value,
-    /// The same goes for a pause. Its times count from the end of the lease. It is encoded only if
-    /// there is one, so that the secret of any other lock stays valid for earlier releases.
+    /// Only in a cluster with release 0.5. Its times count from the end of the lease.
     #[serde(skip)]
-    pause: Option<Pause>,
+    pub(crate) pause: Option<Pause>,
     #[serde(skip)]
     age: Duration,
 }
@@ -89,33 +91,33 @@ impl FromStr for LockSecret {
     }
 }
 
-impl Locks {
+impl Holder {
     /// The secret of a resumable lock that is held.
-    pub(crate) fn secret(&self, id: LockId, member: &Name) -> Option<LockSecret> {
-        let wanted = self
-            .local
-            .wanted
-            .get(&id)
-            .filter(|wanted| wanted.is_kept())?;
+    pub(crate) fn secret(
+        &self,
+        id: LockId,
+        member: &Name,
+        pause: impl FnOnce(&Name, Time) -> Option<Pause>,
+    ) -> Option<LockSecret> {
+        let wanted = self.wanted.get(&id).filter(|wanted| wanted.is_kept())?;
         let Stage::Held(hold) = &wanted.stage else {
             return None;
         };
         Some(LockSecret {
             request: wanted.request,
             token: hold.token,
-            family: self.local.family?,
+            family: self.family?,
             member: member.clone(),
             lock: wanted.name.clone(),
             value: Value(wanted.value.clone()),
-            pause: (self.pauses.get(&wanted.name, hold.until)).filter(|of| of.left_ms > 0),
+            pause: pause(&wanted.name, hold.until),
             age: Duration::ZERO,
         })
     }
 
-    /// Repeats the lease to a holder whose secret has changed, because this member may be killed
-    /// before the next renewal.
-    pub(super) fn refresh_secrets(&mut self, name: &Name) {
-        for (id, wanted) in &self.local.wanted {
+    /// Repeats the lease to the holder, so that it learns of a pause before the next renewal.
+    pub(crate) fn repeat_lease(&mut self, name: &Name) {
+        for (id, wanted) in &self.wanted {
             if let Stage::Held(hold) = &wanted.stage
                 && wanted.is_resumable
                 && wanted.name == *name
@@ -145,14 +147,11 @@ impl Locks {
             && secret.member == cx.me.name
             && secret.lock == new.name
             && cx.now < until
-            && !self.local.wanted.values().any(is_in_use);
+            && !self.wanted.values().any(is_in_use);
         if !is_valid {
             return Err(LockError::Stale(new.name));
         }
         let until = cx.resumed_until(until);
-        if let Some(pause) = secret.pause {
-            self.pauses.restore(pause, until);
-        }
         let hold = Hold {
             token: secret.token,
             since: cx.now,
@@ -167,8 +166,8 @@ impl Locks {
             stage: Stage::Held(hold),
             ..LocalRequest::new((new, options), secret.request, true)
         };
-        let id = LockId(self.next());
-        self.local.wanted.insert(id, wanted);
+        let id = self.next_id();
+        self.wanted.insert(id, wanted);
         self.timers.set(Timer::Lost(id), until);
         self.send_requests(cx);
         Ok(id)
@@ -177,7 +176,7 @@ impl Locks {
     /// A lock of another cluster cannot be resumed: a lock of the same name may be held here.
     pub(super) fn refuse_foreign(&mut self, cx: &mut LeaseContext<'_>) {
         let is_foreign = |family: u64| cx.family.is_some_and(|ours| ours != family);
-        let wanted = self.local.wanted.iter();
+        let wanted = self.wanted.iter();
         let foreign = wanted.filter(|(_, wanted)| wanted.resumes_in().is_some_and(is_foreign));
         for id in foreign.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.lose(id, Some(LostCause::Unknown), cx);

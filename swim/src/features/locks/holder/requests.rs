@@ -1,87 +1,34 @@
 //! The lock requests of local programs: waiting, holding and renewing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::message::{Refusal, Request, Response, Stand, Value, WANTS, WANTS_ON_TERMS, Want};
-use super::request::{Form, Freed, Hold, LocalRequest, Reported, Sent, Stage, WAITS};
 use super::resume::RESUMABLE;
-use super::{
-    LockError, LockId, LockOptions, LockUpdate, Locks, LostCause, NewLock, Purpose,
-    RESPONSE_TIMEOUT, RETRY, Timer, Token,
-};
-use crate::base::{Time, limits};
+use super::state::{Form, Freed, Hold, LocalRequest, Reported, Sent, Stage, WAITS};
+use super::{Holder, Timer};
+use crate::base::limits;
 use crate::features::calls::CallOutcome;
-use crate::features::leases::{Lease, LeaseContext, RENEW_AGAIN, millis};
-use crate::history::Epoch;
-use crate::members::{Instance, Name};
-use crate::runtime::{ToMembership, Urgency};
+use crate::features::leases::{Lease, LeaseContext, RENEW_AGAIN, RESPONSE_TIMEOUT, RETRY, millis};
+use crate::features::locks::message::{
+    REMIND, Refusal, Request, Response, Stand, Value, WANTS, WANTS_ON_TERMS, Want,
+};
+use crate::features::locks::{
+    LockError, LockId, LockOptions, LockUpdate, LostCause, NewLock, Token,
+};
 
-/// Waiters repeat their requests at this interval. The coordinator drops a waiter after three
-/// intervals.
-pub(super) const REMIND: Duration = Duration::from_secs(5);
+use crate::members::Name;
+use crate::runtime::{ToMembership, Urgency};
 
 /// The most locks in one renewal, so that it can be repeated in datagrams.
 const RENEWED: usize = 2048;
 
-#[derive(Debug, Default)]
-pub(super) struct Local {
-    pub(super) wanted: BTreeMap<LockId, LocalRequest>,
-    /// The coordinator to which the requests were last sent.
-    told: Option<(Name, Instance, Epoch)>,
-    pub(super) family: Option<u64>,
-    /// Released requests that the coordinator has not yet acknowledged.
-    freed: BTreeMap<LockId, Freed>,
-    /// The number of `Want` and `Resume` requests in flight.
-    asking: usize,
-    /// Whether this member's locks should move away, and its waiters be passed over.
-    is_drained: bool,
-    /// Whether this member is about to leave. A new request would delay that.
-    pub(super) is_stopping: bool,
-}
-
-impl Local {
-    pub(super) fn is_idle(&self) -> bool {
-        self.wanted.is_empty() && self.freed.is_empty()
-    }
-
-    /// Whether a local program holds the lock with this token.
-    pub(super) fn holds(&self, name: &Name, token: Token, now: Time) -> bool {
-        let mut requests = self.wanted.values().filter(|wanted| wanted.name == *name);
-        requests.any(|wanted| match &wanted.stage {
-            Stage::Held(hold) => hold.token == token && now < hold.until,
-            Stage::Waits { .. } | Stage::Offered(_) | Stage::Lost => false,
-        })
-    }
-
-    /// This request, if a lock may be moved to it.
-    pub(super) fn successor(&mut self, name: &Name, request: u64) -> Option<&mut LocalRequest> {
-        let mut all = self.wanted.values_mut();
-        let found = all.find(|of| of.request == request && of.name == *name);
-        found.filter(|of| !(self.is_drained || of.is_stalled || of.is_late))
-    }
-
-    pub(super) fn keeps_any(&self) -> bool {
-        self.wanted.values().any(LocalRequest::is_kept)
-    }
-
-    /// Whether the only remaining locks are those that stay held while this member restarts.
-    pub(super) fn is_ready_to_stop(&self) -> bool {
-        self.keeps_all() && self.freed.is_empty()
-    }
-
-    pub(super) fn keeps_all(&self) -> bool {
-        self.wanted.values().all(LocalRequest::is_kept)
-    }
-}
-
-impl Locks {
+impl Holder {
     /// Whether one more lock may be requested here.
     pub(super) fn check_room(&self, cx: &LeaseContext<'_>) -> Result<(), LockError> {
-        if !cx.local.lifecycle.stays() || self.local.is_stopping {
+        if !cx.local.lifecycle.stays() || self.is_stopping {
             return Err(LockError::Stopped);
         }
-        if self.local.wanted.len() >= limits::LOCKS_WANTED {
+        if self.wanted.len() >= limits::LOCKS_WANTED {
             return Err(LockError::Busy);
         }
         Ok(())
@@ -99,7 +46,7 @@ impl Locks {
             return Err(LockError::TooLong(new.value.len()));
         }
         self.check_room(cx)?;
-        let (id, timeout) = (LockId(self.next()), new.timeout);
+        let (id, timeout) = (self.next_id(), new.timeout);
         let request = nonce.map_or(id.0, |nonce| nonce | RESUMABLE);
         let wanted = LocalRequest::new((new, options), request, nonce.is_some());
         if let Some(timeout) = timeout {
@@ -110,7 +57,7 @@ impl Locks {
             };
             self.timers.set(Timer::Timeout(id), cx.now + allowance);
         }
-        self.local.wanted.insert(id, wanted);
+        self.wanted.insert(id, wanted);
         if cx.leader.is_some() {
             self.send_requests(cx);
         } else {
@@ -122,14 +69,14 @@ impl Locks {
 
     /// Records that the program has read its latest notification, which allows the next renewal.
     pub(crate) fn note_read(&mut self, id: LockId) {
-        let wanted = self.local.wanted.get_mut(&id);
+        let wanted = self.wanted.get_mut(&id);
         if let Some(Stage::Held(hold)) = wanted.map(|wanted| &mut wanted.stage) {
             hold.is_read = true;
         }
     }
 
     pub(crate) fn set_stalled(&mut self, id: LockId, is_stalled: bool) {
-        if let Some(wanted) = self.local.wanted.get_mut(&id) {
+        if let Some(wanted) = self.wanted.get_mut(&id) {
             wanted.is_stalled = is_stalled;
         }
     }
@@ -141,7 +88,7 @@ impl Locks {
         };
         if let Stage::Held(hold) = &wanted.stage {
             cx.emit(ToMembership::Holds(hold.token, false));
-            self.planned.remove(&hold.token);
+
             self.failures.note_release(&wanted.name, hold.token, cx.now);
         }
         if wanted.is_sent {
@@ -151,43 +98,43 @@ impl Locks {
                 at: cx.now,
                 is_in_flight: false,
             };
-            self.local.freed.insert(id, freed);
+            self.freed.insert(id, freed);
             self.send_release(id, cx);
         }
     }
 
     /// Stores the value that a holder published, so that it can be sent to the next coordinator.
-    pub(super) fn note_value(&mut self, name: &Name, token: Token, value: &str) {
-        let wanted = self.local.wanted.values_mut();
+    pub(crate) fn note_value(&mut self, name: &Name, token: Token, value: &str) {
+        let wanted = self.wanted.values_mut();
         let mut held = wanted.filter(|held| held.name == *name && held.token() == Some(token));
         if let Some(held) = held.next() {
             held.value = value.to_owned();
         }
     }
 
-    pub(super) fn note_move(&mut self, name: &Name, token: Token) {
-        let mut wanted = self.local.wanted.values_mut();
+    pub(crate) fn note_move(&mut self, name: &Name, token: Token) {
+        let mut wanted = self.wanted.values_mut();
         if let Some(held) = wanted.find(|held| held.name == *name && held.token() == Some(token)) {
             held.is_moving = true;
         }
     }
 
     pub(crate) fn is_moving(&self, id: LockId) -> bool {
-        self.local.wanted.get(&id).is_some_and(|of| of.is_moving)
+        self.wanted.get(&id).is_some_and(|of| of.is_moving)
     }
 
     pub(crate) fn is_ineligible(&self, id: LockId) -> bool {
-        let wanted = self.local.wanted.get(&id);
+        let wanted = self.wanted.get(&id);
         wanted.is_some_and(|of| of.options.ineligible.is_some())
     }
 
     pub(crate) fn is_drained(&self) -> bool {
-        self.local.is_drained
+        self.is_drained
     }
 
     pub(crate) fn set_drained(&mut self, is_drained: bool, cx: &mut LeaseContext<'_>) {
-        if std::mem::replace(&mut self.local.is_drained, is_drained) != is_drained {
-            let wanted = self.local.wanted.values_mut();
+        if std::mem::replace(&mut self.is_drained, is_drained) != is_drained {
+            let wanted = self.wanted.values_mut();
             wanted.for_each(|wanted| wanted.is_known = false);
             self.send_requests(cx);
         }
@@ -196,52 +143,48 @@ impl Locks {
     fn forget(&mut self, id: LockId) -> Option<LocalRequest> {
         self.timers.cancel(&Timer::Lost(id));
         self.timers.cancel(&Timer::Timeout(id));
-        self.local.wanted.remove(&id)
+        self.wanted.remove(&id)
     }
 
     /// Sends the coordinator all requests and releases that it does not know yet.
-    pub(super) fn send_requests(&mut self, cx: &mut LeaseContext<'_>) {
-        self.send_pauses(cx);
-        if self.local.is_idle() {
+    pub(crate) fn send_requests(&mut self, cx: &mut LeaseContext<'_>) {
+        if self.is_idle() {
             return;
         }
-        let before = std::mem::replace(&mut self.local.family, cx.family);
+        let before = std::mem::replace(&mut self.family, cx.family);
         if before.is_some_and(|before| cx.family != Some(before)) {
             self.forget_holds(cx);
         }
         self.refuse_foreign(cx);
-        if self.local.told != cx.leader {
+        if self.told != cx.leader {
             // Requests in flight to the previous coordinator no longer matter.
-            self.local.told = cx.leader.clone();
-            self.local.asking = 0;
+            self.told = cx.leader.clone();
+            self.asking = 0;
             self.pending_calls
-                .retain(|_, of| !matches!(of, Purpose::Local(Sent::Wants(..))));
-            for wanted in self.local.wanted.values_mut() {
+                .retain(|_, of| !matches!(of, Sent::Wants(..)));
+            for wanted in self.wanted.values_mut() {
                 wanted.is_known = false;
-                wanted.is_moving &= wanted
-                    .token()
-                    .is_some_and(|token| self.planned.contains_key(&token));
                 if matches!(wanted.stage, Stage::Offered(_)) {
                     // The offer came from the previous coordinator.
                     wanted.stage = WAITS;
                 }
             }
-            for freed in self.local.freed.values_mut() {
+            for freed in self.freed.values_mut() {
                 freed.is_in_flight = false;
             }
         }
         if cx.leader.is_none() {
-            let ids: Vec<LockId> = self.local.wanted.keys().copied().collect();
+            let ids: Vec<LockId> = self.wanted.keys().copied().collect();
             return self.notify_no_coordinator(&ids);
         }
-        for id in self.local.freed.keys().copied().collect::<Vec<_>>() {
+        for id in self.freed.keys().copied().collect::<Vec<_>>() {
             self.send_release(id, cx);
         }
-        if self.local.asking > 0 {
+        if self.asking > 0 {
             return;
         }
         // Send the requests in queue order.
-        let unknown = self.local.wanted.iter();
+        let unknown = self.wanted.iter();
         let unknown =
             unknown.filter(|(_, held)| !held.is_known && !matches!(held.stage, Stage::Lost));
         // Resumed locks have little time left, so they go first, in a separate request.
@@ -255,10 +198,10 @@ impl Locks {
         let (holders, mut waiters): (Vec<LockId>, Vec<LockId>) = unknown
             .into_iter()
             .map(|(_, id)| id)
-            .partition(|id| matches!(self.local.wanted[id].stage, Stage::Held(_)));
-        let has_terms = |id: &LockId| self.has_terms(&self.local.wanted[id], cx.now);
+            .partition(|id| matches!(self.wanted[id].stage, Stage::Held(_)));
+        let has_terms = |id: &LockId| self.has_terms(&self.wanted[id], cx.now);
         let form = Form {
-            is_drained: !resumes && self.local.is_drained,
+            is_drained: !resumes && self.is_drained,
             has_terms: !resumes && holders.iter().chain(&waiters).any(has_terms),
         };
         let most = if resumes { WANTS } else { WANTS_ON_TERMS };
@@ -285,18 +228,16 @@ impl Locks {
         cx: &mut LeaseContext<'_>,
     ) {
         for id in &ids {
-            let wanted = self.local.wanted.get_mut(id);
+            let wanted = self.wanted.get_mut(id);
             wanted.expect("the id comes from this map").is_sent = true;
         }
         let wants: Vec<Want> = ids.iter().map(|id| self.want_of(*id, cx)).collect();
         let from = cx.requester(&mut self.session);
-        self.local.asking += 1;
+        self.asking += 1;
         let request = match (resumes, form.is_drained) {
             (true, _) => Request::Resume { from, wants },
             (false, is_drained) => {
-                let terms = ids
-                    .iter()
-                    .map(|id| self.terms_of(&self.local.wanted[id], cx.now));
+                let terms = ids.iter().map(|id| self.terms_of(&self.wanted[id], cx.now));
                 let wants = wants.into_iter().zip(terms).collect();
                 Request::Want {
                     from,
@@ -312,19 +253,18 @@ impl Locks {
     /// Drops all held locks because this member has merged into another cluster, where locks with
     /// the same names may have other holders.
     fn forget_holds(&mut self, cx: &mut LeaseContext<'_>) {
-        let is_local = |purpose: &Purpose| matches!(purpose, Purpose::Local(_));
-        self.pending_calls.retain(|_, purpose| !is_local(purpose));
-        self.local.asking = 0;
-        let ids: Vec<LockId> = self.local.wanted.keys().copied().collect();
+        self.pending_calls.clear();
+        self.asking = 0;
+        let ids: Vec<LockId> = self.wanted.keys().copied().collect();
         for id in ids {
-            if matches!(self.local.wanted[&id].stage, Stage::Held(_)) {
+            if matches!(self.wanted[&id].stage, Stage::Held(_)) {
                 self.lose(id, Some(LostCause::Unknown), cx);
             }
         }
     }
 
     fn want_of(&self, id: LockId, cx: &LeaseContext<'_>) -> Want {
-        let wanted = &self.local.wanted[&id];
+        let wanted = &self.wanted[&id];
         let (held, left) = match &wanted.stage {
             Stage::Held(hold) => (
                 hold.before.saturating_add(cx.now.since(hold.since)),
@@ -345,7 +285,7 @@ impl Locks {
     }
 
     fn send_release(&mut self, id: LockId, cx: &mut LeaseContext<'_>) {
-        let freed = self.local.freed.get_mut(&id);
+        let freed = self.freed.get_mut(&id);
         let Some(freed) = freed.filter(|freed| !freed.is_in_flight) else {
             return;
         };
@@ -367,20 +307,20 @@ impl Locks {
         cx: &mut LeaseContext<'_>,
     ) {
         if let Some((to, ..)) = &cx.leader.clone() {
-            let is_held = |id| self.local.wanted[id].token().is_some();
+            let is_held = |id| self.wanted[id].token().is_some();
             let timeout = match &sent {
                 Sent::Renewal(..) => cx.lease_timeout(),
                 Sent::Wants(ids, ..) if ids.iter().any(is_held) => cx.lease_timeout(),
                 Sent::Wants(..) | Sent::Free(_) => RESPONSE_TIMEOUT,
             };
             let ticket = cx.request_urgently(to, (request.encode(), urgency), timeout);
-            self.pending_calls.insert(ticket, Purpose::Local(sent));
+            self.pending_calls.insert(ticket, sent);
         }
     }
 
     /// Renews all locks that local programs hold.
     pub(super) fn renew(&mut self, cx: &mut LeaseContext<'_>) {
-        let wanted = self.local.wanted.values();
+        let wanted = self.wanted.values();
         let has_any = wanted.clone().any(|held| held.token().is_some());
         if has_any {
             self.timers
@@ -388,7 +328,7 @@ impl Locks {
         }
         let renewed = wanted.filter(|held| held.is_known && held.is_renewed());
         let tokens: Vec<Token> = renewed.filter_map(LocalRequest::token).collect();
-        if self.local.told != cx.leader {
+        if self.told != cx.leader {
             return;
         }
         for (at, tokens) in tokens.chunks(RENEWED).enumerate() {
@@ -410,7 +350,7 @@ impl Locks {
 
     /// Repeats the requests of all waiters, so that the coordinator keeps them.
     pub(super) fn remind(&mut self, cx: &mut LeaseContext<'_>) {
-        let wanted = self.local.wanted.values_mut();
+        let wanted = self.wanted.values_mut();
         for waits in wanted.filter(|wanted| matches!(wanted.stage, Stage::Waits { .. })) {
             waits.is_known = false;
             self.timers.set(Timer::Remind, cx.now + REMIND);
@@ -427,14 +367,14 @@ impl Locks {
     ) {
         match (sent, response) {
             (Sent::Wants(ids, asked, form), Ok(Response::Stand { lease_ms, stands })) => {
-                self.local.asking -= 1;
+                self.asking -= 1;
                 let lease = Lease::new(asked, lease_ms);
                 for (id, stand) in ids.into_iter().zip(stands) {
                     self.on_status(id, stand, lease, cx);
                     let lacks_terms = |wanted| !form.has_terms && self.has_terms(wanted, cx.now);
-                    let is_current = form.is_drained == self.local.is_drained
-                        && !self.local.wanted.get(&id).is_some_and(lacks_terms);
-                    if let Some(wanted) = self.local.wanted.get_mut(&id) {
+                    let is_current = form.is_drained == self.is_drained
+                        && !self.wanted.get(&id).is_some_and(lacks_terms);
+                    if let Some(wanted) = self.wanted.get_mut(&id) {
                         wanted.is_known &= is_current;
                     }
                 }
@@ -445,10 +385,10 @@ impl Locks {
                 self.on_renewed(tokens, &lost, lease, cx);
             }
             (Sent::Free(id), Ok(Response::Done | Response::Refused(Refusal::Free))) => {
-                self.local.freed.remove(&id);
+                self.freed.remove(&id);
             }
             (Sent::Wants(ids, ..), _) => {
-                self.local.asking -= 1;
+                self.asking -= 1;
                 self.notify_no_coordinator(&ids);
                 self.try_again(cx);
             }
@@ -458,10 +398,10 @@ impl Locks {
             (Sent::Free(id), _) => {
                 // Give up once the lease must have expired anyway.
                 let longest = cx.timing().longest();
-                if let Some(freed) = self.local.freed.get_mut(&id) {
+                if let Some(freed) = self.freed.get_mut(&id) {
                     freed.is_in_flight = false;
                     if cx.now.since(freed.at) > longest {
-                        self.local.freed.remove(&id);
+                        self.freed.remove(&id);
                     }
                 }
                 self.try_again(cx);
@@ -470,7 +410,7 @@ impl Locks {
     }
 
     fn try_again(&mut self, cx: &mut LeaseContext<'_>) {
-        if !self.local.is_idle() {
+        if !self.is_idle() {
             self.timers.set(Timer::Retry, cx.now + RETRY);
         }
     }
@@ -482,7 +422,7 @@ impl Locks {
                 let waits = matches!(wanted.stage, Stage::Waits { .. }) && !wanted.is_late;
                 waits && wanted.told != Reported::NoCoordinator
             };
-            if let Some(wanted) = self.local.wanted.get_mut(id).filter(waits) {
+            if let Some(wanted) = self.wanted.get_mut(id).filter(waits) {
                 wanted.told = Reported::NoCoordinator;
                 self.news.push_back(LockUpdate::Waits {
                     lock: *id,
@@ -499,7 +439,7 @@ impl Locks {
     }
 
     fn on_status(&mut self, id: LockId, stand: Stand, lease: Lease, cx: &mut LeaseContext<'_>) {
-        let Some(wanted) = self.local.wanted.get_mut(&id) else {
+        let Some(wanted) = self.wanted.get_mut(&id) else {
             return;
         };
         if matches!(wanted.stage, Stage::Lost) {
@@ -555,7 +495,7 @@ impl Locks {
 
     /// The coordinator has granted or renewed a lock.
     fn on_held(&mut self, id: LockId, token: Token, lease: Lease, cx: &mut LeaseContext<'_>) {
-        let Some(wanted) = self.local.wanted.get_mut(&id) else {
+        let Some(wanted) = self.wanted.get_mut(&id) else {
             return;
         };
         let (since, before, lease) = match &wanted.stage {
@@ -604,7 +544,7 @@ impl Locks {
         lease: Lease,
         cx: &mut LeaseContext<'_>,
     ) {
-        let held = self.local.wanted.iter();
+        let held = self.wanted.iter();
         let held: Vec<(LockId, Token)> = held
             .filter_map(|(id, wanted)| Some((*id, wanted.token()?)))
             .filter(|(_, token)| tokens.contains(token))
@@ -619,14 +559,14 @@ impl Locks {
 
     /// The coordinator offers a lock to a local waiter, which acquires it through an immediate
     /// renewal.
-    pub(super) fn on_offer(
+    pub(crate) fn on_offer(
         &mut self,
         name: &Name,
         request: u64,
         token: Token,
         cx: &mut LeaseContext<'_>,
     ) -> Response {
-        let mut wanted = self.local.wanted.values_mut();
+        let mut wanted = self.wanted.values_mut();
         let Some(wanted) = wanted.find(|of| of.request == request && of.name == *name) else {
             return Response::Refused(Refusal::Gone);
         };
@@ -640,7 +580,7 @@ impl Locks {
 
     /// Reports a lock as lost. A program that had only been offered the lock keeps waiting.
     pub(super) fn lose(&mut self, id: LockId, cause: Option<LostCause>, cx: &mut LeaseContext<'_>) {
-        let Some(wanted) = self.local.wanted.get_mut(&id) else {
+        let Some(wanted) = self.wanted.get_mut(&id) else {
             return;
         };
         let hold = match &wanted.stage {
@@ -666,7 +606,7 @@ impl Locks {
     /// Fails a request whose timeout has passed. If the coordinator has not answered it yet, the
     /// request first gets one extension.
     pub(super) fn on_timeout(&mut self, id: LockId, cx: &mut LeaseContext<'_>) {
-        let Some(wanted) = self.local.wanted.get_mut(&id) else {
+        let Some(wanted) = self.wanted.get_mut(&id) else {
             return;
         };
         let (holder, ahead) = match &wanted.stage {
@@ -693,10 +633,11 @@ impl Locks {
     }
 
     /// This member leaves. If it `may_return`, resumable locks stay held.
-    pub(super) fn stop_local(&mut self, may_return: bool, cx: &mut LeaseContext<'_>) {
-        let ids: Vec<LockId> = self.local.wanted.keys().copied().collect();
+    pub(crate) fn stop_local(&mut self, may_return: bool, cx: &mut LeaseContext<'_>) {
+        self.is_stopping = true;
+        let ids: Vec<LockId> = self.wanted.keys().copied().collect();
         for id in ids {
-            let wanted = &self.local.wanted[&id];
+            let wanted = &self.wanted[&id];
             match wanted.stage {
                 Stage::Held(_) if may_return && wanted.is_kept() => {}
                 Stage::Held(_) => self.lose(id, Some(LostCause::Leaving), cx),

@@ -1,0 +1,170 @@
+//! The holder's side of locks: the requests of local programs, from waiting to their release.
+
+mod requests;
+mod resume;
+mod state;
+mod terms;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use self::state::{Freed, LocalRequest, Sent, Stage};
+use self::terms::Failures;
+use super::message::Reply;
+use super::{LockId, LockUpdate, LostCause, Token};
+use crate::agreement::Ticket;
+use crate::base::{Time, Timers};
+use crate::features::leases::{LeaseContext, RELEASE_TIME};
+use crate::history::Epoch;
+use crate::members::{Instance, Name};
+use crate::runtime::Deadline;
+
+pub use resume::{InvalidLockSecret, LockSecret};
+pub use terms::LockOptions;
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Timer {
+    /// Renew the held locks.
+    Renew,
+    /// Retry the requests and releases that failed.
+    Retry,
+    /// Repeat the requests of the waiters.
+    Remind,
+    /// A held lock was not renewed in time.
+    Lost(LockId),
+    /// A waiter's timeout has passed.
+    Timeout(LockId),
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Holder {
+    /// The instance that this process had at its first lock request. It stays the same if the
+    /// process continues as a new instance.
+    session: Option<Instance>,
+    last_id: u64,
+    failures: Failures,
+    timers: Timers<Timer>,
+    pending_calls: BTreeMap<Ticket, Sent>,
+    news: VecDeque<LockUpdate>,
+    wanted: BTreeMap<LockId, LocalRequest>,
+    /// The coordinator to which the requests were last sent.
+    told: Option<(Name, Instance, Epoch)>,
+    family: Option<u64>,
+    /// Released requests that the coordinator has not yet acknowledged.
+    freed: BTreeMap<LockId, Freed>,
+    /// The number of `Want` and `Resume` requests in flight.
+    asking: usize,
+    /// Whether this member's locks should move away, and its waiters be passed over.
+    is_drained: bool,
+    /// Whether this member is about to leave. A new request would delay that.
+    is_stopping: bool,
+}
+
+impl Holder {
+    pub(super) fn is_idle(&self) -> bool {
+        self.wanted.is_empty() && self.freed.is_empty()
+    }
+
+    /// Whether a local program holds the lock with this token.
+    pub(super) fn holds(&self, name: &Name, token: Token, now: Time) -> bool {
+        let mut requests = self.wanted.values().filter(|wanted| wanted.name == *name);
+        requests.any(|wanted| match &wanted.stage {
+            Stage::Held(hold) => hold.token == token && now < hold.until,
+            Stage::Waits { .. } | Stage::Offered(_) | Stage::Lost => false,
+        })
+    }
+
+    /// This request, if a lock may be moved to it.
+    fn successor(&mut self, name: &Name, request: u64) -> Option<&mut LocalRequest> {
+        let mut all = self.wanted.values_mut();
+        let found = all.find(|of| of.request == request && of.name == *name);
+        found.filter(|of| !(self.is_drained || of.is_stalled || of.is_late))
+    }
+
+    pub(super) fn keeps_any(&self) -> bool {
+        self.wanted.values().any(LocalRequest::is_kept)
+    }
+
+    /// Whether the only remaining locks are those that stay held while this member restarts.
+    fn is_ready_to_stop(&self) -> bool {
+        self.keeps_all() && self.freed.is_empty()
+    }
+
+    fn keeps_all(&self) -> bool {
+        self.wanted.values().all(LocalRequest::is_kept)
+    }
+
+    /// A program may not have closed the request for a lost lock, or the coordinator may not have
+    /// acknowledged a release.
+    pub(super) fn drain_time(&self) -> Duration {
+        match self.is_ready_to_stop() {
+            true => Duration::ZERO,
+            // The coordinator may be stopping too, and the kept locks need the restart.
+            false if self.keeps_any() && self.keeps_all() => RELEASE_TIME / 4,
+            false => RELEASE_TIME,
+        }
+    }
+
+    pub(super) fn lock_of(&self, id: LockId) -> Option<&Name> {
+        self.wanted.get(&id).map(|of| &of.name)
+    }
+
+    /// The coordinator has recorded the failure of this holder.
+    pub(super) fn note_failure(&mut self, name: &Name, token: Token, now: Time) {
+        if self.holds(name, token, now) {
+            self.failures.add(name, token, now);
+        }
+    }
+
+    /// Takes the lock from a local holder that was asked to release it.
+    pub(super) fn revoke_moving(&mut self, token: Token, cx: &mut LeaseContext<'_>) {
+        if let Some((id, _)) = self
+            .wanted
+            .iter()
+            .find(|(_, of)| of.is_moving && of.token() == Some(token))
+        {
+            self.lose(*id, Some(LostCause::Taken), cx);
+        }
+    }
+
+    pub(super) fn poll_news(&mut self) -> Option<LockUpdate> {
+        self.news.pop_front()
+    }
+
+    pub(super) fn awaits(&self, ticket: Ticket) -> bool {
+        self.pending_calls.contains_key(&ticket)
+    }
+
+    pub(super) fn handle_response(
+        &mut self,
+        ticket: Ticket,
+        response: Reply<'_>,
+        cx: &mut LeaseContext<'_>,
+    ) {
+        if let Some(sent) = self.pending_calls.remove(&ticket) {
+            self.on_response(sent, response, cx);
+        }
+    }
+
+    pub(super) fn next_timer(&self) -> Option<Deadline> {
+        Deadline::of(&self.timers, |_| "locks")
+    }
+
+    pub(super) fn handle_timeout(&mut self, cx: &mut LeaseContext<'_>) {
+        let Some(timer) = self.timers.take_due(cx.now) else {
+            return;
+        };
+        match timer {
+            Timer::Renew => self.renew(cx),
+            Timer::Retry => self.send_requests(cx),
+            Timer::Remind => self.remind(cx),
+            Timer::Lost(id) => self.lose(id, None, cx),
+            Timer::Timeout(id) => self.on_timeout(id, cx),
+        }
+    }
+
+    fn next_id(&mut self) -> LockId {
+        self.last_id += 1;
+        LockId(self.last_id)
+    }
+}
