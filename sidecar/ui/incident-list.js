@@ -25,6 +25,8 @@ const FAILURE_ICONS = new Map([
   ["app-down", "dead"],
   ["lock-failed", "dead"],
   ["lock-lost", "dead"],
+  ["run-interrupted", "dead"],
+  ["run-missed", "dead"],
   ["service-down", "dead"],
   ["removed", "left"],
   ["restarted", "back"],

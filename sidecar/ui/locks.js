@@ -2,13 +2,13 @@
 
 /** @import { Resource } from "./resources.js" */
 /** @import { Route } from "./route.js" */
-/** @import { Lock, Waiter } from "./types.js" */
+/** @import { Lock, LockAction, LockRun, Waiter } from "./types.js" */
 
 import { cluster } from "./cluster.js";
 import { matcher } from "./collections.js";
 import { searchField } from "./controls.js";
 import { h } from "./dom.js";
-import { age, number, plural } from "./format.js";
+import { age, duration, number, plural } from "./format.js";
 import { pastHolders } from "./holders.js";
 import { historyCards } from "./incident-list.js";
 import { resource } from "./resources.js";
@@ -97,16 +97,41 @@ function lockView(name) {
       ["Waiters", number(lock.waiting)],
       ["Fencing token", String(lock.token ?? "")],
       ["Value", lock.value && text(lock.value)],
+      ["Last run", lock.last_run && lastRun(lock.last_run)],
     ]);
     const earlier = pastHolders(lock.past ?? [], lock.since, lock.known_since, lock.failures);
     return [
       h("div", { class: "card" }, current),
       lock.waiting > 0 && waiters(lock),
+      lock.actions && actions(lock.actions),
       card("Earlier holders", {}, earlier),
     ];
   });
   const back = h("a", { href: href("locks") }, "All locks");
   return [pageHeading(["Lock ", text(name)], back), content, historyCards({ lock: name }, "locks")];
+}
+
+/** @param {LockRun} run */
+function lastRun(run) {
+  const outcome =
+    run.status === undefined ? run.state.replace("-", " ") : `exited with status ${run.status}`;
+  return [time(run.time), " on ", memberLink(run.member), `, ${outcome}`];
+}
+
+/** @param {LockAction[]} all */
+function actions(all) {
+  const rows = table("Actions", ["Action", "Time", "Requested on", "User"], all, (action) => [
+    action.type,
+    [
+      action.type,
+      action.to && [" to ", memberLink(action.to)],
+      action.pause_ms !== undefined && ` for ${duration(action.pause_ms)}`,
+    ],
+    time(action.time),
+    action.member && memberLink(action.member),
+    action.user && text(action.user),
+  ]);
+  return card("Actions", { aside: "The last of each kind" }, rows);
 }
 
 /**

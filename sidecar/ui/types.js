@@ -179,8 +179,21 @@
  * @property {number} waiting
  * @property {string} known_since
  * @property {string} [paused_until]
+ * @property {LockRun} [last_run]
+ * @property {LockAction[]} [actions]
  * @property {(Failure & { token: number })[]} [failures]
  * @property {PastHolder[]} [past]
+ */
+
+/**
+ * @typedef {{ time: string, member: string, state: string, status?: number }} LockRun
+ * @typedef {object} LockAction
+ * @property {string} type
+ * @property {string} time
+ * @property {string} [member]
+ * @property {string} [user]
+ * @property {string} [to]
+ * @property {number} [pause_ms]
  */
 
 /**

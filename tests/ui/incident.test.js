@@ -80,3 +80,16 @@ browserTest("an open page shows the lock and the shards move", async (session) =
   const shards = /of orders moved (from web-2|between web-1, web-2 and web-3)/;
   await shows(page.getByRole("main"), /lock scheduler moved from web-2 to web-1/, shards);
 });
+
+browserTest("a lock shows its last run, and who has paused it", async (session) => {
+  const { first } = session.own(await startShop(3));
+  assert.equal(await first.command("lock", "report", "--min-hold=1s", "--", "false"), 1);
+  assert.equal(await first.command("locks", "--pause", "scheduler"), 0);
+  const page = await session.open(first, "locks/report");
+  const run = new RegExp(`Last run .* on ${first.name} ?, exited with status 1`);
+  await shows(page.getByRole("main"), run);
+  await visit(page, "locks/scheduler");
+  const { user } = (await first.get("/v1/locks/scheduler")).actions[0];
+  await shows(section(page, "Actions"), new RegExp(`paused for .* ${first.name} ${user}`));
+  await assertAccessible(page);
+});

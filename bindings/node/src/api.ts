@@ -624,8 +624,9 @@ export interface HistoryRecord {
   time: string;
   /**
    * The type of an event or of a condition, or `lock-failed`, `lock-lost`, `shard-failed`,
-   * `shard-lost`, `resolved`, `member-retired`, `agent-started`, `agent-stopped`, `agent-crashed`
-   * or `clock-set`.
+   * `shard-lost`, `resolved`, `member-retired`, `agent-started`, `agent-stopped`, `agent-crashed`,
+   * `clock-set`, `lock-paused`, `lock-resumed`, `lock-moved`, `lock-revoked`, `run-started`,
+   * `run-exited`, `run-interrupted` or `run-missed`.
    */
   type: string;
   /** The member's name. */
@@ -649,8 +650,8 @@ export interface HistoryRecord {
   /** The app's health. */
   health?: string;
   /**
-   * Identifies a record that only one agent makes. `resolved` has that of its condition, or the
-   * instance of a dead member that was removed.
+   * Identifies a record that only one agent makes, a pause or a resumption. `resolved` has that of
+   * its condition, or the instance of a dead member that was removed.
    */
   id?: bigint;
   /** The member's incarnation. */
@@ -661,6 +662,8 @@ export interface HistoryRecord {
   lock?: string;
   /** What the program has said about its health or its failure. */
   note?: string;
+  /** For `lock-paused`: the length of the pause, in milliseconds. */
+  pause_ms?: number;
   /** How many similar records before this one were dropped to save space. */
   repeats?: number;
   /** The service of which the app is an endpoint. */
@@ -676,8 +679,10 @@ export interface HistoryRecord {
    * the agent's previous run. For `quorum-lost`: the start of a pause of the agent.
    */
   since?: string;
-  /** The app's exit status. */
+  /** The exit status of the app or of the cron job. */
   status?: number;
+  /** For `lock-moved`: the member of the chosen waiter. */
+  to?: string;
   /** The fencing token. */
   token?: bigint;
   /**
@@ -693,6 +698,8 @@ export interface HistoryRecord {
   under_lock?: string;
   /** For the same types: how long a silence usually lasts before the first suspicion. */
   unnoticed_ms?: number;
+  /** The user on `member` that paused, resumed, moved or revoked the lock, or ran its cron job. */
+  user?: string;
   /** The member's zone. */
   zone?: string;
 }
@@ -860,8 +867,15 @@ export interface Lock {
    * unknown.
    */
   known_since: string;
+  /**
+   * Its last pause or resumption, move and revocation, most recent first. Present only in the
+   * response for a single lock.
+   */
+  actions?: Array<LockAction>;
   /** The failures that the holders in `past` have reported, most recent first. */
   failures?: Array<LockFailure>;
+  /** The last run of its cron job. Present only in the response for a single lock. */
+  last_run?: LockRun;
   /**
    * The earlier holders known to the coordinator, most recent first. Present only in the response
    * for a single lock.
@@ -869,6 +883,24 @@ export interface Lock {
   past?: Array<PastLock>;
   /** When the pause of its failover expires, while there is one. RFC 3339, UTC, milliseconds. */
   paused_until?: string;
+}
+
+/** A pause, move or revocation of a lock, and who requested it. */
+export interface LockAction {
+  /** Whether the lock was `paused`, `resumed`, `moved` or `revoked`. More values may be added. */
+  type: "paused" | "resumed" | "moved" | "revoked";
+  /** When, by the coordinator's clock. RFC 3339, UTC, milliseconds. */
+  time: string;
+  /** The member on which it was requested. Absent if that was before cluster version 8. */
+  member?: string;
+  /** The length of the pause, in milliseconds (`paused`). */
+  pause_ms?: number;
+  /** The member of the chosen waiter (`moved`). */
+  to?: string;
+  /** The holder's fencing token (`moved`, `revoked`). */
+  token?: bigint;
+  /** The local user that requested it: a name, or else a numeric ID. Absent for a drain. */
+  user?: string;
 }
 
 /** The failure of an earlier holder of a lock. */
@@ -931,6 +963,25 @@ export interface LockLine {
    * keeps reading.
    */
   until?: number;
+}
+
+/** A run of a cron job under a lock. */
+export interface LockRun {
+  /** When it started, by the coordinator's clock. RFC 3339, UTC, milliseconds. */
+  time: string;
+  /** The member on which it ran. */
+  member: string;
+  /** The holder's fencing token. */
+  token: bigint;
+  /**
+   * Whether it is `running`, has `exited`, was `interrupted`, or was `not-started`. More values may
+   * be added.
+   */
+  state: "running" | "exited" | "interrupted" | "not-started";
+  /** Its exit status, or 128 plus the number of the signal that killed it (`exited`). */
+  status?: number;
+  /** The local user that ran it: a name, or else a numeric ID. */
+  user?: string;
 }
 
 /** A client that waits for a lock. */
@@ -1039,6 +1090,17 @@ export interface Members {
   cursor: string;
   /** The members that match the filters. */
   members: Array<Member>;
+}
+
+/** A cron job that gave up before any run was committed. */
+export interface MissedRun {
+  /** Why, in one line. The agent keeps its first 200 bytes. */
+  detail: string;
+  /**
+   * Whether the candidate was drained or ineligible. That is an incident only if no other host runs
+   * the job.
+   */
+  passed_over?: boolean;
 }
 
 /** A neighbour on a ring. */
@@ -1262,6 +1324,17 @@ export interface Rtt {
   members: Array<MemberRtt>;
   /** The summary of each pair of zones that has a pair of measured members. */
   zones: Array<ZoneRtt>;
+}
+
+/** Whether the holder of a lock may start its cron job. */
+export interface RunDecision {
+  /**
+   * `start` if the run is committed, `skip` if the job has already run, or `undecided` if that
+   * cannot be determined. Only `start` permits the job.
+   */
+  decision: "start" | "skip" | "undecided";
+  /** The member of the last run (`skip`). */
+  member?: string;
 }
 
 /** A seed and its state. */

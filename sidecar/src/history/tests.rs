@@ -1,5 +1,6 @@
 //! The incidents that records lead to.
 
+mod runs;
 mod storage;
 
 use std::collections::BTreeSet;

@@ -9,6 +9,7 @@ mod checks;
 mod client;
 mod commands;
 mod consul;
+mod cron;
 mod data_dir;
 mod dev;
 mod dev_json;

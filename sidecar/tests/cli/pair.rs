@@ -24,6 +24,14 @@ impl Pair {
         Pair { agents, dir }
     }
 
+    pub(crate) fn wait_for_version_8(&self) {
+        for agent in &self.agents {
+            agent.wait_until_ready();
+            let is_raised = || (agent.status()["cluster_version"] == 8).then_some(());
+            wait_for("cluster version 8", || agent.running.log(), is_raised);
+        }
+    }
+
     /// `muster` with the words of `line`, in which `_` is a space.
     pub(crate) fn muster(&self, at: usize, line: &str) -> Command {
         let mut command = muster(&[]);

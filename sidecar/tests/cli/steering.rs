@@ -289,3 +289,27 @@ fn a_stop_timeout_lets_no_process_of_a_failed_leader_keep_running() {
     prints(&leader, "stops");
     assert_eq!(leader.wait().code(), Some(143));
 }
+
+#[test]
+fn each_pause_move_and_revocation_names_who_asked() {
+    let pair = Pair::new();
+    pair.wait_for_version_8();
+    let user = stdout(std::process::Command::new("sh").args(["-c", "id -un || true"]));
+    let _candidates = (pair.leader(1, ""), pair.standby(0, ""));
+    for (flag, shown, recorded) in [
+        ("pause", "Last paused: ", "paused for 60 min"),
+        ("resume", "Last resumed: ", "resumed"),
+        ("move", "Last moved: ", "moved to n1"),
+        ("take", "Last revoked: ", "revoked"),
+    ] {
+        stdout(&mut pair.muster(1, &format!("locks --{flag} db")));
+        let who = format!("by {} on n2", user.trim());
+        let explained = stdout(&mut pair.muster(0, "explain --lock db"));
+        let names = |line: &str| line.starts_with(shown) && line.contains(&who);
+        assert!(explained.lines().any(names), "{explained}");
+        pair.shows(
+            "history --lock db",
+            &format!("lock db was {recorded} {who}"),
+        );
+    }
+}

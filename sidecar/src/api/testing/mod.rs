@@ -127,6 +127,24 @@ impl World {
         world
     }
 
+    /// Its own coordinator, whose leases outlast a test.
+    pub(crate) fn with_long_leases() -> World {
+        let mut config = Config::local();
+        config.lease = Duration::from_secs(20);
+        World::deciding_with(100, config)
+    }
+
+    /// The timers must be running.
+    pub(crate) async fn until_version_8(&self) {
+        let status = async || {
+            client::get(&self.path, "/v1/status")
+                .await
+                .json::<serde_json::Value>()
+        };
+        let raised = async { while status().await["cluster_version"] != 8 {} };
+        client::within("cluster version 8", raised).await;
+    }
+
     fn with(capacity: usize, config: Config, memory: PersistentState) -> World {
         let clock = Clock::start();
         let folder = TempDir::new().expect("a temporary folder");

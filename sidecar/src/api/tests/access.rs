@@ -207,3 +207,24 @@ fn the_token_of_a_lock_serves_only_the_user_that_holds_it() {
         }
     });
 }
+
+#[test]
+fn a_run_is_reported_only_by_its_user_even_after_the_release() {
+    let world = World::with_long_leases();
+    let handler = handler(&world);
+    world.run_with_timers(async || {
+        world.until_version_8().await;
+        let mut held = send(&handler, APP, "POST /v1/locks/job").await;
+        let token = &next_line(&mut held).await["token"];
+        let begin = format!("POST /v1/locks/job/run?token={token}&min_hold=1s");
+        assert_eq!(send(&handler, OTHER_APP, &begin).await.status(), 403);
+        assert_eq!(send(&handler, APP, &begin).await.status(), 200);
+        drop(held);
+        let end = format!("PUT /v1/locks/job/run?token={token}&state=exited&status=3");
+        assert_eq!(send(&handler, OTHER_APP, &end).await.status(), 403);
+        assert_eq!(send(&handler, APP, &end).await.status(), 204);
+        let lock = next_line(&mut send(&handler, READER, "GET /v1/locks/job").await).await;
+        assert_eq!(lock["last_run"]["status"], 3);
+        assert_eq!(lock["last_run"]["user"], APP.to_string());
+    });
+}

@@ -140,3 +140,41 @@ fn an_immediate_refusal_is_an_http_error() {
         assert_eq!(call.status, 404);
     });
 }
+
+#[test]
+fn a_job_is_due_by_the_clock_of_its_client() {
+    let world = World::with_long_leases();
+    let now = || crate::clock::since_boot().as_secs_f64();
+    let begin = async |query: String, headers: &str| {
+        let mut program = Program::request(&world, "job").await;
+        let token = loop {
+            if let Some(token) = program.next_line().await["token"].as_u64() {
+                break token;
+            }
+        };
+        let path = format!("/v1/locks/job/run?token={token}&{query}");
+        ask(&world.path, "POST", &path, headers, b"")
+            .await
+            .json::<Value>()
+    };
+    world.run_with_timers(async || {
+        world.until_version_8().await;
+        let due = now() - 1.0;
+        let query = |due: f64| format!("min_hold=0s&due={due}");
+        assert_eq!(begin("min_hold=0s".into(), "").await["decision"], "start");
+        let offset = muster_peer::boot_clock_offset() + 500_000_000_000;
+        let ahead = format!("Muster-Clock-Offset: {offset}\r\n");
+        let skip = json!({"decision": "skip", "member": "n0"});
+        assert_eq!(begin(query(due + 500.0), &ahead).await, skip);
+        for invalid in [
+            query(now() + 500.0),
+            query(f64::NAN),
+            query(-1.0),
+            "due=1".into(),
+        ] {
+            assert_eq!(begin(invalid, "").await["status"], 400);
+        }
+        let forever = format!("min_hold={}s", u64::MAX);
+        assert_eq!(begin(forever, "").await["decision"], "start");
+    });
+}

@@ -107,9 +107,10 @@ fn try_downgrade() {
 
 /// Exercises the lock routes on a member that is its own coordinator.
 fn try_locks() {
-    let world = World::deciding(10);
+    let world = World::with_long_leases();
     let path = &world.path;
-    world.run(async |_| {
+    world.run_with_timers(async || {
+        world.until_version_8().await;
         let mut held = Connection::open(path).await;
         held.ask("POST", "/v1/locks/broker?value=here", "", b"")
             .await;
@@ -122,6 +123,24 @@ fn try_locks() {
         get(path, "/v1/locks/broker/waiters").await;
         let value = format!("/v1/locks/broker/value?token={}", line["token"]);
         ask(path, "PUT", &value, "", b"there").await;
+        let run = value.replace("value", "run");
+        ask(path, "POST", &format!("{run}&min_hold=1s"), "", b"").await;
+        ask(
+            path,
+            "PUT",
+            &format!("{run}&state=exited&status=3"),
+            "",
+            b"",
+        )
+        .await;
+        ask(
+            path,
+            "POST",
+            "/v1/locks/broker/run/missed",
+            JSON,
+            br#"{"detail":"late"}"#,
+        )
+        .await;
         let mut standby = Connection::open(path).await;
         standby.ask("POST", "/v1/locks/broker", "", b"").await;
         standby.read_head().await;

@@ -78,7 +78,8 @@ impl Cron<'_> {
                 };
                 let since = parse_rfc3339(&report.lock.since?).ok()?;
                 let held_for = since.elapsed().unwrap_or_default();
-                let has_run = report.last_run.is_some_and(|run| run.token == token);
+                let run = report.last_run.filter(|run| run.state != "not-started");
+                let has_run = run.is_some_and(|run| run.token == token);
                 if self.unstarted.get() != Some(token) && (has_run || held_for >= settled) {
                     return None;
                 }
@@ -108,7 +109,7 @@ impl Cron<'_> {
     ) -> Result<(), NotAcquired> {
         let held = (self.name, token);
         let is_last_run_own = self.withdraw(client).await;
-        self.unstarted.set(Some(token));
+        let earlier = self.unstarted.replace(Some(token));
         let request = operations::begin_run(held, self.min_hold, self.due);
         let answer = loop {
             match client.ask(&request).await {
@@ -129,7 +130,7 @@ impl Cron<'_> {
             self.is_committed.set(true);
             return Ok(());
         }
-        self.unstarted.set(None);
+        self.unstarted.set(earlier);
         Err(match answer.member {
             _ if is_last_run_own => NotAcquired::lost(),
             Some(member) => NotAcquired::has_run_on(&member),

@@ -13,7 +13,14 @@ use crate::cli::support::retry::RETRY_INTERVAL;
 
 /// Whether a run was refused for that reason.
 pub(super) fn lacks_runs(error: &Error) -> bool {
-    error.is_problem("earlier-release") || error.is_problem("no-such-route")
+    error.is_problem("earlier-release")
+        || matches!(
+            error,
+            Error::OtherVersion {
+                problem: Some(_),
+                ..
+            }
+        )
 }
 
 /// Returns the lock once a working coordinator has seen this holder.

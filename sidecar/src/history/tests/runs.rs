@@ -1,0 +1,64 @@
+//! The records of cron jobs, and of what operators do to locks.
+
+use super::*;
+
+fn exit(ms: Millis, lock: &str, token: u64, status: u8) -> Record {
+    record(
+        ms,
+        "run-exited",
+        "n1",
+        json!({"lock": lock, "token": token, "status": status}),
+    )
+}
+
+#[test]
+fn a_late_report_replaces_an_interruption() {
+    let interrupted = |ms| of_lock(ms, "run-interrupted", "n1", 1);
+    let mut store = store_of([interrupted(5000), interrupted(90_000)]);
+    assert_eq!(
+        summaries(&store, Query::default()),
+        ["the job of lock db was interrupted on n1"]
+    );
+    store.add(&exit(6000, "db", 1, 0));
+    assert_eq!(
+        summaries(&store, with_routine()),
+        ["the job of lock db exited with status 0 on n1"]
+    );
+    assert!(summaries(&store, Query::default()).is_empty());
+}
+
+#[test]
+fn a_candidate_that_is_passed_over_is_an_incident_only_if_no_host_runs_the_job() {
+    let more = json!({"lock": "db", "id": 1, "cause": "passed-over", "note": "drained"});
+    let mut store = store_of([
+        of_lock(0, "run-started", "n1", 1),
+        record(60_000, "run-missed", "n2", more),
+    ]);
+    let missed = "the job of lock db was not started on n2: drained";
+    assert_eq!(summaries(&store, Query::default()), [missed]);
+    for minute in 1..100 {
+        store.add(&of_lock(minute * 60_000, "run-started", "n1", minute + 1));
+        assert!(summaries(&store, Query::default()).is_empty());
+    }
+}
+
+#[test]
+fn successful_runs_displace_no_failure_and_no_revocation() {
+    let revoked = json!({"lock": "db", "token": 2, "user": "ann"});
+    let mut store = store_of([
+        exit(0, "db", 1, 3),
+        record(1, "lock-revoked", "n2", revoked),
+    ]);
+    for run in 10..10_000 {
+        store.add(&exit(run * 60, &format!("job{}", run % 1000), run, 0));
+    }
+    let query = Query {
+        lock: Some("db".into()),
+        ..with_routine()
+    };
+    let kept = [
+        "the job of lock db exited with status 3 on n1",
+        "lock db was revoked by ann on n2",
+    ];
+    assert_eq!(summaries(&store, query), kept);
+}

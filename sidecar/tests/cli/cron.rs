@@ -1,0 +1,156 @@
+//! `muster lock --min-hold`: a job starts once, and its outcome is recorded.
+
+use muster_tests::{Agent, Running, signal, stdout, wait_for};
+use rustix::process::Signal;
+
+use crate::pair::{Pair, SERVER, assert_fails, json, prints};
+
+fn pair() -> Pair {
+    let pair = Pair::new();
+    pair.wait_for_version_8();
+    pair
+}
+
+#[test]
+fn the_last_run_is_shown_and_a_failed_one_is_one_incident() {
+    let pair = pair();
+    stdout(&mut pair.muster(1, "lock job --min-hold 100ms -- true"));
+    pair.shows("explain --lock job", " on n2, exited with status 0.\n");
+    let mut failing = pair.wrap(1, "lock job --timeout 30s --min-hold 10m", "exit 3");
+    pair.shows("explain --lock job", " on n2, exited with status 3.\n");
+    let history = json(&mut pair.muster(0, "history --output json"));
+    assert_eq!(history["incidents"][0]["type"], "lock-failed");
+    assert!(history["incidents"][1].is_null(), "{history}");
+    signal(failing.pid(), Signal::TERM);
+    assert_eq!(failing.wait().code(), Some(3));
+}
+
+#[test]
+fn an_interrupted_job_starts_again_only_with_a_positive_timeout() {
+    let pair = pair();
+    for (lock, sent) in [("stopped", Signal::TERM), ("killed", Signal::KILL)] {
+        let cron = format!("lock {lock} --min-hold 10m");
+        let job = pair.wrap(1, &cron, SERVER);
+        prints(&job, "runs");
+        signal(job.pid(), sent);
+        pair.shows("history", &format!("lock {lock} was interrupted on n2"));
+        pair.shows(&format!("explain --lock {lock}"), "is free");
+        assert_fails(
+            &mut pair.muster(0, &format!("{cron} -- true")),
+            124,
+            "it has run on n2",
+        );
+        prints(
+            &pair.wrap(0, &format!("{cron} --timeout 30s"), SERVER),
+            "runs",
+        );
+    }
+}
+
+#[test]
+fn a_job_that_never_started_is_an_incident() {
+    let pair = pair();
+    assert_fails(
+        &mut pair.muster(1, "lock a --min-hold 1s -- ./absent"),
+        127,
+        "not found",
+    );
+    pair.shows(
+        "history",
+        "lock a was not started on n2: command \"./absent\" not found",
+    );
+    let ineligible = "lock b --min-hold 1s --eligible exec:false -- true";
+    assert_fails(&mut pair.muster(1, ineligible), 125, "not eligible");
+    pair.shows(
+        "history",
+        "lock b was not started on n2: this candidate is not eligible",
+    );
+}
+
+#[test]
+fn a_job_runs_although_another_request_holds_its_lock_for_a_moment() {
+    let pair = pair();
+    let other = pair.leader(0, "");
+    let job = pair.wrap(1, "lock db --min-hold 10m", SERVER);
+    let log = || pair.agents[1].running.log();
+    let is_refusal = |line: &str| line.contains("/v1/locks/db") && line.contains("409");
+    wait_for("the refusal", log, || {
+        log().lines().any(is_refusal).then_some(())
+    });
+    signal(other.pid(), Signal::TERM);
+    prints(&job, "runs");
+}
+
+#[test]
+fn a_cron_job_whose_agent_was_paused_does_not_run_a_second_time() {
+    let pair = pair();
+    assert_late_job_is_skipped(&pair, "lock report --min-hold 1s -- true");
+}
+
+#[test]
+fn a_timeout_of_zero_is_the_default() {
+    assert_late_job_is_skipped(&pair(), "lock report --timeout 0s --min-hold 1s -- true");
+}
+
+#[test]
+fn a_late_job_is_skipped_at_the_previous_cluster_version() {
+    let pair = pair();
+    stdout(&mut pair.muster(0, "downgrade"));
+    assert_late_job_is_skipped(&pair, "lock report --min-hold 1s -- true");
+}
+
+fn assert_late_job_is_skipped(pair: &Pair, cron: &str) {
+    pair.agents[1].running.pause();
+    let mut late = Running::start(&mut pair.muster(1, cron));
+    stdout(&mut pair.muster(0, cron));
+    stdout(&mut pair.muster(0, "lock report -- true"));
+    pair.agents[1].running.signal(Signal::CONT);
+    assert_eq!(late.wait().code(), Some(124));
+}
+
+#[test]
+fn a_cron_job_that_ran_under_an_earlier_coordinator_does_not_run_a_second_time() {
+    let pair = pair();
+    let seed = pair.agents[0].status_field("addr");
+    let _third = Agent::start_with(&pair.dir, "n3", &["--join", &seed]);
+    let status = || stdout(&mut pair.muster(1, "status"));
+    wait_for("three voters", status, || {
+        status().contains("3 voters").then_some(())
+    });
+    let status = cron_job_delayed_past(pair, 1, leave);
+    assert_eq!(status, Some(124));
+}
+
+#[test]
+fn a_cron_job_that_only_a_former_voter_has_recorded_does_not_run_a_second_time() {
+    for end in [leave, |agent: &Agent| agent.running.signal(Signal::TERM)] {
+        let status = cron_job_delayed_past(pair(), 0, end);
+        assert_eq!(status, Some(124));
+    }
+}
+
+fn leave(agent: &Agent) {
+    stdout(&mut agent.ask(&["leave"]));
+}
+
+/// The exit status of a job that is delayed until another host has run it, and the coordinator is
+/// gone. Only the member `witness` is asked for the history, because a query copies the records.
+fn cron_job_delayed_past(mut pair: Pair, witness: usize, end: fn(&Agent)) -> Option<i32> {
+    pair.agents[1].wait_until_ready();
+    let seed = pair.agents[0].status_field("addr");
+    let late = Agent::start_with(&pair.dir, "n4", &["--join", &seed, "--non-voting"]);
+    late.wait_until_ready();
+    let cron = "lock report --min-hold 1s -- echo runs";
+    late.running.pause();
+    let mut delayed = Running::start(pair.muster(0, cron).env("MUSTER_SOCKET", &late.socket));
+    assert_eq!(stdout(&mut pair.muster(0, cron)), "runs\n");
+    let history = || stdout(&mut pair.muster(witness, "history --all --lock report"));
+    wait_for("the record of the run", history, || {
+        history().contains("no longer held").then_some(())
+    });
+    end(&pair.agents[0]);
+    pair.agents[0].running.wait();
+    stdout(&mut pair.muster(1, "lock other -- true"));
+    late.running.signal(Signal::CONT);
+    delayed.wait().code()
+}
