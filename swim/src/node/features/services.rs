@@ -100,9 +100,7 @@ impl Node {
         self.enter(now);
         step!(self.membership.set_draining(is_draining));
         self.run_feature(|shards: &mut Shards, cx| {
-            shards
-                .holder
-                .set_drained(is_draining, &mut LeaseContext::new(cx));
+            shards.set_drained(is_draining, &mut LeaseContext::new(cx));
         });
         if !is_draining {
             self.run_feature(|of: &mut Locks, cx| {
