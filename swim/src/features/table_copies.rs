@@ -328,7 +328,7 @@ fn interval(cx: &FeatureContext<'_>) -> Duration {
 
 /// For the golden files.
 #[cfg(test)]
-pub(crate) fn sample(change: &crate::history::TableChange) -> (String, Vec<u8>) {
+pub(crate) fn sample(change: &crate::history::TableChange) -> Vec<u8> {
     let after = change.rows.first().map(|row| row.key.clone());
     let report = Report {
         scope: Some((
@@ -349,5 +349,5 @@ pub(crate) fn sample(change: &crate::history::TableChange) -> (String, Vec<u8>) 
             is_last: true,
         }),
     };
-    (format!("{report:?}"), encode(&report))
+    encode(&report)
 }

@@ -380,6 +380,14 @@ impl Cluster {
             process.deferrals.insert(ticket, answer);
             self.changes += 1;
         }
+        while let Some((ticket, answer)) = process.node.poll_run() {
+            process.runs.insert(ticket, answer);
+            self.changes += 1;
+        }
+        while let Some((ticket, answer)) = process.node.poll_lock_entries() {
+            process.lock_entries.insert(ticket, answer);
+            self.changes += 1;
+        }
         while let Some((worker, update)) = process.node.poll_worker() {
             let of = process.node.mark().map(|mark| mark.lineage);
             process.worker_updates.push((now, of, worker, update));

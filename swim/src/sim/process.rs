@@ -15,7 +15,7 @@ use crate::features::calls::CallUpdate;
 use crate::features::latency::{LatencyRow, LatencyTicket};
 use crate::features::ledgers::{LedgerAnswer, LedgerError, LedgerTicket};
 use crate::features::locks::{
-    Deferral, LockAnswer, LockError, LockSuccession, LockTicket, LockUpdate,
+    Deferral, LockAnswer, LockEntry, LockError, LockSuccession, LockTicket, LockUpdate, RunDecision,
 };
 use crate::features::shards::{
     ShardAnswer, ShardChange, ShardError, ShardTicket, WorkerId, WorkerUpdate,
@@ -251,6 +251,8 @@ pub(super) struct Process {
     pub(super) locks: Vec<(Time, Option<Lineage>, LockUpdate)>,
     pub(super) lock_answers: BTreeMap<LockTicket, Result<LockAnswer, LockError>>,
     pub(super) successions: BTreeMap<LockTicket, Result<LockSuccession, LockError>>,
+    pub(super) runs: BTreeMap<LockTicket, Result<RunDecision, LockError>>,
+    pub(super) lock_entries: BTreeMap<LockTicket, Result<Vec<LockEntry>, LockError>>,
     pub(super) deferrals: BTreeMap<LockTicket, Result<Option<Deferral>, LockError>>,
     /// Pending notifications for workers, each with its time and history.
     pub(super) worker_updates: Vec<(Time, Option<Lineage>, WorkerId, WorkerUpdate)>,
@@ -288,6 +290,8 @@ impl Process {
             locks: Vec::new(),
             lock_answers: BTreeMap::new(),
             successions: BTreeMap::new(),
+            runs: BTreeMap::new(),
+            lock_entries: BTreeMap::new(),
             deferrals: BTreeMap::new(),
             worker_updates: Vec::new(),
             shard_changes: Vec::new(),

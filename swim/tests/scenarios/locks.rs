@@ -10,6 +10,7 @@ use crate::verdicts::agreed;
 
 pub(crate) mod checker;
 mod clones;
+mod entries;
 mod outages;
 pub(crate) mod programs;
 mod resume;

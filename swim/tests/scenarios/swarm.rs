@@ -6,6 +6,7 @@
 //! rename a topic.
 
 mod actions;
+mod crontab;
 mod delays;
 mod draws;
 mod operations;
@@ -60,6 +61,7 @@ pub(crate) struct Swarm {
     programs: Option<Programs>,
     /// The workers of shard groups, if this run has any.
     churn: Option<shards::Churn>,
+    crontab: Option<crontab::Crontab>,
     copies: services::Copies,
 }
 
@@ -107,6 +109,8 @@ impl Swarm {
             programs: draws::programs(seed),
             copies: services::Copies::default(),
             churn: shards::Churn::new(seed),
+            crontab: crontab::Crontab::draw(seed)
+                .filter(|_| REGRESSIONS.iter().all(|of| of.0 != seed)),
         };
         swarm.forgets = swarm.actions.iter().any(|action| action.name() == "forget");
         let mut spacing = topic("spacing");
@@ -173,9 +177,13 @@ impl Swarm {
 
     /// Advances the time to `until`, while the lock programs and the workers run.
     fn pass(&mut self, until: Time) {
-        let has_programs = self.programs.is_some() || self.churn.is_some();
+        let has_programs =
+            self.programs.is_some() || self.churn.is_some() || self.crontab.is_some();
         while has_programs && self.cluster.now() + STEP < until {
             self.cluster.run_for(STEP);
+            if let Some(crontab) = &mut self.crontab {
+                crontab.step(&mut self.cluster);
+            }
             if let Some(programs) = &mut self.programs {
                 let all: Vec<Pid> = self.cluster.processes().collect();
                 programs.step(&mut self.cluster, &all);
@@ -227,6 +235,9 @@ impl Swarm {
     /// name. Clock errors remain.
     pub(crate) fn recover(&mut self) {
         self.end_faults();
+        if let Some(crontab) = &mut self.crontab {
+            crontab.finish(&mut self.cluster);
+        }
         if let Some(mut programs) = self.programs.take() {
             // End the programs whose agents were paused.
             drop(programs.end(&mut self.cluster));
@@ -265,6 +276,11 @@ impl Swarm {
         services::check(self);
         if has_workers && self.config.parts.verdicts {
             shards::check_moves(&mut self.cluster, self.seed);
+        }
+        if let Some(crontab) = &mut self.crontab
+            && self.config.parts.verdicts
+        {
+            crontab.check(&mut self.cluster);
         }
         outsiders::rotate(self);
         self.cluster.check();

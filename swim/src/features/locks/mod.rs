@@ -50,7 +50,7 @@ pub use entry::{LockEntry, LockEntryKind, LockSteering, RunDecision, RunOutcome}
 pub use holder::{InvalidLockSecret, LockOptions, LockSecret};
 pub use order::WaiterStanding;
 #[cfg(test)]
-pub(crate) use tests::samples;
+pub(crate) use tests::{samples, table_samples};
 pub use types::{
     Deferral, LockAnswer, LockChange, LockError, LockHolder, LockId, LockInfo, LockSuccession,
     LockTicket, LockUpdate, LockWaiter, LostCause, NewLock, PastHolder,

@@ -1,29 +1,34 @@
 //! The encoding of lock messages, and the rejection of invalid ones.
 
+use std::time::Duration;
+
+use super::entry::{OpenMove, Stored};
 use super::message::{
-    Change, Held, Listed, Page, Pause, Queued, Reason, Refusal, Request, Requester, Response,
-    Scope, Stand, Terms, Value, WANTS, WANTS_ON_TERMS, Want, decode, encode, encode_numbered,
+    Change, Due, Held, Listed, ORIGIN, Origin, Page, Pause, Queued, Reason, Refusal, Request,
+    Requester, Response, Scope, Stand, Terms, Value, WANTS, WANTS_ON_TERMS, Want, decode, encode,
+    encode_numbered,
 };
 use super::previous_release::{NUMBERS, ShortRequest};
 use super::{
-    Deferral, LockEnding, LockHolder, LockWaiter, LostCause, PastHolder, Token, WaiterStanding,
+    Deferral, LockEnding, LockEntry, LockEntryKind, LockHolder, LockWaiter, LostCause, PastHolder,
+    RunDecision, RunOutcome, Token, WaiterStanding,
 };
-use crate::base::limits;
+use crate::base::{Fields, limits};
 use crate::features::leases::{Failure, FailureKind};
-use crate::history::Epoch;
+use crate::history::{Epoch, LogEntry, Revision, Row, TableChange};
 use crate::members::{Instance, Name};
 
-mod coordinator;
 mod order;
 
-fn name(text: &str) -> Name {
+pub(super) fn name(text: &str) -> Name {
     Name::new(text).expect("a name")
 }
 
 const TOKEN: Token = Token(1_767_225_601_000_007);
+const MINUTE: Duration = Duration::from_secs(60);
 const SESSION: Instance = Instance(1_767_225_600_000_003);
 
-fn requester() -> Requester {
+pub(super) fn requester() -> Requester {
     Requester {
         name: name("m3"),
         session: SESSION,
@@ -202,7 +207,19 @@ fn request_after(request: &Request) -> Option<Request> {
             free: vec![name("cron")],
             wait_ms: 1_200,
         },
-        Request::HandOver { .. } => return None,
+        Request::HandOver { .. } => Request::BeginRun {
+            name: lock,
+            token: TOKEN,
+            min_hold: MINUTE,
+            due: Due::At(MINUTE * 9),
+        },
+        Request::BeginRun { .. } => Request::EndRun {
+            name: lock,
+            token: TOKEN,
+            outcome: RunOutcome::Exited(3),
+        },
+        Request::EndRun { .. } => Request::Entries { name: lock },
+        Request::Entries { .. } => return None,
     })
 }
 
@@ -312,8 +329,87 @@ fn response_after(response: &Response) -> Option<Response> {
                 is_held: true,
             }],
         }),
-        Response::Page(_) => return None,
+        Response::Page(_) => Response::WithPauses {
+            pauses: vec![pause()],
+            response: encode(&Response::Done),
+        },
+        Response::WithPauses { .. } => Response::Clock(MINUTE),
+        Response::Clock(_) => Response::Run(RunDecision::Skip(name("m1"))),
+        Response::Run(_) => Response::Entries(entries().into()),
+        Response::Entries(_) => return None,
     })
+}
+
+fn entries() -> [LockEntry; 5] {
+    let kinds = [
+        LockEntryKind::Paused { time: MINUTE },
+        LockEntryKind::Resumed,
+        LockEntryKind::Moved { to: name("m1") },
+        LockEntryKind::Revoked,
+        LockEntryKind::Run {
+            min_hold: MINUTE,
+            outcome: Some(RunOutcome::NotStarted),
+        },
+    ];
+    kinds.map(|kind| LockEntry {
+        lock: name("broker"),
+        token: TOKEN,
+        member: Some(name("m3")),
+        user: Some("root".to_owned()),
+        time: Duration::from_micros(SESSION.0),
+        kind,
+    })
+}
+
+/// The forms of the agreed table for the golden files, as (file name, description, bytes).
+pub(crate) fn table_samples() -> [(&'static str, String, Vec<u8>); 3] {
+    let origin = Origin {
+        id: (SESSION, 4),
+        user: Some(Reason("root".to_owned())),
+    };
+    let row = |entry| {
+        let stored = Stored {
+            entry,
+            operation: Some(origin.id),
+            until: MINUTE,
+            open_move: Some(OpenMove {
+                place: 3,
+                undelivered: Some(MINUTE),
+            }),
+        };
+        Row {
+            key: (stored.kind() as u8, name("broker")),
+            value: encode(&stored),
+        }
+    };
+    let revision = |number| Revision {
+        epoch: Epoch(1_767_225_601),
+        number,
+    };
+    let change = TableChange {
+        after: revision(2),
+        revision: revision(7),
+        clock: MINUTE,
+        rows: entries().map(row).into(),
+    };
+    let report = crate::features::table_copies::sample(&change);
+    [
+        (
+            "change",
+            "a log entry with a row of each kind".to_owned(),
+            encode(&LogEntry::Table(change)),
+        ),
+        (
+            "report",
+            "a report with a page of those rows".to_owned(),
+            report,
+        ),
+        (
+            "origin",
+            format!("the field of a request: {origin:?}"),
+            Fields::default().with(ORIGIN, Some(&origin)).trailer(),
+        ),
+    ]
 }
 
 fn word(shown: &str) -> String {

@@ -6,8 +6,8 @@ use super::Cluster;
 use crate::base::Time;
 use crate::features::leases::Failure;
 use crate::features::locks::{
-    Deferral, LockAnswer, LockError, LockId, LockOptions, LockSecret, LockSuccession, LockTicket,
-    LockUpdate, NewLock, Token,
+    Deferral, LockAnswer, LockEntry, LockError, LockId, LockOptions, LockSecret, LockSuccession,
+    LockTicket, LockUpdate, NewLock, RunDecision, RunOutcome, Token,
 };
 use crate::history::Lineage;
 use crate::members::Name;
@@ -139,6 +139,59 @@ impl Cluster {
     /// Pauses a lock's failover, or with zero resumes it.
     pub fn pause_lock(&mut self, pid: Pid, name: Name, time: Duration) -> LockTicket {
         self.command(pid, |node, now| node.pause_lock(name, time, now))
+    }
+
+    /// Asks whether a holder may start a cron job that became due `age` ago.
+    pub fn begin_run(
+        &mut self,
+        pid: Pid,
+        held: (Name, Token),
+        min_hold: Duration,
+        age: Duration,
+    ) -> LockTicket {
+        self.command(pid, |node, now| {
+            node.begin_run(held, min_hold, Some(age), Some("cron".to_owned()), now)
+        })
+    }
+
+    /// Takes the decision about a cron job, if it has arrived.
+    pub fn take_run(
+        &mut self,
+        pid: Pid,
+        ticket: LockTicket,
+    ) -> Option<Result<RunDecision, LockError>> {
+        self.process_mut(pid).runs.remove(&ticket)
+    }
+
+    /// Reports how a run has ended.
+    pub fn end_run(&mut self, pid: Pid, held: (Name, Token), outcome: RunOutcome) -> LockTicket {
+        self.command(pid, |node, now| node.end_run(held, outcome, now))
+    }
+
+    /// Queries the committed entries of a lock.
+    pub fn list_lock_entries(&mut self, pid: Pid, name: Name) -> LockTicket {
+        self.command(pid, |node, now| node.list_lock_entries(name, now))
+    }
+
+    /// Takes the list of entries, if it has arrived.
+    pub fn take_lock_entries(
+        &mut self,
+        pid: Pid,
+        ticket: LockTicket,
+    ) -> Option<Result<Vec<LockEntry>, LockError>> {
+        self.process_mut(pid).lock_entries.remove(&ticket)
+    }
+
+    /// Takes the pending notifications of one request.
+    pub fn take_news_of_lock(&mut self, pid: Pid, id: LockId) -> Vec<LockUpdate> {
+        let own = self.process_mut(pid).locks.extract_if(.., |of| match of.2 {
+            LockUpdate::Waits { lock, .. }
+            | LockUpdate::Held { lock, .. }
+            | LockUpdate::Lost { lock, .. }
+            | LockUpdate::Refused { lock, .. } => lock == id,
+            LockUpdate::Changed(_) => false,
+        });
+        own.map(|of| of.2).collect()
     }
 
     /// Queries the waiters of a lock.

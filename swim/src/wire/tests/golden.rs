@@ -89,6 +89,10 @@ fn vectors() -> Vec<Vector> {
         let file = format!("lock-{file}");
         vectors.push(Vector { file, about, bytes });
     }
+    for (file, about, bytes) in crate::features::locks::table_samples() {
+        let file = format!("table-{file}");
+        vectors.push(Vector { file, about, bytes });
+    }
     for (file, about, bytes) in crate::features::latency::samples() {
         let file = format!("latency-{file}");
         vectors.push(Vector { file, about, bytes });

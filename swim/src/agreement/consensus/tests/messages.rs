@@ -29,7 +29,7 @@ fn index() -> impl Strategy<Value = usize> {
 
 fn cuts() -> impl Strategy<Value = Vec<LogEntry>> {
     let cut = prop_oneof![4 => (1..9u64).prop_map(cut), 1 => Just(last_cut(2, 3))];
-    prop::collection::vec(cut, 0..4)
+    prop::collection::vec(cut.prop_map(LogEntry::Cut), 0..4)
 }
 
 fn sync() -> impl Strategy<Value = LogSync<LogEntry>> {

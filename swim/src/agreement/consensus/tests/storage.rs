@@ -81,7 +81,8 @@ fn take(log: &mut Log, step: &Step, next: &mut u64) {
                 *next += 1;
                 cut(*next)
             })
-            .collect::<Vec<LogEntry>>()
+            .map(LogEntry::Cut)
+            .collect::<Vec<_>>()
     };
     let decided = log.get_decided_idx().expect("in memory");
     let length = log.get_log_len().expect("in memory");

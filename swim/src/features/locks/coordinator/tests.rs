@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use super::{name, requester};
+use super::handover::Part;
+use super::pages::Form;
 use crate::agreement::LockLimits;
 use crate::base::OfferId;
 use crate::base::{Config, LockTiming, Time, limits};
 use crate::features::feature::fixture::Fixture;
 use crate::features::feature::{Feature, decode};
 use crate::features::leases::{Leading, LeaseContext};
-use crate::features::locks::handover::Part;
 use crate::features::locks::message::{
     Refusal, Request, Requester, Response, Scope, Stand, Value, Want,
 };
-use crate::features::locks::pages::Form;
+use crate::features::locks::tests::{name, requester};
 use crate::features::locks::{Locks, LostCause, Token};
 use crate::history::Epoch;
 use crate::members::Instance;
@@ -63,7 +63,10 @@ impl Coordinator {
     }
 
     fn ask(&mut self, request: Request) -> Response {
-        self.does(|locks, cx| locks.on_request(request, cx))
+        let from = sender(request.requester().map_or("m3", |of| of.name.as_str()));
+        self.does(|locks, cx| locks.on_message((&from, None), request, cx))
+            .and_then(|bytes| decode(&bytes))
+            .expect("a response")
     }
 
     fn want(&mut self, from: Requester) -> Response {
@@ -74,8 +77,8 @@ impl Coordinator {
     /// Advances the time, and returns whether another member can then acquire the lock.
     fn other_has_it(&mut self, after: Duration) -> bool {
         self.now += after;
-        while let Some(timer) = self.locks.timers.take_due(self.now) {
-            self.does(|locks, cx| locks.on_timer(timer, cx));
+        while self.locks.next_timer().is_some_and(|of| of.at <= self.now) {
+            self.does(|locks, cx| locks.coordinator.handle_timeout(cx));
         }
         let other = Requester {
             name: name("m4"),
@@ -234,12 +237,17 @@ fn a_lock_is_vacant_while_its_waiters_do_not_get_it() {
     };
     for is_drained in [false, true] {
         let mut coordinator = Coordinator::new();
-        let vacant = |of: &Coordinator| of.locks.vacant(of.now);
+        let vacant = |of: &Coordinator| of.locks.coordinator.vacant(of.now);
         held(&coordinator.want(requester())).expect("it is free");
         let (from, wants) = (other.clone(), vec![want()]);
         coordinator.ask(wanting(from, is_drained, wants));
         assert_eq!(vacant(&coordinator), [], "it is held");
-        let table = coordinator.locks.table.as_mut().expect("it leads");
+        let table = coordinator
+            .locks
+            .coordinator
+            .table
+            .as_mut()
+            .expect("it leads");
         table.end(&name("broker"), LostCause::Taken, coordinator.now);
         assert_eq!(vacant(&coordinator), [], "it is changing hands");
         coordinator.now += Duration::from_secs(1);
@@ -254,7 +262,12 @@ fn a_lock_is_vacant_while_its_waiters_do_not_get_it() {
 fn a_watcher_gets_the_changes_in_pages_or_the_held_locks_if_it_is_too_far_behind() {
     let mut coordinator = Coordinator::new();
     let token = held(&coordinator.want(requester())).expect("it is free");
-    let table = coordinator.locks.table.as_mut().expect("it leads");
+    let table = coordinator
+        .locks
+        .coordinator
+        .table
+        .as_mut()
+        .expect("it leads");
     let long = |at: usize| name(&format!("{at:0128}"));
     for at in 0..limits::LOCKS {
         table.note(&long(at), token, &long(at), false);
@@ -287,7 +300,9 @@ fn a_handover_counts_only_with_all_its_parts() {
         coordinator.former_until = coordinator.now + Duration::from_secs(60);
         for index in parts {
             let (locks, now) = (&mut coordinator.locks, coordinator.now);
-            locks.on_handover(EPOCH.previous(), (*index, 3), (Part::default(), 0), now);
+            locks
+                .coordinator
+                .on_handover(EPOCH.previous(), (*index, 3), (Part::default(), 0), now);
         }
         assert_eq!(
             coordinator.other_has_it(Duration::from_secs(1)),
@@ -323,7 +338,8 @@ fn an_unknown_request_and_one_in_the_name_of_another_member_are_invalid() {
     let unknown = coordinator.does(|locks, cx| locks.handle_request(&sender("m3"), &[127], cx));
     assert_eq!(decode(&unknown.unwrap()), invalid);
     let request = wanting(requester(), false, vec![want()]);
-    let foreign = coordinator.does(|locks, cx| locks.on_message(&sender("m4"), request, cx));
+    let foreign =
+        coordinator.does(|locks, cx| locks.on_message((&sender("m4"), None), request, cx));
     assert_eq!(decode(&foreign.unwrap()), invalid);
 }
 
@@ -341,4 +357,53 @@ fn the_short_requests_of_release_0_5_acquire_a_lock_and_keep_their_drain() {
         let response = decode(&response.unwrap()).unwrap();
         assert_eq!(held(&response).is_none(), is_drained);
     }
+}
+
+#[test]
+fn each_kind_of_entry_has_its_own_room_and_evicts_only_finished_ones() {
+    use crate::features::locks::entry::Kind;
+    use crate::features::locks::{LockEntryKind, RunOutcome};
+    let (mut coordinator, min_hold) = (Coordinator::new(), Duration::from_secs(30));
+    let (job, run) = (
+        |at: usize| name(&format!("job-{at}")),
+        LockEntryKind::Run {
+            min_hold,
+            outcome: None,
+        },
+    );
+    let add = |of: &mut Coordinator, at, kind: &LockEntryKind| {
+        of.now += Duration::from_micros(1);
+        of.does(|locks, cx| {
+            let stored =
+                super::Asker::default().entry((job(at), Token(1)), kind.clone(), min_hold, cx);
+            locks.coordinator.active_table(cx)?.add_entry(stored, cx)
+        })
+    };
+    let most = limits::LOCK_ENTRIES;
+    (0..most).for_each(|at| add(&mut coordinator, at, &run).unwrap());
+    for at in [20, 3] {
+        coordinator
+            .locks
+            .coordinator
+            .table()
+            .end_run(&job(at), Token(1), RunOutcome::Exited(0))
+            .unwrap();
+    }
+    assert_eq!(
+        add(&mut coordinator, most, &run),
+        Err(Refusal::Full),
+        "all are within min_hold"
+    );
+    assert_eq!(add(&mut coordinator, most, &LockEntryKind::Revoked), Ok(()));
+    coordinator.now += min_hold;
+    assert_eq!(add(&mut coordinator, most, &run), Ok(()));
+    let entries = &coordinator.locks.coordinator.table().entries;
+    assert_eq!(
+        [0, 3, 20].map(|at| entries.get(Kind::Run, &job(at)).is_some()),
+        [true, false, true]
+    );
+    assert!(
+        entries.horizon > min_hold,
+        "a delayed request for the evicted job is not decided"
+    );
 }

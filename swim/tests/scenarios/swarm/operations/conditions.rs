@@ -146,6 +146,7 @@ pub(in crate::swarm) fn run(seed: u64) {
     run.harms.allow([Harm::VacantLock]);
     run.settle();
     let leader = run.leader().expect("one decides");
+    run.crontab = super::Crontab::draw(seed);
     let save = run.share_conditions(dice);
     let any = dice.number(0..run.hosts.len());
     let at = *dice.pick(&[leader, any]);

@@ -19,6 +19,7 @@ use muster_swim::sim::{Cluster, Dice, Pid};
 use self::harms::Harms;
 use self::hosts::{Fleet, Host};
 use self::programs::Leadership;
+use super::crontab::Crontab;
 use crate::support::*;
 
 const ROUNDS: usize = 3;
@@ -31,6 +32,7 @@ struct Run {
     hosts: Vec<Host>,
     leadership: Leadership,
     harms: Harms,
+    crontab: Option<Crontab>,
     stalls: Option<conditions::Stalls>,
     /// The hosts on which the previous release is installed.
     previous_release: Vec<usize>,
@@ -55,15 +57,23 @@ fn run_with(seed: u64, mut steering: Option<Dice>) {
         run.draw_releases(&mut releases);
     }
     run.form();
+    run.crontab = Crontab::draw(seed).filter(|_| steering.is_some());
     run.previous_release.retain(|at| *at < run.hosts.len());
     let mut second = Dice::of_topic(seed, "second cluster");
     let meets_in = second.number(0..2 * ROUNDS);
     for round in 0..ROUNDS {
+        let is_paused = steering.as_mut().is_some_and(|dice| run.begin_pause(dice));
         if is_mixed {
             run.change_releases(&mut releases);
         }
+        // With the previous release, a pause does not survive a power failure.
+        let is_agreed = crate::releases::has_version(&run.cluster, muster_swim::limits::PROTOCOL);
+        if is_paused && !is_agreed {
+            run.end_pause();
+        }
         let fault = run.begin_lasting_fault();
-        let is_paused = steering.as_mut().is_some_and(|dice| run.begin_pause(dice));
+        let is_paused =
+            is_paused && (is_agreed || steering.as_mut().is_some_and(|dice| run.begin_pause(dice)));
         for _ in 0..run.dice.number(1..3) {
             run.operate();
             run.settle();
@@ -98,6 +108,7 @@ impl Run {
             hosts: Vec::new(),
             leadership: Leadership::default(),
             harms: Harms::default(),
+            crontab: None,
             stalls: None,
             previous_release: Vec::new(),
             foreign_locks: Vec::new(),
@@ -113,6 +124,9 @@ impl Run {
         while self.cluster.now() < end {
             self.stall();
             self.cluster.run_for(TICK);
+            if let Some(crontab) = &mut self.crontab {
+                crontab.step(&mut self.cluster);
+            }
             self.run_programs();
             for (pid, lock) in &self.foreign_locks {
                 self.cluster.note_lock_read(*pid, *lock);

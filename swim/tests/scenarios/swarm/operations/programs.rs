@@ -25,6 +25,7 @@ pub(super) struct Leadership {
     pub(super) notified: Option<Token>,
     pub(super) drained: Option<usize>,
     last_held: Time,
+    cron_due: Time,
     /// When the lease of a holder that was lost with its host has expired.
     pub(super) blocked_until: Time,
 }
@@ -273,10 +274,10 @@ impl Run {
 
     /// Starts the same cron job on all hosts.
     pub(super) fn start_cron_job(&mut self) {
-        let name = format!("cron-{}", self.cluster.now().as_nanos());
-        self.log(&name);
+        self.log("cron");
+        self.leadership.cron_due = self.cluster.now();
         for at in self.running() {
-            let mut job = Program::new(&name, Some(Duration::ZERO));
+            let mut job = Program::new("cron", Some(Duration::ZERO));
             job.options.answer_timeout = self.tolerance() + self.longest_lease() + secs(15);
             self.hosts[at].programs.push(job);
         }
@@ -295,7 +296,33 @@ impl Run {
         let runs = self
             .programs()
             .filter(|(_, of)| of.is_cron_job() && of.hold.is_some());
-        assert_eq!(runs.count(), 1, "the runs of a cron job");
+        let runs: Vec<_> = runs
+            .filter_map(|(at, of)| {
+                Some((
+                    self.hosts[at].pid,
+                    (of.lock.name.clone(), of.hold.as_ref()?.token),
+                ))
+            })
+            .collect();
+        assert_eq!(runs.len(), 1, "the runs of a cron job");
+        let (pid, held) = runs[0].clone();
+        let end = self.cluster.now() + secs(15);
+        let mut answer = Some(Err(LockError::NoCoordinator));
+        while answer == Some(Err(LockError::NoCoordinator)) && self.cluster.now() < end {
+            let age = self.cluster.now().since(self.leadership.cron_due);
+            let ticket = self.cluster.begin_run(pid, held.clone(), secs(2), age);
+            answer = (0..1_000).find_map(|_| {
+                self.run(TICK);
+                self.cluster.take_run(pid, ticket)
+            });
+        }
+        assert!(
+            matches!(
+                answer,
+                Some(Ok(muster_swim::RunDecision::Start) | Err(LockError::TooOld(_)))
+            ),
+            "the cron job starts: {answer:?}"
+        );
         for host in &mut self.hosts {
             if let Some(mut job) = host.programs.pop_if(|of| of.is_cron_job()) {
                 job.release(&mut self.cluster);
