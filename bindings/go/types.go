@@ -475,6 +475,9 @@ type Link struct {
 
 // LockInfo: A lock, with the failures of its earlier holders.
 type LockInfo struct {
+	// Its last pause or resumption, move and revocation, most recent first. Present only in the
+	// response for a single lock.
+	Actions []LockAction `json:"actions,omitempty"`
 	// The failures that the holders in `past` have reported, most recent first.
 	Failures []LockFailure `json:"failures,omitempty"`
 	// The current holder, or null if the lock is free.
@@ -482,6 +485,8 @@ type LockInfo struct {
 	// The time since which the coordinator has tracked the lock's holders. Earlier holders are
 	// unknown.
 	KnownSince time.Time `json:"known_since"`
+	// The last run of its cron job. Present only in the response for a single lock.
+	LastRun *LockRun `json:"last_run,omitempty"`
 	// The lock's name.
 	Name string `json:"name"`
 	// The earlier holders known to the coordinator, most recent first. Present only in the response
@@ -499,6 +504,24 @@ type LockInfo struct {
 	Value string `json:"value"`
 	// The number of waiters.
 	Waiting uint64 `json:"waiting"`
+}
+
+// LockAction: A pause, move or revocation of a lock, and who requested it.
+type LockAction struct {
+	// The member on which it was requested. Absent if that was before cluster version 8.
+	Member string `json:"member,omitempty"`
+	// The length of the pause, in milliseconds (`paused`).
+	PauseMs uint64 `json:"pause_ms,omitempty"`
+	// When, by the coordinator's clock. RFC 3339, UTC, milliseconds.
+	Time time.Time `json:"time"`
+	// The member of the chosen waiter (`moved`).
+	To string `json:"to,omitempty"`
+	// The holder's fencing token (`moved`, `revoked`).
+	Token uint64 `json:"token,omitempty"`
+	// Whether the lock was `paused`, `resumed`, `moved` or `revoked`. More values may be added.
+	Type string `json:"type"`
+	// The local user that requested it: a name, or else a numeric ID. Absent for a drain.
+	User string `json:"user,omitempty"`
 }
 
 // LockFailure: The failure of an earlier holder of a lock.
@@ -551,6 +574,23 @@ type lockLine struct {
 	// When the lease expires, in seconds of `CLOCK_BOOTTIME` (`held`). It is renewed while the
 	// client keeps reading.
 	Until float64 `json:"until,omitempty"`
+}
+
+// LockRun: A run of a cron job under a lock.
+type LockRun struct {
+	// The member on which it ran.
+	Member string `json:"member"`
+	// Whether it is `running`, has `exited`, was `interrupted`, or was `not-started`. More values
+	// may be added.
+	State string `json:"state"`
+	// Its exit status, or 128 plus the number of the signal that killed it (`exited`).
+	Status int `json:"status,omitempty"`
+	// When it started, by the coordinator's clock. RFC 3339, UTC, milliseconds.
+	Time time.Time `json:"time"`
+	// The holder's fencing token.
+	Token uint64 `json:"token"`
+	// The local user that ran it: a name, or else a numeric ID.
+	User string `json:"user,omitempty"`
 }
 
 // locks: A list of locks.

@@ -131,13 +131,14 @@ fn limits(history: &History, from: Option<&str>) -> Vec<String> {
 /// One line for each incident, oldest first, with its effects below it.
 fn incident_lines(history: &History, style: Style) -> Vec<String> {
     let all = || history.incidents.iter().rev();
+    let width = all().map(|of| of.what.len()).fold(13, usize::max);
     let line = |incident: &Incident, indent: &str| {
         let tone = if incident.failure {
             Tone::Bad
         } else {
             Tone::Plain
         };
-        let what = style.paint(&format!("{:<13}", printable(&incident.what)), tone);
+        let what = style.paint(&format!("{:<width$}", printable(&incident.what)), tone);
         let (start, summary) = (&incident.start, printable(&incident.summary));
         format!("{start}  {what} {indent}{summary}")
     };

@@ -4,8 +4,8 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use muster_client::AsyncClient;
 use muster_client::shapes::{Failure as WorkFailure, LockAction, LockReport, LockRun, LockWaiter};
+use muster_client::{AsyncClient, Error};
 use muster_swim::limits::LOCK_PAUSE;
 
 use crate::cli::output::table::{Cell, Style, Table, Tone, printable};
@@ -125,10 +125,13 @@ async fn pause(client: &AsyncClient, name: &str, args: &LocksArgs) -> Result<(),
         Some(_) => client.pause_lock(name, args.pause_time).await,
         None => client.unpause_lock(name).await,
     };
-    if result
-        .as_ref()
-        .is_err_and(|error| error.is_problem("no-such-route"))
-    {
+    if matches!(
+        result,
+        Err(Error::OtherVersion {
+            problem: Some(_),
+            ..
+        })
+    ) {
         let text = "the agent runs an earlier release that cannot pause a failover: upgrade it and all voters to release 0.5 first";
         return Err(Failure::Message(text.to_owned()));
     }
