@@ -17,8 +17,9 @@ fn start_job(cluster: &Cluster, host: usize) -> Running {
 }
 
 /// Returns a cluster, its coordinator, and two other hosts.
-fn form() -> (Cluster, [usize; 3]) {
-    let cluster = Cluster::formed(Options::of(HOSTS).with(&["--outage-tolerance=15s"]));
+fn form(flags: &[&str]) -> (Cluster, [usize; 3]) {
+    let flags = [flags, &["--outage-tolerance=15s"]].concat();
+    let cluster = Cluster::formed(Options::of(HOSTS).with(&flags));
     cluster.wait_voters(HOSTS);
     let coordinator = cluster.coordinator();
     let [late, other] = [0, 1].map(|step| (coordinator + step) % HOSTS + 1);
@@ -46,7 +47,7 @@ fn assert_stays_held(cluster: &Cluster, asked: usize) {
 /// Returns the cluster, its coordinator, and the job of a host that receives nothing. Another host
 /// has skipped the job, so this one must run it.
 fn grant_unnoticed() -> (Cluster, usize, Running) {
-    let (cluster, [coordinator, late, other]) = form();
+    let (cluster, [coordinator, late, other]) = form(&[]);
     cluster.network().impose(&[Cut::Incoming(vec![late])]);
     let job = start_job(&cluster, late);
     cluster.wait(TIMEOUT, "the record of the grant", |cluster| {
@@ -83,8 +84,22 @@ fn a_job_runs_although_its_grant_is_lost_with_the_coordinator() {
 }
 
 #[test]
+fn a_run_is_recorded_without_a_stream_to_the_coordinator() {
+    let (cluster, [coordinator, holder, other]) = form(&[]);
+    let cuts = [Cut::Streams(vec![holder], vec![coordinator], 7946)];
+    cluster.network().impose(&cuts);
+    assert_runs(start_job(&cluster, holder));
+    let explain = ["explain", "--lock=report"];
+    assert_eq!(
+        shows(cluster.host(other), &explain, ", exited with status 0."),
+        Ok(())
+    );
+}
+
+/// At version 7, the lock is the only record of a run.
+#[test]
 fn a_job_keeps_its_lock_while_the_coordinator_only_renews_it() {
-    let (cluster, [coordinator, holder, other]) = form();
+    let (cluster, [coordinator, holder, other]) = form(&["--protocol=7"]);
     // Requests for leases are repeated in datagrams, and queries are not.
     let cuts = [Cut::Streams(vec![holder], vec![coordinator], 7946)];
     cluster.network().impose(&cuts);
