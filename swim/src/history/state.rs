@@ -25,7 +25,7 @@ const TABLE: Field<Revision> = Field::new(7);
 const FIRST_UNKNOWN: u8 = 8;
 
 /// The room that the known fields leave in a roster.
-const UNKNOWN_BYTES: usize = limits::FIELDS_BYTES - 320;
+const UNKNOWN_BYTES: usize = limits::FIELDS_BYTES - 256;
 
 /// The cluster version (design: Releases).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

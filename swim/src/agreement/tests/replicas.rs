@@ -233,6 +233,7 @@ impl Cluster {
                 | Output::VoterId(_)
                 | Output::SuccessorInformed
                 | Output::Decides
+                | Output::Table(_)
                 | Output::Resigns { .. }
                 | Output::QuorumLost(_)
                 | Output::QuorumRegained(_) => {}

@@ -16,6 +16,10 @@ fn set_version(roster: &mut Roster, number: u8, is_held: bool) {
 fn full_update() -> StateUpdate {
     StateUpdate {
         version: None,
+        table: Some(crate::history::Revision {
+            epoch: crate::Epoch(u64::MAX),
+            number: u64::MAX,
+        }),
         reserved_slots: Some([Some((ShortName::of(&name("b")), VoterId(u64::MAX))); 2]),
         timing: Some(AgreedTiming {
             timing: Timing::from_millis([u64::MAX; 3]),

@@ -61,6 +61,10 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
             kept_for: [Some(ShortName::of(&name("n3"))), None, None],
         }),
         silent_voters: Some(1),
+        table: Some(crate::history::Revision {
+            epoch: crate::Epoch(7),
+            number: 3,
+        }),
         reserved_slots: Some([Some((ShortName::of(&name("n3")), VoterId(3))), None]),
         dismissed: Some(name("n2")),
     };

@@ -557,7 +557,10 @@ fn a_leader_sends_a_cut_while_it_saves_it_but_publishes_no_decision() {
     cluster.node(leader).hangs = true;
     cluster.propose(leader, cut(1));
     cluster.run_for(2 * LEASE);
-    assert_eq!(cluster.consensus(follower).log.lock().entries, [cut(1)]);
+    assert_eq!(
+        cluster.consensus(follower).log.lock().entries,
+        [cut(1).into()]
+    );
     assert!(cluster.leads(leader) && cluster.agreed.is_empty());
 }
 

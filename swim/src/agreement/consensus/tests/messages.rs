@@ -195,7 +195,7 @@ proptest! {
             drain(consensus, now);
         }
         let first = consensus.log.lock().entries.first().cloned();
-        prop_assert_eq!(first, Some(cut(1)), "a decided cut never changes");
+        prop_assert_eq!(first, Some(cut(1).into()), "a decided cut never changes");
     }
 
     #[test]
@@ -249,7 +249,7 @@ fn invalid_messages_are_refused() {
             ballot: mine,
             promised: mine,
         },
-        ConsensusMessage::Log(PaxosMsg::ProposalForward(vec![cut(1)])),
+        ConsensusMessage::Log(PaxosMsg::ProposalForward(vec![cut(1).into()])),
         ConsensusMessage::Log(PaxosMsg::Compaction(Compaction::Trim(1))),
         ConsensusMessage::Log(PaxosMsg::Accepted(Accepted {
             n: theirs,
@@ -261,7 +261,7 @@ fn invalid_messages_are_refused() {
             decided_idx: 0,
             log_sync: LogSync {
                 decided_snapshot: None,
-                suffix: vec![cut(1)],
+                suffix: vec![cut(1).into()],
                 sync_idx: 1,
                 stopsign: None,
             },

@@ -150,7 +150,8 @@ proptest! {
 #[test]
 fn a_log_with_missing_entries_is_refused() {
     let mut log = Log::default();
-    log.append_entries(vec![cut(1), cut(2)]).expect("in memory");
+    log.append_entries(vec![cut(1).into(), cut(2).into()])
+        .expect("in memory");
     log.set_decided_idx(2).expect("in memory");
     let mut disk = Disk::new();
     save(&mut disk, log.lock().take_writes());
