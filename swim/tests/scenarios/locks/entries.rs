@@ -206,6 +206,11 @@ fn nothing_is_acknowledged_before_a_majority_has_stored_it() {
         Ok(LockAnswer::Done)
     );
     assert!(cluster.now() >= began + ms(400));
+    cluster.pause_lock(pids[0], leads(), ms(0));
+    assert_eq!(
+        entries(&mut cluster, pids[0], leads())[0].kind,
+        LockEntryKind::Paused { time: HOUR }
+    );
 }
 
 #[test]

@@ -79,6 +79,8 @@ pub(super) enum Committed {
 struct Section {
     /// Each with the number of the write that created it.
     entries: BTreeMap<Name, (Stored, u64)>,
+    /// Earlier ones, which stay in effect until the write with the first number is committed.
+    replaced: VecDeque<(u64, (Stored, u64))>,
     by_age: BTreeSet<(Duration, Name)>,
     last_write: u64,
     /// Each with the number of the write that it waits for.
@@ -166,6 +168,19 @@ impl Entries {
     }
 
     pub(super) fn in_effect(&self, kind: Kind, name: &Name) -> Option<&Stored> {
+        let section = &self.sections[kind as usize];
+        let earlier = section
+            .replaced
+            .iter()
+            .rev()
+            .map(|of| &of.1)
+            .filter(|of| of.0.entry.lock == *name);
+        let mut all = [section.entries.get(name)?].into_iter().chain(earlier);
+        all.find(|of| of.1 <= self.committed).map(|of| &of.0)
+    }
+
+    /// An entry that is in effect, and that no other is about to replace.
+    pub(super) fn settled(&self, kind: Kind, name: &Name) -> Option<&Stored> {
         let (stored, write) = self.sections[kind as usize].entries.get(name)?;
         (*write <= self.committed).then_some(stored)
     }
@@ -245,6 +260,9 @@ impl Entries {
         if self.revision() == Some(cx.agreed.table().revision()) {
             self.committed = self.proposed;
         }
+        for Section { replaced, .. } in &mut self.sections {
+            replaced.drain(..replaced.partition_point(|of| of.0 <= self.committed));
+        }
         let mut all = self.sections.iter_mut().map(|of| &mut of.waiting);
         let ready = all.find(|waiting| waiting.front().is_some_and(|of| of.0 <= self.committed))?;
         ready.pop_front().map(|of| of.1)
@@ -318,10 +336,15 @@ impl Table {
             limits::LOCK_ENTRIES
         };
         let section = &mut self.entries.sections[kind as usize];
-        if section.remove(&name).is_none() && section.entries.len() >= most {
+        let before = section.remove(&name);
+        if before.is_none() && section.entries.len() >= most {
             self.evict(kind, cx)?;
         }
         self.entries.amend(stored);
+        let section = &mut self.entries.sections[kind as usize];
+        section
+            .replaced
+            .extend(before.map(|of| (section.last_write, of)));
         if kind != Kind::Run {
             self.entries.after_commit(kind, Committed::Steer(name));
         }

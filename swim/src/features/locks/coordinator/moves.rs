@@ -163,7 +163,7 @@ impl Coordinator {
 
     pub(super) fn on_notice_delivered(&mut self, name: &Name, token: Token, cx: &LeaseContext<'_>) {
         if let Some(Table { entries, .. }) = &mut self.table
-            && let Some(mut moved) = entries.in_effect(Kind::Move, name).cloned()
+            && let Some(mut moved) = entries.settled(Kind::Move, name).cloned()
             && moved.entry.token == token
             && let Some(timeout) = moved
                 .open_move

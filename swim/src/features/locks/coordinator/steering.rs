@@ -24,16 +24,20 @@ impl Table {
         };
         let revoked = self.entries.in_effect(Kind::Revocation, name);
         holder.is_taken |= revoked.is_some_and(|of| of.entry.token == holder.token);
-        if let Some(moved) = self.entries.in_effect(Kind::Move, name) {
-            if moved.entry.token == holder.token {
-                holder.ending.get_or_insert(LockEnding::Moved);
-                holder.is_taken |= moved.until <= cx.table_clock();
-            } else if moved.entry.token < holder.token && moved.open_move.is_some() {
-                self.entries.amend(Stored {
-                    open_move: None,
-                    ..moved.clone()
-                });
-            }
+        if let Some(moved) = self.entries.in_effect(Kind::Move, name)
+            && moved.entry.token == holder.token
+        {
+            holder.ending.get_or_insert(LockEnding::Moved);
+            holder.is_taken |= moved.until <= cx.table_clock();
+        }
+        if let Some(moved) = self.entries.settled(Kind::Move, name)
+            && moved.entry.token < holder.token
+            && moved.open_move.is_some()
+        {
+            self.entries.amend(Stored {
+                open_move: None,
+                ..moved.clone()
+            });
         }
         holder.is_taken
     }

@@ -40,10 +40,8 @@ impl Run {
         );
         self.set_pause(secs(0));
         let pid = self.hosts[holder].pid;
-        assert_eq!(
-            self.cluster.node(pid).paused_locks(self.cluster.clock(pid)),
-            []
-        );
+        let paused = self.cluster.node(pid).paused_locks(self.cluster.clock(pid));
+        assert!(paused.iter().all(|of| of.0 != leader()), "{paused:?}");
     }
 
     fn set_pause(&mut self, time: std::time::Duration) {
