@@ -4,8 +4,8 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use muster_client::AsyncClient;
-use muster_client::shapes::{Failure as WorkFailure, LockReport, LockWaiter};
+use muster_client::shapes::{Failure as WorkFailure, LockAction, LockReport, LockRun, LockWaiter};
+use muster_client::{AsyncClient, Error};
 use muster_swim::limits::LOCK_PAUSE;
 
 use crate::cli::output::table::{Cell, Style, Table, Tone, printable};
@@ -125,10 +125,13 @@ async fn pause(client: &AsyncClient, name: &str, args: &LocksArgs) -> Result<(),
         Some(_) => client.pause_lock(name, args.pause_time).await,
         None => client.unpause_lock(name).await,
     };
-    if result
-        .as_ref()
-        .is_err_and(|error| error.is_problem("no-such-route"))
-    {
+    if matches!(
+        result,
+        Err(Error::OtherVersion {
+            problem: Some(_),
+            ..
+        })
+    ) {
         let text = "the agent runs an earlier release that cannot pause a failover: upgrade it and all voters to release 0.5 first";
         return Err(Failure::Message(text.to_owned()));
     }
@@ -207,6 +210,8 @@ fn history_lines(report: &LockReport, waiters: &[LockWaiter], now: SystemTime) -
         _ => format!("{name} is free; {} waiting.", lock.waiting),
     }];
     lines.extend(pause_line(report));
+    lines.extend(report.last_run.as_ref().map(run_line));
+    lines.extend(report.actions.iter().map(action_line));
     if !waiters.is_empty() {
         lines.push("The waiters, in the order in which they would get it:".to_owned());
         lines.extend(
@@ -228,6 +233,33 @@ fn history_lines(report: &LockReport, waiters: &[LockWaiter], now: SystemTime) -
         lock.known_since
     ));
     lines
+}
+
+fn run_line(run: &LockRun) -> String {
+    let outcome = match (&*run.state, run.status) {
+        (_, Some(status)) => format!("exited with status {status}"),
+        ("running", _) => "still running".to_owned(),
+        (state, _) => state.replace('-', " "),
+    };
+    printable(&format!(
+        "Last run: {} on {}, {outcome}.",
+        run.time, run.member
+    ))
+}
+
+fn action_line(action: &LockAction) -> String {
+    let detail = match (&action.to, action.pause_ms.map(Duration::from_millis)) {
+        (Some(to), _) => format!(" to {to}"),
+        (_, Some(time)) => format!(" for {}", humantime::format_duration(time)),
+        (None, None) => String::new(),
+    };
+    let requester = match (&action.member, &action.user) {
+        (Some(member), Some(user)) => format!(" by {user} on {member}"),
+        (Some(member), None) => format!(" at the request of {member}"),
+        (None, _) => String::new(),
+    };
+    let (kind, time) = (&action.kind, &action.time);
+    printable(&format!("Last {kind}: {time}{detail}{requester}."))
 }
 
 fn waiter_line(waiter: &LockWaiter, turn: usize) -> String {

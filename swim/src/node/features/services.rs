@@ -104,7 +104,7 @@ impl Node {
         });
         if !is_draining {
             self.run_feature(|of: &mut Locks, cx| {
-                of.set_drained(false, &mut LeaseContext::new(cx))
+                of.holder.set_drained(false, &mut LeaseContext::new(cx))
             });
         }
     }
