@@ -1,8 +1,11 @@
 """Many cron jobs that are due in the same second on every host, next to jobs that must keep their leases."""
 
+import contextlib
 import fcntl
 import math
+import os
 import shlex
+import sys
 import time
 from collections import Counter
 from functools import partial
@@ -22,8 +25,14 @@ HOSTS, LEASES_PER_HOST, MIN_HOLD = 3, 5, 60
 COUNTS = ["Started once", "Missed", "Repeated", "Errors", "Lost leases"]
 TIMES = ["Median start", "Last start"]
 
-# All hosts share a few cores. An agent must not wait for the jobs of other hosts, which it would not on its own.
-NICENESS = 10
+
+def prioritize(process: Process) -> None:
+    """All hosts share a few cores. The niceness of a thread counts only within its session, if sessions are grouped."""
+    for thread in Path(f"/proc/{process.pid}/task").iterdir():
+        with contextlib.suppress(ProcessLookupError):
+            os.setpriority(os.PRIO_PROCESS, int(thread.name), -20)
+    if (group := Path(f"/proc/{process.pid}/autogroup")).exists():
+        group.write_text("-20")
 
 
 def start_crontab(cluster: Muster, host: Host, jobs: int, gate: Path) -> Process:
@@ -39,22 +48,32 @@ def start_crontab(cluster: Muster, host: Host, jobs: int, gate: Path) -> Process
         done
         wait
     """
-    return host.start("cron", "nice", f"-n{NICENESS}", "sh", "-c", script)
+    return host.start("cron", "sh", "-c", script)
+
+
+def start_requests(cluster: Muster, host: Host, jobs: int, gate: Path) -> Process:
+    program = Path(__file__).with_name("cron_requests.py")
+    return host.start("cron", sys.executable, program, cluster.agents[host].socket, str(jobs), str(MIN_HOLD), gate, host.folder)
+
+
+CLIENTS = {"HTTP API": start_requests, "`muster lock`": start_crontab}
 
 
 def lines(hosts: list[Host], name: str) -> list[str]:
     return [line for host in hosts for path in host.folder.glob(name) for line in path.read_text().splitlines()]
 
 
-def measure(samples: Samples, system: str, jobs: int, hosts: list[Host]) -> None:
-    cluster, gate = Muster(hosts, [], BINARIES[system]), hosts[0].folder / "gate"
+def measure(samples: Samples, client: str, jobs: int, hosts: list[Host]) -> None:
+    cluster, gate = Muster(hosts, [], BINARIES["Muster"]), hosts[0].folder / "gate"
     eventually(lambda: all(one.sees(HOSTS, HOSTS) for one in cluster.agents.values()), "all voters", 60, 0.5)
     leases = [(host, f"{host.name}-{number}") for host in hosts for number in range(LEASES_PER_HOST)]
     holders = [cluster.start_job(*lease) for lease in leases]
     eventually(lambda: all(cluster.runs_job(*lease) for lease in leases), "the other jobs", 60)
+    for process in [*holders, *(agent.process for agent in cluster.agents.values())]:
+        prioritize(process)
     with gate.open("w") as closed:
         fcntl.flock(closed, fcntl.LOCK_EX)
-        crontabs = [start_crontab(cluster, host, jobs, gate) for host in hosts]
+        crontabs = [CLIENTS[client](cluster, host, jobs, gate) for host in hosts]
         eventually(lambda: len(lines(hosts, "waiting")) == HOSTS * jobs, "the shells of all jobs", 120, 0.5)
         due = time.time()
     eventually(lambda: all(one.poll() is not None for one in crontabs), "the end of all jobs", 5 * MIN_HOLD, 0.5)
@@ -65,26 +84,27 @@ def measure(samples: Samples, system: str, jobs: int, hosts: list[Host]) -> None
     harms = [jobs - len(runs), len(runs) - once, errors, sum(one.poll() is not None for one in holders)]
     figures = dict(zip(COUNTS + TIMES, [once, *harms, median(delays), max(delays)]))
     for figure, value in figures.items():
-        samples.add("cron", system, figure, value=value)
-    check(system != "Muster" or not any(harms), f"{hosts[0].folder.parent}: {figures}")
+        samples.add("cron", client, figure, value=value)
+    check(not any(harms), f"{hosts[0].folder.parent}: {figures}")
 
 
-def row(samples: Samples, system: str) -> list[object]:
+def row(samples: Samples, client: str) -> list[object]:
     def cell(figure: str) -> str:
-        return "".join(f"{one:.1f} s" if figure in TIMES else f"{one:,}" for one in samples.values["cron", system, figure])
+        return "".join(f"{one:.1f} s" if figure in TIMES else f"{one:,}" for one in samples.values["cron", client, figure])
 
-    return [system, *map(cell, COUNTS + TIMES)]
+    return [client, *map(cell, COUNTS + TIMES)]
 
 
 def run(folder: Path, smoke: bool) -> None:
     jobs, samples = 30 if smoke else 1000, Samples()
-    for system in BINARIES:
-        run_all([partial(measure, samples, system, jobs)], folder, members=HOSTS)
+    for client in CLIENTS:
+        run_all([partial(measure, samples, client, jobs)], folder, members=HOSTS)
     table(
         "Cron jobs that are due together",
-        f"Each of {HOSTS} hosts starts the same {jobs:,} jobs at the same moment, under `muster lock --min-hold {MIN_HOLD}s`. "
-        f"They run with a niceness of {NICENESS}, because all hosts share one machine. Meanwhile, "
-        f"{HOSTS * LEASES_PER_HOST} other jobs hold leases. An error is an exit status other than 0 and 124.",
-        ["System", *COUNTS, *TIMES],
-        [row(samples, system) for system in BINARIES],
+        f"Each of {HOSTS} hosts starts the same {jobs:,} jobs at the same moment, with a `--min-hold` of {MIN_HOLD} s: "
+        "either from one process through the API, or with a `muster lock` for each job. "
+        f"Meanwhile, {HOSTS * LEASES_PER_HOST} other jobs hold leases. They and the agents have a higher priority, "
+        "because all hosts share one machine. An error is an exit status other than 0 and 124.",
+        ["Client", *COUNTS, *TIMES],
+        [row(samples, client) for client in CLIENTS],
     )
