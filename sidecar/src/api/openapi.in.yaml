@@ -897,6 +897,11 @@ paths:
             How long after `timeout` the request still waits for the coordinator's first answer, if that is above 1 s.
             Up to 1h. A request that gives up earlier may have been granted, and others refused because of it.
           schema: *duration
+        cron:
+          description: >-
+            The request will begin a cron run. Behind another such request, the answer waits for up to
+            `answer_timeout`, until that has its run committed or gives up the lock.
+          schema: { type: boolean }
         value:
           description: A value that the holder publishes, typically its address. Up to 256 bytes.
           schema: { type: string, maxLength: 256 }

@@ -70,14 +70,13 @@ fn a_job_that_never_started_is_an_incident() {
 #[test]
 fn a_job_runs_although_another_request_holds_its_lock_for_a_moment() {
     let pair = pair();
-    let other = pair.leader(0, "");
+    let client = muster_client::Client::find(Some(&pair.agents[0].socket)).unwrap();
+    let other = client
+        .lock(&muster_client::WantedLock::new("db").for_cron_job())
+        .unwrap();
     let job = pair.wrap(1, "lock db --min-hold 10m", SERVER);
-    let log = || pair.agents[1].running.log();
-    let is_refusal = |line: &str| line.contains("/v1/locks/db") && line.contains("409");
-    wait_for("the refusal", log, || {
-        log().lines().any(is_refusal).then_some(())
-    });
-    signal(other.pid(), Signal::TERM);
+    pair.shows("explain --lock db", "n2");
+    drop(other);
     prints(&job, "runs");
 }
 

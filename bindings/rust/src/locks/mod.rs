@@ -64,6 +64,7 @@ pub struct WantedLock<'a> {
     ineligible: Option<String>,
     stop_timeout: Option<Duration>,
     answer_timeout: Option<Duration>,
+    is_cron: bool,
 }
 
 impl<'a> WantedLock<'a> {
@@ -79,6 +80,7 @@ impl<'a> WantedLock<'a> {
             ineligible: None,
             stop_timeout: None,
             answer_timeout: None,
+            is_cron: false,
         }
     }
 
@@ -142,6 +144,14 @@ impl<'a> WantedLock<'a> {
         self
     }
 
+    /// Marks the request of a cron job, which will begin a run. Behind another such request, the
+    /// answer waits until that has its run committed, or gives up the lock. It needs release 0.6.
+    #[must_use]
+    pub fn for_cron_job(mut self) -> WantedLock<'a> {
+        self.is_cron = true;
+        self
+    }
+
     fn to_static(&self) -> WantedLock<'static> {
         WantedLock {
             name: self.name.to_string().into(),
@@ -153,6 +163,7 @@ impl<'a> WantedLock<'a> {
             ineligible: self.ineligible.clone(),
             stop_timeout: self.stop_timeout,
             answer_timeout: self.answer_timeout,
+            is_cron: self.is_cron,
         }
     }
 
@@ -172,6 +183,7 @@ impl<'a> WantedLock<'a> {
         parameters.extend(stop.as_deref().map(|time| ("stop_timeout", time)));
         let answer = self.answer_timeout.map(written);
         parameters.extend(answer.as_deref().map(|time| ("answer_timeout", time)));
+        parameters.extend(self.is_cron.then_some(("cron", "true")));
         let path = format!("/v1/locks/{}", percent_encoded(&self.name));
         Request::new("POST", target(&path, &query(&parameters)))
     }

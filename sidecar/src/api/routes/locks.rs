@@ -56,19 +56,21 @@ impl Handler {
                 "answer_timeout" => {
                     options.answer_timeout = duration(key, value, (Duration::ZERO, LONGEST_ANSWER))?
                 }
+                "cron" => options.is_cron = super::waiting::switch(key, value)?,
                 "value" => lock.value.clone_from(value),
                 "app" => lock.app = Some(name("app", value)?),
                 "resume" => resume.secret = Some(value.as_str()),
                 "until" => resume.until = Some(value.as_str()),
                 _ => {
                     let known = "timeout, answer_timeout, value, app, priority, ineligible, \
-                                 stop_timeout, resume, until";
+                                 stop_timeout, cron, resume, until";
                     return Err(unknown_parameter(key, known));
                 }
             }
         }
         let is_ineligible = options.ineligible.is_some();
-        let may_wait = !options.answer_timeout.is_zero();
+        // Cron jobs are due together, and the limit on sessions bounds them.
+        let may_wait = !options.answer_timeout.is_zero() && !options.is_cron;
         let _waiting = may_wait.then(|| self.start_waiting()).transpose()?;
         let resumption = self.resumption(&resume, &head.headers, client.clock)?;
         let locking = self

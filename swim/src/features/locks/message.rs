@@ -165,6 +165,9 @@ pub(crate) enum Due {
 /// The optional field of a request that creates an entry.
 pub(crate) const ORIGIN: Field<Origin> = Field::new(1);
 
+/// The optional field of `Want`: a bit for the position of each request by a cron job.
+const CRON_JOBS: Field<u128> = Field::new(2);
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Origin {
     pub(crate) id: OperationId,
@@ -201,11 +204,28 @@ pub(crate) fn decode_numbered<T: DeserializeOwned>(
 
 impl Request {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        encode_numbered(self, &NUMBERS)
+        let mut bytes = encode_numbered(self, &NUMBERS);
+        if let Request::Want { wants, .. } = self {
+            let bits = wants
+                .iter()
+                .rfold(0, |bits, of| bits << 1 | u128::from(of.1.is_cron));
+            bytes.extend(
+                Fields::default()
+                    .with(CRON_JOBS, (bits != 0).then_some(&bits))
+                    .trailer(),
+            );
+        }
+        bytes
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<(Request, Fields)> {
-        decode_numbered(bytes, &NUMBERS)
+        let (mut request, fields) = decode_numbered(bytes, &NUMBERS)?;
+        if let (Request::Want { wants, .. }, Some(bits)) = (&mut request, fields.get(CRON_JOBS)) {
+            for (at, (_, terms)) in wants.iter_mut().enumerate() {
+                terms.is_cron = bits >> at & 1 == 1;
+            }
+        }
+        Some((request, fields))
     }
 
     /// The sender, if the request is made for one of its local programs.
@@ -283,6 +303,9 @@ pub(crate) struct Terms {
     pub(crate) failed_ms: Option<u32>,
     /// The holder from which a coordinator has begun to move the lock to it.
     pub(crate) successor_of: Option<Token>,
+    /// It is encoded in the field [`CRON_JOBS`].
+    #[serde(skip)]
+    pub(crate) is_cron: bool,
 }
 
 /// One short line for humans.
@@ -467,6 +490,12 @@ pub(crate) enum Stand {
     Lost(LostCause),
     TooManyLocks,
     TooManyWait,
+    /// `Waits`, for a cron job behind another one whose run is not committed yet.
+    AwaitsRun {
+        place: u64,
+        ahead: u16,
+        holder: Option<Name>,
+    },
 }
 
 /// One lock in a listing.

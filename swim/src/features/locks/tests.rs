@@ -104,6 +104,7 @@ fn terms(why: &str) -> Terms {
         stop_ms: Some(3_600_000),
         failed_ms: Some(599_000),
         successor_of: Some(TOKEN),
+        is_cron: false,
     }
 }
 
@@ -362,7 +363,7 @@ fn entries() -> [LockEntry; 5] {
 }
 
 /// The forms of the agreed table for the golden files, as (file name, description, bytes).
-pub(crate) fn table_samples() -> [(&'static str, String, Vec<u8>); 3] {
+pub(crate) fn table_samples() -> [(&'static str, String, Vec<u8>); 5] {
     let origin = Origin {
         id: (SESSION, 4),
         user: Some(Reason("root".to_owned())),
@@ -392,8 +393,28 @@ pub(crate) fn table_samples() -> [(&'static str, String, Vec<u8>); 3] {
         clock: MINUTE,
         rows: entries().map(row).into(),
     };
+    let cron = Terms {
+        is_cron: true,
+        ..Terms::default()
+    };
+    let wants = Request::Want {
+        from: requester(),
+        is_drained: false,
+        wants: vec![(want(), Terms::default()), (want(), cron)],
+    };
+    assert_eq!(
+        Request::decode(&wants.encode()).map(|of| of.0).as_ref(),
+        Some(&wants)
+    );
+    let stand = Stand::AwaitsRun {
+        place: 4,
+        ahead: 1,
+        holder: Some(name("m3")),
+    };
     let report = crate::features::table_copies::sample(&change);
     [
+        ("cron-want", format!("{wants:?}"), wants.encode()),
+        ("cron-stand", format!("{stand:?}"), encode(&stand)),
         (
             "change",
             "a log entry with a row of each kind".to_owned(),

@@ -140,13 +140,14 @@ impl Feature for Services {
                 self.refresh(&me.name, None, cx);
             }
             Change::AddressTaken { addr, by } => self.catalog.vacate(*addr, by.as_ref(), cx),
-            Change::Coordinator | Change::Table(_) | Change::Quorum => self.advance_startup(cx),
+            Change::Coordinator | Change::Quorum => self.advance_startup(cx),
             Change::NewInstance if cx.me.returns > 0 => self.catalog.on_return(cx),
             Change::MemberUp
             | Change::MemberGone(..)
             | Change::Resigned(_)
             | Change::NewInstance
             | Change::AppGone(_)
+            | Change::Table(_)
             | Change::Stopping { .. }
             | Change::Leaving { .. } => {}
         }

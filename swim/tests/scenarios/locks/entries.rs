@@ -320,3 +320,32 @@ fn a_recovery_keeps_the_table_of_its_voter() {
         skipped_for(&cluster, pids[0])
     );
 }
+
+#[test]
+fn a_job_is_skipped_only_for_a_holder_whose_run_is_committed() {
+    let (mut cluster, pids) = formed(1, 3);
+    let mut options = muster_swim::LockOptions::default();
+    (options.is_cron, options.answer_timeout) = (true, secs(20));
+    let [_, second, third] = [2, 1, 0].map(|at| {
+        cluster.run_for(ms(20));
+        cluster
+            .lock_with(pids[at], new(Some(ms(0))), &options, at as u64)
+            .unwrap()
+    });
+    cluster.crash_host(pids[2]);
+    let token = until_held(&mut cluster, pids[1], second, 8_000).expect("it takes over");
+    assert_eq!(cluster.take_news_of_lock(pids[0], third), []);
+    cluster.begin_run(pids[1], (leads(), token), MIN_HOLD, secs(8));
+    cluster.run_for(ms(300));
+    let news = cluster.take_news_of_lock(pids[0], third);
+    assert!(
+        matches!(
+            news[..],
+            [LockUpdate::Refused {
+                error: muster_swim::LockError::Held { .. },
+                ..
+            }]
+        ),
+        "{news:?}"
+    );
+}

@@ -104,10 +104,21 @@ fn a_lock_survives_a_restart_of_any_agent_and_nobody_else_gets_it() {
 
 #[test]
 fn a_pause_and_its_end_survive_an_immediate_crash_of_the_only_agent() {
-    let (mut cluster, pids) = agreed(1, 1);
+    [7, 8].into_iter().for_each(crash_after_pauses);
+}
+
+fn crash_after_pauses(protocol: u8) {
+    let (mut cluster, pids) = crate::verdicts::agreed_with(1, 1, |at| {
+        let mut launch = muster_swim::sim::Launch::numbered(at);
+        launch.config.protocol = protocol;
+        launch
+    });
     let (mut pid, mut holder) = (pids[0], acquire(&mut cluster, pids[0]));
     for (time, is_paused) in [(secs(60), true), (secs(0), false)] {
-        cluster.pause_lock(pid, super::leads(), time);
+        let ticket = cluster.pause_lock(pid, super::leads(), time);
+        while cluster.take_lock_answer(pid, ticket).is_none() {
+            cluster.run_for(ms(1));
+        }
         // The program gets a secret only with a notification.
         if next_news(&mut cluster, pid, holder.id, 3).is_some() {
             holder.secret = cluster.node(pid).lock_secret(holder.id).expect("held");

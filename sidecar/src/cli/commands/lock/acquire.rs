@@ -10,7 +10,7 @@ use smol::Timer;
 use smol::future::{or, pending};
 
 use super::cron::UNDECIDED;
-use super::{Job, LockArgs};
+use super::{Job, LockArgs, previous_release};
 use crate::cli::output::messages;
 use crate::cli::output::notice;
 use crate::cli::output::table::printable;
@@ -132,7 +132,7 @@ async fn request(
     };
     // If every host skipped a job because none knew of another holder, it would not run at all.
     let needs_answer = || cron.is_some_and(|cron| since.elapsed() < cron.patience());
-    let mut needs_settings = true;
+    let (mut needs_settings, mut is_delayed) = (true, false);
     loop {
         if let Some(cron) = cron.filter(|_| needs_settings)
             && let Ok(client) = AsyncClient::find(socket)
@@ -140,14 +140,18 @@ async fn request(
         {
             waiting.has_seen_agent = true;
             cron.note_settings(&report);
+            waiting.is_cron = previous_release::has_runs(&report);
             // An agent before release 0.5 has neither this field nor that option.
             waiting.answer_by = report.longest_lease_ms.map(|_| since + cron.patience());
         }
         let outcome = waiting.attempt_while_unchanged(socket, job, left()).await;
         let is_undecided = matches!(outcome, Err(Failed::Undecided(_)));
+        is_delayed |= is_undecided;
         waiting.has_seen_agent |= is_undecided && cron.is_some();
         // An agent that has just started may not have known the cluster's timing.
-        needs_settings = is_undecided || waiting.answer_by.is_none();
+        needs_settings = is_undecided
+            || matches!(outcome, Err(Failed::Restarting(_)))
+            || waiting.answer_by.is_none();
         match outcome {
             Ok(mut acquired) => {
                 let Some(cron) = cron else {
@@ -174,10 +178,10 @@ async fn request(
                 return Err(NotAcquired::PassedOver(why));
             }
             Err(Failed::Undecided(why) | Failed::PassedOver(why)) => return Err(not_started(why)),
-            Err(Failed::Final(held @ NotAcquired::TimedOut(_))) => match cron {
-                Some(cron) if needs_answer() && cron.is_released_unused(socket).await => {}
-                Some(_) | None => return Err(held),
-            },
+            Err(Failed::Final(NotAcquired::TimedOut(_)))
+                if is_delayed
+                    && needs_answer()
+                    && !previous_release::is_settled(&args.name, socket).await => {}
             Err(Failed::Final(why)) => return Err(why),
             Err(Failed::Restarting(why)) => {
                 let is_over = left() == Some(Duration::ZERO) && !needs_answer();
@@ -201,6 +205,8 @@ async fn request(
 #[derive(Default)]
 struct Waiting {
     has_seen_agent: bool,
+    /// Whether the request is marked as that of a cron job.
+    is_cron: bool,
     last_report: String,
     /// The result of `--eligible`, if that has just run.
     eligibility: Option<Result<(), String>>,
@@ -301,6 +307,9 @@ impl Waiting {
         let mut wanted = wanted.with_priority(args.priority.into());
         if let Some(why) = &self.ineligible {
             wanted = wanted.ineligible(why.chars().take(FAILURE_BYTES).collect::<String>());
+        }
+        if self.is_cron {
+            wanted = wanted.for_cron_job();
         }
         if let Some(time) = args.time_to_stop() {
             wanted = wanted.with_stop_timeout(time);

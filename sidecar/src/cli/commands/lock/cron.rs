@@ -4,7 +4,6 @@ use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;
 
-use humantime::parse_rfc3339;
 use muster_client::operations::{self, Operation};
 use muster_client::shapes::StatusReport;
 use muster_client::{AsyncClient, Error};
@@ -21,10 +20,6 @@ use crate::clock::since_boot;
 /// How long a job retries while no coordinator answers, in addition to the times that follow from
 /// the cluster's settings.
 pub(super) const UNDECIDED: Duration = Duration::from_secs(15);
-
-/// A holder that has begun no run after this time, or after half of `--min-hold`, is taken to use
-/// the lock for work of its own.
-const SETTLED: Duration = Duration::from_secs(5);
 
 pub(super) struct Cron<'a> {
     name: &'a str,
@@ -59,34 +54,6 @@ impl Cron<'_> {
         let tolerance = report.outage_tolerance_ms.unwrap_or_default();
         let delay = Duration::from_millis(tolerance + report.longest_lease_ms.unwrap_or(tolerance));
         self.patience.set(self.patience().max(UNDECIDED + delay));
-    }
-
-    /// After a refusal: whether the lock becomes free, because its holder runs no job. That may be
-    /// a request that is withdrawn or skipped, or one whose host has just died.
-    pub(super) async fn is_released_unused(&self, socket: Option<&Path>) -> bool {
-        let (Some(_), Ok(client)) = (self.due, AsyncClient::find(socket)) else {
-            return false;
-        };
-        let settled = SETTLED.min(self.min_hold / 2);
-        let watch = async {
-            loop {
-                let report = retry(&client, operations::lock_report(self.name))
-                    .await
-                    .ok()?;
-                let Some(token) = report.lock.token else {
-                    return Some(());
-                };
-                let since = parse_rfc3339(&report.lock.since?).ok()?;
-                let held_for = since.elapsed().unwrap_or_default();
-                let run = report.last_run.filter(|run| run.state != "not-started");
-                let has_run = run.is_some_and(|run| run.token == token);
-                if self.unstarted.get() != Some(token) && (has_run || held_for >= settled) {
-                    return None;
-                }
-                Timer::after((held_for / 2).clamp(RETRY_INTERVAL, SETTLED / 5)).await;
-            }
-        };
-        within(self.patience(), watch).await.flatten().is_some()
     }
 
     /// Decides whether the command starts. Returns `None` if the lock is lost first.

@@ -75,6 +75,7 @@ impl Coordinator {
             return Stand::TooManyWait;
         }
         let place = want.place.unwrap_or_else(|| table.next_place());
+        let is_cron = terms.is_cron;
         let (is_carried_over, priority) = (table.is_earlier_place(place), terms.priority);
         let lock = table.locks.entry(name.clone()).or_default();
         if is_first && is_carried_over {
@@ -93,10 +94,21 @@ impl Coordinator {
                 && of.terms.ineligible.is_none()
         };
         let ahead = lock.map_or(0, |lock| lock.waiting.iter().filter(is_ahead).count());
-        Stand::Waits {
-            place,
-            ahead: u16::try_from(ahead).unwrap_or(u16::MAX),
-            holder: holder.map(|holder| holder.by.requester.name.clone()),
+        let (ahead, holder) = (
+            u16::try_from(ahead).unwrap_or(u16::MAX),
+            holder.map(|of| of.by.requester.name.clone()),
+        );
+        match is_cron && self.table().awaits_run(&name) {
+            true => Stand::AwaitsRun {
+                place,
+                ahead,
+                holder,
+            },
+            false => Stand::Waits {
+                place,
+                ahead,
+                holder,
+            },
         }
     }
 

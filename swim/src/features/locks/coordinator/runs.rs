@@ -80,6 +80,16 @@ fn skipped_for(last: &Stored, due: Duration, cx: &LeaseContext<'_>) -> Option<Na
 }
 
 impl Table {
+    /// Whether a lock is held for a cron job that may still be skipped, or fail to start.
+    pub(super) fn awaits_run(&self, name: &Name) -> bool {
+        let run = self
+            .entries
+            .in_effect(Kind::Run, name)
+            .map(|of| of.entry.token);
+        let holder = self.locks.get(name).and_then(|lock| lock.holder.as_ref());
+        holder.is_some_and(|of| of.by.terms.is_cron && run != Some(of.token))
+    }
+
     /// The holder's report may come after the coordinator has given up on it.
     pub(super) fn end_run(
         &mut self,

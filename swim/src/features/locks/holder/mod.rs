@@ -30,6 +30,8 @@ enum Timer {
     Retry,
     /// Repeat the requests of the waiters.
     Remind,
+    /// The same for cron jobs.
+    Recheck,
     /// A held lock was not renewed in time.
     Lost(LockId),
     /// A waiter's timeout has passed.
@@ -158,6 +160,7 @@ impl Holder {
             Timer::Renew => self.renew(cx),
             Timer::Retry => self.send_requests(cx),
             Timer::Remind => self.remind(cx),
+            Timer::Recheck => self.recheck(cx),
             Timer::Lost(id) => self.lose(id, None, cx),
             Timer::Timeout(id) => self.on_timeout(id, cx),
         }

@@ -10,7 +10,7 @@ use crate::base::limits;
 use crate::features::calls::CallOutcome;
 use crate::features::leases::{Lease, LeaseContext, RENEW_AGAIN, RESPONSE_TIMEOUT, RETRY, millis};
 use crate::features::locks::message::{
-    REMIND, Refusal, Request, Response, Stand, Value, WANTS, WANTS_ON_TERMS, Want,
+    REMIND, Refusal, Request, Response, Stand, Terms, Value, WANTS, WANTS_ON_TERMS, Want,
 };
 use crate::features::locks::{
     LockError, LockId, LockOptions, LockUpdate, LostCause, NewLock, Token,
@@ -18,6 +18,9 @@ use crate::features::locks::{
 
 use crate::members::Name;
 use crate::runtime::{ToMembership, Urgency};
+
+/// How often a cron job asks whether the holder's run is committed.
+const RECHECK: Duration = Duration::from_millis(200);
 
 /// The most locks in one renewal, so that it can be repeated in datagrams.
 const RENEWED: usize = 2048;
@@ -237,7 +240,13 @@ impl Holder {
         let request = match (resumes, form.is_drained) {
             (true, _) => Request::Resume { from, wants },
             (false, is_drained) => {
-                let terms = ids.iter().map(|id| self.terms_of(&self.wanted[id], cx.now));
+                let terms = ids
+                    .iter()
+                    .map(|id| self.terms_of(&self.wanted[id], cx.now))
+                    .map(|of| Terms {
+                        is_cron: of.is_cron && cx.has_table(),
+                        ..of
+                    });
                 let wants = wants.into_iter().zip(terms).collect();
                 Request::Want {
                     from,
@@ -358,6 +367,18 @@ impl Holder {
         self.send_requests(cx);
     }
 
+    /// Asks again for the cron jobs that wait for another's run.
+    pub(super) fn recheck(&mut self, cx: &mut LeaseContext<'_>) {
+        for wanted in self
+            .wanted
+            .values_mut()
+            .filter(|of| of.is_late && matches!(of.stage, Stage::Waits { .. }))
+        {
+            wanted.is_known = false;
+        }
+        self.send_requests(cx);
+    }
+
     /// Handles the coordinator's response, or the failure of the call.
     pub(super) fn on_response(
         &mut self,
@@ -450,8 +471,23 @@ impl Holder {
         match stand {
             Stand::Held(token) => self.on_held(id, token, lease, cx),
             // An offer has overtaken this response. A timeout would release a lock that is in use.
-            Stand::Waits { place, .. } if wanted.token().is_some() => wanted.place = Some(place),
+            Stand::Waits { place, .. } | Stand::AwaitsRun { place, .. }
+                if wanted.token().is_some() =>
+            {
+                wanted.place = Some(place)
+            }
+            Stand::AwaitsRun { place, .. } if wanted.is_late => {
+                wanted.place = Some(place);
+                if !self.timers.is_set(&Timer::Recheck) {
+                    self.timers.set(Timer::Recheck, cx.now + RECHECK);
+                }
+            }
             Stand::Waits {
+                place,
+                ahead,
+                holder,
+            }
+            | Stand::AwaitsRun {
                 place,
                 ahead,
                 holder,

@@ -32,6 +32,9 @@ pub struct LockOptions {
     /// How long after its timeout it still waits for the coordinator's first answer, if that is
     /// above a second. The answer may be a grant, for which other requests have been refused.
     pub answer_timeout: Duration,
+    /// Whether it will [begin a run](crate::Node::begin_run). Behind another such request, the
+    /// answer waits until that has its run committed, or gives up the lock.
+    pub is_cron: bool,
 }
 
 /// For each lock, the last holder on this member if that has failed, and when.
@@ -70,6 +73,7 @@ impl Holder {
         let chosen = wanted.successor_of.filter(|(_, until)| now < *until);
         Terms {
             priority: options.priority,
+            is_cron: options.is_cron,
             ineligible: options.ineligible.as_ref().map(|why| Reason(one_line(why))),
             stop_ms: options.stop_timeout.map(millis),
             failed_ms: self.failures.ago(&wanted.name, now).map(millis),

@@ -278,6 +278,7 @@ impl Run {
         self.leadership.cron_due = self.cluster.now();
         for at in self.running() {
             let mut job = Program::new("cron", Some(Duration::ZERO));
+            job.options.is_cron = true;
             job.options.answer_timeout = self.tolerance() + self.longest_lease() + secs(15);
             self.hosts[at].programs.push(job);
         }
@@ -287,10 +288,10 @@ impl Run {
     pub(super) fn finish_cron_job(&mut self) {
         self.within(
             self.longest_lease() + secs(15),
-            "the cron job is decided",
+            "a host has the cron job",
             |run| {
                 run.programs()
-                    .all(|(_, of)| !of.is_cron_job() || of.is_skipped || of.hold.is_some())
+                    .any(|(_, of)| of.is_cron_job() && of.hold.is_some())
             },
         );
         let runs = self
@@ -323,6 +324,18 @@ impl Run {
             ),
             "the cron job starts: {answer:?}"
         );
+        self.within(
+            self.longest_lease() + secs(15),
+            "the cron job is decided",
+            |run| {
+                run.programs()
+                    .all(|(_, of)| !of.is_cron_job() || of.is_skipped || of.hold.is_some())
+            },
+        );
+        let holders = self
+            .programs()
+            .filter(|(_, of)| of.is_cron_job() && of.hold.is_some());
+        assert_eq!(holders.count(), 1, "the others skip it");
         for host in &mut self.hosts {
             if let Some(mut job) = host.programs.pop_if(|of| of.is_cron_job()) {
                 job.release(&mut self.cluster);

@@ -1,15 +1,34 @@
 //! `--min-hold` with an agent or a cluster of release 0.5, which commits no runs. Only the lock
 //! itself then keeps a job from running twice.
 
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use humantime::parse_rfc3339;
-use muster_client::shapes::{Lock, PastLock};
+use muster_client::shapes::{Lock, PastLock, StatusReport};
 use muster_client::{AsyncClient, Error};
 use smol::Timer;
 
 use super::acquire::NotAcquired;
 use crate::cli::support::retry::RETRY_INTERVAL;
+
+/// A holder that does not run the job releases the lock sooner than this.
+const SETTLED: Duration = Duration::from_millis(500);
+
+/// Whether the agent knows the requests of cron jobs.
+pub(super) fn has_runs(report: &StatusReport) -> bool {
+    report.longest_lease_ms.is_some() && !report.status.version.starts_with("0.5.")
+}
+
+/// Whether the lock's holder keeps it. After a wait, the lock may first pass through requests that
+/// are being withdrawn.
+pub(super) async fn is_settled(name: &str, socket: Option<&Path>) -> bool {
+    let held_for = async {
+        let lock = AsyncClient::find(socket).ok()?.held_lock(name).await.ok()?;
+        parse_rfc3339(&lock.since?).ok()?.elapsed().ok()
+    };
+    held_for.await >= Some(SETTLED)
+}
 
 /// Whether a run was refused for that reason.
 pub(super) fn lacks_runs(error: &Error) -> bool {
