@@ -61,7 +61,7 @@ impl Handler {
     pub(super) fn usage<B>(&self, caller: &Caller, request: &Request<B>) -> Usage {
         let lasting = [
             Endpoint::Lock,
-            Endpoint::LockRun,
+            Endpoint::Run,
             Endpoint::ShardGroup,
             Endpoint::App,
             Endpoint::Inbox,
