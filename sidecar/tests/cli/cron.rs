@@ -72,7 +72,7 @@ fn a_job_runs_although_another_request_holds_its_lock_for_a_moment() {
     let pair = pair();
     let client = muster_client::Client::find(Some(&pair.agents[0].socket)).unwrap();
     let other = client
-        .lock(&muster_client::WantedLock::new("db").for_cron_job())
+        .acquire(&muster_client::WantedLock::new("db").for_cron_job())
         .unwrap();
     let job = pair.wrap(1, "lock db --min-hold 10m", SERVER);
     pair.shows("explain --lock db", "n2");

@@ -329,7 +329,7 @@ fn a_job_is_skipped_only_for_a_holder_whose_run_is_committed() {
     let [_, second, third] = [2, 1, 0].map(|at| {
         cluster.run_for(ms(20));
         cluster
-            .lock_with(pids[at], new(Some(ms(0))), &options, at as u64)
+            .lock_with(pids[at], new(Some(0)), &options, at as u64)
             .unwrap()
     });
     cluster.crash_host(pids[2]);

@@ -107,7 +107,7 @@ fn a_pause_and_its_end_survive_an_immediate_crash_of_the_only_agent() {
     [7, 8].into_iter().for_each(crash_after_pauses);
 }
 
-fn crash_after_pauses(protocol: u8) {
+fn crash_after_pauses(protocol: usize) {
     let (mut cluster, pids) = crate::verdicts::agreed_with(1, 1, |at| {
         let mut launch = muster_swim::sim::Launch::numbered(at);
         launch.config.protocol = protocol;
