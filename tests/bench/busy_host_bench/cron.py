@@ -89,22 +89,23 @@ def measure(samples: Samples, client: str, jobs: int, hosts: list[Host]) -> None
 
 
 def row(samples: Samples, client: str) -> list[object]:
-    def cell(figure: str) -> str:
-        return "".join(f"{one:.1f} s" if figure in TIMES else f"{one:,}" for one in samples.values["cron", client, figure])
-
-    return [client, *map(cell, COUNTS + TIMES)]
+    counts, times = ([samples.values["cron", client, figure] for figure in figures] for figures in (COUNTS, TIMES))
+    seconds = [f"{median(one):.1f} s" if one else "" for one in times]
+    return [client, len(counts[0]), *(f"{sum(one):,}" for one in counts), *seconds]
 
 
 def run(folder: Path, smoke: bool) -> None:
-    jobs, samples = 30 if smoke else 1000, Samples()
+    jobs, rounds = (30, 1) if smoke else (1000, 3)
+    samples = Samples()
     for client in CLIENTS:
-        run_all([partial(measure, samples, client, jobs)], folder, members=HOSTS)
+        run_all([partial(measure, samples, client, jobs)], folder, rounds, members=HOSTS)
     table(
         "Cron jobs that are due together",
         f"Each of {HOSTS} hosts starts the same {jobs:,} jobs at the same moment, with a `--min-hold` of {MIN_HOLD} s: "
         "either from one process through the API, or with a `muster lock` for each job. "
         f"Meanwhile, {HOSTS * LEASES_PER_HOST} other jobs hold leases. They and the agents have a higher priority, "
-        "because all hosts share one machine. An error is an exit status other than 0 and 124.",
-        ["Client", *COUNTS, *TIMES],
+        "because all hosts share one machine. An error is an exit status other than 0 and 124. "
+        f"The counts are sums over {rounds} rounds, and the times are medians.",
+        ["Client", "Runs", *COUNTS, *TIMES],
         [row(samples, client) for client in CLIENTS],
     )

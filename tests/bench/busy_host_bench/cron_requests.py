@@ -74,16 +74,13 @@ async def attempt(job: int, due: float) -> object:
 
 async def run(job: int, due: float) -> object:
     end = time.monotonic() + PATIENCE
-    while is_busy(outcome := await attempt(job, due)) and time.monotonic() < end:
+    while True:
+        if not is_busy(outcome := await attempt(job, due)) or time.monotonic() > end:
+            return outcome
         await asyncio.sleep(RETRY_INTERVAL)
-    return outcome
 
 
 async def main() -> None:
-    for job in range(int(jobs)):
-        note("waiting", job)
-    with open(gate) as closed:
-        fcntl.flock(closed, fcntl.LOCK_SH)
     due = time.clock_gettime(time.CLOCK_BOOTTIME)
     for status in await asyncio.gather(*(run(job, due) for job in range(int(jobs))), return_exceptions=True):
         note("statuses", repr(status))
@@ -91,4 +88,8 @@ async def main() -> None:
 
 _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
 resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+for number in range(int(jobs)):
+    note("waiting", number)
+with open(gate) as closed:
+    fcntl.flock(closed, fcntl.LOCK_SH)
 asyncio.run(main())

@@ -67,7 +67,7 @@ def measurements(smoke: bool) -> list[Measurement]:
         Measurement("outages", 450, [["tests/bench/outages" + " --members 4 --outages 1 --failures 3" * smoke]]),
         Measurement("slow-links", 430, [["tests/bench/slow-links --parts slow" + " --smoke" * smoke]]),
         Measurement("slow-disks", 260, [["tests/bench/busy-hosts --parts disks" + " --smoke" * smoke]]),
-        Measurement("cron", 240, [["tests/bench/busy-hosts --parts cron" + " --smoke" * smoke]]),
+        Measurement("cron", 720, [["tests/bench/busy-hosts --parts cron" + " --smoke" * smoke]]),
         Measurement("stalls", 150, [["tests/bench/busy-hosts --parts stalls" + " --smoke" * smoke]]),
         Measurement(
             "failover",
