@@ -125,7 +125,7 @@ step_chaos() {
     MUSTER_EARLIER='' tests/chaos --once --seed 48 --conditions --steps reinstall-alone recover-twice mistaken-join &
     MUSTER_EARLIER='' tests/chaos --once --seed 42 --conditions --steps power-off reload-timing drain short-outages || status=1
     wait $! || status=1
-    MUSTER_EARLIER='' tests/chaos --once --seed 1 --conditions disks --steps restart-together && return "$status"
+    MUSTER_EARLIER='' tests/chaos --once --seed 1 --conditions disks --steps restart-together acknowledge-restart-all change-tags && return "$status"
 }
 
 needs_sanitizer() { need_packages "${FFI_PACKAGES[@]}" && need_clang; }

@@ -1,5 +1,13 @@
 //! `muster lock --min-hold`: a job starts once, and its outcome is recorded.
 
+use std::io::{Read, Write};
+use std::net::Shutdown;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
 use muster_tests::{Agent, Running, signal, stdout, wait_for};
 use rustix::process::Signal;
 
@@ -152,4 +160,46 @@ fn cron_job_delayed_past(mut pair: Pair, witness: usize, end: fn(&Agent)) -> Opt
     stdout(&mut pair.muster(1, "lock other -- true"));
     late.running.signal(Signal::CONT);
     delayed.wait().code()
+}
+
+/// A socket that leads to the agent, and loses the first decision about a run.
+fn lossy_socket(agent: &Agent) -> PathBuf {
+    let (path, target) = (agent.socket.with_extension("lossy"), agent.socket.clone());
+    let (listener, has_lost) = (
+        UnixListener::bind(&path).expect("a free path"),
+        Arc::new(AtomicBool::new(false)),
+    );
+    let relay = move |from: &UnixStream, to: &UnixStream| {
+        let [mut from, mut to] = [from, to].map(|of| of.try_clone().expect("a descriptor"));
+        let has_lost = Arc::clone(&has_lost);
+        thread::spawn(move || {
+            let mut bytes = [0; 4096];
+            while let Ok(count @ 1..) = from.read(&mut bytes) {
+                let is_decision = String::from_utf8_lossy(&bytes[..count]).contains("\"decision\"");
+                if !is_decision || has_lost.swap(true, Ordering::Relaxed) {
+                    _ = to.write_all(&bytes[..count]);
+                }
+            }
+            _ = to.shutdown(Shutdown::Both);
+        });
+    };
+    thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            if let Ok(agent) = UnixStream::connect(&target) {
+                relay(&client, &agent);
+                relay(&agent, &client);
+            }
+        }
+    });
+    path
+}
+
+#[test]
+fn a_job_that_loses_its_lock_between_the_commit_and_the_start_still_runs() {
+    let pair = pair();
+    let mut job = pair.muster(1, "lock db --min-hold 10m -- echo runs");
+    let job = Running::start(job.env("MUSTER_SOCKET", lossy_socket(&pair.agents[1])));
+    pair.shows("explain --lock db", "running");
+    stdout(&mut pair.muster(0, "locks --take db"));
+    prints(&job, "runs");
 }

@@ -182,6 +182,9 @@ async fn request(
                 if is_delayed
                     && needs_answer()
                     && !previous_release::is_settled(&args.name, socket).await => {}
+            // The holder may be this job's own earlier request, whose release is under way.
+            Err(Failed::Final(NotAcquired::TimedOut(_)))
+                if needs_answer() && cron.is_some_and(|of| of.has_unstarted_run()) => {}
             Err(Failed::Final(why)) => return Err(why),
             Err(Failed::Restarting(why)) => {
                 let is_over = left() == Some(Duration::ZERO) && !needs_answer();

@@ -21,6 +21,9 @@ use crate::clock::since_boot;
 /// the cluster's settings.
 pub(super) const UNDECIDED: Duration = Duration::from_secs(15);
 
+/// The most time that a job adds for a run of its own whose command has not started.
+const LONGEST_RETRY: Duration = Duration::from_secs(300);
+
 pub(super) struct Cron<'a> {
     name: &'a str,
     pub(super) min_hold: Duration,
@@ -30,6 +33,8 @@ pub(super) struct Cron<'a> {
     patience: Cell<Duration>,
     /// The token of a run that may be committed, and whose command has not started.
     unstarted: Cell<Option<u64>>,
+    /// An earlier such run, which stays the last one until the next is committed.
+    withdrawn: Cell<Option<u64>>,
     is_committed: Cell<bool>,
 }
 
@@ -41,19 +46,26 @@ impl Cron<'_> {
             due: args.timeout.unwrap_or_default().is_zero().then(since_boot),
             patience: Cell::new(UNDECIDED),
             unstarted: Cell::new(None),
+            withdrawn: Cell::new(None),
             is_committed: Cell::new(false),
         })
     }
 
-    /// How long an outage and the leases of the previous coordinator can delay an answer.
+    /// How long an outage and the leases of the previous coordinator can delay an answer. A job
+    /// whose run may be committed tries for longer, because no other host would start it.
     pub(super) fn patience(&self) -> Duration {
-        self.patience.get()
+        let extra = self
+            .unstarted
+            .get()
+            .map(|_| self.min_hold.min(LONGEST_RETRY));
+        self.patience.get() + extra.unwrap_or_default()
     }
 
     pub(super) fn note_settings(&self, report: &StatusReport) {
         let tolerance = report.outage_tolerance_ms.unwrap_or_default();
         let delay = Duration::from_millis(tolerance + report.longest_lease_ms.unwrap_or(tolerance));
-        self.patience.set(self.patience().max(UNDECIDED + delay));
+        self.patience
+            .set(self.patience.get().max(UNDECIDED + delay));
     }
 
     /// Decides whether the command starts. Returns `None` if the lock is lost first.
@@ -77,7 +89,9 @@ impl Cron<'_> {
         let held = (self.name, token);
         let is_last_run_own = self.withdraw(client).await;
         let earlier = self.unstarted.replace(Some(token));
-        let request = operations::begin_run(held, self.min_hold, self.due);
+        // Only this process could have started that run, and it has not.
+        let due = self.due.filter(|_| !is_last_run_own);
+        let request = operations::begin_run(held, self.min_hold, due);
         let answer = loop {
             match client.ask(&request).await {
                 Ok(answer) => break answer,
@@ -99,7 +113,6 @@ impl Cron<'_> {
         }
         self.unstarted.set(earlier);
         Err(match answer.member {
-            _ if is_last_run_own => NotAcquired::lost(),
             Some(member) => NotAcquired::has_run_on(&member),
             None => NotAcquired::undecided(),
         })
@@ -107,11 +120,21 @@ impl Cron<'_> {
 
     /// Reports a run that was committed in vain, and returns whether the last run is one.
     async fn withdraw(&self, client: &AsyncClient) -> bool {
-        let Some(token) = self.unstarted.get() else {
-            return false;
-        };
-        let request = operations::end_run((self.name, token), "not-started", None);
-        retry(client, request).await.is_ok()
+        for token in [self.unstarted.get(), self.withdrawn.get()]
+            .into_iter()
+            .flatten()
+        {
+            let request = operations::end_run((self.name, token), "not-started", None);
+            if retry(client, request).await.is_ok() {
+                self.withdrawn.set(Some(token));
+                return true;
+            }
+        }
+        false
+    }
+
+    pub(super) fn has_unstarted_run(&self) -> bool {
+        self.unstarted.get().is_some()
     }
 
     pub(super) fn note_start(&self) {

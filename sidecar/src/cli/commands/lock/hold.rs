@@ -86,7 +86,14 @@ pub(super) async fn hold(
         keep_daemons: args.keep_daemons,
     };
     unit::set_status(&format!("holding {name}"));
-    let Some(command) = Supervised::start(&job.program, &variables, role).await? else {
+    // On a busy host, the start can take longer than a lease.
+    let mut early_loss = None;
+    let renewing = async {
+        early_loss = Some(until_lost(&mut lock.lines, |renewed, _| lease.renew(renewed)).await);
+        pending().await
+    };
+    let Some(command) = or(Supervised::start(&job.program, &variables, role), renewing).await?
+    else {
         return Ok(None);
     };
     if let Some(cron) = job.cron {
@@ -101,7 +108,10 @@ pub(super) async fn hold(
                 let _ = moves.try_send(());
             }
         });
-        let why = why.await;
+        let why = match early_loss {
+            Some(why) => why,
+            None => why.await,
+        };
         causes.is_lost.set(true);
         command.abort();
         if causes.is_moving.get() {
