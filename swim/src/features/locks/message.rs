@@ -490,7 +490,7 @@ pub(crate) enum Stand {
     Lost(LostCause),
     TooManyLocks,
     TooManyWait,
-    /// `Waits`, for a cron job behind another one whose run is not committed yet.
+    /// `Waits`, for a cron job behind another one whose run is not committed yet, or is over.
     AwaitsRun {
         place: u64,
         ahead: u16,

@@ -349,3 +349,21 @@ fn a_job_is_skipped_only_for_a_holder_whose_run_is_committed() {
         "{news:?}"
     );
 }
+
+#[test]
+fn a_job_waits_for_the_late_release_of_a_run_that_is_over() {
+    let (mut cluster, pids) = formed(1, 3);
+    let (_, token) = hold(&mut cluster, pids[1]);
+    cluster.begin_run(pids[1], (leads(), token), secs(1), ms(0));
+    cluster.run_for(ms(100));
+    cluster.end_run(pids[1], (leads(), token), RunOutcome::Exited(0));
+    cluster.run_for(ms(100));
+    cluster.crash(pids[1]);
+    cluster.run_for(secs(1));
+    let mut options = muster_swim::LockOptions::default();
+    (options.is_cron, options.answer_timeout) = (true, secs(20));
+    let next = cluster
+        .lock_with(pids[2], new(Some(0)), &options, 1)
+        .unwrap();
+    assert!(until_held(&mut cluster, pids[2], next, 8_000).is_some());
+}

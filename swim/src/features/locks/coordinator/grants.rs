@@ -98,7 +98,7 @@ impl Coordinator {
             u16::try_from(ahead).unwrap_or(u16::MAX),
             holder.map(|of| of.by.requester.name.clone()),
         );
-        match is_cron && self.table().awaits_run(&name) {
+        match is_cron && self.table().awaits_run(&name, cx.table_clock()) {
             true => Stand::AwaitsRun {
                 place,
                 ahead,

@@ -80,14 +80,20 @@ fn skipped_for(last: &Stored, due: Duration, cx: &LeaseContext<'_>) -> Option<Na
 }
 
 impl Table {
-    /// Whether a lock is held for a cron job that may still be skipped, or fail to start.
-    pub(super) fn awaits_run(&self, name: &Name) -> bool {
-        let run = self
+    /// Whether a lock is held for a cron job that may still be skipped or fail to start, or for one
+    /// that is over. The release of that may be late, if its agent restarts.
+    pub(super) fn awaits_run(&self, name: &Name, clock: Duration) -> bool {
+        let Some(holder) = self.locks.get(name).and_then(|lock| lock.holder.as_ref()) else {
+            return false;
+        };
+        match self
             .entries
             .in_effect(Kind::Run, name)
-            .map(|of| of.entry.token);
-        let holder = self.locks.get(name).and_then(|lock| lock.holder.as_ref());
-        holder.is_some_and(|of| of.by.terms.is_cron && run != Some(of.token))
+            .filter(|of| of.entry.token == holder.token)
+        {
+            Some(run) => !run.is_running() && run.until <= clock,
+            None => holder.by.terms.is_cron,
+        }
     }
 
     /// The holder's report may come after the coordinator has given up on it.
