@@ -109,7 +109,12 @@ impl Resumer {
         let group = path.filter(|path| path.starts_with(SHARDS));
         let shards = group.map(|path| Session::new(path, epoll.as_fd(), &deadline));
         let mut resumer = Resumer {
-            target: request.target().to_owned(),
+            // A holder does not need this parameter, and a downgraded agent would refuse it.
+            target: request
+                .target()
+                .replace("&cron=true", "")
+                .replace("?cron=true&", "?")
+                .replace("?cron=true", ""),
             epoll,
             watched: None,
             secret: None,

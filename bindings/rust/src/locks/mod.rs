@@ -224,6 +224,11 @@ impl LockLines {
         self.lines.stream.lines.stop_at()
     }
 
+    /// Whether the agent is restarting. A release would then take effect only when the lease ends.
+    pub fn is_resuming(&self) -> bool {
+        self.lines.stream.lines.is_resuming()
+    }
+
     /// Releases the lock, even if other processes share its connection.
     pub fn release(&self) {
         self.lines.stream.lines.canceller().cancel();

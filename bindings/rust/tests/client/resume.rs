@@ -21,7 +21,7 @@ pub(crate) fn lines(lines: &[Value]) -> String {
 }
 
 fn lock(peer: &Peer) -> LockLines {
-    let wanted = WantedLock::new("job").for_app("web");
+    let wanted = WantedLock::new("job").for_app("web").for_cron_job();
     let lines = Client::at(peer.socket()).lock_lines(&wanted);
     lines.expect("it is accepted")
 }

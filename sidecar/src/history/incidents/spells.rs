@@ -201,7 +201,14 @@ fn spells_of_lock<'a>(tenures: &BTreeMap<u64, Vec<&'a Timed>>) -> Vec<Spell<'a>>
     for (token, own) in tenures {
         // The holder's own report has more details than the outcome of its run.
         let failures = own.iter().filter(|record| record.is_failure);
-        let Some(failure) = failures.min_by_key(|record| is_of_run(record)) else {
+        // But that outcome says more than the loss of the lease after it.
+        let has_failed_run = failures.clone().any(|record| is_of_run(record));
+        let Some(failure) = failures.min_by_key(|record| {
+            (
+                has_failed_run && record.kind == "lock-lost",
+                is_of_run(record),
+            )
+        }) else {
             continue;
         };
         let mut spell = Spell::new(failure);

@@ -62,3 +62,16 @@ fn successful_runs_displace_no_failure_and_no_revocation() {
     ];
     assert_eq!(summaries(&store, query), kept);
 }
+
+#[test]
+fn a_lease_that_expires_does_not_hide_the_exit_status() {
+    let lost = json!({"lock": "db", "token": 1, "cause": "not-renewed"});
+    let store = store_of([
+        exit(1000, "db", 1, 7),
+        record(4000, "lock-lost", "n1", lost),
+    ]);
+    assert_eq!(
+        summaries(&store, Query::default()),
+        ["the job of lock db exited with status 7 on n1"]
+    );
+}

@@ -275,6 +275,10 @@ async fn finish_run(
         or(lingered, async { _ = lost.recv().await }).await;
     };
     or(renewals, finished).await;
+    // Otherwise the release would not arrive, and the lock would count as lost.
+    if !is_lost && lock.lines.get_mut().is_resuming() {
+        _ = lock.lines.next().await;
+    }
 }
 
 /// Reads the lock's lines, which is what keeps it renewed, and returns why it was lost. `renewed`
