@@ -44,9 +44,9 @@ fn assert_stays_held(cluster: &Cluster, asked: usize) {
     });
 }
 
-/// Returns the cluster, its coordinator, and the job of a host that receives nothing. Another host
-/// has skipped the job, so this one must run it.
-fn grant_unnoticed() -> (Cluster, usize, Running) {
+/// Returns the cluster, its coordinator, the job of a host that receives nothing, and the same job
+/// on another host, which waits for the first.
+fn grant_unnoticed() -> (Cluster, usize, [Running; 2]) {
     let (cluster, [coordinator, late, other]) = form(&[]);
     cluster.network().impose(&[Cut::Incoming(vec![late])]);
     let job = start_job(&cluster, late);
@@ -57,9 +57,20 @@ fn grant_unnoticed() -> (Cluster, usize, Running) {
             "report acquired",
         )
     });
-    assert_eq!(start_job(&cluster, other).wait().code(), Some(124));
+    let second = start_job(&cluster, other);
     assert_stays_held(&cluster, other);
-    (cluster, coordinator, job)
+    (cluster, coordinator, [job, second])
+}
+
+fn assert_one_runs(mut jobs: [Running; 2]) {
+    let statuses = jobs.each_mut().map(|job| job.wait().code());
+    assert!(
+        statuses.contains(&Some(0)) && statuses.contains(&Some(124)),
+        "{statuses:?}"
+    );
+    jobs[usize::from(statuses[1] == Some(0))]
+        .stdout
+        .line("the job's output", |line| line == "runs");
 }
 
 fn assert_runs(mut job: Running) {
@@ -69,18 +80,18 @@ fn assert_runs(mut job: Running) {
 
 #[test]
 fn a_job_runs_although_its_grant_arrives_late() {
-    let (cluster, _, job) = grant_unnoticed();
+    let (cluster, _, jobs) = grant_unnoticed();
     cluster.network().heal();
-    assert_runs(job);
+    assert_one_runs(jobs);
 }
 
 #[test]
 fn a_job_runs_although_its_grant_is_lost_with_the_coordinator() {
-    let (mut cluster, coordinator, job) = grant_unnoticed();
+    let (mut cluster, coordinator, jobs) = grant_unnoticed();
     let cuts = [Cut::Outgoing(vec![coordinator])];
     cluster.network().impose(&cuts);
     cluster.host_mut(coordinator).kill();
-    assert_runs(job);
+    assert_one_runs(jobs);
 }
 
 #[test]
