@@ -133,6 +133,10 @@ pub(crate) struct Consensus {
 /// The number of election rounds per lease.
 const TICKS: u32 = 24;
 
+/// A round is longer than this only if the answers need that. The leases of locks allow the same
+/// time for an election, however long the grants before it were.
+const LONGEST_TICK: Duration = Duration::from_millis(100);
+
 /// After this many rounds without any message, the rounds slow down.
 const UNHEARD: u32 = 20;
 
@@ -236,7 +240,9 @@ impl Consensus {
 
     /// The length of an election round.
     fn tick(&self) -> Duration {
-        (self.leases.lasts() / TICKS).max(self.pace.needed())
+        (self.leases.lasts() / TICKS)
+            .min(LONGEST_TICK)
+            .max(self.pace.needed())
     }
 
     fn facts(&self, from: u64) -> Facts {
@@ -331,6 +337,7 @@ impl Consensus {
             return Ok(());
         }
         let is_outpaced = self.survey.is_outpaced(from.0, &facts, now);
+        let is_withheld = self.withholds_promise(from.0, now);
         let Some(paxos) = &mut self.paxos else {
             return Ok(());
         };
@@ -354,12 +361,7 @@ impl Consensus {
             ConsensusMessage::Beat(HeartbeatMsg::Reply(_)) if is_outpaced => {}
             // A voter that cannot get this one's promise must not count on it.
             ConsensusMessage::Beat(HeartbeatMsg::Request(request))
-                if (self.leases.is_silent(now)
-                    || self
-                        .leases
-                        .is_for_earlier_instance(paxos.get_promise().pid, now))
-                    && paxos.get_promise().pid != from.0
-                    && !survey::is_ping(request.round) => {}
+                if is_withheld && !survey::is_ping(request.round) => {}
             ConsensusMessage::Beat(beat) => {
                 self.leases.on_heartbeat(from.0, message_id.instance);
                 if let HeartbeatMsg::Reply(reply) = &beat {
@@ -396,6 +398,20 @@ impl Consensus {
         self.raise(now);
         self.collect(now);
         Ok(())
+    }
+
+    /// Whether this voter must wait before it promises a candidate, although it has no working
+    /// leader. Its answer to a heartbeat would keep the others from electing one without it.
+    fn withholds_promise(&self, candidate: u64, now: Time) -> bool {
+        let Some(promised) = self.paxos.as_ref().map(|paxos| paxos.get_promise().pid) else {
+            return false;
+        };
+        let outlasts_leader = self.leases.granted_to_other(self.facts.me, now)
+            && self.survey.is_outpaced(promised, &self.facts, now);
+        promised != candidate
+            && (outlasts_leader
+                || self.leases.is_silent(now)
+                || self.leases.is_for_earlier_instance(promised, now))
     }
 
     /// When an outbid leader should raise its ballot, since a voter never follows a ballot below

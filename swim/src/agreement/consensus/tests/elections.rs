@@ -190,3 +190,42 @@ fn a_voter_outside_the_configuration_cannot_join_it() {
         "the same name with another voter id"
     );
 }
+
+/// The time from a leader's crash to the next leader, if one voter grants the longest leases.
+fn failover_with_one_long_grant(count: u64, lease: Duration) -> Duration {
+    let mut cluster = Cluster::new(count);
+    for number in cluster.numbers() {
+        cluster.node(number).lease = lease;
+        cluster.restart(number);
+    }
+    // As in a new configuration, no election round precedes the first grants.
+    cluster.campaign(count);
+    let leader = cluster.elect();
+    let unmeasured = leader % count + 1;
+    for number in cluster.numbers().filter(|number| *number != unmeasured) {
+        cluster
+            .consensus(number)
+            .note_peer(VoterNumber(leader), Some(ms(2)));
+    }
+    cluster.run_for(ms(120_000));
+    cluster.until(ms(1_000), |cluster| {
+        cluster.packets.iter().any(|of| of.from == leader)
+    });
+    cluster.crash(leader);
+    let crashed = cluster.now;
+    cluster.elect();
+    cluster.now.since(crashed)
+}
+
+#[test]
+fn one_long_grant_does_not_delay_a_majority_whose_grants_have_expired() {
+    let took = failover_with_one_long_grant(5, ms(8_000));
+    assert!(took < ms(1_200), "{took:?}");
+}
+
+/// The leases of locks allow this much time for it.
+#[test]
+fn an_election_follows_a_long_grant_within_300_ms() {
+    let took = failover_with_one_long_grant(3, ms(8_000));
+    assert!((ms(8_000)..ms(8_300)).contains(&took), "{took:?}");
+}
