@@ -93,7 +93,7 @@ pub use features::latency::{LatencyRow, LatencyTicket};
 pub use features::leases::{Failure, FailureKind};
 pub use features::ledgers::{
     LedgerAnswer, LedgerError, LedgerHistory, LedgerId, LedgerInfo, LedgerPick, LedgerTicket,
-    NewLedger,
+    LockLedgerError, LockLedgerRequest, NewLedger,
 };
 pub use features::locks::{
     Deferral, InvalidLockSecret, LockAnswer, LockChange, LockEnding, LockEntry, LockEntryKind,

@@ -56,6 +56,7 @@ impl Features {
                 Box::new(Latency::default()),
                 Box::new(RecordsExchange::default()),
                 Box::new(table_copies::TableCopies::default()),
+                Box::new(ledgers::LockLedgers::new()),
             ]),
             pending: BTreeMap::new(),
             handover: BTreeSet::new(),

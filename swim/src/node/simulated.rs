@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::Node;
 use crate::agreement::Replica;
 use crate::base::Time;
-use crate::features::ledgers::Ledgers;
+use crate::features::ledgers::{Ledgers, LockLedgers};
 use crate::history::{
     AgreedTiming, Cut, Lineage, Roster, RosterCache, StateUpdate, Version, Voter, Voters,
 };
@@ -80,6 +80,10 @@ impl Node {
     /// A member's record, without the copy that [`Node::member`] makes.
     pub(crate) fn record_of(&self, name: &str) -> Option<&Record> {
         Some(&self.membership.table().get(name)?.statement.record)
+    }
+
+    pub(crate) fn stored_lock_ledgers(&self) -> usize {
+        self.features.get::<LockLedgers>().stored()
     }
 
     /// How many ledgers this node holds for others.

@@ -359,6 +359,10 @@ impl Cluster {
             process.calls.push(news);
             self.changes += 1;
         }
+        while let Some((ticket, answer)) = process.node.poll_lock_ledger() {
+            process.lock_ledgers.insert(ticket, answer);
+            self.changes += 1;
+        }
         while let Some((ticket, answer)) = process.node.poll_ledger() {
             process.ledgers.insert(ticket, answer);
             self.changes += 1;

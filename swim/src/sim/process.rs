@@ -13,7 +13,7 @@ use super::streams::{Connection, Side};
 use crate::base::{Config, Time};
 use crate::features::calls::CallUpdate;
 use crate::features::latency::{LatencyRow, LatencyTicket};
-use crate::features::ledgers::{LedgerAnswer, LedgerError, LedgerTicket};
+use crate::features::ledgers::{LedgerAnswer, LedgerError, LedgerTicket, LockLedgerError};
 use crate::features::locks::{
     Deferral, LockAnswer, LockEntry, LockError, LockSuccession, LockTicket, LockUpdate, RunDecision,
 };
@@ -247,6 +247,7 @@ pub(super) struct Process {
     pub(super) calls: Vec<CallUpdate>,
     /// Results of ledger requests.
     pub(super) ledgers: BTreeMap<LedgerTicket, Result<LedgerAnswer, LedgerError>>,
+    pub(super) lock_ledgers: BTreeMap<LedgerTicket, Result<Vec<u8>, LockLedgerError>>,
     /// Pending lock notifications, each with its time and history.
     pub(super) locks: Vec<(Time, Option<Lineage>, LockUpdate)>,
     pub(super) lock_answers: BTreeMap<LockTicket, Result<LockAnswer, LockError>>,
@@ -287,6 +288,7 @@ impl Process {
             answers: Vec::new(),
             calls: Vec::new(),
             ledgers: BTreeMap::new(),
+            lock_ledgers: BTreeMap::new(),
             locks: Vec::new(),
             lock_answers: BTreeMap::new(),
             successions: BTreeMap::new(),

@@ -11,6 +11,7 @@ use crate::verdicts::agreed;
 pub(crate) mod checker;
 mod clones;
 mod entries;
+mod ledgers;
 mod outages;
 pub(crate) mod programs;
 mod resume;

@@ -9,6 +9,7 @@ mod actions;
 mod crontab;
 mod delays;
 mod draws;
+mod masters;
 mod operations;
 mod outsiders;
 mod regressions;
@@ -63,6 +64,7 @@ pub(crate) struct Swarm {
     churn: Option<shards::Churn>,
     crontab: Option<crontab::Crontab>,
     copies: services::Copies,
+    masters: Option<masters::Masters>,
 }
 
 /// One seed in this many checks every node's invariants at every step, instead of periodically.
@@ -106,6 +108,8 @@ impl Swarm {
             hangs: false,
             known: Vec::new(),
             keys: outsiders::keys(seed),
+            masters: masters::Masters::draw(seed)
+                .filter(|_| REGRESSIONS.iter().all(|of| of.0 != seed)),
             programs: draws::programs(seed),
             copies: services::Copies::default(),
             churn: shards::Churn::new(seed),
@@ -177,10 +181,15 @@ impl Swarm {
 
     /// Advances the time to `until`, while the lock programs and the workers run.
     fn pass(&mut self, until: Time) {
-        let has_programs =
-            self.programs.is_some() || self.churn.is_some() || self.crontab.is_some();
+        let has_programs = self.programs.is_some()
+            || self.churn.is_some()
+            || self.crontab.is_some()
+            || self.masters.is_some();
         while has_programs && self.cluster.now() + STEP < until {
             self.cluster.run_for(STEP);
+            if let Some(masters) = &mut self.masters {
+                masters.step(&mut self.cluster);
+            }
             if let Some(crontab) = &mut self.crontab {
                 crontab.step(&mut self.cluster);
             }
@@ -235,6 +244,9 @@ impl Swarm {
     /// name. Clock errors remain.
     pub(crate) fn recover(&mut self) {
         self.end_faults();
+        if let Some(masters) = &mut self.masters {
+            masters.finish(&mut self.cluster);
+        }
         if let Some(crontab) = &mut self.crontab {
             crontab.finish(&mut self.cluster);
         }
@@ -274,6 +286,11 @@ impl Swarm {
         }
         self.check_quiet();
         services::check(self);
+        if let Some(masters) = &mut self.masters
+            && self.config.parts.verdicts
+        {
+            masters.check(&mut self.cluster);
+        }
         if has_workers && self.config.parts.verdicts {
             shards::check_moves(&mut self.cluster, self.seed);
         }

@@ -433,6 +433,9 @@ pub const PAUSED_LOCKS: usize = 256;
 /// Maximum number of locks whose last cron run is kept. Moves and revocations each have the same.
 pub const LOCK_ENTRIES: usize = LOCKS;
 
+/// Maximum number of locks that have a ledger. One member has room for a copy of each.
+pub const LOCK_LEDGERS: usize = 1024;
+
 /// The longest pause of a lock's failover.
 pub const LOCK_PAUSE: Duration = Duration::from_secs(7 * 24 * 3600);
 

@@ -106,7 +106,18 @@ impl<'a> FeatureContext<'a> {
         body: Vec<u8>,
         timeout: Duration,
     ) -> Ticket {
-        self.send_request((to, instance), (body, None), timeout)
+        self.send_request(self.topic, (to, instance), (body, None), timeout)
+    }
+
+    /// Sends a request to another feature of a member.
+    pub(crate) fn request_of(
+        &mut self,
+        topic: Topic,
+        to: &Name,
+        body: Vec<u8>,
+        timeout: Duration,
+    ) -> Ticket {
+        self.send_request(topic, (to, None), (body, None), timeout)
     }
 
     /// Sends a request that is repeated in datagrams if the response is late. The counterpart must
@@ -117,7 +128,7 @@ impl<'a> FeatureContext<'a> {
         (body, urgency): (Vec<u8>, Urgency),
         timeout: Duration,
     ) -> Ticket {
-        self.send_request((to, None), (body, Some(urgency)), timeout)
+        self.send_request(self.topic, (to, None), (body, Some(urgency)), timeout)
     }
 
     /// The time that a call to this member may spend on the network. Timeouts do not include it.
@@ -130,12 +141,13 @@ impl<'a> FeatureContext<'a> {
 
     fn send_request(
         &mut self,
+        topic: Topic,
         (to, instance): (&Name, Option<Instance>),
         (body, urgency): (Vec<u8>, Option<Urgency>),
         timeout: Duration,
     ) -> Ticket {
         let timeout = timeout + self.call_time(to);
-        let (ticket, topic, to) = (self.expect_response(), self.topic, to.clone());
+        let (ticket, to) = (self.expect_response(), to.clone());
         self.emit(ToFeatures::Request(Box::new(Request {
             ticket,
             topic,

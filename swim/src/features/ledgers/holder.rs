@@ -91,6 +91,13 @@ impl Ledgers {
                 self.reserve(id, Duration::from_millis(grace_ms.into()), cx);
                 Response::Done
             }
+            Request::Close { id } => Response::Closed(self.close(&id, cx.now)),
+            Request::Discard { id } => {
+                if id.member == cx.me.name || cx.is_over(&id) {
+                    self.discard(&id, cx);
+                }
+                Response::Done
+            }
             Request::Claim { ids, by } => self.vote(&ids, &by, cx),
             Request::Replace { from, keep } => outcome(self.replace(&from, keep, cx)),
             Request::Release { ids, by } => {
@@ -221,6 +228,32 @@ impl Ledgers {
         self.lapse_reservations(name, gone, now);
     }
 
+    /// Closes one ledger, and returns it.
+    fn close(&mut self, id: &LedgerId, now: Time) -> Option<Keep> {
+        if let Some(own) = self.own.get_mut(id) {
+            own.orphaned_at.get_or_insert(now);
+            return Some(own.keep(id));
+        }
+        let held = self.held.get_mut(id)?;
+        let Content::Copy(copy) = &held.content else {
+            return None;
+        };
+        held.closed_at.get_or_insert(now);
+        Some(copy.to_keep(id))
+    }
+
+    /// Deletes a ledger without remembering that. A writer also has its holders do so.
+    pub(super) fn discard(&mut self, id: &LedgerId, cx: &mut FeatureContext<'_>) {
+        self.held_bytes -= self.held.remove(id).map_or(0, |held| held.bytes());
+        if let Some(own) = self.own.remove(id) {
+            for holder in own.holders() {
+                self.post(holder, Request::Discard { id: id.clone() }, None);
+            }
+            self.refuse_writes(own.waiting, &super::LedgerError::Closed);
+            self.flush_outbox(cx);
+        }
+    }
+
     /// Deletes a ledger, unless this member has a version newer than `version`.
     pub(super) fn drop_ledger(&mut self, id: &LedgerId, version: u64, cx: &mut FeatureContext<'_>) {
         if self.own.get(id).is_some_and(|own| own.version <= version)
@@ -277,6 +310,7 @@ impl Ledgers {
             });
             if let Some(next) = next {
                 let mut keep = copy.to_keep(id);
+                keep.holders.retain(|holder| cx.is_in_view(holder));
                 keep.holders.push(next.clone());
                 wanted.push((keep, next.clone()));
             }
@@ -305,6 +339,7 @@ impl Ledgers {
                 if let Some(Content::Copy(copy)) =
                     self.held.get_mut(id).map(|held| &mut held.content)
                 {
+                    copy.holders.retain(|holder| cx.is_in_view(holder));
                     copy.holders.insert(to);
                 }
                 return self.refill(cx);
@@ -352,7 +387,8 @@ impl Ledgers {
 
     /// Expires the ledgers that were orphaned long ago.
     pub(super) fn sweep(&mut self, cx: &mut FeatureContext<'_>) {
-        let is_old = |since: Time| cx.now.since(since) >= limits::LEDGER_KEPT;
+        let is_old =
+            |since: Time| !self.keeps_orphans && cx.now.since(since) >= limits::LEDGER_KEPT;
         for (id, held) in &mut self.held {
             // A verdict may have been missed.
             if !cx.is_in_view(&id.writer()) {

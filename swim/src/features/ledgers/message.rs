@@ -50,6 +50,11 @@ pub(super) enum Request {
         ids: Vec<LedgerId>,
         by: Holder,
     },
+    /// Accept no more writes of this ledger, and return it. Its lock has a later holder.
+    Close { id: LedgerId },
+    /// The lock has another ledger, or none. Until this comes from the writer, or the writer has
+    /// ended, a copy stays closed in order to refuse its writes.
+    Discard { id: LedgerId },
 }
 
 /// A copy of a ledger, as it is sent to a holder.
@@ -95,6 +100,8 @@ pub(super) enum Response {
         votes: Vec<Vote>,
         copy: Option<Keep>,
     },
+    /// The copy for a `Close`.
+    Closed(Option<Keep>),
 }
 
 /// A member's answer to a claim.

@@ -6,11 +6,12 @@
 //! The search finds the ledgers of an instance. They communicate through calls between members.
 //!
 //! An app keeps its ledger when its agent restarts: `resume` is the writer's side of that, and
-//! `reservations` the holder's.
+//! `reservations` the holder's. `of_locks` passes a ledger from one holder of a lock to the next.
 
 mod context;
 mod holder;
 mod message;
+mod of_locks;
 mod outbox;
 mod reservations;
 mod resume;
@@ -40,6 +41,8 @@ use resume::{Replaced, Resumed, Stopping};
 use search::Search;
 use writer::Own;
 
+pub(crate) use of_locks::LockLedgers;
+pub use of_locks::{LockLedgerError, LockLedgerRequest};
 pub use resume::LedgerHistory;
 #[cfg(test)]
 pub(crate) use tests::samples;
@@ -400,6 +403,8 @@ pub(crate) struct Ledgers {
     ends: u64,
     /// This member is leaving: it accepts no more copies, and hands over those that it holds.
     is_leaving: bool,
+    /// Orphaned ledgers do not expire.
+    keeps_orphans: bool,
     timers: Timers<Timer>,
     answers: VecDeque<(LedgerTicket, Result<LedgerAnswer, LedgerError>)>,
 }
@@ -414,11 +419,15 @@ impl Feature for Ledgers {
 
     fn handle_request(
         &mut self,
-        _: &Sender,
+        from: &Sender,
         body: &[u8],
         cx: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>> {
         let response = match message::decode(body) {
+            Some(Request::Discard { id }) if id.member == from.member => {
+                self.discard(&id, cx);
+                Response::Done
+            }
             Some(request) => self.respond(request, cx),
             None => Response::Refused(message::Refusal::None),
         };

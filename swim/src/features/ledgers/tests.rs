@@ -4,6 +4,8 @@ use super::message::{
     Entry, HOLDERS, Keep, Part, Refusal, Request, Response, Vote, decode, encode,
 };
 use super::{Holder, LedgerId};
+use crate::base::Time;
+use crate::features::feature::fixture::Fixture;
 use crate::members::{Attachment, Instance, Name};
 
 fn name(text: &str) -> Name {
@@ -67,7 +69,9 @@ fn request_after(request: &Request) -> Option<Request> {
             ids: vec![id()],
             by: holder(3),
         }),
-        Request::Release { .. } => None,
+        Request::Release { .. } => Some(Request::Close { id: id() }),
+        Request::Close { .. } => Some(Request::Discard { id: id() }),
+        Request::Discard { .. } => None,
     }
 }
 
@@ -99,7 +103,8 @@ fn response_after(response: &Response) -> Option<Response> {
             ],
             copy: Some(keep(2)),
         }),
-        Response::Votes { .. } => None,
+        Response::Votes { .. } => Some(Response::Closed(Some(keep(2)))),
+        Response::Closed(_) => None,
     }
 }
 
@@ -148,4 +153,28 @@ fn truncated_and_oversized_messages_are_rejected() {
     assert!(decode::<Request>(&encode(&Request::Keep(keep(HOLDERS)))).is_some());
     let many = encode(&Request::Keep(keep(HOLDERS + 1)));
     assert_eq!(decode::<Request>(&many), None);
+}
+
+/// This fence needs no clock, so it also stops a former holder whose lease seems valid to it.
+#[test]
+fn a_closed_copy_refuses_its_live_writer_even_after_the_successor_has_discarded_it() {
+    let mut ledgers = super::Ledgers::default();
+    let mut fixture = Fixture::new(holder(0).name, holder(0).instance);
+    let mut ask = |request| fixture.at(Time::ZERO, |cx| ledgers.respond(request, cx));
+    assert_eq!(ask(Request::Keep(keep(2))), Response::Done);
+    assert_eq!(
+        ask(Request::Close { id: id() }),
+        Response::Closed(Some(Keep {
+            is_over: true,
+            ..keep(2)
+        }))
+    );
+    ask(Request::Discard { id: id() });
+    assert_eq!(
+        ask(Request::Keep(Keep {
+            version: 301,
+            ..keep(2)
+        })),
+        Response::Refused(Refusal::Closed)
+    );
 }

@@ -21,7 +21,7 @@ use crate::members::{Attachment, Instance, Name};
 const WITNESSES: usize = 6;
 
 /// A ledger of this member.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Own {
     pub(super) version: u64,
     pub(super) body: Vec<u8>,
@@ -60,6 +60,14 @@ pub(super) struct Write {
 }
 
 impl Own {
+    /// An empty ledger whose existence the agreed table records, so that it needs no witnesses.
+    pub(super) fn recorded() -> Own {
+        Own {
+            has_witnesses: true,
+            ..Own::default()
+        }
+    }
+
     /// A ledger that was claimed from an earlier instance, and that `holders` have stored.
     pub(super) fn adopted<'a>(
         version: u64,
@@ -113,7 +121,7 @@ impl Own {
         u8::try_from(self.copies).unwrap_or(u8::MAX)
     }
 
-    fn keep(&self, id: &LedgerId) -> Keep {
+    pub(super) fn keep(&self, id: &LedgerId) -> Keep {
         Keep {
             id: id.clone(),
             version: self.version,
@@ -133,15 +141,8 @@ impl Ledgers {
         new: NewLedger,
         cx: &mut FeatureContext<'_>,
     ) -> Result<LedgerTicket, LedgerError> {
-        if new.body.len() > limits::LEDGER_BYTES {
-            return Err(LedgerError::TooLong(new.body.len()));
-        }
-        if !(1..=limits::LEDGER_COPIES).contains(&new.copies) {
-            return Err(LedgerError::Copies(new.copies));
-        }
-        if !cx.local.lifecycle.stays() || self.is_leaving {
-            return Err(LedgerError::Stopped);
-        }
+        check_size(&new.body, new.copies)?;
+        self.check_running(cx)?;
         let attachment = attachment_of(cx.me, new.name.as_str()).unwrap_or_default();
         let id = LedgerId {
             member: cx.me.name.clone(),
@@ -156,6 +157,12 @@ impl Ledgers {
         }
     }
 
+    pub(super) fn check_running(&self, cx: &FeatureContext<'_>) -> Result<(), LedgerError> {
+        (cx.local.lifecycle.stays() && !self.is_leaving)
+            .then_some(())
+            .ok_or(LedgerError::Stopped)
+    }
+
     /// Sends a new version to the holders. A delayed write already has its `ticket`.
     pub(super) fn begin_write(
         &mut self,
@@ -167,16 +174,7 @@ impl Ledgers {
         self.check_room(id)?;
         let version = self.next();
         let ticket = ticket.unwrap_or(LedgerTicket(version));
-        let own = self.own.entry(id.clone()).or_insert_with(|| Own {
-            version,
-            body: Vec::new(),
-            copies: 0,
-            holders: BTreeMap::new(),
-            has_witnesses: false,
-            is_known_closed: false,
-            waiting: Vec::new(),
-            orphaned_at: None,
-        });
+        let own = self.own.entry(id.clone()).or_default();
         (own.version, own.body) = (version, new.body);
         own.copies = own.copies.max(new.copies);
         own.waiting.push(Write {
@@ -468,7 +466,8 @@ impl Ledgers {
                 Response::Refused(Refusal::None)
                 | Response::Found { .. }
                 | Response::Body { .. }
-                | Response::Votes { .. },
+                | Response::Votes { .. }
+                | Response::Closed(_),
             ) => Some("sent an invalid response"),
             Err(outcome @ CallOutcome::NotDone(_)) => Some(why(outcome)),
             Err(_) => {
@@ -535,4 +534,14 @@ impl Own {
             holders: self.holders(),
         }
     }
+}
+
+pub(super) fn check_size(body: &[u8], copies: usize) -> Result<(), LedgerError> {
+    if body.len() > limits::LEDGER_BYTES {
+        return Err(LedgerError::TooLong(body.len()));
+    }
+    if !(1..=limits::LEDGER_COPIES).contains(&copies) {
+        return Err(LedgerError::Copies(copies));
+    }
+    Ok(())
 }

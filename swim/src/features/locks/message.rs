@@ -7,8 +7,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Deferral, LockEnding, LockEntry, LockHolder, LockWaiter, LostCause, PastHolder, RunDecision,
-    RunOutcome, Token, WaiterStanding,
+    Deferral, LockEnding, LockEntry, LockHolder, LockWaiter, LostCause, PastHolder, RecordAnswer,
+    RecordRequest, RunDecision, RunOutcome, Token, WaiterStanding,
 };
 use crate::base::bounded::at_most;
 use crate::base::{CallOutcome, Field, Fields, limits};
@@ -52,7 +52,10 @@ pub(crate) enum Request {
         value: Value,
     },
     /// Revokes a lock.
-    Take { name: Name, token: Option<Token> },
+    Take {
+        name: Name,
+        token: Option<Token>,
+    },
     /// Lists the lock `name`, or else the locks that sort after `after`.
     List {
         name: Option<Name>,
@@ -78,7 +81,9 @@ pub(crate) enum Request {
         timeout_ms: u32,
     },
     /// `List` of one lock, with an `Explained` response.
-    Explain { name: Name },
+    Explain {
+        name: Name,
+    },
     /// Asks a member whether this request still waits, to move the lock to it from the holder with
     /// this token.
     Confirm {
@@ -111,11 +116,16 @@ pub(crate) enum Request {
         pause: Option<Pause>,
     },
     /// Pauses a lock's failover. Zero ends a pause.
-    Pause { name: Name, for_ms: u32 },
+    Pause {
+        name: Name,
+        for_ms: u32,
+    },
     /// From the coordinator: these pauses have changed. The coordinator itself responds with all.
     Pauses(#[serde(deserialize_with = "at_most::<{ limits::PAUSED_LOCKS }, _, _>")] Vec<Pause>),
     /// Lists the first waiters of a lock.
-    Succession { name: Name },
+    Succession {
+        name: Name,
+    },
     /// Asks for the changes after `since`, and waits until there are any. With `after`, it asks for
     /// the held locks that follow that name, and is answered immediately.
     Watch {
@@ -147,7 +157,13 @@ pub(crate) enum Request {
         outcome: RunOutcome,
     },
     /// Lists the entries of a lock.
-    Entries { name: Name },
+    Entries {
+        name: Name,
+    },
+    Ledger {
+        name: Name,
+        request: RecordRequest,
+    },
 }
 
 /// When a cron job was due.
@@ -182,8 +198,8 @@ pub(crate) type Reply<'a> = Result<Response, &'a CallOutcome>;
 
 /// The number of each variant of [`Request`] on the wire. The gaps belong to the
 /// [forms of release 0.5](super::previous_release), and must never be reused.
-const NUMBERS: [u8; 23] = [
-    1, 2, 3, 4, 5, 6, 7, 10, 13, 14, 16, 18, 19, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30,
+const NUMBERS: [u8; 24] = [
+    1, 2, 3, 4, 5, 6, 7, 10, 13, 14, 16, 18, 19, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31,
 ];
 
 /// Encodes an enum whose variants have these numbers, which are below 128.
@@ -253,6 +269,7 @@ impl Request {
             | Request::BeginRun { .. }
             | Request::EndRun { .. }
             | Request::Entries { .. }
+            | Request::Ledger { .. }
             | Request::Explain { .. } => None,
         }
     }
@@ -428,6 +445,7 @@ pub(crate) enum Response {
     Clock(Duration),
     Run(RunDecision),
     Entries(#[serde(deserialize_with = "at_most::<PAST, _, _>")] Vec<LockEntry>),
+    Ledger(RecordAnswer),
 }
 
 /// Maximum number of locks in one message.

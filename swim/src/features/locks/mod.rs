@@ -8,6 +8,7 @@ mod coordinator;
 mod endings;
 mod entry;
 mod holder;
+mod ledger_record;
 mod message;
 mod operations;
 mod order;
@@ -48,6 +49,7 @@ pub use crate::base::token::Token;
 pub use endings::LockEnding;
 pub use entry::{LockEntry, LockEntryKind, LockSteering, RunDecision, RunOutcome};
 pub use holder::{InvalidLockSecret, LockOptions, LockSecret};
+pub(crate) use ledger_record::{LedgerRecord, RecordAnswer, RecordRequest};
 pub use order::WaiterStanding;
 #[cfg(test)]
 pub(crate) use tests::{samples, table_samples};
@@ -55,6 +57,8 @@ pub use types::{
     Deferral, LockAnswer, LockChange, LockError, LockHolder, LockId, LockInfo, LockSuccession,
     LockTicket, LockUpdate, LockWaiter, LostCause, NewLock, PastHolder,
 };
+
+const TOPIC: Topic = Topic("muster.locks");
 
 #[derive(Debug, Default)]
 pub(crate) struct Locks {
@@ -71,7 +75,7 @@ pub(crate) struct Locks {
 
 impl Feature for Locks {
     fn topic(&self) -> Topic {
-        Topic("muster.locks")
+        TOPIC
     }
 
     fn handle_request(

@@ -323,6 +323,7 @@ impl Operations {
             | Request::BeginRun { name, .. }
             | Request::EndRun { name, .. }
             | Request::Entries { name }
+            | Request::Ledger { name, .. }
             | Request::Move { name, .. } => Some(name.clone()),
             Request::List { name, .. } => name.clone(),
             Request::Want { .. }
@@ -401,6 +402,7 @@ impl Operations {
                 | Response::Renewed { .. }
                 | Response::Explained { .. }
                 | Response::Page(_)
+                | Response::Ledger(_)
                 | Response::WithPauses { .. }
                 | Response::Waiters { .. }
                 | Response::Changed { .. },

@@ -220,7 +220,15 @@ fn request_after(request: &Request) -> Option<Request> {
             outcome: RunOutcome::Exited(3),
         },
         Request::EndRun { .. } => Request::Entries { name: lock },
-        Request::Entries { .. } => return None,
+        Request::Entries { .. } => Request::Ledger {
+            name: lock,
+            request: super::RecordRequest::Swap {
+                token: ledger_record().token,
+                old: None,
+                new: Some(ledger_record()),
+            },
+        },
+        Request::Ledger { .. } => return None,
     })
 }
 
@@ -337,7 +345,8 @@ fn response_after(response: &Response) -> Option<Response> {
         Response::WithPauses { .. } => Response::Clock(MINUTE),
         Response::Clock(_) => Response::Run(RunDecision::Skip(name("m1"))),
         Response::Run(_) => Response::Entries(entries().into()),
-        Response::Entries(_) => return None,
+        Response::Entries(_) => Response::Ledger(super::RecordAnswer::Is(Some(ledger_record()))),
+        Response::Ledger(_) => return None,
     })
 }
 
@@ -431,6 +440,15 @@ pub(crate) fn table_samples() -> [(&'static str, String, Vec<u8>); 5] {
             Fields::default().with(ORIGIN, Some(&origin)).trailer(),
         ),
     ]
+}
+
+fn ledger_record() -> super::LedgerRecord {
+    super::LedgerRecord {
+        token: Token(1_767_225_601_000_007),
+        member: name("m3"),
+        instance: SESSION,
+        number: 2,
+    }
 }
 
 fn word(shown: &str) -> String {

@@ -4,6 +4,7 @@ mod calls;
 mod latency;
 mod ledgers;
 mod lock_entries;
+mod lock_ledgers;
 mod locks;
 mod records;
 mod services;

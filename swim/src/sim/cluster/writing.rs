@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use super::Cluster;
+use crate::base::Token;
 use crate::features::ledgers::{
-    LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, NewLedger,
+    LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, LockLedgerError,
+    LockLedgerRequest, NewLedger,
 };
-use crate::members::{AppError, AppHealth, Attachment};
+use crate::members::{AppError, AppHealth, Attachment, Name};
 use crate::sim::Pid;
 
 impl Cluster {
@@ -54,6 +56,32 @@ impl Cluster {
     /// Whether a node holds a copy of another member's ledger.
     pub fn holds_ledger(&self, pid: Pid) -> bool {
         self.process(pid).node.held_ledgers() > 0
+    }
+
+    /// Reads, writes or deletes the ledger of a lock.
+    pub fn use_lock_ledger(
+        &mut self,
+        pid: Pid,
+        (lock, token): (Name, Token),
+        request: LockLedgerRequest,
+    ) -> Result<LedgerTicket, LockLedgerError> {
+        self.command(pid, |node, now| {
+            node.use_lock_ledger(lock, token, request, now)
+        })
+    }
+
+    /// Takes the result of such a request, if it has arrived.
+    pub fn take_lock_ledger(
+        &mut self,
+        pid: Pid,
+        ticket: LedgerTicket,
+    ) -> Option<Result<Vec<u8>, LockLedgerError>> {
+        self.process_mut(pid).lock_ledgers.remove(&ticket)
+    }
+
+    /// How many ledgers of locks a node has in its memory.
+    pub fn stored_lock_ledgers(&self, pid: Pid) -> usize {
+        self.process(pid).node.stored_lock_ledgers()
     }
 
     /// Takes the result of a ledger request, if it has arrived.

@@ -15,7 +15,7 @@ use crate::verdicts::{agreed, coordinator};
 const MIN_HOLD: Duration = secs(60);
 
 /// The coordinator is the first.
-fn formed(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
+pub(super) fn formed(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
     let (mut cluster, mut pids) = agreed(seed, count);
     cluster.run_for(secs(8));
     pids.sort_by_key(|pid| Some(*pid) != coordinator(&cluster));
@@ -23,7 +23,10 @@ fn formed(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
 }
 
 /// Stops in the millisecond of the answer.
-fn answer<T>(cluster: &mut Cluster, mut take: impl FnMut(&mut Cluster) -> Option<T>) -> T {
+pub(super) fn answer<T>(
+    cluster: &mut Cluster,
+    mut take: impl FnMut(&mut Cluster) -> Option<T>,
+) -> T {
     (0..20_000)
         .find_map(|_| {
             cluster.run_for(ms(1));
@@ -32,7 +35,7 @@ fn answer<T>(cluster: &mut Cluster, mut take: impl FnMut(&mut Cluster) -> Option
         .expect("an answer")
 }
 
-fn hold(cluster: &mut Cluster, pid: Pid) -> (LockId, Token) {
+pub(super) fn hold(cluster: &mut Cluster, pid: Pid) -> (LockId, Token) {
     let id = cluster.lock(pid, new(None)).expect("a valid request");
     (
         id,
@@ -59,7 +62,7 @@ fn entries(cluster: &mut Cluster, pid: Pid, name: Name) -> Vec<LockEntry> {
     answer(cluster, |of| of.take_lock_entries(pid, ticket)).expect("a list")
 }
 
-fn power_failure(cluster: &mut Cluster, pids: &mut [Pid], lasts: Duration) {
+pub(super) fn power_failure(cluster: &mut Cluster, pids: &mut [Pid], lasts: Duration) {
     pids.iter().for_each(|pid| cluster.crash_host(*pid));
     cluster.run_for(lasts);
     pids.iter_mut().for_each(|pid| *pid = cluster.restart(*pid));

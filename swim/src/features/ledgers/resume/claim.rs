@@ -174,7 +174,8 @@ impl Ledgers {
             Response::Found { .. }
             | Response::Refused(_)
             | Response::Done
-            | Response::Body { .. } => return,
+            | Response::Body { .. }
+            | Response::Closed(_) => return,
         };
         claim.votes.insert(member, Some(votes));
     }

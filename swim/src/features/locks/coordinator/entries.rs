@@ -10,7 +10,7 @@ use crate::base::{OfferId, Time, limits};
 use crate::features::leases::LeaseContext;
 use crate::features::locks::entry::{Kind, Stored};
 use crate::features::locks::message::{Origin, Refusal, Response, decode, encode};
-use crate::features::locks::{LockEntry, LockEntryKind, Token};
+use crate::features::locks::{LedgerRecord, LockEntry, LockEntryKind, Token};
 use crate::history::{Epoch, Revision, Row, TableChange};
 use crate::members::Name;
 use crate::runtime::Sender;
@@ -20,6 +20,9 @@ const BATCH_INTERVAL: Duration = Duration::from_millis(25);
 
 /// The kind of the one row that has [`Entries::horizon`].
 const HORIZON: u8 = 4;
+
+/// The kind of the rows that have a [`LedgerRecord`]. They are never evicted.
+const LEDGER: u8 = 5;
 
 /// Who has asked for an entry.
 #[derive(Clone, Debug, Default)]
@@ -94,6 +97,9 @@ pub(super) struct Entries {
     /// False at the cluster version of release 0.5, where they stay in RAM.
     are_agreed: bool,
     sections: [Section; Kind::ALL.len()],
+    ledgers: BTreeMap<Name, LedgerRecord>,
+    /// What waits for all writes up to a number, of any kind.
+    waiting: VecDeque<(u64, Committed)>,
     /// The latest end of the `min_hold` of any evicted run.
     pub(super) horizon: Duration,
     /// The rows that are not proposed yet.
@@ -119,6 +125,7 @@ impl Entries {
             (true, true) if before == self.epoch => {}
             (true, false) => {
                 self.queue.clear();
+                self.ledgers.clear();
                 (self.proposed, self.committed) = (self.written, self.written);
                 self.after_commit(Kind::Pause, Committed::Downgrade);
             }
@@ -152,6 +159,9 @@ impl Entries {
         for row in table.rows(None).take_while(|_| table.is_complete()) {
             if row.key.0 == HORIZON {
                 self.horizon = decode(&row.value).unwrap_or_default();
+            } else if row.key.0 == LEDGER {
+                self.ledgers
+                    .extend(decode(&row.value).map(|record| (row.key.1, record)));
             } else if let Some(stored) = Stored::of(&row) {
                 self.sections[stored.kind() as usize].insert(stored, 0);
             }
@@ -226,6 +236,23 @@ impl Entries {
         section.insert(stored, created);
     }
 
+    /// The records of ledgers, even if they are not committed yet.
+    pub(super) fn ledgers(&self) -> &BTreeMap<Name, LedgerRecord> {
+        &self.ledgers
+    }
+
+    pub(super) fn set_ledger(&mut self, name: &Name, record: Option<LedgerRecord>) {
+        self.write(
+            LEDGER,
+            name,
+            record.as_ref().map(encode).unwrap_or_default(),
+        );
+        match record {
+            Some(record) => self.ledgers.insert(name.clone(), record),
+            None => self.ledgers.remove(name),
+        };
+    }
+
     /// Commits the table's clock, so that no restart sets it back to before now.
     pub(super) fn write_clock(&mut self) {
         if self.is_loaded() && self.queue.is_empty() {
@@ -256,6 +283,10 @@ impl Entries {
         section.waiting.push_back((section.last_write, then));
     }
 
+    pub(super) fn after_all_commits(&mut self, then: Committed) {
+        self.waiting.push_back((self.written, then));
+    }
+
     pub(super) fn poll_committed(&mut self, cx: &LeaseContext<'_>) -> Option<Committed> {
         if self.revision() == Some(cx.agreed.table().revision()) {
             self.committed = self.proposed;
@@ -263,13 +294,21 @@ impl Entries {
         for Section { replaced, .. } in &mut self.sections {
             replaced.drain(..replaced.partition_point(|of| of.0 <= self.committed));
         }
-        let mut all = self.sections.iter_mut().map(|of| &mut of.waiting);
+        let mut all = self
+            .sections
+            .iter_mut()
+            .map(|of| &mut of.waiting)
+            .chain([&mut self.waiting]);
         let ready = all.find(|waiting| waiting.front().is_some_and(|of| of.0 <= self.committed))?;
         ready.pop_front().map(|of| of.1)
     }
 
     pub(super) fn take_unanswered(&mut self) -> Vec<OfferId> {
-        let waiting = self.sections.iter_mut().flat_map(|of| of.waiting.drain(..));
+        let waiting = self
+            .sections
+            .iter_mut()
+            .flat_map(|of| of.waiting.drain(..))
+            .chain(self.waiting.drain(..));
         waiting
             .filter_map(|(_, then)| match then {
                 Committed::Respond(offer, _) => Some(offer),

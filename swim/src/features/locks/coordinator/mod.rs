@@ -5,6 +5,7 @@ mod change_log;
 mod entries;
 mod grants;
 mod handover;
+mod ledgers;
 mod listing;
 mod moves;
 mod pages;
@@ -220,6 +221,16 @@ impl Coordinator {
             } => {
                 self.table().import_pauses(pause, cx);
                 self.on_failing((name, token), (failure, for_ms), cx)
+            }
+            Request::Ledger { name, request } => {
+                let table = self.table();
+                let answer = Response::Ledger(table.on_ledger_request(&name, request, cx)?);
+                if let Some(offer) = asker.offer {
+                    table
+                        .entries
+                        .after_all_commits(Committed::Respond(offer, answer));
+                }
+                return Ok(None);
             }
             Request::Entries { name } => Response::Entries(self.table().entries.of_lock(&name)),
             Request::Move {

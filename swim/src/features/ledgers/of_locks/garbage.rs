@@ -1,0 +1,77 @@
+//! Deletes the copies that their lock's record does not identify. They remain if a member fails
+//! while it opens a ledger.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::id_of;
+use crate::agreement::Ticket;
+use crate::base::{CallOutcome, Time};
+use crate::features::feature::FeatureContext;
+use crate::features::ledgers::{LedgerId, Ledgers};
+use crate::features::locks::{RecordAnswer, RecordRequest};
+use crate::runtime::Deadline;
+
+/// The time between two rounds. A ledger that is this old can no longer be waiting for its record.
+const INTERVAL: Duration = Duration::from_secs(3600);
+
+#[derive(Debug, Default)]
+pub(super) struct Collector {
+    next_round: Option<Time>,
+    /// The ledgers that existed in the last round.
+    seen: BTreeSet<LedgerId>,
+    /// Those that this round has yet to check, one at a time.
+    unchecked: Vec<LedgerId>,
+    pending: Option<(Ticket, LedgerId)>,
+}
+
+impl Collector {
+    pub(super) fn schedule(&mut self, store: &Ledgers, now: Time) {
+        if !store.is_idle() {
+            self.next_round.get_or_insert(now + INTERVAL);
+        }
+    }
+
+    pub(super) fn next_timer(&self) -> Option<Deadline> {
+        self.next_round.map(|at| Deadline {
+            at,
+            reason: "ledgers",
+        })
+    }
+
+    pub(super) fn handle_timeout(&mut self, store: &Ledgers, cx: &mut FeatureContext<'_>) {
+        if self.next_round.take_if(|at| *at <= cx.now).is_some() {
+            let present = store.own.keys().chain(store.held.keys()).cloned().collect();
+            self.unchecked = self.seen.intersection(&present).cloned().collect();
+            self.seen = present;
+            self.check_next(cx);
+        }
+    }
+
+    pub(super) fn awaits(&self, ticket: Ticket) -> bool {
+        self.pending.as_ref().is_some_and(|of| of.0 == ticket)
+    }
+
+    pub(super) fn on_response(
+        &mut self,
+        outcome: &CallOutcome,
+        store: &mut Ledgers,
+        cx: &mut FeatureContext<'_>,
+    ) {
+        if let Some((_, id)) = self.pending.take()
+            && let Some(RecordAnswer::Is(record)) = RecordAnswer::of(outcome)
+        {
+            if record.is_none_or(|record| id_of(&id.name, &record) != id) {
+                store.discard(&id, cx);
+            }
+            self.check_next(cx);
+        }
+    }
+
+    fn check_next(&mut self, cx: &mut FeatureContext<'_>) {
+        self.pending = self
+            .unchecked
+            .pop()
+            .and_then(|id| Some((RecordRequest::Read(None).send(&id.name, cx)?, id)));
+    }
+}

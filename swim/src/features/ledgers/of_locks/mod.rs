@@ -1,0 +1,252 @@
+//! Ledgers that belong to a lock (design: Ledgers of locks).
+//!
+//! Each holder of the lock writes an ordinary ledger of its own, and a record in the agreed table
+//! says which of those counts. They are kept in a separate [`Ledgers`], which takers never search.
+
+mod closing;
+mod garbage;
+mod operation;
+mod types;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use super::writer::check_size;
+use super::{LedgerError, LedgerId, LedgerTicket, Ledgers};
+use crate::agreement::Ticket;
+use crate::base::{CallOutcome, Time, Timers, Token, limits};
+use crate::features::feature::{Feature, FeatureContext};
+use crate::features::locks::LedgerRecord;
+use crate::members::{Attachment, Name};
+use crate::runtime::{Change, Deadline, Sender, Topic};
+use crate::wire::stats::Stats;
+use garbage::Collector;
+use operation::{Opened, Operation, Progress};
+
+pub use types::{LockLedgerError, LockLedgerRequest};
+
+type Answer = Result<Vec<u8>, LockLedgerError>;
+
+#[derive(Debug)]
+pub(crate) struct LockLedgers {
+    store: Ledgers,
+    opened: Opened,
+    /// The operations of each lock, of which only the first runs.
+    queues: BTreeMap<Name, VecDeque<Operation>>,
+    timers: Timers<Name>,
+    collector: Collector,
+    /// Whether the cluster version had an agreed table at the last change.
+    had_table: bool,
+    answers: VecDeque<(Operation, Answer)>,
+}
+
+impl Feature for LockLedgers {
+    fn topic(&self) -> Topic {
+        Topic("muster.lock-ledgers")
+    }
+
+    fn handle_request(
+        &mut self,
+        from: &Sender,
+        body: &[u8],
+        cx: &mut FeatureContext<'_>,
+    ) -> Option<Vec<u8>> {
+        let response = self.store.handle_request(from, body, cx);
+        self.follow_store(cx);
+        response
+    }
+
+    fn handle_response(
+        &mut self,
+        ticket: Ticket,
+        outcome: &CallOutcome,
+        cx: &mut FeatureContext<'_>,
+    ) {
+        if let Some(operation) = self.running(|of| of.awaits(ticket)) {
+            operation.on_response(ticket, outcome, cx.now);
+            let lock = operation.lock.clone();
+            self.advance(&lock, cx);
+        } else if self.collector.awaits(ticket) {
+            self.collector.on_response(outcome, &mut self.store, cx);
+        } else {
+            let confirmed = self.store.confirmed;
+            self.store.handle_response(ticket, outcome, cx);
+            if confirmed != self.store.confirmed {
+                self.advance_all(cx);
+            }
+        }
+        self.follow_store(cx);
+    }
+
+    fn handle_change(&mut self, change: &Change, cx: &mut FeatureContext<'_>) {
+        let had_table = std::mem::replace(&mut self.had_table, cx.agreed.version().has_fields());
+        // A downgrade deletes the records.
+        if had_table && !self.had_table || *change == Change::NewInstance {
+            self.store.handle_new_instance(cx);
+            self.store.resumed.clear();
+        } else if !matches!(change, Change::AppGone(_)) {
+            self.store.handle_change(change, cx);
+        }
+        self.follow_store(cx);
+    }
+
+    fn next_timer(&self) -> Option<Deadline> {
+        let all = [
+            self.store.next_timer(),
+            Deadline::of(&self.timers, |_| "ledgers"),
+            self.collector.next_timer(),
+        ];
+        all.into_iter().flatten().min_by_key(|of| of.at)
+    }
+
+    fn handle_timeout(&mut self, cx: &mut FeatureContext<'_>) {
+        self.store.handle_timeout(cx);
+        if let Some(lock) = self.timers.take_due(cx.now) {
+            self.advance(&lock, cx);
+        }
+        self.collector.handle_timeout(&self.store, cx);
+        self.follow_store(cx);
+    }
+
+    fn drain_time(&self, now: Time) -> Duration {
+        self.store.drain_time(now)
+    }
+}
+
+impl LockLedgers {
+    pub(crate) fn new() -> LockLedgers {
+        LockLedgers {
+            store: Ledgers {
+                keeps_orphans: true,
+                ..Ledgers::default()
+            },
+            opened: Opened::new(),
+            queues: BTreeMap::new(),
+            timers: Timers::default(),
+            collector: Collector::default(),
+            had_table: false,
+            answers: VecDeque::new(),
+        }
+    }
+
+    /// Queues the request of a local program. `holds` is whether that has a lease for the token.
+    pub(crate) fn begin(
+        &mut self,
+        (lock, token, holds): (Name, Token, bool),
+        request: LockLedgerRequest,
+        cx: &mut FeatureContext<'_>,
+    ) -> Result<LedgerTicket, LockLedgerError> {
+        if let LockLedgerRequest::Write { body, copies } = &request {
+            check_size(body, *copies)?;
+        }
+        self.store.check_running(cx)?;
+        if !holds {
+            return Err(LockLedgerError::NotHolder);
+        }
+        if self.queues.values().map(VecDeque::len).sum::<usize>() >= limits::LEDGER_WRITES {
+            return Err(LedgerError::Busy.into());
+        }
+        let ticket = LedgerTicket(self.store.next());
+        self.queues
+            .entry(lock.clone())
+            .or_default()
+            .push_back(Operation::new(
+                ticket,
+                (lock.clone(), token),
+                request,
+                cx.now,
+            ));
+        self.advance(&lock, cx);
+        self.follow_store(cx);
+        Ok(ticket)
+    }
+
+    /// The lock and the token of the next answer.
+    pub(crate) fn next_answered(&self) -> Option<(&Name, Token)> {
+        self.answers.front().map(|(of, _)| (&of.lock, of.token))
+    }
+
+    /// `holds` is whether that token still has its lease. Otherwise this member may have been cut
+    /// off with all copies, and a successor may have started the ledger again.
+    pub(crate) fn poll_answer(
+        &mut self,
+        holds: bool,
+        stats: &mut Stats,
+    ) -> Option<(LedgerTicket, Answer)> {
+        let (operation, answer) = self.answers.pop_front()?;
+        let answer = if holds {
+            answer
+        } else {
+            Err(operation.lock_ended())
+        };
+        match (&answer, &operation.request) {
+            (Err(_), _) => stats.ledgers_refused += 1,
+            (Ok(_), LockLedgerRequest::Read) => stats.ledgers_read += 1,
+            (Ok(_), LockLedgerRequest::Write { .. }) => stats.ledgers_written += 1,
+            (Ok(_), LockLedgerRequest::Delete) => {}
+        }
+        Some((operation.ticket, answer))
+    }
+
+    /// The number of ledgers that this member has written or holds.
+    #[cfg(feature = "sim")]
+    pub(crate) fn stored(&self) -> usize {
+        self.store.own.len() + self.store.held.len()
+    }
+
+    fn running(&mut self, is_it: impl Fn(&Operation) -> bool) -> Option<&mut Operation> {
+        self.queues
+            .values_mut()
+            .filter_map(VecDeque::front_mut)
+            .find(|of| is_it(of))
+    }
+
+    /// Continues the operations whose writes have ended.
+    fn follow_store(&mut self, cx: &mut FeatureContext<'_>) {
+        while let Some((ticket, result)) = self.store.answers.pop_front() {
+            if let Some(operation) = self.running(|of| of.ticket == ticket) {
+                operation.on_stored(result.map(drop));
+                let lock = operation.lock.clone();
+                self.advance(&lock, cx);
+            }
+        }
+        if self.opened.len() > self.store.own.len() {
+            self.opened
+                .retain(|lock, (record, _)| self.store.own.contains_key(&id_of(lock, record)));
+        }
+        self.collector.schedule(&self.store, cx.now);
+    }
+
+    fn advance_all(&mut self, cx: &mut FeatureContext<'_>) {
+        for lock in Vec::from_iter(self.queues.keys().cloned()) {
+            self.advance(&lock, cx);
+        }
+    }
+
+    fn advance(&mut self, lock: &Name, cx: &mut FeatureContext<'_>) {
+        while let Some(queue) = self.queues.get_mut(lock)
+            && let Some(operation) = queue.front_mut()
+        {
+            match operation.advance(&mut self.store, &mut self.opened, cx) {
+                Progress::Continue => {}
+                Progress::Wait(until) => return self.timers.set(lock.clone(), until),
+                Progress::Done(answer) => self
+                    .answers
+                    .extend(queue.pop_front().map(|of| (of, answer))),
+            }
+        }
+        self.queues.remove(lock);
+        self.timers.cancel(lock);
+    }
+}
+
+/// The ledger that a record identifies. As for an app, the attachment distinguishes successive
+/// writers within one instance.
+fn id_of(lock: &Name, record: &LedgerRecord) -> LedgerId {
+    LedgerId {
+        member: record.member.clone(),
+        instance: record.instance,
+        attachment: Attachment(record.number),
+        name: lock.clone(),
+    }
+}

@@ -1,0 +1,204 @@
+//! The ledger of a lock.
+
+use muster_swim::LockLedgerError::{Full, Interrupted, Lost, NotHolder, TooOld};
+use muster_swim::LockLedgerRequest::{Delete, Read};
+use muster_swim::sim::{Cluster, Pid};
+use muster_swim::{LockLedgerError, LockLedgerRequest, Name, NewLock, Token, limits};
+
+use super::entries::{answer, formed, hold, power_failure};
+use super::{leads, new, read_for, until_held};
+use crate::support::*;
+
+type Answer = Result<Vec<u8>, LockLedgerError>;
+
+const EMPTY: Answer = Ok(Vec::new());
+
+fn write(body: &str) -> LockLedgerRequest {
+    LockLedgerRequest::Write {
+        body: body.into(),
+        copies: 2,
+    }
+}
+
+fn ask(cluster: &mut Cluster, pid: Pid, token: Token, request: LockLedgerRequest) -> Answer {
+    let ticket = cluster.use_lock_ledger(pid, (leads(), token), request)?;
+    answer(cluster, |of| {
+        read_for(of, &[pid], 10);
+        of.take_lock_ledger(pid, ticket)
+    })
+}
+
+/// Acquires the lock for one request.
+fn turn(cluster: &mut Cluster, pid: Pid, request: LockLedgerRequest) -> Answer {
+    let (id, token) = hold(cluster, pid);
+    let answer = ask(cluster, pid, token, request);
+    cluster.unlock(pid, id);
+    answer
+}
+
+fn stored(cluster: &Cluster) -> usize {
+    cluster
+        .up()
+        .iter()
+        .map(|pid| cluster.stored_lock_ledgers(*pid))
+        .sum()
+}
+
+#[test]
+fn the_ledger_follows_its_lock_and_leaves_no_copies_behind() {
+    for count in [1, 2, 12] {
+        let (mut cluster, pids) = formed(1, count);
+        assert_eq!(turn(&mut cluster, pids[0], Read), EMPTY);
+        assert_eq!(stored(&cluster), 0);
+        for at in 0..40 {
+            let (body, idle) = (at.to_string(), pids[(at + 1) % count]);
+            assert_eq!(turn(&mut cluster, pids[at % count], write(&body)), EMPTY);
+            let (id, _) = hold(&mut cluster, idle);
+            cluster.unlock(idle, id);
+            assert_eq!(
+                turn(&mut cluster, pids[at * 5 % count], Read),
+                Ok(body.into())
+            );
+        }
+        cluster.run_for(secs(1));
+        assert_eq!(stored(&cluster), count.min(3));
+        assert_eq!(turn(&mut cluster, pids[0], Delete), EMPTY);
+        assert_eq!(turn(&mut cluster, pids[count - 1], Read), EMPTY);
+        assert_eq!(stored(&cluster), 0);
+    }
+}
+
+#[test]
+fn a_successor_reads_the_last_write_however_the_holder_has_ended() {
+    let ends: [fn(&mut Cluster, Pid); 6] = [
+        |_, _| {},
+        Cluster::crash,
+        Cluster::crash_host,
+        Cluster::leave,
+        Cluster::pause,
+        |cluster, pid| cluster.partition(&[pid]),
+    ];
+    for (end, at) in ends.iter().flat_map(|end| [(end, 0), (end, 1)]) {
+        let (mut cluster, pids) = formed(2, 5);
+        let (_, token) = hold(&mut cluster, pids[at]);
+        for body in ["1", "1 2"] {
+            assert_eq!(ask(&mut cluster, pids[at], token, write(body)), EMPTY);
+        }
+        end(&mut cluster, pids[at]);
+        assert_eq!(turn(&mut cluster, pids[2], Read), Ok("1 2".into()));
+    }
+}
+
+#[test]
+fn a_write_that_arrives_after_the_successor_has_read_fails() {
+    let (mut cluster, pids) = formed(1, 3);
+    let (id, token) = hold(&mut cluster, pids[1]);
+    assert_eq!(ask(&mut cluster, pids[1], token, write("1")), EMPTY);
+    cluster.set_silent(&pids[1..2], true);
+    let late = cluster
+        .use_lock_ledger(pids[1], (leads(), token), write("2"))
+        .expect("it holds the lock");
+    assert_eq!(turn(&mut cluster, pids[2], Read), Ok("1".into()));
+    cluster.set_silent(&pids[1..2], false);
+    assert_eq!(
+        answer(&mut cluster, |of| of.take_lock_ledger(pids[1], late)),
+        Err(Interrupted)
+    );
+    assert_eq!(
+        ask(&mut cluster, pids[1], token, write("3")),
+        Err(NotHolder)
+    );
+    cluster.unlock(pids[1], id);
+    cluster.run_for(secs(20));
+    assert_eq!(turn(&mut cluster, pids[1], Read), Ok("1".into()));
+}
+
+#[test]
+fn a_ledger_is_lost_after_a_power_failure_until_it_is_written_or_deleted() {
+    let (mut cluster, mut pids) = formed(1, 3);
+    assert_eq!(turn(&mut cluster, pids[1], write("1")), EMPTY);
+    for (request, then) in [(write("2"), "2"), (Delete, "")] {
+        power_failure(&mut cluster, &mut pids, secs(1));
+        for pid in &pids {
+            assert_eq!(turn(&mut cluster, *pid, Read), Err(Lost));
+        }
+        assert_eq!(turn(&mut cluster, pids[0], request), EMPTY);
+        assert_eq!(turn(&mut cluster, pids[2], Read), Ok(then.into()));
+    }
+}
+
+#[test]
+fn the_ledger_of_a_free_lock_survives_many_rolling_restarts() {
+    let (mut cluster, mut pids) = formed(1, 3);
+    assert_eq!(turn(&mut cluster, pids[1], write("1")), EMPTY);
+    for at in 0..60 {
+        let pid = &mut pids[at % 3];
+        if at % 2 == 0 {
+            cluster.leave(*pid)
+        } else {
+            cluster.crash(*pid)
+        }
+        cluster.run_for(secs(6));
+        *pid = cluster.restart(*pid);
+        must(&mut cluster, secs(600), "it rejoins", Cluster::is_unanimous);
+        cluster.run_for(secs(3));
+    }
+    assert_eq!(turn(&mut cluster, pids[2], Read), Ok("1".into()));
+}
+
+#[test]
+fn only_the_recorded_ledger_outlasts_a_day() {
+    let (mut cluster, pids) = formed(1, 2);
+    assert_eq!(turn(&mut cluster, pids[1], write("1")), EMPTY);
+    let (_, token) = hold(&mut cluster, pids[1]);
+    cluster
+        .use_lock_ledger(pids[1], (leads(), token), write("2"))
+        .expect("it holds the lock");
+    cluster.delay(&pids[1..], ms(20), ms(0));
+    answer(&mut cluster, |of| {
+        (of.stored_lock_ledgers(pids[0]) == 2).then_some(())
+    });
+    cluster.crash(pids[1]);
+    cluster.run_for(limits::LEDGER_KEPT + HOUR);
+    assert_eq!(stored(&cluster), 1);
+    assert_eq!(turn(&mut cluster, pids[0], Read), Ok("1".into()));
+}
+
+#[test]
+fn a_full_table_refuses_a_new_ledger_and_names_the_oldest() {
+    let (mut cluster, pids) = formed(1, 1);
+    let name = |at: usize| Name::new(&format!("l{at}")).expect("a name");
+    assert_eq!(turn(&mut cluster, pids[0], write("1")), EMPTY);
+    for at in 1..=limits::LOCK_LEDGERS {
+        let id = cluster
+            .lock(
+                pids[0],
+                NewLock {
+                    name: name(at),
+                    ..new(None)
+                },
+            )
+            .expect("a valid request");
+        let token = until_held(&mut cluster, pids[0], id, 1_000).expect("it is free");
+        let ticket = cluster
+            .use_lock_ledger(pids[0], (name(at), token), write("1"))
+            .expect("it holds the lock");
+        let full = (at == limits::LOCK_LEDGERS).then(|| Full(vec![leads(), name(1), name(2)]));
+        assert_eq!(
+            answer(&mut cluster, |of| of.take_lock_ledger(pids[0], ticket)).err(),
+            full
+        );
+        cluster.unlock(pids[0], id);
+    }
+    assert_eq!(turn(&mut cluster, pids[0], Read), Ok("1".into()));
+}
+
+#[test]
+fn a_downgrade_deletes_the_ledgers_of_locks() {
+    let (mut cluster, pids) = formed(1, 3);
+    assert_eq!(turn(&mut cluster, pids[1], write("1")), EMPTY);
+    cluster.set_downgrade(pids[0], true);
+    cluster.run_for(secs(10));
+    assert_eq!(turn(&mut cluster, pids[1], Read), Err(TooOld));
+    assert_eq!(stored(&cluster), 0);
+}
