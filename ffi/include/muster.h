@@ -1382,6 +1382,36 @@ muster_status muster_client_delete_ledger(const muster_client *client,
                                           muster_error **error);
 
 /*
+ Starts to read the ledger of a held lock: the last acknowledged write of any holder, or a
+ later one whose outcome was unknown. The result is one ledger with only a name and a body,
+ which is empty if nothing was written. The request is refused with `lost` if the copies are
+ gone, and with `closed` without the lock.
+ */
+muster_status muster_lock_read_ledger(const muster_lock *lock,
+                                      const muster_options *options,
+                                      muster_ledger_request **request,
+                                      muster_error **error);
+
+/*
+ Starts to replace the ledger of a held lock. The result is empty. After `closed`, nothing
+ was written. After `too-few-copies`, the outcome is unknown.
+ */
+muster_status muster_lock_write_ledger(const muster_lock *lock,
+                                       const void *body,
+                                       size_t length,
+                                       const muster_options *options,
+                                       muster_ledger_request **request,
+                                       muster_error **error);
+
+/*
+ Starts to delete the ledger of a held lock. The result is empty.
+ */
+muster_status muster_lock_delete_ledger(const muster_lock *lock,
+                                        const muster_options *options,
+                                        muster_ledger_request **request,
+                                        muster_error **error);
+
+/*
  Returns a descriptor that is readable when `muster_ledger_request_wait` can make progress.
  */
 int32_t muster_ledger_request_fd(const muster_ledger_request *request);
@@ -1421,7 +1451,7 @@ void muster_ledgers_free(muster_ledgers *ledgers);
 const char *muster_ledgers_silent_member(const muster_ledgers *ledgers, size_t index);
 
 /*
- Returns the member that wrote the ledger, or NULL in the result of a write.
+ Returns the member that wrote the ledger, or NULL in the result of a write and for a lock.
  */
 const char *muster_ledger_member(const muster_ledger *ledger);
 
@@ -1969,6 +1999,17 @@ uint64_t muster_attached_attachment(const muster_attached *attached);
 muster_status muster_attached_check(const muster_attached *attached, muster_error **error);
 
 /*
+ Asks the agent whether this app's work may have been taken over. It fails whenever
+ `muster_attached_check` does. It returns `MUSTER_STATUS_REFUSED` while the member has no
+ quorum or was removed (`no-coordinator`), and once the ledger was lost to a takeover
+ (`closed`). The timeout should allow three seconds for a restart of the agent. This is not a
+ lease: a takeover can begin before a member notices that it is cut off.
+ */
+muster_status muster_attached_check_quorum(const muster_attached *attached,
+                                           int64_t timeout_ms,
+                                           muster_error **error);
+
+/*
  Detaches the app and frees the handle. Accepts NULL. In a child after `fork`, it only frees
  the handle, and the parent's app stays attached.
  */
@@ -2043,6 +2084,13 @@ const char *muster_error_problem(const muster_error *error);
  For `MUSTER_STATUS_REFUSED`, returns the HTTP status of the response. Otherwise returns 0.
  */
 uint16_t muster_error_http_status(const muster_error *error);
+
+/*
+ For the error of a call, returns whether it means `MUSTER_RESULT_NOT_DONE`: the lock has no
+ holder (`lock-free`), or the target cannot be looked up (`no-coordinator`). The call is then
+ safe to repeat. For a call with a key, an earlier attempt may have run.
+ */
+bool muster_error_is_not_done(const muster_error *error);
 
 /*
  Frees an error. Accepts NULL.

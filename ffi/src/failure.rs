@@ -79,6 +79,7 @@ pub(crate) struct Failure {
 pub(crate) struct Problem {
     pub(crate) kind: String,
     pub(crate) http_status: u16,
+    pub(crate) is_not_done: bool,
 }
 
 impl Failure {
@@ -178,6 +179,7 @@ impl From<Error> for Failure {
                     problem: Some(Problem {
                         kind: problem.kind.to_string(),
                         http_status: problem.status,
+                        is_not_done: error.is_not_done(),
                     }),
                     ..Failure::new(Status::Refused, &error)
                 };

@@ -23,6 +23,7 @@ pub struct Error {
     pub(crate) message: Text,
     pub(crate) problem: Option<Text>,
     pub(crate) http_status: u16,
+    pub(crate) is_not_done: bool,
 }
 
 /// An out-parameter through which a handle is returned.
@@ -167,6 +168,7 @@ impl Error {
             status: failure.status,
             problem: problem.map(|problem| Text::new(&*problem.kind)),
             http_status: problem.map_or(0, |problem| problem.http_status),
+            is_not_done: problem.is_some_and(|problem| problem.is_not_done),
             message: Text::new(failure.message),
         }
     }

@@ -172,10 +172,18 @@ impl Given {
     }
 
     /// Like [`Given::finish`], and returns the client with the timeout for requests.
-    pub(crate) fn into_client(mut self, client: &Client) -> Result<muster_client::Client, Failure> {
+    pub(crate) fn into_client(self, client: &Client) -> Result<muster_client::Client, Failure> {
+        self.apply_to(&client.agent)
+    }
+
+    /// Like [`Given::into_client`], for the client of a handle.
+    pub(crate) fn apply_to(
+        mut self,
+        client: &muster_client::Client,
+    ) -> Result<muster_client::Client, Failure> {
         let timeout = self.time(OptionId::RequestTimeoutMs);
         self.finish()?;
-        Ok(timeout.map_or_else(|| client.agent.clone(), |timeout| client.within(timeout)))
+        Ok((client.clone()).maybe(timeout, muster_client::Client::with_timeout))
     }
 }
 

@@ -166,7 +166,7 @@ fn the_header_has_each_comment_in_full() {
 
 /// The symbols that were added after the first release, by symbol version. The dynamic linker
 /// refuses to start a program that uses one of them with an older library.
-const LATER: [(&str, &[&str]); 5] = [
+const LATER: [(&str, &[&str]); 6] = [
     ("MUSTER_0_1", &["muster_events_wake"]),
     (
         "MUSTER_0_2",
@@ -322,6 +322,16 @@ const LATER: [(&str, &[&str]); 5] = [
             "muster_worker_take_notice",
             "muster_worker_wait",
             "muster_worker_wait_for_change",
+        ],
+    ),
+    (
+        "MUSTER_0_6",
+        &[
+            "muster_attached_check_quorum",
+            "muster_error_is_not_done",
+            "muster_lock_delete_ledger",
+            "muster_lock_read_ledger",
+            "muster_lock_write_ledger",
         ],
     ),
 ];

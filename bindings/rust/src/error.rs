@@ -153,6 +153,13 @@ impl Error {
         matches!(self, Error::Refused(problem) if problem.word() == code)
     }
 
+    /// For the error of a call, whether it means [`Outcome::NotDone`](crate::Outcome::NotDone): the
+    /// lock has no holder (`lock-free`), or the target cannot be looked up (`no-coordinator`). The
+    /// call is then safe to repeat. For a call with a key, an earlier attempt may have run.
+    pub fn is_not_done(&self) -> bool {
+        self.is_problem("lock-free") || self.is_problem("no-coordinator")
+    }
+
     /// Whether a handle retries. Before its first connection, a lack of access is a mistake.
     pub(crate) fn is_retried(&self, has_connected: bool) -> bool {
         self.is_passing() || self.is_busy() || (has_connected && self.is_transient())

@@ -33,7 +33,7 @@
 //! | split work among workers | [`Client::run_shards`], [`ShardRunner`], [`Client::worker`] |
 //! | call other members | [`Client::invoke`] for one, and [`Client::call`] for several |
 //! | receive calls | [`Client::serve`] |
-//! | record work in progress | [`Client::write_ledger`] |
+//! | record work in progress | [`Client::write_ledger`], [`LockGuard::write_ledger`] |
 //! | take over a dead member's work | [`Client::left_ledgers`], [`Client::ledger`] |
 //! | send any other request | [`Client::request`], with [`Request`] and [`Response`] |
 //! | use your own event loop | [`Client::start`], [`Client::request_lock`], a handle's `AsFd` |

@@ -2,6 +2,7 @@ use std::ffi::c_char;
 
 use crate::attached::Attached;
 use crate::client::Client;
+use crate::deadline::timeout;
 use crate::guard::{Out, export};
 
 export! {
@@ -51,6 +52,15 @@ export! {
     /// takeover. Never blocks. A concurrent call returns `MUSTER_STATUS_BUSY`.
     fn muster_attached_check(attached: Option<&Attached>) -> Status {
         attached.check()
+    }
+
+    /// Asks the agent whether this app's work may have been taken over. It fails whenever
+    /// `muster_attached_check` does. It returns `MUSTER_STATUS_REFUSED` while the member has no
+    /// quorum or was removed (`no-coordinator`), and once the ledger was lost to a takeover
+    /// (`closed`). The timeout should allow three seconds for a restart of the agent. This is not a
+    /// lease: a takeover can begin before a member notices that it is cut off.
+    fn muster_attached_check_quorum(attached: Option<&Attached>, timeout_ms: i64) -> Status {
+        attached.with(|app| Ok(app.check_quorum(timeout(timeout_ms))?))
     }
 
     /// Detaches the app and frees the handle. Accepts NULL. In a child after `fork`, it only frees

@@ -26,6 +26,13 @@ export! {
         error.http_status
     }
 
+    /// For the error of a call, returns whether it means `MUSTER_RESULT_NOT_DONE`: the lock has no
+    /// holder (`lock-free`), or the target cannot be looked up (`no-coordinator`). The call is then
+    /// safe to repeat. For a call with a key, an earlier attempt may have run.
+    fn muster_error_is_not_done(error: Option<&Error>) -> bool {
+        error.is_not_done
+    }
+
     /// Frees an error. Accepts NULL.
     fn muster_error_free(error: Option<Box<Error>>) -> () {
         drop(error);

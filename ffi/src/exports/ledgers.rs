@@ -4,6 +4,7 @@ use std::ptr;
 use crate::client::Client;
 use crate::guard::{Out, export, lend};
 use crate::handles::ledgers::{Ledger, LedgerRequest, Ledgers};
+use crate::handles::lock::Lock;
 use crate::options::Options;
 use crate::text::{Content, pointer};
 
@@ -69,6 +70,43 @@ export! {
         Ok(())
     }
 
+    /// Starts to read the ledger of a held lock: the last acknowledged write of any holder, or a
+    /// later one whose outcome was unknown. The result is one ledger with only a name and a body,
+    /// which is empty if nothing was written. The request is refused with `lost` if the copies are
+    /// gone, and with `closed` without the lock.
+    fn muster_lock_read_ledger(
+        lock: Option<&Lock>,
+        options: *const Options,
+        request: Out<'_, LedgerRequest>,
+    ) -> Status {
+        request.put(LedgerRequest::read_of_lock(lock, options)?);
+        Ok(())
+    }
+
+    /// Starts to replace the ledger of a held lock. The result is empty. After `closed`, nothing
+    /// was written. After `too-few-copies`, the outcome is unknown.
+    fn muster_lock_write_ledger(
+        lock: Option<&Lock>,
+        body: *const c_void,
+        length: usize,
+        options: *const Options,
+        request: Out<'_, LedgerRequest>,
+    ) -> Status {
+        let body = body.bytes(length)?.unwrap_or_default();
+        request.put(LedgerRequest::write_of_lock(lock, body, options)?);
+        Ok(())
+    }
+
+    /// Starts to delete the ledger of a held lock. The result is empty.
+    fn muster_lock_delete_ledger(
+        lock: Option<&Lock>,
+        options: *const Options,
+        request: Out<'_, LedgerRequest>,
+    ) -> Status {
+        request.put(LedgerRequest::delete_of_lock(lock, options)?);
+        Ok(())
+    }
+
     /// Returns a descriptor that is readable when `muster_ledger_request_wait` can make progress.
     fn muster_ledger_request_fd(request: Option<&LedgerRequest>) -> i32 {
         request.0.descriptor()?
@@ -110,7 +148,7 @@ export! {
         pointer(ledgers.silent.get(index))
     }
 
-    /// Returns the member that wrote the ledger, or NULL in the result of a write.
+    /// Returns the member that wrote the ledger, or NULL in the result of a write and for a lock.
     fn muster_ledger_member(ledger: Option<&Ledger>) -> *const c_char {
         pointer(ledger.member.as_ref())
     }

@@ -131,10 +131,7 @@ export! {
 
     /// Waits until `muster_shard_is_active` is false.
     fn muster_shard_wait_for_stop(shard: Option<&Shard>, timeout_ms: i64) -> Status {
-        let owned = shard.owned.get()?;
-        let waited = until_complete(owned.stopped(), timeout_ms);
-        // After a pause, the clock shows the loss before the worker's thread reports it.
-        if owned.should_stop() { Ok(()) } else { waited }
+        until_complete(shard.owned.get()?.stopped(), timeout_ms)
     }
 
     /// Reports that the work is making progress. See `MUSTER_OPTION_PROGRESS_TIMEOUT_MS`.

@@ -7,6 +7,7 @@ use muster_client::shapes::{self, LeftLedger, LeftLedgers, WrittenLedger};
 use muster_client::{Error, LedgerOf, PendingOperation, operations};
 
 use super::Exclusive;
+use super::lock::Lock;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::options::{Builder, Given, OptionId};
@@ -25,7 +26,9 @@ pub(crate) enum Pending {
     Write(PendingOperation<WrittenLedger>, String),
     List(PendingOperation<LeftLedgers>),
     Read(PendingOperation<shapes::Ledger>, String, String),
-    Delete(PendingOperation<()>),
+    ReadOfLock(PendingOperation<Vec<u8>>, String),
+    /// A request whose result is empty.
+    Empty(PendingOperation<()>),
 }
 
 /// The result of a request.
@@ -49,10 +52,14 @@ pub struct Ledger {
 
 type Started = Result<LedgerRequest, Failure>;
 
+fn copies(options: &mut Given) -> usize {
+    let copies = options.number(OptionId::Copies).unwrap_or(COPIES);
+    copies.try_into().unwrap_or(usize::MAX)
+}
+
 impl LedgerRequest {
     pub(crate) fn write(client: &Client, name: &str, body: &[u8], mut options: Given) -> Started {
-        let copies = options.number(OptionId::Copies).unwrap_or(COPIES);
-        let copies = copies.try_into().unwrap_or(usize::MAX);
+        let copies = copies(&mut options);
         let write =
             operations::write_ledger(name, body, copies, options.number(OptionId::Instance));
         Ok(Pending::Write(options.into_client(client)?.start(&write)?, name.to_owned()).into())
@@ -85,7 +92,25 @@ impl LedgerRequest {
 
     pub(crate) fn delete(client: &Client, ledger: &Ledger, options: Given) -> Started {
         let delete = operations::drop_ledger(&ledger.id()?);
-        Ok(Pending::Delete(options.into_client(client)?.start(&delete)?).into())
+        Ok(Pending::Empty(options.into_client(client)?.start(&delete)?).into())
+    }
+
+    pub(crate) fn read_of_lock(lock: &Lock, options: Given) -> Started {
+        let (guard, client) = (lock.guard()?, options.apply_to(&lock.client)?);
+        let read = client.start(&operations::lock_ledger(guard.name(), guard.token()))?;
+        Ok(Pending::ReadOfLock(read, guard.name().to_owned()).into())
+    }
+
+    pub(crate) fn write_of_lock(lock: &Lock, body: &[u8], mut options: Given) -> Started {
+        let (guard, copies) = (lock.guard()?, copies(&mut options));
+        let write = operations::write_lock_ledger(guard.name(), guard.token(), body, copies);
+        Ok(Pending::Empty(options.apply_to(&lock.client)?.start(&write)?).into())
+    }
+
+    pub(crate) fn delete_of_lock(lock: &Lock, options: Given) -> Started {
+        let guard = lock.guard()?;
+        let delete = operations::delete_lock_ledger(guard.name(), guard.token());
+        Ok(Pending::Empty(options.apply_to(&lock.client)?.start(&delete)?).into())
     }
 
     pub(crate) fn wait(&self, timeout_ms: i64) -> Result<Ledgers, Failure> {
@@ -131,7 +156,14 @@ impl Pending {
                     body: Some(Content::new(read.body)),
                 })
             }),
-            Pending::Delete(request) => request.wait(Duration::ZERO)?.map(|()| Ledgers::default()),
+            Pending::ReadOfLock(request, name) => request.wait(Duration::ZERO)?.map(|body| {
+                only(Ledger {
+                    name: Text::new(name.as_str()),
+                    body: Some(Content::new(body)),
+                    ..Ledger::default()
+                })
+            }),
+            Pending::Empty(request) => request.wait(Duration::ZERO)?.map(|()| Ledgers::default()),
         })
     }
 }
@@ -142,7 +174,8 @@ impl AsFd for Pending {
             Pending::Write(request, _) => request.as_fd(),
             Pending::List(request) => request.as_fd(),
             Pending::Read(request, ..) => request.as_fd(),
-            Pending::Delete(request) => request.as_fd(),
+            Pending::ReadOfLock(request, _) => request.as_fd(),
+            Pending::Empty(request) => request.as_fd(),
         }
     }
 }
@@ -161,7 +194,8 @@ impl Ledger {
     }
 
     fn writer(&self) -> Result<&str, Failure> {
-        let text = "the result of a write names no member: use muster_client_find_ledger";
+        let text = "this ledger names no member: use muster_client_find_ledger, or the \
+                    muster_lock functions for that of a lock";
         self.member
             .as_ref()
             .map(Text::as_str)

@@ -17,6 +17,7 @@ use crate::waiting::until_taken;
 #[derive(Debug)]
 pub struct Lock {
     pub(crate) request: Local<PendingLock>,
+    pub(crate) client: muster_client::Client,
     guard: OnceLock<LockGuard>,
     /// The grant wakes only one thread.
     waiter: Mutex<()>,
@@ -47,8 +48,10 @@ impl Lock {
                 options.time(OptionId::ProgressTimeoutMs),
                 WantedLock::with_progress_timeout,
             );
+        let client = options.into_client(client)?;
         Ok(Lock {
-            request: Local::new("lock", options.into_client(client)?.request_lock(&wanted)?),
+            request: Local::new("lock", client.request_lock(&wanted)?),
+            client,
             guard: OnceLock::new(),
             waiter: Mutex::new(()),
             is_released: AtomicBool::new(false),

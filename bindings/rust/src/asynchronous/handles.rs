@@ -4,6 +4,7 @@ use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -15,11 +16,12 @@ use super::AsyncClient;
 use super::streams::answer;
 use super::waiter::Waiter;
 use crate::error::Error;
-use crate::lines::loss::LossReason;
+use crate::lines::loss::{LossReason, run_until};
 use crate::live::LiveList;
 use crate::locks::{LockGuard, WantedLock};
+use crate::operations;
 use crate::serving::{IncomingCall, Opening, Receiver};
-use crate::shapes::{Endpoint, Failure, Member};
+use crate::shapes::{Endpoint, Member};
 use crate::shards::{LeaveHandle, OwnedShard, WantedShards, Worker};
 
 impl AsyncClient {
@@ -62,14 +64,19 @@ impl AsyncClient {
     where
         T: Clone + PartialEq + Send + Sync + 'static,
     {
-        let (mut late, mut listener) = (Timer::after(timeout), None);
-        let first = poll_fn(
-            |cx| match list.state.poll(&mut listener, cx, || list.take_change()) {
-                Poll::Pending => (Pin::new(&mut late).poll(cx)).map(|_| Err(list.why_incomplete())),
-                ready @ Poll::Ready(_) => ready,
-            },
-        );
-        first.await.map(|_| AsyncLiveList(list, None))
+        let mut list = AsyncLiveList {
+            list: Arc::new(list),
+            seen: AtomicU64::new(0),
+            listener: None,
+        };
+        let mut late = Timer::after(timeout);
+        let first = poll_fn(|cx| match list.poll_change(cx) {
+            Poll::Pending => {
+                (Pin::new(&mut late).poll(cx)).map(|_| Err(list.list.why_incomplete()))
+            }
+            ready @ Poll::Ready(_) => ready,
+        });
+        first.await.map(|_| list)
     }
 }
 
@@ -80,7 +87,10 @@ impl AsyncClient {
 /// use muster_client::{AsyncClient, WantedLock};
 ///
 /// let lock = AsyncClient::find(None)?.acquire(&WantedLock::new("scheduler")).await?;
-/// println!("lost: {}", lock.lost().await); // race the work against this
+/// # async fn lead(_: u64) {}
+/// if let Err(reason) = lock.run(lead(lock.token())).await {
+///     println!("lost: {reason}");
+/// }
 /// # Ok(())
 /// # }
 /// ```
@@ -104,11 +114,18 @@ impl AsyncLockGuard {
         self.0.reason()
     }
 
-    /// Completes when the lock is lost. Any number of tasks may wait.
+    /// Completes when the lock is lost. Any number of tasks may wait. Each poll checks the clock,
+    /// as [`is_held`](AsyncLockGuard::is_held) does.
     pub async fn lost(&self) -> LossReason {
         let (state, mut listener) = (&self.0.request.state, None);
-        let lost = poll_fn(|cx| state.poll(&mut listener, cx, || Ok(self.0.known_reason())));
+        let lost = poll_fn(|cx| state.poll(&mut listener, cx, || Ok(self.0.reason())));
         lost.await.expect("the check has no error")
+    }
+
+    /// Runs `work` until it completes, or drops it when the lock is lost. The lease is checked
+    /// before each poll of `work`, whereas a `select!` may poll the work first.
+    pub async fn run<T>(&self, work: impl Future<Output = T>) -> Result<T, LossReason> {
+        run_until(self.lost(), work).await
     }
 
     /// See [`LockGuard::progress`].
@@ -126,11 +143,25 @@ impl AsyncLockGuard {
 
     /// See [`LockGuard::fail`].
     pub async fn fail(&self, error: impl fmt::Display) -> Result<(), Error> {
-        let failure = Failure::error(error.to_string());
-        (self
-            .client()
-            .fail_lock(self.0.name(), self.token(), &failure))
-        .await
+        self.client().ask(&self.0.begin_failure(error)).await
+    }
+
+    /// See [`LockGuard::read_ledger`].
+    pub async fn read_ledger(&self) -> Result<Vec<u8>, Error> {
+        let read = operations::lock_ledger(self.0.name(), self.token());
+        self.client().ask(&read).await
+    }
+
+    /// See [`LockGuard::write_ledger`].
+    pub async fn write_ledger(&self, body: &[u8], copies: usize) -> Result<(), Error> {
+        let write = operations::write_lock_ledger(self.0.name(), self.token(), body, copies);
+        self.client().ask(&write).await
+    }
+
+    /// See [`LockGuard::delete_ledger`].
+    pub async fn delete_ledger(&self) -> Result<(), Error> {
+        let delete = operations::delete_lock_ledger(self.0.name(), self.token());
+        self.client().ask(&delete).await
     }
 
     fn client(&self) -> AsyncClient {
@@ -141,6 +172,7 @@ impl AsyncLockGuard {
 /// The async version of [`Worker`]: a stream of the shards that it acquires.
 ///
 /// ```no_run
+/// # async fn consume(_: u32) {}
 /// # fn spawn(_: impl Future + Send) {}
 /// # async fn example() -> Result<(), muster_client::Error> {
 /// use muster_client::{AsyncClient, WantedShards};
@@ -148,7 +180,7 @@ impl AsyncLockGuard {
 /// let mut worker = AsyncClient::find(None)?.worker(&WantedShards::new("orders", 16))?;
 /// while let Some(shard) = worker.next().await {
 ///     let shard = shard?;
-///     spawn(async move { shard.stopped().await }); // race the work against this
+///     spawn(async move { shard.run(consume(shard.number())).await });
 /// }
 /// # Ok(())
 /// # }
@@ -263,6 +295,8 @@ impl AsyncIncomingCall {
 
 /// The async version of [`LiveList`]. As a stream, it yields the list after each change.
 ///
+/// Clones share the list and its thread, and each remembers which changes it has returned.
+///
 /// ```no_run
 /// # async fn example() -> Result<(), muster_client::Error> {
 /// let members = muster_client::AsyncClient::find(None)?.live_members().await?;
@@ -274,23 +308,48 @@ impl AsyncIncomingCall {
 /// ```
 #[derive(Debug)]
 #[must_use = "the list is kept current only until it is dropped"]
-pub struct AsyncLiveList<T>(LiveList<T>, Option<EventListener>);
+pub struct AsyncLiveList<T> {
+    list: Arc<LiveList<T>>,
+    /// The last version that this handle has returned.
+    seen: AtomicU64,
+    listener: Option<EventListener>,
+}
+
+impl<T> Clone for AsyncLiveList<T> {
+    fn clone(&self) -> AsyncLiveList<T> {
+        AsyncLiveList {
+            list: Arc::clone(&self.list),
+            seen: self.seen.load(Ordering::Relaxed).into(),
+            listener: None,
+        }
+    }
+}
 
 impl<T: Clone + PartialEq + Send + Sync + 'static> AsyncLiveList<T> {
     /// See [`LiveList::current`].
     pub fn current(&self) -> Arc<[T]> {
-        self.0.current()
+        self.list.current()
     }
 
     /// See [`LiveList::is_stale`].
     pub fn is_stale(&self) -> bool {
-        self.0.is_stale()
+        self.list.is_stale()
     }
 
-    /// See [`LiveList::wait_for_change`].
+    /// Like [`LiveList::wait_for_change`], but a change wakes every task that waits. Give each task
+    /// a clone if it must also notice the changes between its waits.
     pub async fn changed(&self) -> Result<Arc<[T]>, Error> {
-        let (list, mut listener) = (&self.0, None);
-        poll_fn(|cx| list.state.poll(&mut listener, cx, || list.take_change())).await
+        let mut own = self.clone();
+        let items = poll_fn(|cx| own.poll_change(cx)).await;
+        self.seen
+            .fetch_max(own.seen.into_inner(), Ordering::Relaxed);
+        items
+    }
+
+    fn poll_change(&mut self, cx: &mut Context<'_>) -> Poll<Result<Arc<[T]>, Error>> {
+        let (state, seen) = (&self.list.state, self.seen.get_mut());
+        let take = || state.with(|state| state.take_change(seen))?;
+        state.poll(&mut self.listener, cx, take)
     }
 }
 
@@ -298,7 +357,6 @@ impl<T: Clone + PartialEq + Send + Sync + 'static> Stream for AsyncLiveList<T> {
     type Item = Result<Arc<[T]>, Error>;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let AsyncLiveList(list, listener) = self.get_mut();
-        (list.state.poll(listener, cx, || list.take_change())).map(Some)
+        self.get_mut().poll_change(cx).map(Some)
     }
 }

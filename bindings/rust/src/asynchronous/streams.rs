@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::AsyncClient;
 use super::waiter::Waiter;
+use crate::attached::quorum::QuorumCheck;
 use crate::attached::{AppEnd, Attached, AttachmentState, Changing, Ending};
 use crate::calls::Outcomes;
 use crate::calls::consumer::{Beginning, Consumer, Receipt};
@@ -81,6 +82,16 @@ impl AsyncAttached {
     /// See [`Attached::attachment`].
     pub fn attachment(&self) -> u64 {
         self.0.attachment()
+    }
+
+    /// See [`Attached::id`].
+    pub fn id(&self) -> Option<String> {
+        self.0.id()
+    }
+
+    /// See [`Attached::check_quorum`].
+    pub async fn check_quorum(&self, timeout: Duration) -> Result<(), Error> {
+        finish_async(&mut QuorumCheck::new(&self.0), timeout).await
     }
 
     /// See [`Attached::state`].

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use rustix::event::PollFlags;
 
-use super::{AppLine, Attaching, Phase, Shared, next_line};
+use super::{AppLine, Attaching, Phase, Shared, app_id, next_line};
 use crate::client::Client;
 use crate::error::Error;
 use crate::events::Events;
@@ -15,6 +15,7 @@ use crate::http::uri::query;
 use crate::lines::Lines;
 use crate::operations::{self, Operation};
 use crate::shapes::App;
+use crate::transport::apps;
 use crate::transport::pending::Exchange;
 use crate::transport::waiting::{finish_unless, wait};
 
@@ -146,6 +147,7 @@ impl Keeper {
             }
             match attempt {
                 Ok((lines, first)) => {
+                    apps::set_id(&self.shared, app_id(&lines));
                     self.restore_health_if_legacy(&first);
                     return Ok((lines, first));
                 }

@@ -1,6 +1,7 @@
 //! An app that stays attached as long as its handle exists, also across restarts of the agent.
 
 mod keeper;
+pub(crate) mod quorum;
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -23,6 +24,7 @@ use crate::transport::apps::{self, AttachedApp};
 use crate::transport::cancel::Canceller;
 use crate::transport::waiting::{Pollable, Readiness, finish, run_for};
 use keeper::Keeper;
+use quorum::QuorumCheck;
 
 /// How long the agent may take to notice that a superseded handle has closed its request.
 const SUPERSEDING: Duration = Duration::from_secs(1);
@@ -247,10 +249,11 @@ impl Attached {
             resume: String::new(),
             app: App::default(),
         };
+        apps::add(client.socket(), &name, app_id(&lines), &shared);
         let builder = thread::Builder::new().name("muster-attach".to_owned());
         let thread = without_signals(|| builder.spawn(move || keeper.run(lines, first)));
+        let thread = thread.inspect_err(|_| apps::close(&shared));
         let keeper = AssertUnwindSafe(Some(thread.map_err(system)?));
-        apps::add(client.socket(), &name, &shared);
         Ok(Attached {
             client: client.clone(),
             name,
@@ -266,6 +269,12 @@ impl Attached {
         attachment.unwrap_or_default()
     }
 
+    /// The opaque ID of this attachment, if the agent sends one. Another program writes this app's
+    /// ledger with `MUSTER_SOCKET`, `MUSTER_APP` and this as `MUSTER_APP_ID` in its environment.
+    pub fn id(&self) -> Option<String> {
+        apps::id(&self.shared)
+    }
+
     /// Whether the app is attached now. See the example of [`AttachmentState`].
     pub fn state(&self) -> AttachmentState {
         let state = self.shared.read(Status::state);
@@ -279,7 +288,21 @@ impl Attached {
     /// than three seconds, while the app's ledger is closed because of a takeover, and if the app
     /// could not be attached again.
     pub fn check(&mut self) -> Result<Option<App>, Error> {
-        let status = self.shared.acknowledge()?;
+        self.judge(self.shared.acknowledge()?)
+    }
+
+    /// Asks the agent whether this app's work may have been taken over. Call it between the steps
+    /// of a long job. It fails with `no-coordinator` while the member has no quorum or was removed,
+    /// with `closed` once the ledger was lost to a takeover, and whenever
+    /// [`check`](Attached::check) does not return `None`.
+    ///
+    /// It waits up to `timeout`, which should allow three seconds for a restart of the agent. It is
+    /// not a lease: a takeover can begin before a member notices that it is cut off.
+    pub fn check_quorum(&self, timeout: Duration) -> Result<(), Error> {
+        finish(&mut QuorumCheck::new(self), timeout)
+    }
+
+    fn judge(&self, status: Status) -> Result<Option<App>, Error> {
         let why = match status.phase {
             Phase::Attached if status.is_ledger_closed => {
                 "the agent restarted, and the app's ledger was offered for takeover meanwhile"
@@ -330,7 +353,7 @@ impl Attached {
 
 impl Drop for Attached {
     fn drop(&mut self) {
-        apps::remove(&self.shared);
+        apps::close(&self.shared);
         let keeper = self.keeper.take();
         if self.shared.stop.is_inherited() {
             // The thread exists only in the parent.
@@ -486,6 +509,10 @@ impl Pollable for Attaching<'_> {
     fn timeout_error(&mut self, waited: Duration) -> Error {
         self.opening.timeout_error(waited)
     }
+}
+
+fn app_id(lines: &Lines<AppLine>) -> Option<String> {
+    lines.lines.header("muster-app-id").map(str::to_owned)
 }
 
 /// Returns the next line if one is ready. Fails if the response has ended.

@@ -60,7 +60,8 @@ impl Client {
     }
 
     /// Calls one member, and waits for the [`Outcome`]. If the local agent fails meanwhile, that is
-    /// `Unknown`. The target must not be `@all`.
+    /// `Unknown`. The target must not be `@all`. A call to a lock without a holder returns an error
+    /// that [is not done](Error::is_not_done).
     pub fn invoke(&self, call: &Call<'_>) -> Result<Outcome, Error> {
         Outcome::of(self.call_one(call))
     }

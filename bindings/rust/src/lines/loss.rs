@@ -1,6 +1,9 @@
 //! Why a lock or a shard ends, or was refused.
 
 use std::fmt;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Poll;
 
 use crate::error::Error;
 
@@ -62,6 +65,19 @@ impl fmt::Display for LossReason {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(self.as_str())
     }
+}
+
+/// Runs `work` until `loss` completes, which is polled before each of its steps.
+pub(crate) async fn run_until<T>(
+    loss: impl Future<Output = LossReason>,
+    work: impl Future<Output = T>,
+) -> Result<T, LossReason> {
+    let (mut loss, mut work) = (pin!(loss), pin!(work));
+    let step = poll_fn(|context| match loss.as_mut().poll(context) {
+        Poll::Ready(reason) => Poll::Ready(Err(reason)),
+        Poll::Pending => work.as_mut().poll(context).map(Ok),
+    });
+    step.await
 }
 
 /// The error for a `refused` line. It is the one that the agent returns if it knows the reason

@@ -28,12 +28,12 @@ use crate::http::Request;
 use crate::lines::reader::LineReader;
 use crate::operations::fail_lock_at;
 use crate::shapes::Failure;
-use crate::transport::background::Stop;
 use crate::transport::cancel::Canceller;
 use crate::transport::clock::{ClockCheck, offset_header};
 use crate::transport::connection::Connection;
 use crate::transport::pending::{Exchange, Outgoing, Pending, Progress};
 use crate::transport::pool::Pool;
+use crate::transport::selector::Selector;
 use crate::transport::waiting::{Pollable, Readiness, finish_unless};
 
 /// How long reporting a stall to the agent may take.
@@ -99,13 +99,33 @@ impl PendingLines {
         headers: &str,
         canceller: Canceller,
     ) -> Result<Option<PendingLines>, Error> {
+        let epoll = Resumer::applies_to(request).then(Selector::new);
+        PendingLines::open(socket, request, headers, canceller, epoll.transpose()?)
+    }
+
+    /// Requests a lock with only one descriptor. Wait with [`PendingLines::awaits`].
+    pub(crate) fn begin_lock(
+        socket: &Path,
+        request: &Request<'_>,
+        canceller: Canceller,
+    ) -> Result<Option<PendingLines>, Error> {
+        PendingLines::open(socket, request, "", canceller, None)
+    }
+
+    fn open(
+        socket: &Path,
+        request: &Request<'_>,
+        headers: &str,
+        canceller: Canceller,
+        epoll: Option<Selector>,
+    ) -> Result<Option<PendingLines>, Error> {
         let is_leased = Resumer::applies_to(request);
         let headers = if is_leased { resume::HEADER } else { headers };
         let connected = |connection: &Connection| canceller.follow(connection);
         let Some(reader) = LineReader::begin(socket, request, headers, connected)? else {
             return Ok(None);
         };
-        let resumer = is_leased.then(|| Resumer::new(request, &reader));
+        let resumer = is_leased.then(|| Resumer::new(request, &reader, epoll));
         Ok(Some(PendingLines {
             _unfollow: None,
             resumer: resumer.transpose()?,
@@ -185,6 +205,11 @@ impl PendingLines {
         self.reader.due_receipts
     }
 
+    /// A header of the response.
+    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+        self.reader.pending.head()?.header(name)
+    }
+
     /// The current connection to the agent.
     pub(crate) fn connection(&self) -> BorrowedFd<'_> {
         self.reader.as_fd()
@@ -210,7 +235,7 @@ impl PendingLines {
 
     /// Explains why a lock is about to be given up, which must precede its release. Returns false
     /// if no lock is held, or if it is being moved.
-    pub(crate) fn report_stall(&self, failure: &Failure, stop: &Stop) -> bool {
+    pub(crate) fn report_stall(&self, failure: &Failure, stop: &impl AsFd) -> bool {
         let Some((path, token)) = self.resumer.as_ref().and_then(Resumer::held_lock) else {
             return false;
         };
@@ -237,7 +262,7 @@ impl PendingLines {
 
     pub(crate) fn awaits(&self) -> Readiness<'_> {
         match &self.resumer {
-            Some(resumer) => Readiness::from(resumer.as_fd()),
+            Some(resumer) => resumer.awaits(&self.reader),
             None => self.reader.pending.awaits(),
         }
     }
@@ -245,7 +270,8 @@ impl PendingLines {
 
 impl AsFd for PendingLines {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.resumer.as_ref().map_or(self.connection(), AsFd::as_fd)
+        let stable = self.resumer.as_ref().and_then(Resumer::descriptor);
+        stable.unwrap_or(self.connection())
     }
 }
 

@@ -2,12 +2,14 @@
 //!
 //! The connection is replaced when that happens. So the descriptor that a program waits for is an
 //! epoll instance, which watches the current connection, and a timer for retries and the lease.
+//! The thread of a lock needs no stable descriptor, and saves those two.
 
 use std::fmt;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use rustix::event::epoll::{self, EventData, EventFlags};
 use serde::Deserialize;
@@ -22,7 +24,7 @@ use crate::transport::cancel::Canceller;
 use crate::transport::clock;
 use crate::transport::connection::Connection;
 use crate::transport::selector::Selector;
-use crate::transport::waiting::system;
+use crate::transport::waiting::{Readiness, system};
 
 /// Announces that a request will be resumed.
 pub(crate) const HEADER: &str = "muster-resume: new\r\n";
@@ -32,6 +34,10 @@ const SHARDS: &str = "/v1/shards/";
 
 /// The interval between attempts to reconnect, in seconds.
 const RETRY_SECONDS: f64 = 0.01;
+
+/// The longest wait without a timer, in seconds. The timeout of `poll` does not count the time in
+/// which the host is suspended or the process is stopped, but a lease does.
+const POLL_SECONDS: f64 = 0.25;
 
 /// The line that ends the stream if the agent is connected but does not renew the lease.
 const NOT_RENEWED: &str = r#"{"state":"lost","reason":"not-renewed","detail":"the lease was not renewed in time, because the agent or this process was paused or a majority of the voters is unreachable"}"#;
@@ -43,8 +49,11 @@ pub(crate) type Observer =
 /// The state that outlasts the connections of one lock or shard request.
 pub(crate) struct Resumer {
     target: String,
-    epoll: Selector,
-    /// What the epoll instance watches the current connection for; `None` once that has ended.
+    /// `None` if the reader waits only through [`Resumer::awaits`].
+    epoll: Option<Selector>,
+    /// When something is due even without a line.
+    wake_at: Option<f64>,
+    /// What the current connection is watched for; `None` once that has ended.
     watched: Option<EventFlags>,
     secret: Option<String>,
     /// The token of a lock that is held, and is not being moved.
@@ -103,11 +112,17 @@ impl Resumer {
             && !query.split('&').any(|pair| pair.starts_with("resume="))
     }
 
-    pub(crate) fn new(request: &Request<'_>, reader: &LineReader) -> Result<Resumer, Error> {
-        let (epoll, deadline) = (Selector::new()?, Arc::default());
+    /// A request for shards needs `epoll`.
+    pub(crate) fn new(
+        request: &Request<'_>,
+        reader: &LineReader,
+        epoll: Option<Selector>,
+    ) -> Result<Resumer, Error> {
+        let deadline = Arc::default();
         let path = request.target().split('?').next();
         let group = path.filter(|path| path.starts_with(SHARDS));
-        let shards = group.map(|path| Session::new(path, epoll.as_fd(), &deadline));
+        let shards = (group.zip(epoll.as_ref()))
+            .map(|(path, epoll)| Session::new(path, epoll.as_fd(), &deadline));
         let mut resumer = Resumer {
             // A holder does not need this parameter, and a downgraded agent would refuse it.
             target: request
@@ -116,6 +131,7 @@ impl Resumer {
                 .replace("?cron=true&", "?")
                 .replace("?cron=true", ""),
             epoll,
+            wake_at: None,
             watched: None,
             secret: None,
             token: None,
@@ -153,7 +169,7 @@ impl Resumer {
         reader: &mut LineReader,
         canceller: &Canceller,
     ) -> Result<Option<Line<Vec<u8>>>, Error> {
-        if self.epoll.is_inherited() {
+        if reader.pending.connection().is_inherited() {
             return Err(Error::inherited());
         }
         if let Some(failure) = &self.failure {
@@ -170,8 +186,27 @@ impl Resumer {
             self.reconnect_at.filter(|_| self.watched.is_none()),
             self.shards.as_ref().and_then(|shards| shards.retry_at),
         ];
-        (self.epoll).set_timer(times.into_iter().flatten().reduce(f64::min))?;
+        self.wake_at = times.into_iter().flatten().reduce(f64::min);
+        if let Some(epoll) = &self.epoll {
+            epoll.set_timer(self.wake_at)?;
+        }
         next
+    }
+
+    /// The descriptor that stays the same when the agent restarts.
+    pub(crate) fn descriptor(&self) -> Option<BorrowedFd<'_>> {
+        self.epoll.as_ref().map(AsFd::as_fd)
+    }
+
+    /// What to wait for before the next [`Resumer::try_next`].
+    pub(crate) fn awaits<'a>(&'a self, reader: &'a LineReader) -> Readiness<'a> {
+        if let Some(epoll) = self.descriptor() {
+            return Readiness::from(epoll);
+        }
+        let ahead = |at: f64| Duration::from_secs_f64((at - clock::now()).clamp(0.0, POLL_SECONDS));
+        let connection = self.watched.map(|_| reader.pending.awaits());
+        let at = self.wake_at.map(|at| Instant::now() + ahead(at));
+        connection.unwrap_or_else(Readiness::moment).or_at(at)
     }
 
     fn is_over(&self) -> bool {
@@ -209,11 +244,11 @@ impl Resumer {
             }
         }
         let is_connected = !self.is_resuming();
-        let Some(shards) = &mut self.shards else {
+        let (Some(shards), Some(epoll)) = (&mut self.shards, &self.epoll) else {
             return Ok(None);
         };
         let stalled = shards.check_progress(now, self.until - self.give_up_at);
-        shards.send_requests(reader.socket(), self.epoll.as_fd(), is_connected)?;
+        shards.send_requests(reader.socket(), epoll.as_fd(), is_connected)?;
         Ok(stalled)
     }
 
@@ -286,17 +321,19 @@ impl Resumer {
         let mut flags = EventFlags::IN;
         flags.set(EventFlags::OUT, reader.is_sending());
         let data = EventData::new_u64(0);
-        match self.watched.replace(flags) {
-            None => epoll::add(&self.epoll, reader, data, flags).map_err(system),
-            Some(before) if before == flags => Ok(()),
-            Some(_) => epoll::modify(&self.epoll, reader, data, flags).map_err(system),
+        match (self.watched.replace(flags), &self.epoll) {
+            (None, Some(epoll)) => epoll::add(epoll, reader, data, flags).map_err(system),
+            (Some(before), Some(epoll)) if before != flags => {
+                epoll::modify(epoll, reader, data, flags).map_err(system)
+            }
+            _ => Ok(()),
         }
     }
 
     fn begin_outage(&mut self, ended: &LineReader) -> Result<(), Error> {
         self.reconnect_at.get_or_insert(0.0);
         self.watched = None;
-        epoll::delete(&self.epoll, ended).map_err(system)
+        (self.epoll.as_ref()).map_or(Ok(()), |epoll| epoll::delete(epoll, ended).map_err(system))
     }
 
     /// One attempt. If it fails, the next one follows shortly.
@@ -305,8 +342,8 @@ impl Resumer {
         let resume = query(&[("resume", secret), ("until", &self.until.to_string())]);
         let separator = if self.target.contains('?') { '&' } else { '?' };
         let mut request = Request::new("POST", format!("{}{separator}{resume}", self.target));
-        if let Some(shards) = &mut self.shards {
-            request = shards.resume(request, self.epoll.as_fd());
+        if let (Some(shards), Some(epoll)) = (&mut self.shards, &self.epoll) {
+            request = shards.resume(request, epoll.as_fd());
         }
         let connected = |connection: &Connection| {
             canceller.follow(connection)?;
@@ -318,12 +355,6 @@ impl Resumer {
             self.watch(reader)?;
         }
         Ok(())
-    }
-}
-
-impl AsFd for Resumer {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.epoll.as_fd()
     }
 }
 

@@ -121,11 +121,6 @@ impl ShardHandle {
         !self.is_inherited() && !self.deadline.left().is_zero()
     }
 
-    /// Whether [`has_lease`](Self::has_lease) would wait for a renewal that may be unread.
-    pub(crate) fn is_undecided(&self) -> bool {
-        !self.is_inherited() && self.deadline.known_left().is_none()
-    }
-
     pub(crate) fn is_inherited(&self) -> bool {
         self.wakeup.is_inherited()
     }

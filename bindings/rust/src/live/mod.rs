@@ -18,6 +18,7 @@ const AFTER_FAILURE: Duration = Duration::from_secs(1);
 impl Client {
     /// The members that have not died or left, sorted by name. Their `voter` and `rtt_us` are those
     /// of their last event. It waits up to the client's timeout for the first complete list.
+    /// The local member is always included.
     pub fn live_members(&self) -> Result<LiveList<Member>, Error> {
         self.start_live_members()?.await_first(self.timeout())
     }
@@ -78,7 +79,10 @@ pub(crate) struct State<T> {
     items: Option<Vec<T>>,
     /// A copy of the items, which is made only when they are read.
     snapshot: Option<Arc<[T]>>,
-    has_changed: bool,
+    /// Counts the changes.
+    version: u64,
+    /// The last version that any wait has returned.
+    seen: u64,
     is_stale: bool,
     is_cancelled: bool,
     /// The last transient error.
@@ -88,7 +92,7 @@ pub(crate) struct State<T> {
 
 impl<T> Awaited for State<T> {
     fn is_ready(&self) -> bool {
-        self.has_changed || self.is_cancelled || self.failure.is_some()
+        self.seen < self.version || self.is_cancelled || self.failure.is_some()
     }
 }
 
@@ -104,11 +108,25 @@ impl<T: Clone + PartialEq> State<T> {
 
     fn set_stale(&mut self, is_stale: bool) {
         let was_stale = std::mem::replace(&mut self.is_stale, is_stale);
-        self.has_changed |= was_stale != is_stale && self.items.is_some();
+        self.version += u64::from(was_stale != is_stale && self.items.is_some());
     }
 
     fn mark_changed(&mut self) {
-        (self.has_changed, self.snapshot) = (true, None);
+        self.version += 1;
+        self.snapshot = None;
+    }
+
+    /// Returns the list if it is newer than `seen`, which is then advanced.
+    pub(crate) fn take_change(&mut self, seen: &mut u64) -> Result<Option<Arc<[T]>>, Error> {
+        match self.failure.take() {
+            _ if self.is_cancelled => Err(Error::closed()),
+            Some(error) => Err(error),
+            None if *seen == self.version => Ok(None),
+            None => {
+                (*seen, self.seen) = (self.version, self.version);
+                Ok(Some(self.current()))
+            }
+        }
     }
 
     fn current(&mut self) -> Arc<[T]> {
@@ -137,7 +155,8 @@ impl<T: Clone + PartialEq + Send + Sync + 'static> LiveList<T> {
         let state = Arc::new(Monitor::new(State {
             items: None,
             snapshot: None,
-            has_changed: false,
+            version: 0,
+            seen: 0,
             is_stale: true,
             is_cancelled: false,
             interruption: None,
@@ -184,15 +203,11 @@ impl<T: Clone + PartialEq + Send + Sync + 'static> LiveList<T> {
     /// previous wait, and returns it. Only one thread should wait. An error, such as a lack of
     /// access, does not end the list.
     pub fn wait_for_change(&self, timeout: Duration) -> Result<Option<Arc<[T]>>, Error> {
-        self.state.wait(timeout, || self.take_change())
-    }
-
-    pub(crate) fn take_change(&self) -> Result<Option<Arc<[T]>>, Error> {
-        self.state.with(|state| match state.failure.take() {
-            _ if state.is_cancelled => Err(Error::closed()),
-            Some(error) => Err(error),
-            None => Ok(std::mem::take(&mut state.has_changed).then(|| state.current())),
-        })?
+        let take = |state: &mut State<T>| {
+            let mut seen = state.seen;
+            state.take_change(&mut seen)
+        };
+        self.state.wait(timeout, || self.state.with(take)?)
     }
 
     fn await_first(self, timeout: Duration) -> Result<LiveList<T>, Error> {

@@ -61,6 +61,8 @@ fn apply(member: Member, list: &mut State<Member>) {
         return;
     };
     match members.binary_search_by(|known| known.name.cmp(&member.name)) {
+        // The agent is stopping, so the list is about to be stale, and keeps its contents.
+        _ if member.is_self && member.state == "left" => return,
         Ok(at) if member.instance < members[at].instance || member == members[at] => return,
         Ok(at) if is_present(&member) => members[at] = member,
         Ok(at) => drop(members.remove(at)),
@@ -73,7 +75,7 @@ fn apply(member: Member, list: &mut State<Member>) {
 fn is_present(member: &Member) -> bool {
     // One that was never admitted gets no verdict, and is forgotten without an event.
     let has_vanished = member.state == "unreachable" && member.verdict.is_none();
-    !has_vanished && !["dead", "left"].contains(&&*member.state)
+    member.is_self || (!has_vanished && !["dead", "left"].contains(&&*member.state))
 }
 
 pub(super) struct ServiceQuery {

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
+use std::thread;
 use std::time::Duration;
 
 use super::WantedLock;
@@ -11,9 +12,13 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::lines::loss::LossReason;
 use crate::lines::progress::Progress;
+use crate::operations::{self, Operation};
 use crate::shapes::Failure;
-use crate::transport::background::{Background, Monitor};
+use crate::transport::background::{Monitor, Thread};
 use crate::transport::cancel::Canceller;
+
+/// How long the report of a panic may delay the release.
+const PANIC_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Client {
     /// Waits until this process holds a cluster-wide lock. It keeps waiting while the agent is down
@@ -37,7 +42,7 @@ impl Client {
             wanted: lock.to_static(),
             state,
             canceller,
-            thread: Background::spawn("muster-lock", move |stop| holder.run(first, stop))?,
+            _thread: Thread::spawn("muster-lock", move || holder.run(first))?,
         })))
     }
 }
@@ -48,14 +53,19 @@ pub(crate) struct Request {
     wanted: WantedLock<'static>,
     pub(crate) state: Arc<Monitor<State>>,
     canceller: Canceller,
-    thread: Background,
+    _thread: Thread,
 }
 
 impl Request {
     fn release(&self) {
         self.state.update(|state| state.end(Error::closed()));
         self.canceller.cancel();
-        self.thread.stop();
+    }
+}
+
+impl Drop for Request {
+    fn drop(&mut self) {
+        self.canceller.cancel();
     }
 }
 
@@ -101,7 +111,11 @@ impl PendingLock {
             return Ok(None);
         }
         let request = Arc::clone(&self.0);
-        let guard = LockGuard { request, grant };
+        let guard = LockGuard {
+            request,
+            grant,
+            was_panicking: thread::panicking(),
+        };
         guard.progress();
         Ok(Some(guard))
     }
@@ -134,6 +148,8 @@ impl AsFd for PendingLock {
 pub struct LockGuard {
     pub(crate) request: Arc<Request>,
     grant: Grant,
+    /// Whether a destructor acquired it during a panic, which is then not its failure.
+    was_panicking: bool,
 }
 
 impl LockGuard {
@@ -164,15 +180,6 @@ impl LockGuard {
         Some(reason.unwrap_or(LossReason::NotRenewed))
     }
 
-    /// Like [`reason`](LockGuard::reason), but `None` in place of waiting for a renewal that may be
-    /// unread. The thread that reads it reports a loss.
-    #[cfg(feature = "async")]
-    pub(crate) fn known_reason(&self) -> Option<LossReason> {
-        let is_undecided =
-            self.request.state.is_quiet() && self.grant.deadline.known_left().is_none();
-        (!is_undecided).then(|| self.reason())?
-    }
-
     /// Waits up to `timeout` until the lock is lost, and returns the [reason](LockGuard::reason).
     pub fn wait_for_loss(&self, timeout: Duration) -> Option<LossReason> {
         let waited = self.request.state.wait(timeout, || Ok(self.reason()));
@@ -198,10 +205,52 @@ impl LockGuard {
     }
 
     /// Records that the work has failed; then drop the guard. For ten minutes, the waiters on this
-    /// member yield to all others.
+    /// member yield to all others. A panic that drops the guard counts as a failure too.
     pub fn fail(&self, error: impl fmt::Display) -> Result<(), Error> {
-        let failure = Failure::error(error.to_string());
-        (self.request.client).fail_lock(self.name(), self.token(), &failure)
+        self.request.client.ask(&self.begin_failure(error))
+    }
+
+    /// Returns the request that reports the failure. A later panic does not replace it.
+    pub(crate) fn begin_failure(&self, error: impl fmt::Display) -> Operation<'static, ()> {
+        self.request.state.update(|state| state.has_failed = true);
+        operations::fail_lock(
+            self.name(),
+            self.token(),
+            &Failure::error(error.to_string()),
+        )
+    }
+
+    /// Reads the lock's ledger: the last acknowledged write of any holder, or a later one whose
+    /// outcome was unknown. It is empty if there is none. From then on, no earlier holder's write
+    /// succeeds. Fails with `lost` if the copies are gone, and with `closed` without the lock.
+    pub fn read_ledger(&self) -> Result<Vec<u8>, Error> {
+        (self.request.client).ask(&operations::lock_ledger(self.name(), self.token()))
+    }
+
+    /// Replaces the lock's ledger, and waits until `copies` other members store it, usually 2.
+    /// After `closed`, nothing was written. After `too-few-copies`, the outcome is unknown.
+    pub fn write_ledger(&self, body: &[u8], copies: usize) -> Result<(), Error> {
+        let write = operations::write_lock_ledger(self.name(), self.token(), body, copies);
+        self.request.client.ask(&write)
+    }
+
+    /// Deletes the lock's ledger, which then reads as empty.
+    pub fn delete_ledger(&self) -> Result<(), Error> {
+        (self.request.client).ask(&operations::delete_lock_ledger(self.name(), self.token()))
+    }
+
+    /// A panic after a loss is a consequence of that loss, and is not reported.
+    fn report_panic(&self) {
+        let has_failed = self.request.state.with(|state| state.has_failed);
+        if matches!(has_failed, Ok(false)) && self.is_held() {
+            let client = self.request.client.clone();
+            let report = self.begin_failure("panic");
+            drop(
+                client
+                    .with_timeout(PANIC_REPORT_TIMEOUT)
+                    .request(report.request()),
+            );
+        }
     }
 }
 
@@ -213,6 +262,9 @@ impl AsFd for LockGuard {
 
 impl Drop for LockGuard {
     fn drop(&mut self) {
+        if thread::panicking() && !self.was_panicking {
+            self.report_panic();
+        }
         self.request.release();
     }
 }

@@ -1,6 +1,8 @@
 //! The thread that waits for a lock, and then renews it.
+//!
+//! A lock has only two descriptors: its connection, and that of its state. The [`Canceller`] stops
+//! the thread, because closing the connection wakes it.
 
-use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,7 +14,7 @@ use crate::lines::loss::{LossReason, refusal};
 use crate::lines::progress::Progress;
 use crate::lines::resume::Renewal;
 use crate::lines::{Line, PendingLines};
-use crate::transport::background::{Awaited, Monitor, Stop};
+use crate::transport::background::{Awaited, Monitor};
 use crate::transport::cancel::Canceller;
 use crate::transport::clock;
 use crate::transport::retry::Retry;
@@ -33,6 +35,8 @@ pub(crate) struct State {
     pub(super) progress: Option<Progress>,
     /// Whether the lock's failover is paused.
     is_paused: bool,
+    /// Whether the program has reported a failure.
+    pub(super) has_failed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -154,25 +158,21 @@ impl Holder {
 
     pub(super) fn send(&self) -> Sent {
         let request = self.wanted.request_within(self.time_left());
-        PendingLines::begin_with(self.client.socket(), &request, "", self.canceller.clone())
+        PendingLines::begin_lock(self.client.socket(), &request, self.canceller.clone())
     }
 
-    pub(super) fn run(self, first: Sent, stop: &Stop) {
-        let Err(error) = self.request_until_claimed(first, stop);
+    pub(super) fn run(self, first: Sent) {
+        let Err(error) = self.request_until_claimed(first);
         let error = error.of_own_request(self.client.socket());
         self.state.update(|state| state.end(error));
     }
 
-    fn request_until_claimed(
-        &self,
-        mut sent: Sent,
-        stop: &Stop,
-    ) -> Result<std::convert::Infallible, Error> {
+    fn request_until_claimed(&self, mut sent: Sent) -> Result<std::convert::Infallible, Error> {
         let (mut retry, mut has_connected) = (Retry::default(), false);
         loop {
             has_connected |= sent.is_ok();
             let ended = sent.and_then(|lines| match lines {
-                Some(lines) => self.follow(lines, stop),
+                Some(lines) => self.follow(lines),
                 None => self.patience().map(drop),
             });
             let has_time = self.time_left() != Some(Duration::ZERO);
@@ -180,14 +180,14 @@ impl Holder {
                 Err(error) if !(has_time && error.is_retried(has_connected)) => return Err(error),
                 Ok(()) | Err(_) => retry.schedule(None),
             }
-            stop.sleep(&[], retry.delay())?;
+            self.canceller.sleep(retry.delay())?;
             sent = self.send();
         }
     }
 
     /// Returns `Ok` if a grant has ended before the program has seen it.
-    fn follow(&self, mut lines: PendingLines, stop: &Stop) -> Result<(), Error> {
-        let first = self.await_grant(&mut lines, stop)?;
+    fn follow(&self, mut lines: PendingLines) -> Result<(), Error> {
+        let first = self.await_grant(&mut lines)?;
         let (Some(token), "held") = (first.token, &*first.state) else {
             return Ok(());
         };
@@ -197,18 +197,18 @@ impl Holder {
             state.grant(Grant { token, deadline });
             state.note(&first);
         });
-        if self.renew(&mut lines, stop).is_err() {
+        if self.renew(&mut lines).is_err() {
             (self.state).update(|state| _ = state.lose(LossReason::AgentGone));
         }
         drop(reading);
         // Closing the request would let the next holder start while the work still stops.
-        while self.state.with(|state| state.is_claimed())? && !stop.is_set() {
-            drop(stop.sleep(&[], Duration::MAX));
+        while self.state.with(|state| state.is_claimed())? {
+            self.canceller.sleep(Duration::MAX)?;
         }
         Ok(())
     }
 
-    fn await_grant(&self, lines: &mut PendingLines, stop: &Stop) -> Result<Renewal, Error> {
+    fn await_grant(&self, lines: &mut PendingLines) -> Result<Renewal, Error> {
         loop {
             match self.next(lines)? {
                 Some(line) if line.state == "refused" => {
@@ -218,12 +218,12 @@ impl Holder {
                 }
                 Some(line) if ["held", "lost"].contains(&&*line.state) => return Ok(line),
                 Some(_) => {}
-                None => stop.sleep(&[lines.as_fd()], self.patience()?)?,
+                None => self.sleep(lines, self.patience()?)?,
             }
         }
     }
 
-    fn renew(&self, lines: &mut PendingLines, stop: &Stop) -> Result<(), Error> {
+    fn renew(&self, lines: &mut PendingLines) -> Result<(), Error> {
         let check = |state: &mut State| {
             let failure = state.progress.as_mut()?.check(clock::now());
             failure.filter(|_| !state.is_paused)
@@ -231,13 +231,20 @@ impl Holder {
         while self.state.with(|state| state.needs_renewals())? {
             if let Some(line) = self.next(lines)? {
                 self.state.update(|state| state.note(&line));
-            } else if (self.state.with(check)?).is_some_and(|of| lines.report_stall(&of, stop)) {
+            } else if (self.state.with(check)?)
+                .is_some_and(|of| lines.report_stall(&of, &self.state))
+            {
                 (self.state).update(|state| _ = state.lose(LossReason::Stalled));
             } else {
-                stop.sleep(&[lines.as_fd()], Duration::MAX)?;
+                self.sleep(lines, Duration::MAX)?;
             }
         }
         Ok(())
+    }
+
+    fn sleep(&self, lines: &PendingLines, time: Duration) -> Result<(), Error> {
+        lines.awaits().block(time, None)?;
+        self.canceller.check()
     }
 
     fn next(&self, lines: &mut PendingLines) -> Result<Option<Renewal>, Error> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{BYTES, CLUSTER_WAIT, Operation, document, ignore_body, path, written};
+use super::{BYTES, CLUSTER_WAIT, LEDGER_WAIT, Operation, document, ignore_body, path, written};
 use crate::http::uri::{query, target};
 use crate::shapes::{Failover, Failure, Lock, LockReport, LockReports, LockWaiters, Locks};
 
@@ -123,4 +123,34 @@ pub fn pause_lock(name: &str, time: Duration) -> Operation<'static, LockReport> 
 pub fn unpause_lock(name: &str) -> Operation<'static, LockReport> {
     let target = path("/v1/locks/", name) + "/pause";
     Operation::new("DELETE", target, document).with_agent_wait(CLUSTER_WAIT)
+}
+
+/// `GET /v1/locks/{name}/ledger`, for the holder with this token.
+pub fn lock_ledger(name: &str, token: u64) -> Operation<'static, Vec<u8>> {
+    let target = ledger_target(name, token);
+    Operation::new("GET", target, |answer| Ok(answer.body().to_vec())).with_agent_wait(LEDGER_WAIT)
+}
+
+/// `PUT /v1/locks/{name}/ledger`, for the holder with this token.
+pub fn write_lock_ledger<'a>(
+    name: &str,
+    token: u64,
+    body: &'a [u8],
+    copies: usize,
+) -> Operation<'a, ()> {
+    let target = format!("{}&copies={copies}", ledger_target(name, token));
+    let operation = Operation::new("PUT", target, ignore_body).with_agent_wait(LEDGER_WAIT);
+    Operation {
+        request: operation.request.with_body(BYTES, body),
+        ..operation
+    }
+}
+
+/// `DELETE /v1/locks/{name}/ledger`, for the holder with this token.
+pub fn delete_lock_ledger(name: &str, token: u64) -> Operation<'static, ()> {
+    Operation::new("DELETE", ledger_target(name, token), ignore_body).with_agent_wait(LEDGER_WAIT)
+}
+
+fn ledger_target(name: &str, token: u64) -> String {
+    format!("{}/ledger?token={token}", path("/v1/locks/", name))
 }

@@ -48,8 +48,9 @@ mod shards;
 pub use keys::{add_key, keys, remove_key, spread_key, use_key};
 pub(crate) use locks::fail_lock_at;
 pub use locks::{
-    fail_lock, held_lock, lock_report, lock_reports, lock_waiters, locks, move_lock, pause_lock,
-    propose_failover, publish_lock, revoke_lock, take_lock, unpause_lock,
+    delete_lock_ledger, fail_lock, held_lock, lock_ledger, lock_report, lock_reports, lock_waiters,
+    locks, move_lock, pause_lock, propose_failover, publish_lock, revoke_lock, take_lock,
+    unpause_lock, write_lock_ledger,
 };
 #[doc(hidden)]
 pub use runs::{begin_run, end_run, report_missed_run};
@@ -555,6 +556,11 @@ pub fn ledger(of: &LedgerOf<'_>) -> Operation<'static, Ledger> {
 /// ```
 pub fn drop_ledger(of: &LedgerOf<'_>) -> Operation<'static, ()> {
     Operation::new("DELETE", of.target(), ignore_body).with_agent_wait(LEDGER_WAIT)
+}
+
+/// `GET /v1/apps/{app}/quorum`.
+pub(crate) fn app_quorum(app: &str) -> Operation<'static, ()> {
+    Operation::new("GET", path("/v1/apps/", app) + "/quorum", ignore_body)
 }
 
 /// `GET /readyz`, the readiness check. An error says why the member is not ready.

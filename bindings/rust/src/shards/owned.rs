@@ -1,14 +1,17 @@
 //! Shards for the duration of their work.
 
 use std::fmt;
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
 
 use event_listener::{Event, Listener};
 
 use super::membership::Membership;
-use crate::lines::loss::LossReason;
+use crate::lines::loss::{LossReason, run_until};
 use crate::shapes::{Failure, ShardToken};
 
 /// A shard that this worker owns. Dropping it releases the shard, once its calls in progress have
@@ -90,17 +93,24 @@ impl OwnedShard {
     }
 
     /// Completes when the work must stop. It works on any runtime, and is safe to cancel.
+    /// Each poll checks the clock, as [`should_stop`](OwnedShard::should_stop) does.
     pub async fn stopped(&self) -> LossReason {
-        loop {
-            let stopped = self.grant.stopped.listen();
-            // The worker's thread decides that, and the executor must not wait for it.
-            let is_undecided =
-                !self.grant.is_stopped() && self.grant.membership.handle.is_undecided();
-            match (!is_undecided).then(|| self.reason()).flatten() {
-                Some(reason) => return reason,
-                None => stopped.await,
+        let mut stopped = self.grant.stopped.listen();
+        let reason = poll_fn(|context| {
+            loop {
+                if let Some(reason) = self.reason() {
+                    return Poll::Ready(reason);
+                }
+                ready!(Pin::new(&mut stopped).poll(context));
             }
-        }
+        });
+        reason.await
+    }
+
+    /// Runs `work` until it completes, or drops it when it must stop. The lease is checked before
+    /// each poll of `work`, whereas a `select!` may poll the work first.
+    pub async fn run<T>(&self, work: impl Future<Output = T>) -> Result<T, LossReason> {
+        run_until(self.stopped(), work).await
     }
 
     /// Records why the work is about to return. A shard that keeps failing goes to another worker.

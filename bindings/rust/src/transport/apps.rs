@@ -1,9 +1,9 @@
 //! The apps that this process has attached. Clients are plain values, so the list is global.
 
 use std::borrow::Cow;
-use std::env;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::{env, ptr};
 
 use muster_peer::fork::without_fork;
 
@@ -12,6 +12,9 @@ use crate::http::uri::percent_encoded;
 
 /// Makes the agent refuse a write instead of assigning the ledger to the member.
 const OWNED_BY_APP: &str = "muster-owner: app\r\n";
+
+/// The most apps that are remembered after their handles were closed.
+const CLOSED_APPS: usize = 4096;
 
 static APPS: Mutex<Vec<Entry>> = Mutex::new(Vec::new());
 
@@ -24,37 +27,100 @@ pub(crate) trait AttachedApp: Send + Sync + 'static {
     fn legacy_attachment(&self) -> Option<u64>;
 }
 
+#[derive(Clone)]
 struct Entry {
     socket: PathBuf,
     name: String,
-    shared: Weak<dyn AttachedApp>,
+    /// The latest `Muster-App-Id`. It is here because it outlives the handle, and because a forked
+    /// child cannot read the handle's state. An agent before release 0.6 sends none.
+    id: Option<String>,
+    /// `None` once the handle is closed.
+    shared: Option<Weak<dyn AttachedApp>>,
+}
+
+impl Entry {
+    fn handle(&self) -> Option<Arc<dyn AttachedApp>> {
+        self.shared.as_ref()?.upgrade()
+    }
+
+    fn belongs_to(&self, shared: &Arc<impl AttachedApp>) -> bool {
+        (self.shared.as_ref()).is_some_and(|own| ptr::addr_eq(own.as_ptr(), Arc::as_ptr(shared)))
+    }
 }
 
 fn with_apps<T>(act: impl FnOnce(&mut Vec<Entry>) -> T) -> T {
     without_fork(|| act(&mut APPS.lock().unwrap_or_else(PoisonError::into_inner)))
 }
 
-pub(crate) fn add(socket: &Path, name: &str, shared: &Arc<impl AttachedApp>) {
+pub(crate) fn add(socket: &Path, name: &str, id: Option<String>, shared: &Arc<impl AttachedApp>) {
     let entry = Entry {
         socket: socket.to_owned(),
         name: name.to_owned(),
-        shared: Arc::downgrade(shared) as Weak<dyn AttachedApp>,
+        id,
+        shared: Some(Arc::downgrade(shared) as Weak<dyn AttachedApp>),
     };
-    with_apps(|apps| apps.push(entry));
-}
-
-pub(crate) fn remove(shared: &Arc<impl AttachedApp>) {
-    let shared = Arc::downgrade(shared) as Weak<dyn AttachedApp>;
-    with_apps(|apps| apps.retain(|entry| !entry.shared.ptr_eq(&shared)));
-}
-
-/// The most recent handle of the app that a path segment names.
-fn find(socket: &Path, segment: &str) -> Option<Arc<dyn AttachedApp>> {
-    let found = with_apps(|apps| {
-        let is_it = |entry: &&Entry| entry.socket == socket && names(segment, &entry.name);
-        apps.iter().rfind(is_it).map(|entry| entry.shared.clone())
+    with_apps(|apps| {
+        apps.retain(|old| old.shared.is_some() || old.name != name || old.socket != socket);
+        apps.push(entry);
     });
-    found?.upgrade()
+}
+
+pub(crate) fn id(shared: &Arc<impl AttachedApp>) -> Option<String> {
+    with_apps(|apps| {
+        apps.iter()
+            .rfind(|entry| entry.belongs_to(shared))?
+            .id
+            .clone()
+    })
+}
+
+/// Records the ID with which the app was attached again.
+pub(crate) fn set_id(shared: &Arc<impl AttachedApp>, id: Option<String>) {
+    with_apps(|apps| {
+        if let Some(entry) = apps.iter_mut().rfind(|entry| entry.belongs_to(shared)) {
+            entry.id = id;
+        }
+    });
+}
+
+/// Keeps only the app's ID, so that a later write cannot reach the ledger of its successor.
+pub(crate) fn close(shared: &Arc<impl AttachedApp>) {
+    with_apps(|apps| {
+        if let Some(entry) = apps.iter_mut().rfind(|entry| entry.belongs_to(shared)) {
+            entry.shared = None;
+        }
+        apps.retain(|entry| entry.shared.is_some() || entry.id.is_some());
+        let closed = (0..apps.len()).filter(|at| apps[*at].shared.is_none());
+        if let Some(oldest) = closed.rev().nth(CLOSED_APPS) {
+            apps.remove(oldest);
+        }
+    });
+}
+
+/// The most recent attachment of the app that a path segment names.
+fn find(socket: &Path, segment: &str) -> Option<Entry> {
+    let is_it = |entry: &&Entry| entry.socket == socket && names(segment, &entry.name);
+    with_apps(|apps| apps.iter().rfind(is_it).cloned())
+}
+
+/// Like [`find`], but also for the app of a wrapper such as `muster attach`.
+fn find_or_inherit(socket: &Path, segment: &str) -> Option<Entry> {
+    find(socket, segment).or_else(|| {
+        Some(Entry {
+            name: (env::var("MUSTER_APP").ok()).filter(|app| names(segment, app))?,
+            socket: (env::var_os("MUSTER_SOCKET").filter(|path| socket == path))?.into(),
+            id: env::var("MUSTER_APP_ID").ok(),
+            shared: None,
+        })
+    })
+}
+
+fn id_header(app: &Entry) -> String {
+    let id = app.id.as_deref().unwrap_or_default();
+    match String::from_iter(id.chars().filter(char::is_ascii_graphic)).as_str() {
+        "" => String::new(),
+        id => format!("muster-app-id: {id}\r\n"),
+    }
 }
 
 fn names(segment: &str, name: &str) -> bool {
@@ -73,33 +139,37 @@ fn parts<'a>(request: &'a Request<'_>, method: &str, prefix: &str) -> Option<(&'
 /// and its old handle must not take the name from it.
 pub(crate) fn supersede(socket: &Path, request: &Request<'_>) -> bool {
     let earlier = parts(request, "POST", "/v1/apps/").and_then(|(name, _)| find(socket, name));
-    earlier.is_some_and(|shared| shared.close_if_interrupted())
+    earlier
+        .and_then(|app| app.handle())
+        .is_some_and(|shared| shared.close_if_interrupted())
 }
 
-/// The request and the extra header that keep an app's write from changing its ledger's owner.
-/// Other requests are returned as they are.
-pub(crate) fn mark_write<'a>(
+/// The request and the extra headers that tie a ledger write or a quorum check to the attachment of
+/// this process. Other requests are returned as they are.
+pub(crate) fn identify<'a>(
     socket: &Path,
     request: &'a Request<'a>,
-) -> (Cow<'a, Request<'a>>, &'static str) {
+) -> (Cow<'a, Request<'a>>, String) {
     let unchanged = Cow::Borrowed(request);
     let Some((name, query)) = parts(request, "PUT", "/v1/ledgers/") else {
-        return (unchanged, "");
+        let checked = parts(request, "GET", "/v1/apps/")
+            .and_then(|(rest, _)| find_or_inherit(socket, rest.strip_suffix("/quorum")?));
+        return (
+            unchanged,
+            checked.as_ref().map(id_header).unwrap_or_default(),
+        );
     };
-    let Some(shared) = find(socket, name) else {
-        let is_wrapped = env::var("MUSTER_APP").is_ok_and(|app| names(name, &app))
-            && env::var_os("MUSTER_SOCKET").is_some_and(|path| socket == path);
-        return (unchanged, if is_wrapped { OWNED_BY_APP } else { "" });
+    let Some(app) = find_or_inherit(socket, name) else {
+        return (unchanged, String::new());
     };
-    // An agent of release 0.2 ignores the header, but it checks the attachment.
+    let headers = id_header(&app) + OWNED_BY_APP;
+    // An agent of release 0.2 ignores the headers, but it checks the attachment.
     let is_pinned = query.split('&').any(|pair| pair.starts_with("attachment="));
-    let Some(attachment) = shared.legacy_attachment().filter(|_| !is_pinned) else {
-        return (unchanged, OWNED_BY_APP);
+    let attachment = app.handle().and_then(|shared| shared.legacy_attachment());
+    let Some(attachment) = attachment.filter(|_| !is_pinned) else {
+        return (unchanged, headers);
     };
     let separator = if query.is_empty() { "" } else { "&" };
     let target = format!("/v1/ledgers/{name}?{query}{separator}attachment={attachment}");
-    (
-        Cow::Owned(request.clone().with_target(target)),
-        OWNED_BY_APP,
-    )
+    (Cow::Owned(request.clone().with_target(target)), headers)
 }

@@ -9,7 +9,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use event_listener::Event;
-use muster_peer::fork::without_signals;
+use muster_peer::fork::{Generation, without_signals};
 use rustix::event::PollFlags;
 
 use crate::error::Error;
@@ -20,7 +20,14 @@ use crate::transport::waiting::{Wakeup, Woken, system, wait};
 #[derive(Debug)]
 pub(crate) struct Background {
     stop: Wakeup,
-    thread: Option<JoinHandle<()>>,
+    _thread: Thread,
+}
+
+/// A thread that blocks all signals, and is joined when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Thread {
+    handle: Option<JoinHandle<()>>,
+    generation: Generation,
 }
 
 /// Readable once the thread must exit.
@@ -32,11 +39,11 @@ impl Background {
         run: impl FnOnce(&Stop) + Send + 'static,
     ) -> Result<Background, Error> {
         let stop = Wakeup::new().map_err(system)?;
-        let (builder, given) = (thread::Builder::new().name(name.into()), Stop(stop.clone()));
-        let thread = without_signals(|| builder.spawn(move || run(&given)));
-        let what = "start a thread";
-        let thread = Some(thread.map_err(|error| Error::System { what, error })?);
-        Ok(Background { stop, thread })
+        let given = Stop(stop.clone());
+        Ok(Background {
+            stop,
+            _thread: Thread::spawn(name, move || run(&given))?,
+        })
     }
 
     pub(crate) fn stop(&self) {
@@ -47,8 +54,24 @@ impl Background {
 impl Drop for Background {
     fn drop(&mut self) {
         self.stop();
-        match self.thread.take() {
-            Some(thread) if !self.stop.is_inherited() => drop(thread.join()),
+    }
+}
+
+impl Thread {
+    pub(crate) fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> Result<Thread, Error> {
+        let handle = without_signals(|| thread::Builder::new().name(name.into()).spawn(run));
+        let what = "start a thread";
+        Ok(Thread {
+            handle: Some(handle.map_err(|error| Error::System { what, error })?),
+            generation: Generation::current(),
+        })
+    }
+}
+
+impl Drop for Thread {
+    fn drop(&mut self) {
+        match self.handle.take() {
+            Some(thread) if !self.generation.is_inherited() => drop(thread.join()),
             // The thread does not exist in this process.
             thread => std::mem::forget(thread),
         }

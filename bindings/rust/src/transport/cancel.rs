@@ -2,11 +2,13 @@
 
 use std::io;
 use std::os::fd::OwnedFd;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
 
 use muster_peer::fork::{Generation, ProcessLocal};
 use rustix::net::{Shutdown, shutdown};
 
+use crate::error::Error;
 use crate::transport::connection::Connection;
 
 /// Cancels the request of a [`PendingLines`](crate::PendingLines), from any thread.
@@ -23,8 +25,14 @@ use crate::transport::connection::Connection;
 /// ```
 #[derive(Clone, Debug)]
 pub struct Canceller {
-    state: Arc<Mutex<State>>,
+    shared: Arc<Shared>,
     generation: Generation,
+}
+
+#[derive(Debug, Default)]
+struct Shared {
+    state: Mutex<State>,
+    cancelled: Condvar,
 }
 
 #[derive(Debug, Default)]
@@ -36,7 +44,7 @@ struct State {
 impl Canceller {
     pub(crate) fn new() -> Canceller {
         Canceller {
-            state: Arc::default(),
+            shared: Arc::default(),
             generation: Generation::current(),
         }
     }
@@ -51,6 +59,22 @@ impl Canceller {
         state.is_cancelled = true;
         if let Some(socket) = state.socket.upgrade() {
             let _ = shutdown(&*socket, Shutdown::Both);
+        }
+        self.shared.cancelled.notify_all();
+    }
+
+    /// Waits until the time is over. Fails as soon as the request is cancelled.
+    pub(crate) fn sleep(&self, time: Duration) -> Result<(), Error> {
+        let cancelled = &self.shared.cancelled;
+        drop(cancelled.wait_timeout_while(self.state(), time, |state| !state.is_cancelled));
+        self.check()
+    }
+
+    /// Fails if the request [is cancelled](Canceller::is_cancelled).
+    pub(crate) fn check(&self) -> Result<(), Error> {
+        match self.is_cancelled() {
+            true => Err(Error::closed()),
+            false => Ok(()),
         }
     }
 
@@ -79,10 +103,13 @@ impl Canceller {
 
     /// Whether another clone exists.
     pub(crate) fn is_shared(&self) -> bool {
-        Arc::strong_count(&self.state) > 1
+        Arc::strong_count(&self.shared) > 1
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared
+            .state
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -124,6 +124,29 @@ impl<'a> Readiness<'a> {
         Readiness { at, ..self }
     }
 
+    /// Blocks until a condition is met, or for `timeout`. Fails once `stop` is readable.
+    pub(crate) fn block(
+        self,
+        timeout: Duration,
+        stop: Option<BorrowedFd<'_>>,
+    ) -> Result<(), Error> {
+        let flags = match self.sends {
+            true => PollFlags::IN | PollFlags::OUT,
+            false => PollFlags::IN,
+        };
+        let ahead = |at: Instant| at.saturating_duration_since(Instant::now());
+        let left = self.at.map_or(timeout, |at| timeout.min(ahead(at)));
+        let descriptor = self.descriptor.map(|descriptor| (descriptor, flags));
+        let Some(stop) = stop.map(|stop| (stop, PollFlags::IN)) else {
+            return wait(descriptor.as_slice(), left).map(drop);
+        };
+        wait(&[stop, descriptor.unwrap_or(stop)], left)?;
+        match wait(&[stop], Duration::ZERO)? {
+            Woken::Ready => Err(Error::cancelled()),
+            Woken::Late | Woken::Signal => Ok(()),
+        }
+    }
+
     /// Waits only briefly.
     pub(crate) fn or_moment(self) -> Readiness<'a> {
         self.or_at(Readiness::moment().at)
@@ -156,7 +179,6 @@ pub(crate) fn run_for<W: Pollable>(
     stop: Option<BorrowedFd<'_>>,
 ) -> Result<Option<W::Output>, Error> {
     let begun = Instant::now();
-    let stop = stop.map(|stop| (stop, PollFlags::IN));
     loop {
         if let Some(output) = work.advance()? {
             return Ok(Some(output));
@@ -165,22 +187,7 @@ pub(crate) fn run_for<W: Pollable>(
         if left.is_zero() {
             return Ok(None);
         }
-        let awaited = work.awaits();
-        let flags = match awaited.sends {
-            true => PollFlags::IN | PollFlags::OUT,
-            false => PollFlags::IN,
-        };
-        let ahead = |at: Instant| at.saturating_duration_since(Instant::now());
-        let left = awaited.at.map(ahead).map_or(left, |ahead| left.min(ahead));
-        let descriptor = awaited.descriptor.map(|descriptor| (descriptor, flags));
-        let Some(stop) = stop else {
-            wait(descriptor.as_slice(), left)?;
-            continue;
-        };
-        wait(&[stop, descriptor.unwrap_or(stop)], left)?;
-        if wait(&[stop], Duration::ZERO)? == Woken::Ready {
-            return Err(Error::cancelled());
-        }
+        work.awaits().block(left, stop)?;
     }
 }
 

@@ -1,0 +1,91 @@
+//! The check whether an app's work may have been taken over.
+
+use std::time::Duration;
+
+use super::{Attached, AttachmentState, Status};
+use crate::error::Error;
+use crate::operations;
+use crate::transport::pending::Exchange;
+use crate::transport::retry::Retry;
+use crate::transport::waiting::{Pollable, Readiness};
+
+/// One check, which is repeated while the agent restarts.
+pub(crate) struct QuorumCheck<'a> {
+    app: &'a Attached,
+    exchange: Option<Exchange<'static>>,
+    retry: Retry,
+    /// An agent before release 0.6 has only its readiness check.
+    uses_readiness: bool,
+}
+
+impl<'a> QuorumCheck<'a> {
+    pub(crate) fn new(app: &'a Attached) -> QuorumCheck<'a> {
+        QuorumCheck {
+            app,
+            exchange: None,
+            retry: Retry::default(),
+            uses_readiness: false,
+        }
+    }
+
+    fn check_handle(&self) -> Result<(), Error> {
+        let status = (self.app.shared.read(Status::clone)).ok_or_else(Error::inherited)?;
+        if status.state() == AttachmentState::LedgerClosed {
+            let why = "the app's ledger was offered for takeover: stop its work, and attach again";
+            return Err(Error::problem(409, "closed", why));
+        }
+        let why = "the agent has ended the app: attach it again";
+        match self.app.judge(status)? {
+            Some(_) => Err(Error::broken(self.app.client.socket(), why)),
+            None => Ok(()),
+        }
+    }
+
+    fn request(&self) -> Exchange<'static> {
+        let operation = match self.uses_readiness {
+            true => operations::ready(),
+            false => operations::app_quorum(&self.app.name),
+        };
+        let exchange = Exchange::new(self.app.client.socket(), operation.request());
+        exchange.in_pool(self.app.client.pool()).into_owned()
+    }
+}
+
+impl Pollable for QuorumCheck<'_> {
+    type Output = ();
+
+    fn advance(&mut self) -> Result<Option<()>, Error> {
+        self.check_handle()?;
+        if self.exchange.is_none() && self.retry.is_due() {
+            self.exchange = Some(self.request());
+        }
+        let error = match self.exchange.as_mut().map_or(Ok(None), Exchange::advance) {
+            Ok(response) => return Ok(response.map(drop)),
+            Err(error) => error,
+        };
+        self.exchange = None;
+        match error {
+            error if error.is_problem("no-such-route") && !self.uses_readiness => {
+                self.uses_readiness = true;
+                self.advance()
+            }
+            Error::Refused(problem) if self.uses_readiness && problem.status == 503 => {
+                Err(Error::problem(503, "no-coordinator", &problem.detail))
+            }
+            error if error.is_transient() && !error.is_problem("no-coordinator") => {
+                self.retry.schedule(Some(error));
+                Ok(None)
+            }
+            error => Err(error),
+        }
+    }
+
+    fn awaits(&self) -> Readiness<'_> {
+        (self.exchange.as_ref()).map_or_else(|| self.retry.awaits(), Exchange::awaits)
+    }
+
+    fn timeout_error(&mut self, waited: Duration) -> Error {
+        let cause = self.retry.take_cause().filter(|_| self.exchange.is_none());
+        cause.unwrap_or_else(|| Error::silent(self.app.client.socket(), waited))
+    }
+}
