@@ -13,6 +13,7 @@ const EXAMPLES: &str = "\
 Run this on one member of release 0.6 before you install 0.5 on any. It lowers the cluster version,
 and waits until the members have converted their data directories. Programs keep running, and it is
 safe to repeat. It is refused while a member has more tags and services than 0.5 can hold.
+It deletes the ledgers of locks, which 0.5 lacks.
 
 The version stays low until you run `muster downgrade --cancel`, even after another upgrade.
 
