@@ -9,6 +9,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <exception>
 #include <memory>
 #include <optional>
 #include <stdexcept>
@@ -29,7 +30,8 @@ inline constexpr milliseconds forever{-1};
 class error : public std::runtime_error {
 public:
   explicit error(muster_status status, muster_error *owned = nullptr)
-      : std::runtime_error(message(status, owned)), status_(status), problem_(id(owned)) {
+      : std::runtime_error(message(status, owned)), status_(status), problem_(id(owned)),
+        is_not_done_(muster_error_is_not_done(owned)) {
     muster_error_free(owned);
   }
   error(muster_status status, const std::string &text)
@@ -40,6 +42,9 @@ public:
   // For MUSTER_STATUS_REFUSED, a stable error code such as urn:muster:problem:no-such-member.
   // Otherwise empty.
   const std::string &problem() const noexcept { return problem_; }
+
+  // For a call, whether it is safe to repeat, as when a lock has no holder.
+  bool is_not_done() const noexcept { return is_not_done_; }
 
 private:
   static std::string message(muster_status status, const muster_error *error) {
@@ -54,6 +59,7 @@ private:
 
   muster_status status_;
   std::string problem_;
+  bool is_not_done_ = false;
 };
 
 // The deleter of `owner`.
@@ -178,10 +184,34 @@ private:
   owner<muster_options, muster_options_free> handle_;
 };
 
-// A lock that is awaited, held or lost. The destructor releases it.
+// A request about ledgers, which is complete when wait() has returned its result.
+class ledger_request : public detail::handle<muster_ledger_request, muster_ledger_request_free> {
+public:
+  using handle::handle;
+
+  int fd() const noexcept { return muster_ledger_request_fd(get()); }
+  [[nodiscard]] std::optional<ledgers> wait(milliseconds timeout = forever) const {
+    return next<ledgers>(muster_ledger_request_wait, timeout);
+  }
+};
+
+// A lock that is awaited, held or lost. The destructor releases it. If an exception leaves its
+// scope while it is held, the destructor first reports that as a failure.
 class lock : public detail::handle<muster_lock, muster_lock_free> {
 public:
   using handle::handle;
+
+  lock(lock &&other) noexcept : handle(nullptr) { *this = std::move(other); }
+  lock &operator=(lock &&other) noexcept {
+    has_failed_ = other.has_failed_.load();
+    handle::operator=(std::move(other));
+    return *this;
+  }
+  ~lock() {
+    if (std::uncaught_exceptions() > exceptions_ && !has_failed_ && is_held()) {
+      muster_lock_fail(get(), "exception", nullptr);
+    }
+  }
 
   int fd() const noexcept { return muster_lock_fd(get()); }
   bool is_held() const noexcept { return muster_lock_is_held(get()); }
@@ -200,7 +230,23 @@ public:
   }
   void fail(const std::string &why) const {
     detail::done(muster_lock_fail, get(), detail::whole(why));
+    has_failed_ = true;
   }
+  [[nodiscard]] ledger_request read_ledger(const options &given = {}) const {
+    return detail::made<ledger_request>(muster_lock_read_ledger, get(), given.get());
+  }
+  [[nodiscard]] ledger_request write_ledger(std::string_view body,
+                                            const options &given = {}) const {
+    return detail::made<ledger_request>(muster_lock_write_ledger, get(), body.data(), body.size(),
+                                        given.get());
+  }
+  [[nodiscard]] ledger_request delete_ledger(const options &given = {}) const {
+    return detail::made<ledger_request>(muster_lock_delete_ledger, get(), given.get());
+  }
+
+private:
+  int exceptions_ = std::uncaught_exceptions();
+  mutable std::atomic<bool> has_failed_{false};
 };
 
 // A call that has begun. Without an answer, its outcome is unknown.
@@ -325,6 +371,12 @@ public:
   void detach() const { detail::done(muster_attached_detach, get()); }
 };
 
+// Throws if the work of an `attached` app or a `registration` may have been taken over.
+template <typename App>
+void check_quorum(const App &app, milliseconds timeout = milliseconds{10000}) {
+  detail::done(muster_attached_check_quorum, app.get(), timeout.count());
+}
+
 // The members that have not died or left. The first wait() is for the first list.
 class live_members : public detail::handle<muster_live_members, muster_live_members_free> {
 public:
@@ -351,17 +403,6 @@ public:
     return ready(muster_live_service_wait, timeout.count());
   }
   endpoints current() const { return detail::made<endpoints>(muster_live_service_current, get()); }
-};
-
-// A request about ledgers, which is complete when wait() has returned its result.
-class ledger_request : public detail::handle<muster_ledger_request, muster_ledger_request_free> {
-public:
-  using handle::handle;
-
-  int fd() const noexcept { return muster_ledger_request_fd(get()); }
-  [[nodiscard]] std::optional<ledgers> wait(milliseconds timeout = forever) const {
-    return next<ledgers>(muster_ledger_request_wait, timeout);
-  }
 };
 
 // An event stream. Only one thread may use it at a time.

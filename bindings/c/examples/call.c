@@ -39,9 +39,12 @@ int main(int argc, char **argv) {
     if (muster_client_open(argv[4], 0, &client, &error) == MUSTER_STATUS_OK &&
         muster_client_start_call(client, argv[1], argv[2], argv[3], strlen(argv[3]), options, &call,
                                  &error) == MUSTER_STATUS_OK) {
-        while (muster_outgoing_wait(call, -1, &outcome, &error) == MUSTER_STATUS_OK) {
-            print(outcome);
-            muster_outcome_free(outcome);
+        while (error == NULL &&
+               muster_outgoing_wait(call, -1, &outcome, &error) != MUSTER_STATUS_ENDED) {
+            if (outcome != NULL) { /* NULL after an error or a signal */
+                print(outcome);
+                muster_outcome_free(outcome);
+            }
         }
     }
     int exit_status = error == NULL ? EXIT_SUCCESS : EXIT_FAILURE;

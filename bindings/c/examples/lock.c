@@ -15,8 +15,11 @@ int main(int argc, char **argv) {
     muster_client *client = NULL;
     muster_lock *lock = NULL;
     if (muster_client_open(argv[2], 0, &client, &error) == MUSTER_STATUS_OK &&
-        muster_client_request_lock(client, argv[1], NULL, &lock, &error) == MUSTER_STATUS_OK &&
-        muster_lock_wait(lock, -1, &error) == MUSTER_STATUS_OK) {
+        muster_client_request_lock(client, argv[1], NULL, &lock, &error) == MUSTER_STATUS_OK) {
+        while (muster_lock_wait(lock, -1, &error) == MUSTER_STATUS_INTERRUPTED) {
+        }
+    }
+    if (error == NULL) {
         printf("held with token %" PRIu64 "\n", muster_lock_token(lock));
         fflush(stdout);
         while (muster_lock_is_held(lock)) {

@@ -5,6 +5,14 @@
 
 #include <muster.h>
 
+/* Waits for the result, also after a signal. Returns NULL after an error. */
+static muster_ledgers *finish(const muster_ledger_request *request, muster_error **error) {
+    muster_ledgers *result = NULL;
+    while (muster_ledger_request_wait(request, -1, &result, error) == MUSTER_STATUS_INTERRUPTED) {
+    }
+    return result;
+}
+
 int main(int argc, char **argv) {
     if (argc < 3) {
         fprintf(stderr, "usage: takeover MEMBER LEDGER [SOCKET]\n");
@@ -17,12 +25,12 @@ int main(int argc, char **argv) {
     if (muster_client_open(argv[3], 0, &client, &error) == MUSTER_STATUS_OK &&
         muster_client_find_ledger(client, argv[1], argv[2], NULL, &reading, &error) ==
             MUSTER_STATUS_OK &&
-        muster_ledger_request_wait(reading, -1, &found, &error) == MUSTER_STATUS_OK) {
+        (found = finish(reading, &error)) != NULL) {
         const muster_ledger *ledger = muster_ledgers_at(found, 0);
         fwrite(muster_ledger_body(ledger), 1, muster_ledger_length(ledger), stdout);
         if (muster_client_delete_ledger(client, ledger, NULL, &deleting, &error) ==
             MUSTER_STATUS_OK) {
-            muster_ledger_request_wait(deleting, -1, &none, &error);
+            none = finish(deleting, &error);
         }
     }
     int exit_status = error == NULL ? EXIT_SUCCESS : EXIT_FAILURE;

@@ -44,9 +44,7 @@ fn usual_variant() -> Variant {
 
 const WARNINGS: [&str; 4] = ["-Wall", "-Wextra", "-Wpedantic", "-Werror"];
 
-/// What the README's programs omit. It also makes them print immediately.
-const README_PRELUDE: &str = "#include <muster.h>\n#include <pthread.h>\n#include <stdio.h>\n\
-    __attribute__((constructor)) static void unbuffer(void) { setbuf(stdout, NULL); }\n";
+const README_PRELUDE: &str = include_str!("c/readme.h");
 
 fn prefix() -> PathBuf {
     let prefix = env::var_os("MUSTER_PREFIX");
@@ -159,6 +157,11 @@ fn a_reader_that_falls_behind_gets_a_reset() {
 #[test]
 fn a_hundred_clients_and_eight_threads() {
     run_with_agent("clients.c", &[]);
+}
+
+#[test]
+fn four_hundred_locks_fit_into_1024_descriptors() {
+    run_with_agent("many_locks.c", &[]);
 }
 
 #[test]
@@ -368,7 +371,7 @@ fn the_c_example_shares_its_shards_and_leaves() {
 }
 
 #[test]
-fn the_readme_programs_are_short_and_work() {
+fn the_readme_programs_are_short_and_work_despite_signals() {
     let blocks = include_str!("../../README.md").split("```c\n").skip(1);
     let mut blocks = blocks.filter_map(|rest| rest.split("```").next());
     let folder = TestDir::new();

@@ -187,3 +187,52 @@ fn a_call_that_was_offered_before_its_shard_was_released_follows_the_shard() {
     assert!(call.expect("it is passed on").answer(0, "second").unwrap());
     assert_eq!(caller.join().unwrap(), answered("second"));
 }
+
+#[test]
+fn a_panic_under_a_lock_is_a_failure_unless_one_was_reported() {
+    let agent = agent();
+    let client = agent.client();
+    for (name, wanted) in [
+        ("exits", None),
+        ("panics", Some("panic")),
+        ("fails", Some("no disk")),
+    ] {
+        let lock = client.acquire(&WantedLock::new(name)).unwrap();
+        let work = thread::spawn(move || {
+            if name == "fails" {
+                lock.fail("no disk").unwrap();
+            }
+            assert_eq!(lock.name(), "exits");
+        });
+        drop(work.join());
+        let _next = client.acquire(&WantedLock::new(name)).unwrap();
+        let failures = client.lock_report(name).unwrap().failures;
+        assert_eq!(failures.first().map(|of| &*of.failure.detail), wanted);
+    }
+}
+
+#[test]
+fn a_change_of_a_live_list_reaches_every_task_and_every_clone() {
+    let mut agent = agent();
+    smol::block_on(async {
+        let list = AsyncClient::from(agent.client())
+            .live_members()
+            .await
+            .unwrap();
+        let busy = list.clone();
+        let mut waits = [(); 3].map(|()| Box::pin(list.changed()));
+        for wait in &mut waits {
+            while poll_once(&mut *wait).await.is_some() {
+                wait.set(list.changed());
+            }
+        }
+        agent.running.kill();
+        while !list.is_stale() {
+            list.changed().await.unwrap();
+        }
+        for wait in waits {
+            assert!(poll_once(wait).await.is_some());
+        }
+        assert!(poll_once(busy.changed()).await.is_some());
+    });
+}

@@ -1,12 +1,14 @@
-//! Benchmarks ledger writes with one copy, against a Redis `SET` with one replica.
+//! Benchmarks ledger writes with one copy, against a Redis `SET` with one replica, and the
+//! ledger of a lock against another ledger.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::process::{Command, ExitCode};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use muster_benches::rows::Options;
 use muster_benches::servers::{at, connected, free_ports, show, start_members, timed};
+use muster_client::WantedLock;
 use muster_tests::{DEADLINE, Running, wait};
 use tempfile::TempDir;
 
@@ -34,30 +36,57 @@ fn measure() -> io::Result<()> {
         "{:>12} {:>10} {:>10} {:>10}",
         "", "ms median", "ms 99 %", "ms most"
     );
-    let ours = muster(times)?;
+    let [ours, of_lock] = muster(times)?;
     show("muster", &ours);
     match redis(times) {
         Ok(theirs) => {
             show("Redis", &theirs);
-            let ratio = |part| at(&ours, part).as_secs_f64() / at(&theirs, part).as_secs_f64();
-            println!("{:>12} {:>10.2} {:>10.2}", "ratio", ratio(0.5), ratio(0.99));
+            show_ratio("ratio", &ours, &theirs);
         }
         Err(error) => println!("{:>12} not measured: {error}", "Redis"),
     }
+    show("of a lock", &of_lock);
+    show_ratio("lock/muster", &of_lock, &ours);
     Ok(())
 }
 
-fn muster(times: usize) -> io::Result<Vec<Duration>> {
+fn show_ratio(name: &str, times: &[Duration], base: &[Duration]) {
+    let ratio = |part| at(times, part).as_secs_f64() / at(base, part).as_secs_f64();
+    println!("{name:>12} {:>10.2} {:>10.2}", ratio(0.5), ratio(0.99));
+}
+
+/// The sorted times for a member's ledger and for a lock's. The writes alternate, so that both see
+/// the same load. The writer is not the coordinator, where a request to it would cost nothing.
+fn muster(times: usize) -> io::Result<[Vec<Duration>; 2]> {
     let members = start_members(2);
-    let writer = members[0].client();
+    let writer = members[1].client();
+    let lock = writer.acquire(&WantedLock::new("bench").within(DEADLINE));
+    let lock = lock.map_err(io::Error::other)?;
     let body = [b'x'; BYTES];
-    timed(times, || {
+    let of_member = || {
         let written = writer.write_ledger("bench", &body, 1, None);
         match written.map_err(io::Error::other)?.copies {
             1 => Ok(()),
             other => Err(io::Error::other(format!("{other} others hold it"))),
         }
-    })
+    };
+    let of_lock = || lock.write_ledger(&body, 1).map_err(io::Error::other);
+    let writes: [&dyn Fn() -> io::Result<()>; 2] = [&of_member, &of_lock];
+    for write in writes {
+        wait::retry(DEADLINE, write)?;
+    }
+    let mut taken = [Vec::new(), Vec::new()];
+    for _ in 0..times {
+        for (write, taken) in writes.iter().zip(&mut taken) {
+            let begun = Instant::now();
+            write()?;
+            taken.push(begun.elapsed());
+        }
+    }
+    for taken in &mut taken {
+        taken.sort();
+    }
+    Ok(taken)
 }
 
 fn redis(times: usize) -> io::Result<Vec<Duration>> {

@@ -16,7 +16,7 @@ enum { TIMEOUT_MS = 30000, STEP_MS = 20, TEXT = 65536 };
 static muster_client *client;
 static muster_options *options;
 static _Thread_local muster_error *error;
-static bool is_stopped, is_hanging;
+static bool is_stopped, is_hanging, has_crashed;
 
 static bool is(const char *one, const char *other) { return strcmp(one, other) == 0; }
 
@@ -164,18 +164,48 @@ static void service(const char *name) {
     muster_live_service_free(live);
 }
 
-static void write_ledger(const char *name, const char *body) {
-    muster_ledger_request *request = NULL;
-    muster_ledgers *written = NULL;
-    if (muster_client_write_ledger(client, name, body, strlen(body), NULL, &request, &error) ||
-        muster_ledger_request_wait(request, -1, &written, &error)) {
+/* Prints the word, or the error of a failed order. */
+static void report(muster_status status, const char *word) {
+    status == MUSTER_STATUS_OK ? (void)puts(word) : print_error();
+    muster_error_free(error);
+}
+
+/* Completes a request, which is NULL if it could not start. Prints the word and any body. */
+static void report_request(muster_ledger_request *request, const char *word) {
+    muster_ledgers *result = NULL;
+    if (request == NULL || muster_ledger_request_wait(request, -1, &result, &error)) {
         print_error();
+    } else if (muster_ledger_length(muster_ledgers_at(result, 0)) > 0) {
+        printf("%s %s\n", word, muster_ledger_body(muster_ledgers_at(result, 0)));
     } else {
-        puts("written");
+        puts(word);
     }
     muster_error_free(error);
-    muster_ledgers_free(written);
+    muster_ledgers_free(result);
     muster_ledger_request_free(request);
+}
+
+static void use_app_ledger(const char *app, const char *order) {
+    muster_ledger_request *request = NULL;
+    if (strncmp(order, "write ", 6) == 0) {
+        const char *body = order + 6;
+        muster_client_write_ledger(client, app, body, strlen(body), NULL, &request, &error);
+        report_request(request, "written");
+    }
+}
+
+static void use_lock_ledger(const muster_lock *lock, const char *order) {
+    muster_ledger_request *request = NULL;
+    if (strncmp(order, "write ", 6) == 0) {
+        muster_lock_write_ledger(lock, order + 6, strlen(order + 6), NULL, &request, &error);
+        report_request(request, "written");
+    } else if (is(order, "read")) {
+        muster_lock_read_ledger(lock, NULL, &request, &error);
+        report_request(request, "ledger");
+    } else if (is(order, "delete")) {
+        muster_lock_delete_ledger(lock, NULL, &request, &error);
+        report_request(request, "deleted");
+    }
 }
 
 static void attach(const char *app, uint16_t port) {
@@ -185,8 +215,9 @@ static void attach(const char *app, uint16_t port) {
     puts("attached");
     while (!is_stopped) {
         const char *order = next_order(-1);
-        if (strncmp(order, "write ", 6) == 0) {
-            write_ledger(app, order + 6);
+        use_app_ledger(app, order);
+        if (is(order, "check")) {
+            report(muster_attached_check_quorum(attached, TIMEOUT_MS, &error), "valid");
         }
     }
     must(muster_attached_detach(attached, &error));
@@ -218,14 +249,18 @@ static void take_over(void) {
 }
 
 static void hold(const muster_lock *lock) {
-    for (bool is_lost = false; !is_stopped;) {
+    for (bool is_lost = false; !is_stopped && !has_crashed;) {
         if (!is_hanging) {
             muster_lock_progress(lock);
         }
         if (!is_lost && (is_lost = is_ready(muster_lock_wait_for_loss(lock, 0, &error)))) {
             printf("lost %s\n", muster_lock_reason(lock));
         }
-        if (is(next_order(-1), "check")) {
+        const char *order = next_order(-1);
+        use_lock_ledger(lock, order);
+        if ((has_crashed = is(order, "crash"))) {
+            must(muster_lock_fail(lock, "crash", &error));
+        } else if (is(order, "check")) {
             muster_lock_is_held(lock) ? printf("valid %" PRIu64 "\n", muster_lock_token(lock))
                                       : puts("valid");
         }
@@ -333,11 +368,16 @@ static void send_call(const char *to, const char *topic, const char *body) {
     muster_outgoing *call = NULL;
     muster_outcome *outcome = NULL;
     must(muster_client_start_call(client, to, topic, body, strlen(body), options, &call, &error));
-    while (!is_stopped && !is_ready(muster_outgoing_wait(call, 0, &outcome, &error))) {
+    while (!is_stopped && muster_outgoing_wait(call, 0, &outcome, &error) == MUSTER_STATUS_TIMEOUT) {
         next_order(muster_outgoing_fd(call));
     }
     muster_result result = muster_outcome_result(outcome);
-    if (result == MUSTER_RESULT_ANSWERED) {
+    if (muster_error_is_not_done(error)) {
+        printf("not-done %s\n", strrchr(muster_error_problem(error), ':') + 1);
+        muster_error_free(error);
+    } else if (error != NULL) {
+        must(muster_error_status(error));
+    } else if (result == MUSTER_RESULT_ANSWERED) {
         printf("answered %d %s\n", muster_outcome_status(outcome), muster_outcome_body(outcome));
     } else if (!is_stopped) {
         printf("%s %s\n", result == MUSTER_RESULT_NOT_DONE ? "not-done" : "unknown",
@@ -443,8 +483,11 @@ int main(int argc, char **argv) {
     } else if (is(command, "answer")) {
         answer(argv[2]);
     }
-    if (is_stopped) {
-        puts("stopped");
+    if (is_stopped || has_crashed) {
+        puts(has_crashed ? "crashed" : "stopped");
+        while (is(command, "attach")) {
+            use_app_ledger(argv[2], next_order(-1));
+        }
         while (getchar() != EOF) {
         }
     }

@@ -111,3 +111,35 @@ fn a_failed_attach_reports_its_cause() {
         assert!(refused.contains(wanted), "{wanted}: {refused}");
     }
 }
+
+#[test]
+fn a_write_has_the_latest_app_id_even_after_the_handle_is_closed() {
+    let head = |id| HEAD.replacen("\r\n", &format!("\r\nmuster-app-id: {id}\r\n"), 1);
+    let peer = Peer::new([
+        Step::Sends(head("1.7") + UP),
+        Step::Sends(head("2.1") + UP + DOWN),
+        Step::Sends(problem("409 Conflict", "closed")),
+    ]);
+    let client = Client::at(peer.socket());
+    client.attach("web", None).unwrap().ended().unwrap();
+    let written = client.write_ledger("web", b"job", 2, None);
+    assert!(written.unwrap_err().is_problem("closed"));
+    let write = &peer.requests()[2];
+    assert!(write.contains("\r\nmuster-app-id: 2.1\r\n"), "{write}");
+}
+
+#[test]
+fn a_quorum_check_outlasts_a_restart_and_falls_back_with_an_older_agent() {
+    let peer = Peer::new([Step::SendsAndWaits(format!("{HEAD}{UP}"))]);
+    let web = Client::at(peer.socket()).attach("web", None).unwrap();
+    // A mock serves one connection at a time, so another one takes over the path.
+    let older = Peer::new([
+        Step::Sends(problem("503 Service Unavailable", "stopping")),
+        Step::Sends(problem("404 Not Found", "no-such-route")),
+        Step::Sends(problem("503 Service Unavailable", "not-ready")),
+    ]);
+    std::fs::rename(older.socket(), peer.socket()).unwrap();
+    let checked = web.check_quorum(std::time::Duration::from_secs(60));
+    assert!(checked.unwrap_err().is_problem("no-coordinator"));
+    assert!(older.requests()[2].starts_with("GET /readyz "));
+}

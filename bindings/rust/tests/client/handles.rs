@@ -1,11 +1,15 @@
 //! The rules behind the typed handles, and the repairs of the older iterators.
 
+use std::pin::pin;
+use std::task::{Context, Waker};
 use std::time::Duration;
 
-use muster_client::{Call, Client, Error, LossReason, Outcome, WantedLock, operations};
+use muster_client::{
+    AsyncClient, Call, Client, Error, LossReason, Outcome, WantedLock, WantedShards, operations,
+};
 use serde_json::{Value, json};
 
-use crate::peer::{Peer, Step, json, problem};
+use crate::peer::{Peer, Step, block_on, json, problem};
 use crate::resume::{lines, now};
 
 const LONG: Duration = Duration::from_secs(60);
@@ -117,4 +121,40 @@ fn a_live_list_omits_members_that_are_gone_or_vanished_before_their_admission() 
     ))]);
     let list = Client::at(peer.socket()).live_members().unwrap().current();
     assert!(list.iter().map(|of| &of.name).eq(["cut-off", "joining"]));
+}
+
+/// Polls without a break, so it usually sees the expiry of the lease before the library's thread.
+fn assert_ready_at_expiry(grant: &Value, loss: impl Future) {
+    let stop_at = grant["until"].as_f64().expect("it is a grant") - 1.0;
+    let (mut loss, mut context) = (pin!(loss), Context::from_waker(Waker::noop()));
+    let mut before = now();
+    while loss.as_mut().poll(&mut context).is_pending() {
+        assert!(before <= stop_at, "it is pending after the lease");
+        before = now();
+    }
+}
+
+#[test]
+fn async_work_takes_no_step_after_the_lease_of_its_lock() {
+    let grant = held(7, 3.0);
+    let peer = Peer::new([Step::SendsAndWaits(lines(std::slice::from_ref(&grant)))]);
+    let wanted = WantedLock::new("job").within(LONG);
+    let lock = block_on(AsyncClient::at(peer.socket()).acquire(&wanted)).unwrap();
+    assert_ready_at_expiry(&grant, lock.lost());
+    assert_eq!(block_on(lock.run(async {})), Err(LossReason::NotRenewed));
+}
+
+#[test]
+fn async_work_takes_no_step_after_the_lease_of_its_shard() {
+    let mut grant = held(7, 3.0);
+    grant["state"] = json!("acquired");
+    grant["shards"] = json!([{"shard": 0, "token": 7}]);
+    let joined = json!({"state": "joined", "session": "s", "worker": "w"});
+    let peer = Peer::new([Step::SendsAndWaits(lines(&[joined, grant.clone()]))]);
+    let mut worker = Client::at(peer.socket())
+        .worker(&WantedShards::new("orders", 1))
+        .unwrap();
+    let shard = worker.next().unwrap().unwrap();
+    assert_ready_at_expiry(&grant, shard.stopped());
+    assert_eq!(block_on(shard.run(async {})), Err(LossReason::NotRenewed));
 }

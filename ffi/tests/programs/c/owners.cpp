@@ -34,6 +34,34 @@ static void check_leases(const muster::client &client) {
     check(!worker.wait() && worker.has_ended(), "the destructor releases a shard");
 }
 
+static void check_failover(const muster::client &client) {
+    try {
+        muster::lock lock = client.acquire("master");
+        check(lock.write_ledger("4711").wait().has_value(), "the lock's ledger is written");
+        throw std::logic_error("no database");
+    } catch (const std::logic_error &) {
+    }
+    muster::lock lock = client.acquire("master");
+    auto report = [&](const std::string &name) {
+        return std::string(muster_response_body(client.request("GET", "/v1/locks/" + name).get()));
+    };
+    check(report("master").find("exception") != std::string::npos, "an exception is a failure");
+    check(report("db").find("failures") == std::string::npos, "a normal exit is not");
+    auto read = [&] {
+        muster::ledgers found = lock.read_ledger().wait().value();
+        return std::string(muster_ledger_body(muster_ledgers_at(found.get(), 0)));
+    };
+    check(read() == "4711", "the ledger follows its lock");
+    check(lock.delete_ledger().wait() && read().empty(), "a deleted ledger is empty");
+    try {
+        (void)client.invoke("@lock.free", "echo", {});
+        check(false, "a call to a free lock throws");
+    } catch (const muster::error &error) {
+        check(error.is_not_done() && error.problem() == "urn:muster:problem:lock-free", "not done");
+    }
+    muster::check_quorum(client.attach("worker"));
+}
+
 static void check_calls_lists_and_ledgers(const muster::client &client) {
     const std::string binary("a\0\xff", 3);
     muster::inbox inbox = client.serve("echo");
@@ -51,6 +79,7 @@ static void check_calls_lists_and_ledgers(const muster::client &client) {
     while (muster_endpoints_count(service.current().get()) != 1) {
         check(service.wait(muster::milliseconds{30000}), "the endpoint is listed");
     }
+    muster::check_quorum(web);
     web.detach();
 
     check(client.write_ledger("jobs", binary).wait().has_value(), "the ledger is written");
@@ -78,6 +107,7 @@ int main(int, char **argv) {
     check(!events.wait(muster::milliseconds{10}).has_value(), "no second event later");
     check(client.coordinator(muster::milliseconds{20000}) != nullptr, "there is a coordinator");
     check_leases(client);
+    check_failover(client);
     check_calls_lists_and_ledgers(client);
     try {
         client.request("GET", "/v1/members/nobody");

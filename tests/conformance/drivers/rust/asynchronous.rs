@@ -11,7 +11,7 @@ use muster_client::{
     AsyncCalls, AsyncClient, AsyncLiveList, AsyncLockGuard, AsyncWorker, Call, Error, LedgerOf,
     OwnedShard, WantedLock,
 };
-use protocol::{STEP, is_hanging, is_stopped, next_order, print_words};
+use protocol::{STEP, body, is_hanging, is_stopped, next_order, print_words, report};
 use smol::Timer;
 use smol::stream::{Stream, StreamExt};
 use tokio::select;
@@ -130,8 +130,14 @@ async fn attach(client: &AsyncClient, app: &str, port: &str) -> Result<(), Error
         .attach_service(app, &protocol::registration(port))
         .await?;
     println!("attached");
-    while let Some(body) = next_order().await {
-        protocol::print_write(client.write_ledger(app, body.as_bytes(), 2, None).await);
+    while let Some(order) = next_order().await {
+        match order.as_str() {
+            "check" => report(attached.check_quorum(client.timeout()).await, "valid"),
+            write => report(
+                client.write_ledger(app, body(write), 2, None).await,
+                "written",
+            ),
+        }
     }
     attached.detach().await
 }
@@ -158,11 +164,21 @@ async fn hold(lock: AsyncLockGuard) {
                 is_lost = true;
                 println!("lost {reason}");
             }
-            Some(_) = next_order() => print_words("valid", lock.is_held().then(|| lock.token())),
+            Some(order) = next_order() => obey(&lock, &order).await,
             _ = Timer::after(STEP) => if !is_hanging() {
                 lock.progress();
             },
         }
+    }
+}
+
+async fn obey(lock: &AsyncLockGuard, order: &str) {
+    match order {
+        "check" => print_words("valid", lock.is_held().then(|| lock.token())),
+        "read" => protocol::print_ledger(lock.read_ledger().await),
+        "delete" => report(lock.delete_ledger().await, "deleted"),
+        "crash" => protocol::crash(),
+        write => report(lock.write_ledger(body(write), 2).await, "written"),
     }
 }
 
@@ -185,9 +201,12 @@ async fn work(mut worker: AsyncWorker) -> Result<(), Error> {
         let shard = protocol::start(shard?);
         spawn(async move {
             let steps = Timer::interval(STEP).filter(|_| !is_hanging());
-            select! {
-                _ = shard.stopped() => println!("end {} {}", shard.number(), shard.token()),
-                () = steps.for_each(|_| shard.progress()) => {}
+            if shard
+                .run(steps.for_each(|_| shard.progress()))
+                .await
+                .is_err()
+            {
+                println!("end {} {}", shard.number(), shard.token());
             }
             until(|| !is_hanging()).await;
         });

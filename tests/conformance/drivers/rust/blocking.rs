@@ -9,7 +9,7 @@ use muster_client::{
     Call, Calls, Client, Error, LedgerOf, Line, LiveList, LockGuard, News, OwnedShard, Waited,
     WantedLock, Worker,
 };
-use protocol::{STEP, is_hanging, is_stopped, print_words};
+use protocol::{STEP, body, is_hanging, is_stopped, print_words, report};
 
 fn main() {
     protocol::main(run);
@@ -102,8 +102,11 @@ where
 fn attach(client: &Client, app: &str, port: &str) -> Result<(), Error> {
     let attached = client.attach_service(app, &protocol::registration(port))?;
     println!("attached");
-    while let Some(body) = next_order() {
-        protocol::print_write(client.write_ledger(app, body.as_bytes(), 2, None));
+    while let Some(order) = next_order() {
+        match order.as_str() {
+            "check" => report(attached.check_quorum(client.timeout()), "valid"),
+            write => report(client.write_ledger(app, body(write), 2, None), "written"),
+        }
     }
     attached.detach()
 }
@@ -133,10 +136,20 @@ fn hold(lock: &LockGuard) {
                 println!("lost {reason}");
             }
         });
-        while next_order().is_some() {
-            print_words("valid", lock.is_held().then(|| lock.token()));
+        while let Some(order) = next_order() {
+            obey(lock, &order);
         }
     });
+}
+
+fn obey(lock: &LockGuard, order: &str) {
+    match order {
+        "check" => print_words("valid", lock.is_held().then(|| lock.token())),
+        "read" => protocol::print_ledger(lock.read_ledger()),
+        "delete" => report(lock.delete_ledger(), "deleted"),
+        "crash" => protocol::crash(),
+        write => report(lock.write_ledger(body(write), 2), "written"),
+    }
 }
 
 fn work(worker: Worker) -> Result<(), Error> {

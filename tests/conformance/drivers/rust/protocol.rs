@@ -1,12 +1,15 @@
 //! The input and output that both Rust drivers share. ../../README.md describes it.
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, Weak};
+use std::sync::{Arc, LazyLock, Mutex, Weak, mpsc};
 use std::time::Duration;
 use std::{env, io, process, thread};
 
 use muster_client::shapes::{Endpoint, Member, Registration};
-use muster_client::{Call, Error, Outcome, OwnedShard, StreamData, WantedLock, WantedShards};
+use muster_client::{
+    Call, Client, Error, Outcome, OwnedShard, StreamData, WantedLock, WantedShards,
+};
 use smol::channel::{Receiver, Sender, unbounded};
 
 /// How often work reports progress, and how often a loop looks for `stop`.
@@ -14,25 +17,46 @@ pub(crate) const STEP: Duration = Duration::from_millis(20);
 
 static IS_HANGING: AtomicBool = AtomicBool::new(false);
 
-/// The orders `check` and `write`. `stop` closes the channel.
+/// The orders for the command. `stop` closes the channel.
 static ORDERS: LazyLock<(Sender<String>, Receiver<String>)> = LazyLock::new(unbounded);
 
 static SHARDS: Mutex<Vec<Weak<OwnedShard>>> = Mutex::new(Vec::new());
 
+/// The payload of the panic that `crash` orders.
+struct Crash;
+
 pub(crate) fn main(run: impl FnOnce(&[&str]) -> Result<(), Error>) {
-    let input = thread::spawn(read_orders);
+    let (sender, late_orders) = mpsc::channel();
+    thread::spawn(move || read_orders(&sender));
     let arguments: Vec<String> = env::args().skip(1).collect();
-    if let Err(error) = run(&Vec::from_iter(arguments.iter().map(String::as_str))) {
-        print_error(&error);
-        process::exit(1);
+    let arguments = Vec::from_iter(arguments.iter().map(String::as_str));
+    match catch_unwind(AssertUnwindSafe(|| run(&arguments))) {
+        Ok(Ok(())) if is_stopped() => println!("stopped"),
+        Ok(Ok(())) => return,
+        Ok(Err(error)) if arguments[0] == "call" && error.is_not_done() => {
+            return println!("not-done {}", code(&error));
+        }
+        Ok(Err(error)) => {
+            print_error(&error);
+            process::exit(1);
+        }
+        Err(panic) if panic.is::<Crash>() => println!("crashed"),
+        Err(panic) => resume_unwind(panic),
     }
-    if is_stopped() {
-        println!("stopped");
-        drop(input.join());
+    for order in late_orders {
+        if let ["attach", app, _] = *arguments {
+            let write = |client: Client| client.write_ledger(app, body(&order), 2, None);
+            report(Client::find(None).and_then(write), "written");
+        }
     }
 }
 
-fn read_orders() {
+pub(crate) fn crash() -> ! {
+    ORDERS.0.close();
+    resume_unwind(Box::new(Crash))
+}
+
+fn read_orders(after_stop: &mpsc::Sender<String>) {
     for line in io::stdin().lines().map_while(Result::ok) {
         match line.as_str() {
             "stop" => _ = ORDERS.0.close(),
@@ -41,6 +65,7 @@ fn read_orders() {
                 IS_HANGING.store(true, Ordering::SeqCst);
                 println!("hanging");
             }
+            _ if is_stopped() => drop(after_stop.send(line)),
             _ => drop(ORDERS.0.try_send(line)),
         }
     }
@@ -55,10 +80,13 @@ pub(crate) fn is_stopped() -> bool {
     ORDERS.0.is_closed()
 }
 
-/// Waits for `check`, or for the body of a `write`. Returns `None` after `stop`.
+/// Returns `None` after `stop`.
 pub(crate) async fn next_order() -> Option<String> {
-    let order = ORDERS.1.recv().await.ok()?;
-    Some(order.trim_start_matches("write ").to_owned())
+    ORDERS.1.recv().await.ok()
+}
+
+pub(crate) fn body(order: &str) -> &[u8] {
+    order.strip_prefix("write ").expect("a write").as_bytes()
 }
 
 fn milliseconds(text: &str) -> Duration {
@@ -120,18 +148,30 @@ pub(crate) fn print_words(first: &str, words: impl IntoIterator<Item = impl std:
     println!("{first}{words}");
 }
 
-pub(crate) fn print_error(error: &Error) {
+fn code(error: &Error) -> String {
     if let Error::Refused(problem) = error {
-        println!("error {}", problem.word());
+        problem.word().to_owned()
     } else if matches!(error, Error::NoAgent(_)) && error.is_passing() {
-        println!("error no-agent");
+        "no-agent".to_owned()
     } else {
-        println!("error {error}");
+        error.to_string()
     }
 }
 
-pub(crate) fn print_write<T>(result: Result<T, Error>) {
-    result.map_or_else(|error| print_error(&error), |_| println!("written"));
+fn print_error(error: &Error) {
+    println!("error {}", code(error));
+}
+
+/// Prints the word, or the error of a failed order.
+pub(crate) fn report<T>(result: Result<T, Error>, word: &str) {
+    result.map_or_else(|error| print_error(&error), |_| println!("{word}"));
+}
+
+pub(crate) fn print_ledger(result: Result<Vec<u8>, Error>) {
+    match result {
+        Ok(body) => print_words("ledger", String::from_utf8_lossy(&body).lines()),
+        Err(error) => print_error(&error),
+    }
 }
 
 pub(crate) fn print_member(member: &Member) {
