@@ -9,6 +9,7 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::event::epoll::{self, EventData, EventFlags};
@@ -32,8 +33,8 @@ pub(crate) const HEADER: &str = "muster-resume: new\r\n";
 /// The path of the shard groups.
 const SHARDS: &str = "/v1/shards/";
 
-/// The interval between attempts to reconnect, in seconds.
-const RETRY_SECONDS: f64 = 0.01;
+/// The number of [`Resumer`]s in this process.
+static RESUMERS: AtomicU32 = AtomicU32::new(0);
 
 /// The longest wait without a timer, in seconds. The timeout of `poll` does not count the time in
 /// which the host is suspended or the process is stopped, but a lease does.
@@ -41,6 +42,12 @@ const POLL_SECONDS: f64 = 0.25;
 
 /// The line that ends the stream if the agent is connected but does not renew the lease.
 const NOT_RENEWED: &str = r#"{"state":"lost","reason":"not-renewed","detail":"the lease was not renewed in time, because the agent or this process was paused or a majority of the voters is unreachable"}"#;
+
+/// The interval between attempts to reconnect, in seconds. The locks of a process share 2,000
+/// attempts per second, because hundreds of them would otherwise starve the agent as it starts.
+fn retry_seconds() -> f64 {
+    (f64::from(RESUMERS.load(Ordering::Relaxed)) / 2000.0).clamp(0.01, 0.25)
+}
 
 /// Receives each new connection before it is used.
 pub(crate) type Observer =
@@ -145,6 +152,7 @@ impl Resumer {
             observer: None,
             shards: shards.transpose().map_err(system)?,
         };
+        RESUMERS.fetch_add(1, Ordering::Relaxed);
         resumer.watch(reader)?;
         Ok(resumer)
     }
@@ -204,9 +212,11 @@ impl Resumer {
             return Readiness::from(epoll);
         }
         let ahead = |at: f64| Duration::from_secs_f64((at - clock::now()).clamp(0.0, POLL_SECONDS));
-        let connection = self.watched.map(|_| reader.pending.awaits());
         let at = self.wake_at.map(|at| Instant::now() + ahead(at));
-        connection.unwrap_or_else(Readiness::moment).or_at(at)
+        match (self.watched, at) {
+            (None, Some(at)) => Readiness::until(at, None),
+            _ => reader.pending.awaits().or_at(at),
+        }
     }
 
     fn is_over(&self) -> bool {
@@ -292,8 +302,8 @@ impl Resumer {
             );
         }
         if self.watched.is_none() && self.reconnect_at <= Some(clock::now()) {
-            self.reconnect_at = Some(clock::now() + RETRY_SECONDS);
             self.reconnect(reader, canceller)?;
+            self.reconnect_at = Some(clock::now() + retry_seconds());
         }
         Ok(None)
     }
@@ -355,6 +365,12 @@ impl Resumer {
             self.watch(reader)?;
         }
         Ok(())
+    }
+}
+
+impl Drop for Resumer {
+    fn drop(&mut self) {
+        RESUMERS.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

@@ -218,7 +218,7 @@ impl Holder {
                 }
                 Some(line) if ["held", "lost"].contains(&&*line.state) => return Ok(line),
                 Some(_) => {}
-                None => self.sleep(lines, self.patience()?)?,
+                None => self.canceller.wait(lines.awaits(), self.patience()?)?,
             }
         }
     }
@@ -236,15 +236,10 @@ impl Holder {
             {
                 (self.state).update(|state| _ = state.lose(LossReason::Stalled));
             } else {
-                self.sleep(lines, Duration::MAX)?;
+                self.canceller.wait(lines.awaits(), Duration::MAX)?;
             }
         }
         Ok(())
-    }
-
-    fn sleep(&self, lines: &PendingLines, time: Duration) -> Result<(), Error> {
-        lines.awaits().block(time, None)?;
-        self.canceller.check()
     }
 
     fn next(&self, lines: &mut PendingLines) -> Result<Option<Renewal>, Error> {

@@ -10,6 +10,7 @@ use rustix::net::{Shutdown, shutdown};
 
 use crate::error::Error;
 use crate::transport::connection::Connection;
+use crate::transport::waiting::Readiness;
 
 /// Cancels the request of a [`PendingLines`](crate::PendingLines), from any thread.
 ///
@@ -70,8 +71,17 @@ impl Canceller {
         self.check()
     }
 
-    /// Fails if the request [is cancelled](Canceller::is_cancelled).
-    pub(crate) fn check(&self) -> Result<(), Error> {
+    /// Like [`Canceller::sleep`], but ends when `awaited` is met. If that has a descriptor, it must
+    /// be the request's connection.
+    pub(crate) fn wait(&self, awaited: Readiness<'_>, time: Duration) -> Result<(), Error> {
+        if awaited.descriptor.is_none() {
+            return self.sleep(awaited.limit(time));
+        }
+        awaited.block(time, None)?;
+        self.check()
+    }
+
+    fn check(&self) -> Result<(), Error> {
         match self.is_cancelled() {
             true => Err(Error::closed()),
             false => Ok(()),

@@ -124,8 +124,14 @@ impl<'a> Readiness<'a> {
         Readiness { at, ..self }
     }
 
+    /// Shortens a timeout to the awaited time.
+    pub(super) fn limit(&self, timeout: Duration) -> Duration {
+        let ahead = |at: Instant| at.saturating_duration_since(Instant::now());
+        self.at.map_or(timeout, |at| timeout.min(ahead(at)))
+    }
+
     /// Blocks until a condition is met, or for `timeout`. Fails once `stop` is readable.
-    pub(crate) fn block(
+    pub(super) fn block(
         self,
         timeout: Duration,
         stop: Option<BorrowedFd<'_>>,
@@ -134,8 +140,7 @@ impl<'a> Readiness<'a> {
             true => PollFlags::IN | PollFlags::OUT,
             false => PollFlags::IN,
         };
-        let ahead = |at: Instant| at.saturating_duration_since(Instant::now());
-        let left = self.at.map_or(timeout, |at| timeout.min(ahead(at)));
+        let left = self.limit(timeout);
         let descriptor = self.descriptor.map(|descriptor| (descriptor, flags));
         let Some(stop) = stop.map(|stop| (stop, PollFlags::IN)) else {
             return wait(descriptor.as_slice(), left).map(drop);
