@@ -92,8 +92,8 @@ pub use features::calls::{
 pub use features::latency::{LatencyRow, LatencyTicket};
 pub use features::leases::{Failure, FailureKind};
 pub use features::ledgers::{
-    LedgerAnswer, LedgerError, LedgerHistory, LedgerId, LedgerInfo, LedgerPick, LedgerTicket,
-    LockLedgerError, LockLedgerRequest, NewLedger,
+    AppId, LedgerAnswer, LedgerError, LedgerHistory, LedgerId, LedgerInfo, LedgerPick,
+    LedgerTicket, LockLedgerError, LockLedgerRequest, NewLedger,
 };
 pub use features::locks::{
     Deferral, InvalidLockSecret, LockAnswer, LockChange, LockEnding, LockEntry, LockEntryKind,

@@ -36,6 +36,7 @@ shared:
   key: &key { type: string, minLength: 1, maxLength: 128, pattern: '^[^=\u0000-\u001f\u007f-\u009f]+$' }
   strings: &strings { type: array, items: { type: string } }
   digits: &digits { type: string, pattern: '^[0-9]+$' }
+  app_id: &app_id { type: string, pattern: '^[0-9]{1,19}\.[0-9]{1,19}$' }
   wait: &wait { type: string, pattern: '^([0-9]{1,3}ms|[0-9]{1,2}s|[1-5]m)$' }
   payload: &payload { type: string, maxLength: 65536 }
   member_name: &member_name
@@ -442,6 +443,11 @@ paths:
             lines are keep-alives. If the agent stops, the response ends without the last line. With `Muster-Resume`,
             there is also a line whenever `resume` changes.
           headers:
+            Muster-App-Id:
+              description: >-
+                Identifies the app until it ends, also after it has resumed. Send it with each write of the app's
+                ledger. It is absent if the app's name is not valid for a ledger, and before release 0.6.
+              schema: *app_id
             Cache-Control: *no_store
           lines:
             each: AttachedLine
@@ -486,6 +492,24 @@ paths:
         204:
           description: The result counts as one of the agent's own checks would.
       errors: [NotAService, UnsupportedMediaType]
+
+  /v1/apps/{app}/quorum:
+    path: { app: *app_name }
+    get:
+      operationId: check_app_quorum
+      summary: Check that an app's work cannot have been taken over, as far as this member knows.
+      description: >-
+        Fails with `no-coordinator` while this member has no quorum or is not in the agreed view, and with `closed` if
+        the app has ended or lost its ledger. After a restart of the agent, it waits up to two seconds each for the app
+        to resume and for the member to join. It sends nothing to other members.
+      header:
+        Muster-App-Id: &as_app
+          description: The value that attaching the app returned. Once that app has ended, the result is `closed`.
+          schema: *app_id
+      responses:
+        204:
+          description: The app is attached and has not lost its ledger, and this member has a quorum.
+      errors: [AppClosed, NoCoordinator]
 
   /v1/apps/{app}/drain:
     path: { app: *app_name }
@@ -634,7 +658,8 @@ paths:
         key:
           description: >-
             An idempotency key. Requires `instance`. A repeated call with the same key waits for the first call or
-            returns its answer, which is kept for 10 minutes.
+            returns its answer, which is kept for 10 minutes. If a call with a key does not reach that instance, its
+            outcome is `unknown`, with an empty `member` if the target leads to none.
           schema: *name
         redeliver:
           description: >-
@@ -802,6 +827,7 @@ paths:
           description: Write only as this attachment of the app.
           schema: *u64
       header:
+        Muster-App-Id: *as_app
         Muster-Owner:
           description: >-
             `app` requires that the ledger belongs to the app of the same name. The write waits up to two seconds for
@@ -1589,6 +1615,7 @@ errors:
       not respond (`key-needed`). The keyring already has 8 keys (`keys-full`). Another key change is in progress on
       this member (`keys-busy`).
     CallNotBegun: The consumer must send `begin` before it answers the call (`call-not-begun`).
+    AppClosed: The app has ended or lost its ledger, and others may have taken over (`closed`).
     LedgerRefused: >-
       The ledger's owner has ended, and others may have taken over (`closed`). Or a limit was reached: this member
       already writes 16 other ledgers, or has 16 orphaned ledgers with this name (`ledgers-full`).

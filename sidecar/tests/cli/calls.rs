@@ -219,3 +219,33 @@ fn paused_agent_starts_no_call_after_its_deadline() {
     assert!(again.status.success(), "{again:?}");
     assert!(!std::path::Path::new(&trace).exists());
 }
+
+#[test]
+fn a_call_with_a_key_is_unknown_unless_it_reaches_its_instance() {
+    let pair = Pair::start();
+    let status =
+        |target: &str, flags: &[&str]| pair.call(&[&[target, "run"], flags].concat()).status.code();
+    for target in [
+        "n1",
+        "n2",
+        "forgotten",
+        "@coordinator",
+        "@all",
+        "@any.role=gone",
+        "@lock.free",
+        "@shard.gone.0",
+    ] {
+        assert_eq!(status(target, &["--instance=1"]), Some(125), "{target}");
+        let keyed = pair.call(&[target, "run", "--instance=1", "--key=k", "--output=json"]);
+        assert_eq!(keyed.status.code(), Some(124), "{keyed:?}");
+        assert!(
+            text(&keyed.stdout).contains(r#""outcome":"unknown""#),
+            "{keyed:?}"
+        );
+    }
+    let instance = pair.callee.client().status().unwrap().instance.to_string();
+    assert_eq!(
+        status("n1", &["--instance", &instance, "--key=k"]),
+        Some(125)
+    );
+}

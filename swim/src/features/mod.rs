@@ -49,7 +49,7 @@ impl Features {
         Features {
             calls: Calls::new(instance),
             list: List(vec![
-                Box::new(Ledgers::default()),
+                Box::new(Ledgers::new(instance)),
                 Box::new(Locks::default()),
                 Box::new(Services::default()),
                 Box::new(Shards::default()),

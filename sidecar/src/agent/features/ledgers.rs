@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use muster_swim::{LedgerTicket, Node, Time};
+use muster_swim::{AppId, LedgerAnswer, LedgerTicket, NewLedger, Node, Time};
+use smol::channel::bounded;
 
 use crate::agent::command::{Answer, CommandError, LedgerCommand, Outcome, reply};
 use crate::agent::handle::{Feature, Handle};
@@ -30,6 +31,29 @@ impl Ledgers {
             Ok(ticket) => drop(self.0.insert(ticket, answer)),
             Err(error) => reply(&answer, Err(error.into())),
         }
+    }
+}
+
+impl Handle {
+    /// Writes a ledger unless the app with this ID has ended.
+    pub(crate) async fn write_app_ledger(
+        &self,
+        app: AppId,
+        ledger: NewLedger,
+    ) -> Result<LedgerAnswer, CommandError> {
+        let (answer, result) = bounded(1);
+        let write = move |handle: &Handle, now| {
+            handle.check_running()?;
+            let ticket = handle.change(|node| node.write_app_ledger(app, ledger, now))?;
+            handle.feature::<Ledgers>().0.insert(ticket, answer);
+            Ok(())
+        };
+        self.run_in_loop(write).await?;
+        let outcome = result.recv().await.map_err(|_| CommandError::Stopping)?;
+        let Outcome::Ledger(written) = outcome? else {
+            unreachable!("a write returns a ledger answer")
+        };
+        Ok(written)
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use base64ct::{Base64, Encoding};
 use hyper::body::Incoming;
 use muster_client::shapes::InboxLine;
-use muster_swim::{CallOutcome, CallUpdate, Instance, Name, Offer};
+use muster_swim::{CallOutcome, CallUpdate, Instance, Name, Offer, Unknown};
 use serde::Serialize;
 use smol::Timer;
 use smol::channel::Receiver;
@@ -119,6 +119,17 @@ impl CallBody {
             "not-done" => &mut summary.not_done,
             _ => &mut summary.unknown,
         } += 1;
+    }
+}
+
+/// The outcome of a call with an idempotency key that found nobody to ask about that key. An
+/// earlier call with it may have run.
+pub(crate) fn unchecked_key(member: &str, why: Unknown) -> Called {
+    Called {
+        member: member.to_owned(),
+        outcome: "unknown".into(),
+        reason: Some(why.as_str().into()),
+        ..Called::default()
     }
 }
 

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use muster_swim::{
     CallError, CallOutcome, CallUpdate, Name, NewCall, NotDone, ShardAnswer, ShardError,
-    ShardQuery, Target, Time,
+    ShardQuery, Target, Time, Unknown,
 };
 use smol::Timer;
 use smol::future::or;
 
-use super::call::called;
+use super::call::{called, unchecked_key};
 use crate::agent::{CallCommand, Command, CommandError, Handle, Outcome, ShardFailure};
 use crate::shapes::Called;
 
@@ -94,7 +94,21 @@ impl ShardCall {
     }
 
     /// Returns the outcome of the last attempt, or `None` if the agent stopped before it was known.
-    pub(crate) async fn run(self, mut lookup: Lookup) -> Option<Called> {
+    pub(crate) async fn run(self, lookup: Lookup) -> Option<Called> {
+        let called = self.follow_owner(lookup).await?;
+        if self.call.key.is_none() || called.outcome != "not-done" {
+            return Some(called);
+        }
+        // Only the worker that owns the shard knows its keys.
+        let why = match called.reason.as_deref() {
+            Some("no-owner" | "not-holder" | "member-gone") => Unknown::MemberGone,
+            _ if called.instance.is_none() => Unknown::Silent,
+            _ => return Some(called),
+        };
+        Some(unchecked_key(&called.member, why))
+    }
+
+    async fn follow_owner(&self, mut lookup: Lookup) -> Option<Called> {
         let mut pause = FIRST_PAUSE;
         loop {
             let attempt = match lookup {

@@ -7,15 +7,18 @@
 use muster_client::percent_encoded;
 use muster_swim::{AppHealth, Attachment, Instance, LedgerHistory, Name, limits};
 
-use super::query;
+use super::{app_id, query};
 use crate::agent::AppSnapshot;
 
 pub(crate) fn encode(snapshot: &AppSnapshot) -> String {
     let ledger = &snapshot.ledger;
     let owners = ledger.owners.iter();
     let owners = owners.map(|(instance, attachment)| format!("{}.{}", instance.0, attachment.0));
+    let id = ledger
+        .app_id
+        .map(|id| format!("&id={}", app_id::encode(id)));
     format!(
-        "member={}&owners={}&unsettled={}&replicated={}&closed={}&health={}&note={}{}",
+        "member={}&owners={}&unsettled={}&replicated={}&closed={}&health={}&note={}{}{}",
         percent_encoded(ledger.member.as_ref().map_or("", Name::as_str)),
         owners.collect::<Vec<_>>().join(","),
         ledger.unsettled,
@@ -28,6 +31,7 @@ pub(crate) fn encode(snapshot: &AppSnapshot) -> String {
         } else {
             ""
         },
+        id.unwrap_or_default(),
     )
 }
 
@@ -45,6 +49,7 @@ pub(crate) fn decode(text: &str) -> Option<AppSnapshot> {
             "replicated" => ledger.is_replicated = value.parse().ok()?,
             "closed" => ledger.is_closed = value.parse().ok()?,
             "health" => health = AppHealth::ALL.into_iter().find(|one| one.as_str() == value),
+            "id" => ledger.app_id = Some(app_id::decode(&value)?),
             "note" => note = value,
             "draining" => is_draining = value.parse().ok()?,
             _ => {}
@@ -73,7 +78,7 @@ mod tests {
     #[test]
     fn a_value_is_read_back_and_a_malformed_one_is_rejected() {
         let text = "member=m%202&owners=7.1,9.3&unsettled=1&replicated=true&closed=false\
-                    &health=failing&note=a%26b%2B%C3%BC";
+                    &health=failing&note=a%26b%2B%C3%BC&id=5.1";
         let snapshot = decode(&format!("{text}&later=1")).expect("it is valid");
         assert_eq!(snapshot.note, "a&b+ü");
         assert_eq!(encode(&snapshot), text);

@@ -10,7 +10,7 @@ use crate::agent::{AppCommand, Command, Outcome, ProcessWatch, Serving};
 use crate::api::body::ResponseBody;
 use crate::api::body::app::AttachedBody;
 use crate::api::problem::Problem;
-use crate::api::request::app_resume;
+use crate::api::request::{app_id, app_resume};
 use crate::probe::Finding;
 use crate::service::{Origin, ServiceSpec};
 use crate::shapes::{self, HEALTHS};
@@ -99,6 +99,9 @@ impl Handler {
                 unchecked(attached)
             }
         };
+        let history = self
+            .handle
+            .read(|node| node.ledger_history(serving.attached.app()));
         let (keep_alive, stopping) = (self.keep_alive, self.stopping.clone());
         let body = AttachedBody::new(
             &self.handle,
@@ -112,6 +115,10 @@ impl Handler {
         let mut response = with_type(StatusCode::OK, LINES, body);
         let headers = response.headers_mut();
         headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        if let Some(id) = history.and_then(|history| history.app_id) {
+            let id = HeaderValue::try_from(app_id::encode(id)).expect("it has digits and a dot");
+            headers.insert(app_id::HEADER, id);
+        }
         Ok(response)
     }
 

@@ -1,16 +1,19 @@
 //! Routes for calls.
 
+use std::future::ready;
 use std::time::Duration;
 
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
-use muster_swim::{CallError, Instance, NewCall, OfferId, ShardQuery, Target, limits};
+use muster_swim::{
+    CallError, Instance, NewCall, OfferId, ShardQuery, Target, Time, Unknown, limits,
+};
 
 use super::handler::{Handler, RequestBody, Result, empty, lines, unknown_parameter};
 use super::shards::{group_name, key_query, session, shard_number};
 use crate::agent::{Attending, CallCommand, Command, Outcome};
 use crate::api::body::ResponseBody;
-use crate::api::body::call::{CallBody, InboxBody};
+use crate::api::body::call::{CallBody, InboxBody, unchecked_key};
 use crate::api::body::delivery_check::DeliveryCheck;
 use crate::api::body::inbox_answers::InboxAnswers;
 use crate::api::body::shard_call::ShardCall;
@@ -38,14 +41,14 @@ impl Handler {
     ) -> Result<Response<ResponseBody>> {
         let started = self.handle.clock().now();
         let shard = shard_of(target, query)?;
-        let target = match target.strip_prefix("@lock.") {
-            Some(lock) => self.holder_of(lock).await?,
+        let resolved = match target.strip_prefix("@lock.") {
+            Some(lock) => self.holder_of(lock).await,
             // A placeholder: each attempt goes to the shard's current owner.
-            None if shard.is_some() => Target::Coordinator,
-            None => target_of(target)?,
+            None if shard.is_some() => Ok(Target::Coordinator),
+            None => Ok(target_of(target)?),
         };
         let mut call = NewCall {
-            target,
+            target: Target::Coordinator,
             topic: name("topic", topic)?,
             body: Vec::new(),
             deadline: DEADLINE,
@@ -79,23 +82,24 @@ impl Handler {
         call.deadline = call.deadline.saturating_sub(waited);
         let is_expired = call.deadline.is_zero();
         call.body = self.read(body, limits::CALL_BYTES).await?.into();
-        let body = match shard {
-            Some(_) if topic.starts_with(limits::OWN_TOPICS) => {
-                return Err(Problem::invalid(CallError::Reserved.to_string()));
+        if topic.starts_with(limits::OWN_TOPICS) {
+            return Err(Problem::invalid(CallError::Reserved.to_string()));
+        }
+        let has_key = call.key.is_some();
+        let body = match resolved {
+            Ok(target) => {
+                self.start_call(NewCall { target, ..call }, shard, started)
+                    .await
             }
-            Some(shard) => {
-                let call = ShardCall::new(&self.handle, shard, call, started);
-                let lookup = call.look_up().await?;
-                CallBody::single(call.run(lookup))
-            }
-            None => {
-                let command = Command::Calls(CallCommand::Call(call));
-                let Outcome::Calling(calling) = self.command(command).await? else {
-                    unreachable!("a call command returns a guard")
-                };
-                CallBody::new(calling)
-            }
+            Err(problem) => Err(problem),
         };
+        let body = body.or_else(|problem| {
+            let why = why_unresolved(&problem)
+                .filter(|_| has_key)
+                .ok_or(problem)?;
+            let member = if target.starts_with('@') { "" } else { target };
+            Result::Ok(CallBody::single(ready(Some(unchecked_key(member, why)))))
+        })?;
         let mut response = lines(ResponseBody::Call(Box::new(body)));
         // A wrong clock may have expired the call. If it can still start, its outcome matters more
         // than a clock check.
@@ -103,6 +107,24 @@ impl Handler {
             clock.stamp(response.headers_mut());
         }
         Ok(response)
+    }
+
+    async fn start_call(
+        &self,
+        call: NewCall,
+        shard: Option<ShardQuery>,
+        started: Time,
+    ) -> Result<CallBody> {
+        if let Some(shard) = shard {
+            let call = ShardCall::new(&self.handle, shard, call, started);
+            let lookup = call.look_up().await?;
+            return Ok(CallBody::single(call.run(lookup)));
+        }
+        let command = Command::Calls(CallCommand::Call(call));
+        let Outcome::Calling(calling) = self.command(command).await? else {
+            unreachable!("a call command returns a guard")
+        };
+        Ok(CallBody::new(calling))
     }
 
     /// Streams the calls of a topic while the response is open.
@@ -226,6 +248,18 @@ impl Handler {
         .await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
+}
+
+/// Why a valid target leads to no member now, although it may have earlier.
+fn why_unresolved(problem: &Problem) -> Option<Unknown> {
+    let reasons = [
+        (Kind::NoSuchMember, Unknown::MemberGone),
+        (Kind::LockFree, Unknown::MemberGone),
+        (Kind::NoSuchGroup, Unknown::MemberGone),
+        (Kind::NoCoordinator, Unknown::Silent),
+    ];
+    let mut reasons = reasons.into_iter();
+    reasons.find_map(|(kind, why)| problem.is(kind).then_some(why))
 }
 
 /// Parses the target `@shard.GROUP.N`, or `@shard.GROUP` with `shard_key`. `None` for any other.

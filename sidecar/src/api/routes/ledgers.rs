@@ -1,27 +1,21 @@
 //! Routes for ledgers.
 
-use std::time::Duration;
-
 use hyper::body::Bytes;
 use hyper::header::{CACHE_CONTROL, HeaderMap, HeaderName, HeaderValue};
 use hyper::{Response, StatusCode};
-use muster_swim::{
-    Attachment, Instance, LedgerAnswer, LedgerInfo, LedgerPick, NewLedger, Node, limits,
-};
+use muster_swim::{Attachment, Instance, LedgerAnswer, LedgerInfo, LedgerPick, NewLedger, limits};
 
 use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter, whole};
 use crate::agent::{Command, LedgerCommand, Outcome};
 use crate::api::body::ResponseBody;
 use crate::api::listener::Caller;
 use crate::api::problem::{Kind, Problem};
+use crate::api::request::app_id;
 use crate::api::request::query::{name, number};
 use crate::shapes::{LeftLedger, LeftLedgers, WrittenLedger};
 
 /// The default number of copies on other members.
-const COPIES: usize = 2;
-
-/// How long a write waits for its app to be attached again after a restart.
-const REATTACH: Duration = Duration::from_secs(2);
+pub(super) const COPIES: usize = 2;
 
 /// The response headers that identify a ledger and its version.
 const INSTANCE: HeaderName = HeaderName::from_static("muster-instance");
@@ -54,13 +48,26 @@ impl Handler {
             }
         }
         ledger.body = self.read(body, limits::LEDGER_BYTES).await?.into();
-        if is_owned_by_app(headers)? && ledger.attachment != Some(Attachment(0)) {
+        let may_be_of_app = ledger.attachment != Some(Attachment(0));
+        let app = app_id::of(headers)?.filter(|_| may_be_of_app);
+        if (is_owned_by_app(headers)? && may_be_of_app) || app.is_some() {
             let current = self.attachment_of(of).await?;
             ledger.attachment.get_or_insert(current);
         }
         let _claim = self.claim_write(caller, &ledger)?;
-        let written = self.ask_ledgers(LedgerCommand::Write(ledger)).await;
-        match written.map_err(|problem| self.explain_closed(problem, of))? {
+        let written = match app {
+            Some(app) => self
+                .handle
+                .write_app_ledger(app, ledger)
+                .await
+                .map_err(Problem::from),
+            None => self.ask_ledgers(LedgerCommand::Write(ledger)).await,
+        };
+        let explain = |problem: Problem| match problem.is(Kind::Closed) {
+            true => self.why_closed(of, app).unwrap_or(problem),
+            false => problem,
+        };
+        match written.map_err(explain)? {
             LedgerAnswer::Written {
                 id,
                 version,
@@ -78,39 +85,6 @@ impl Handler {
                 unreachable!("a write returns `Written`")
             }
         }
-    }
-
-    /// The attachment of an app that must own a write. After a restart, the write can arrive first.
-    async fn attachment_of(&self, app: &str) -> Result<Attachment> {
-        let known = |node: &Node| {
-            node.apps()
-                .get(app)
-                .map(|app| (app.attachment, app.is_up()))
-        };
-        let detached = || {
-            let detail = format!(
-                "the app {app:?} is not attached to this member, so others may have taken over its \
-                 ledger; attach the app again before it writes"
-            );
-            Problem::new(Kind::Closed, detail)
-        };
-        let (attachment, is_up) = match self.handle.read(known) {
-            Some(known) => known,
-            None => self.wait(REATTACH, self.until(known), detached).await?,
-        };
-        is_up.then_some(attachment).ok_or_else(detached)
-    }
-
-    fn explain_closed(&self, problem: Problem, app: &str) -> Problem {
-        let history = self.handle.read(|node| node.ledger_history(app));
-        if !problem.is(Kind::Closed) || !history.is_some_and(|history| history.is_closed) {
-            return problem;
-        }
-        let detail = format!(
-            "the ledger of {app:?} was offered for takeover while the agent restarted or was \
-             cut off; abandon the work in it, then write an empty ledger or create a new attachment"
-        );
-        Problem::new(Kind::Closed, detail)
     }
 
     /// Lists the orphaned ledgers.

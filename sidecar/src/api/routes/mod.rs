@@ -23,6 +23,7 @@ mod state;
 mod succession;
 mod table;
 mod tags;
+mod takeover;
 mod timing;
 mod version;
 mod waiting;
@@ -202,6 +203,7 @@ impl Handler {
             | Endpoint::App
             | Endpoint::AppHealth
             | Endpoint::AppCheck
+            | Endpoint::AppQuorum
             | Endpoint::DrainApp
             | Endpoint::Begin
             | Endpoint::Join
@@ -240,6 +242,7 @@ impl Handler {
             Endpoint::App if deletes => self.end_app(argument, &head.headers, body).await,
             Endpoint::App => self.attach(argument, &head.headers, body).await,
             Endpoint::AppCheck => self.report_check(&argument, &head.headers, body).await,
+            Endpoint::AppQuorum => self.check_quorum(&argument, &head.headers).await,
             Endpoint::AppHealth => self.report_app(argument, &head.headers, body).await,
             Endpoint::DrainApp => self.drain_app(argument, !deletes).await,
             Endpoint::Drain => self.drain_member(!deletes, &query).await,

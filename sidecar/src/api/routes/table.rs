@@ -26,6 +26,7 @@ pub(crate) enum Endpoint {
     App,
     AppHealth,
     AppCheck,
+    AppQuorum,
     DrainApp,
     Drain,
     Services,
@@ -75,7 +76,7 @@ type Methods = &'static [(&'static str, Class)];
 /// A route of the class `App` that names an app, a lock or a ledger also checks who holds it; see
 /// [`super::ownership`].
 #[rustfmt::skip]
-pub(crate) const ROUTES: [(&str, Endpoint, Methods); 56] = [
+pub(crate) const ROUTES: [(&str, Endpoint, Methods); 57] = [
     ("/v1/status", Endpoint::Status, &[("GET", Read)]),
     ("/v1/members", Endpoint::Members, &[("GET", Read)]),
     ("/v1/members/{name}", Endpoint::Member, &[("GET", Read), ("DELETE", Admin)]),
@@ -93,6 +94,7 @@ pub(crate) const ROUTES: [(&str, Endpoint, Methods); 56] = [
     ("/v1/apps/{app}", Endpoint::App, &[("POST", App), ("DELETE", App)]),
     ("/v1/apps/{app}/health", Endpoint::AppHealth, &[("PUT", App)]),
     ("/v1/apps/{app}/check", Endpoint::AppCheck, &[("PUT", App)]),
+    ("/v1/apps/{app}/quorum", Endpoint::AppQuorum, &[("GET", Read)]),
     ("/v1/apps/{app}/drain", Endpoint::DrainApp, &[("PUT", App), ("DELETE", App)]),
     ("/v1/drain", Endpoint::Drain, &[("PUT", Admin), ("DELETE", Admin)]),
     ("/v1/services", Endpoint::Services, &[("GET", Read)]),

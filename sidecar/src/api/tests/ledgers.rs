@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::agent::{Command, CommandError, LedgerCommand, Outcome};
 use crate::api::testing::World;
-use crate::api::testing::client::ask;
+use crate::api::testing::client::{Connection, ask};
 
 fn name(text: &str) -> Name {
     Name::new(text).expect("a name")
@@ -110,5 +110,54 @@ fn each_ledger_error_has_its_own_problem_type() {
         let long = vec![0; 64 * 1024 + 1];
         let reply = ask(&world.path, "PUT", "/v1/ledgers/web", "", &long).await;
         assert_eq!(reply.status, 413);
+    });
+}
+
+#[test]
+fn only_the_current_attachment_writes_and_passes_the_check() {
+    let world = World::with_long_leases();
+    let path = &world.path;
+    let attach = async |resume: &str| {
+        ask(path, "DELETE", "/v1/apps/web", "", b"").await;
+        let (mut held, header) = (
+            Connection::open(path).await,
+            format!("Muster-Resume: {resume}\r\n"),
+        );
+        held.ask("POST", "/v1/apps/web", &header, b"").await;
+        let id = held.read_head().await.header("muster-app-id").to_owned();
+        (held, id)
+    };
+    let statuses = async |id: &str, body: &[u8]| {
+        let header = format!("Muster-App-Id: {id}\r\n");
+        let write = ask(path, "PUT", "/v1/ledgers/web", &header, body).await;
+        let check = ask(path, "GET", "/v1/apps/web/quorum", &header, b"").await;
+        (write.status, check.status)
+    };
+    world.run_with_timers(async || {
+        let (_held, former) = attach("new").await;
+        assert_eq!(statuses(&former, b"job").await, (200, 204));
+        let (_held, current) = attach("new").await;
+        assert_eq!(statuses(&former, b"job").await, (409, 409));
+        assert_eq!(statuses(&current, b"job").await, (200, 204));
+        assert_eq!(statuses("web", b"job").await, (400, 400));
+
+        let (_held, resumed) = attach("member=n0&health=passing&closed=true&id=7.1").await;
+        assert_eq!(resumed, "7.1");
+        // Only the app itself can acknowledge its loss.
+        assert_eq!(statuses(&former, b"").await, (409, 409));
+        assert_eq!(statuses(&resumed, b"job").await, (409, 409));
+        assert_eq!(statuses(&resumed, b"").await, (200, 204));
+    });
+}
+
+#[test]
+fn the_check_fails_on_a_member_without_a_quorum() {
+    let world = World::new(10);
+    world.run(async |_| {
+        world
+            .call(0, |node, now| node.attach("web", now))
+            .expect("the name is free");
+        let reply = ask(&world.path, "GET", "/v1/apps/web/quorum", "", b"").await;
+        assert_eq!(reply.problem().0, "no-coordinator");
     });
 }

@@ -196,6 +196,7 @@ fn try_services() {
         let body = br#"{"port":80,"tags":["v1"],"meta":{"a":"b"},"check":{"tcp":false}}"#;
         held.ask("POST", "/v1/apps/web", json, body).await;
         check_response("POST", "/v1/apps/web", &held.read_head().await);
+        get(path, "/v1/apps/web/quorum").await;
         for target in ["/v1/drain", "/v1/apps/web/drain"] {
             ask(path, "PUT", target, "", b"").await;
             ask(path, "DELETE", target, "", b"").await;

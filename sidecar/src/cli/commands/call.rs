@@ -166,6 +166,8 @@ async fn call(socket: Option<&Path>, args: &CallArgs) -> Result<u8, Failure> {
                 Error::Silent { .. } | Error::Broken { .. } => UNKNOWN,
                 Error::Refused(problem) if USAGE_PROBLEMS.contains(&&*problem.kind) => USAGE_ERROR,
                 Error::Invalid(_) => USAGE_ERROR,
+                // An earlier call with this key may have run.
+                _ if args.key.is_some() => UNKNOWN,
                 Error::NoAgent(_)
                 | Error::NotMuster { .. }
                 | Error::OtherVersion { .. }
@@ -235,6 +237,10 @@ fn print_outcome(called: &Called, args: &CallArgs) -> Result<(), Failure> {
         "not-done" => notice!(
             "{member} did not execute the call: {}",
             args.describe_reason(reason)
+        ),
+        _ if args.key.is_some() && called.instance.is_none() => notice!(
+            "the outcome is unknown: the call did not reach the requested instance ({reason}), \
+             which may have executed an earlier call with this key"
         ),
         _ => notice!(
             "{member} may have done the work, but the outcome is unknown: {}",

@@ -516,6 +516,15 @@ impl Calls {
         {
             return self.send_call(open, cx);
         }
+        let outcome = match outcome {
+            CallOutcome::NotDone(why) if open.params.key.is_some() && open.sent_to.is_none() => {
+                CallOutcome::Unknown(why_key_is_unchecked(why, &open.to, cx))
+            }
+            CallOutcome::NotDone(_)
+            | CallOutcome::Answered { .. }
+            | CallOutcome::Told
+            | CallOutcome::Unknown(_) => outcome,
+        };
         let call = open.call;
         self.report(
             CallUpdate::Told {
@@ -643,6 +652,22 @@ impl Calls {
             };
             self.finish(number, outcome, cx);
         }
+    }
+}
+
+/// Only the called instance knows whether a call with the same key has run. So a call with a key
+/// that was never sent has an unknown outcome, for this reason.
+fn why_key_is_unchecked(unsent: NotDone, to: &Name, cx: &CallContext<'_>) -> Unknown {
+    match unsent {
+        NotDone::OtherLife | NotDone::MemberGone => Unknown::MemberGone,
+        NotDone::Unreached if super::is_removed(to, cx) => Unknown::MemberGone,
+        NotDone::Leaving => Unknown::Leaving,
+        NotDone::Unreached
+        | NotDone::Full
+        | NotDone::Earlier
+        | NotDone::Expired
+        | NotDone::NoConsumer
+        | NotDone::NotHolder => Unknown::Silent,
     }
 }
 

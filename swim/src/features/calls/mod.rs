@@ -84,7 +84,7 @@ pub struct NewCall {
     /// If set, only this instance of the member may execute the call.
     pub instance: Option<Instance>,
     /// An idempotency key. A call with the key of an earlier call waits for that call, or gets its
-    /// answer.
+    /// answer. If it does not reach its instance, the outcome is [`CallOutcome::Unknown`].
     pub key: Option<Name>,
     /// Whether the call goes to another consumer if its consumer disappears after beginning it.
     pub redeliver: bool,

@@ -8,6 +8,7 @@
 //! An app keeps its ledger when its agent restarts: `resume` is the writer's side of that, and
 //! `reservations` the holder's. `of_locks` passes a ledger from one holder of a lock to the next.
 
+mod app_id;
 mod context;
 mod holder;
 mod message;
@@ -33,6 +34,7 @@ use crate::features::feature::{Feature, FeatureContext};
 use crate::members::{Attachment, Instance, Name, Record};
 use crate::runtime::{Change, Deadline, Sender, Topic};
 use crate::wire::stats::Stats;
+use app_id::AppIds;
 use holder::Held;
 use message::{Request, Response};
 use outbox::Outgoing;
@@ -41,6 +43,7 @@ use resume::{Replaced, Resumed, Stopping};
 use search::Search;
 use writer::Own;
 
+pub use app_id::AppId;
 pub(crate) use of_locks::LockLedgers;
 pub use of_locks::{LockLedgerError, LockLedgerRequest};
 pub use resume::LedgerHistory;
@@ -375,6 +378,7 @@ pub(crate) struct Ledgers {
     held: BTreeMap<LedgerId, Held>,
     held_bytes: usize,
     reservations: BTreeMap<LedgerId, Reservation>,
+    app_ids: AppIds,
     /// Apps that were attached to an earlier instance of this member.
     resumed: BTreeMap<Attachment, Resumed>,
     /// Ledgers without an app that ended with an earlier instance of this process. The next write

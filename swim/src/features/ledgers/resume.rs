@@ -11,7 +11,9 @@ use std::time::Duration;
 
 use super::message::{Entry, Part, Request};
 use super::writer::Own;
-use super::{Holder, LedgerError, LedgerId, LedgerTicket, Ledgers, NewLedger, attachment_of};
+use super::{
+    AppId, Holder, LedgerError, LedgerId, LedgerTicket, Ledgers, NewLedger, attachment_of,
+};
 use crate::base::{Time, limits};
 use crate::features::feature::FeatureContext;
 use crate::members::{Attachment, Instance, Name, Record};
@@ -45,6 +47,8 @@ pub struct LedgerHistory {
     pub is_replicated: bool,
     /// Whether the app has lost its ledger and has not acknowledged that.
     pub is_closed: bool,
+    /// What the app presents with each write.
+    pub app_id: Option<AppId>,
 }
 
 /// An app that was attached to an earlier instance of this member.
@@ -108,6 +112,7 @@ impl Ledgers {
         cx: &mut FeatureContext<'_>,
     ) {
         if let Some(id) = ledger_of(cx.me, app) {
+            self.app_ids.resume(id.attachment, &history);
             self.resume_ledger(id, history, cx);
         }
     }
@@ -150,6 +155,7 @@ impl Ledgers {
         owners.push((id.instance, id.attachment));
         Some(LedgerHistory {
             member: Some(id.member.clone()),
+            app_id: Some(self.app_ids.of(id.attachment)),
             owners,
             unsettled: claim.map_or(0, |claim| claim.from.len()),
             is_replicated: claim.is_some_and(|claim| claim.was_replicated)
@@ -235,6 +241,7 @@ impl Ledgers {
 
     /// A claim outlives its app: takers expect the ledger under the attachment that ended last.
     pub(super) fn end_resumed(&mut self, attachment: Attachment) {
+        self.app_ids.end(attachment);
         match self.claim_mut(attachment) {
             Some(claim) => claim.has_app_ended = true,
             None => drop(self.resumed.remove(&attachment)),
@@ -268,6 +275,7 @@ impl Ledgers {
                 unsettled: claim.from.len(),
                 is_replicated: claim.was_replicated,
                 is_closed: false,
+                app_id: Some(self.app_ids.of(attachment)),
             };
             let instance = cx.me.instance;
             self.resume_ledger(

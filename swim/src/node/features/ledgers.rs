@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::base::Time;
 use crate::features::ledgers::{
-    LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, Ledgers, NewLedger,
+    AppId, LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, Ledgers, NewLedger,
 };
 use crate::members::{AppError, AppHealth, Attachment};
 use crate::node::Node;
@@ -42,6 +42,34 @@ impl Node {
         now: Time,
     ) -> Result<LedgerTicket, LedgerError> {
         self.on_feature(now, |ledgers: &mut Ledgers, cx| ledgers.write(ledger, cx))
+    }
+
+    /// Like [`Node::write_ledger`], for a process of an attached app. It fails with
+    /// [`LedgerError::Closed`] once that app has ended, even if another has taken its name.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, now) = founder()?;
+    /// # use muster_swim::{Ending, LedgerError, NewLedger};
+    /// # let (name, body) = (Name::new("web")?, Vec::new());
+    /// # let ledger = NewLedger { name, body, copies: 2, instance: None, attachment: None };
+    /// node.attach("web", now)?;
+    /// drain(&mut node);
+    /// let app = node.ledger_history("web").and_then(|of| of.app_id).ok_or("not attached")?;
+    /// node.end_app("web", None, Ending::Lost, now)?;
+    /// drain(&mut node);
+    /// assert_eq!(node.write_app_ledger(app, ledger, now), Err(LedgerError::Closed));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn write_app_ledger(
+        &mut self,
+        app: AppId,
+        ledger: NewLedger,
+        now: Time,
+    ) -> Result<LedgerTicket, LedgerError> {
+        self.on_feature(now, |ledgers: &mut Ledgers, cx| {
+            ledgers.write_as(app, ledger, cx)
+        })
     }
 
     /// Notes that nobody will read the answer to a request, which may still take effect. If it is a

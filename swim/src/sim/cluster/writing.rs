@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Cluster;
 use crate::base::Token;
 use crate::features::ledgers::{
-    LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, LockLedgerError,
+    AppId, LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, LockLedgerError,
     LockLedgerRequest, NewLedger,
 };
 use crate::members::{AppError, AppHealth, Attachment, Name};
@@ -19,6 +19,16 @@ impl Cluster {
         ledger: NewLedger,
     ) -> Result<LedgerTicket, LedgerError> {
         self.command(pid, |node, now| node.write_ledger(ledger, now))
+    }
+
+    /// Writes a ledger for a process of this app.
+    pub fn write_app_ledger(
+        &mut self,
+        pid: Pid,
+        app: AppId,
+        ledger: NewLedger,
+    ) -> Result<LedgerTicket, LedgerError> {
+        self.command(pid, |node, now| node.write_app_ledger(app, ledger, now))
     }
 
     /// Attaches a passing app again after its node has restarted.
