@@ -6,9 +6,11 @@
 //! rename a topic.
 
 mod actions;
+mod app_ledgers;
 mod crontab;
 mod delays;
 mod draws;
+mod keyed_calls;
 mod masters;
 mod operations;
 mod outsiders;
@@ -58,6 +60,8 @@ pub(crate) struct Swarm {
     known: Vec<SocketAddr>,
     /// The initial keyring, if the cluster is encrypted.
     keys: Option<Keyring>,
+    app_ledgers: Option<app_ledgers::AppLedgers>,
+    keyed_calls: Option<keyed_calls::KeyedCalls>,
     /// The programs that acquire and release locks, if this run has any.
     programs: Option<Programs>,
     /// The workers of shard groups, if this run has any.
@@ -69,6 +73,9 @@ pub(crate) struct Swarm {
 
 /// One seed in this many checks every node's invariants at every step, instead of periodically.
 const EVERY_STEP: u64 = 10;
+
+/// The seeds that detect mutations.
+const MUTATION_SEEDS: [u64; 3] = [15, 28, 99];
 
 /// How often the lock programs read their notifications.
 const STEP: Duration = Duration::from_millis(100);
@@ -92,6 +99,7 @@ impl Swarm {
                 ..options()
             },
         );
+        let is_pinned = MUTATION_SEEDS.contains(&seed) || REGRESSIONS.iter().any(|of| of.0 == seed);
         let mut swarm = Swarm {
             cluster,
             seed,
@@ -110,6 +118,8 @@ impl Swarm {
             keys: outsiders::keys(seed),
             masters: masters::Masters::draw(seed)
                 .filter(|_| REGRESSIONS.iter().all(|of| of.0 != seed)),
+            app_ledgers: app_ledgers::AppLedgers::draw(seed).filter(|_| !is_pinned),
+            keyed_calls: keyed_calls::KeyedCalls::draw(seed).filter(|_| !is_pinned),
             programs: draws::programs(seed),
             copies: services::Copies::default(),
             churn: shards::Churn::new(seed),
@@ -184,7 +194,9 @@ impl Swarm {
         let has_programs = self.programs.is_some()
             || self.churn.is_some()
             || self.crontab.is_some()
-            || self.masters.is_some();
+            || self.masters.is_some()
+            || self.app_ledgers.is_some()
+            || self.keyed_calls.is_some();
         while has_programs && self.cluster.now() + STEP < until {
             self.cluster.run_for(STEP);
             if let Some(masters) = &mut self.masters {
@@ -199,6 +211,12 @@ impl Swarm {
             }
             if let Some(churn) = &mut self.churn {
                 churn.step(&mut self.cluster);
+            }
+            if let Some(ledgers) = &mut self.app_ledgers {
+                ledgers.step(&mut self.cluster);
+            }
+            if let Some(calls) = &mut self.keyed_calls {
+                calls.step(&mut self.cluster);
             }
         }
         self.cluster.run_for(until - self.cluster.now());
@@ -651,7 +669,7 @@ fn regression_seeds_pass() {
 
 #[test]
 fn the_seeds_that_detect_mutations_pass() {
-    for seed in [15, 28, 99] {
+    for seed in MUTATION_SEEDS {
         swarm(seed..seed + 1);
     }
 }
