@@ -1012,6 +1012,59 @@ paths:
           json: LockWaiters
       errors: [EarlierRelease, NoCoordinator]
 
+  /v1/locks/{name}/ledger:
+    path: { name: *lock_name }
+    get:
+      operationId: lock_ledger
+      summary: Read the ledger of a lock, as its holder.
+      description: >-
+        Returns the last acknowledged write of any holder, or a later write whose outcome was unknown. Afterwards, no
+        earlier holder's write succeeds. All requests for this ledger need app access to the holder's agent, as the
+        user that holds the lock or as an admin. After a restart of the agent, they wait up to two seconds for the
+        lock to be resumed.
+      query:
+        token: &holder_token
+          description: The holder's fencing token.
+          schema: *u64
+          required: true
+      responses:
+        200:
+          description: The ledger's contents, which are empty if it was never written or was deleted.
+          headers:
+            Cache-Control: *no_store
+          content:
+            application/octet-stream:
+              schema: *payload
+      errors: [LockLedgerRefused, LedgerLost, EarlierRelease, TooFewCopies, HolderSilent]
+    put:
+      operationId: write_lock_ledger
+      summary: Write the ledger of a lock, as its holder.
+      description: >-
+        Returns once `copies` other members have stored it. A write starts a lost ledger again. After status 503 or
+        504, a later read may or may not return this write.
+      query:
+        token: *holder_token
+        copies:
+          description: The number of other members that store a copy. If the cluster has fewer, all of them store one.
+          schema: { type: integer, minimum: 1, maximum: 5, default: 2 }
+      requestBody:
+        description: 'The ledger''s contents: up to 64 KiB of text or binary data.'
+        required: false
+        text: *payload
+      responses:
+        204:
+          description: The ledger was replicated.
+      errors: [LockLedgerRefused, EarlierRelease, TooFewCopies, HolderSilent]
+    delete:
+      operationId: delete_lock_ledger
+      summary: Delete the ledger of a lock, as its holder.
+      query:
+        token: *holder_token
+      responses:
+        204:
+          description: The lock has no ledger now.
+      errors: [LockLedgerRefused, EarlierRelease, TooFewCopies, HolderSilent]
+
   /v1/locks/{name}/value:
     path: { name: *lock_name }
     put:
@@ -1619,6 +1672,9 @@ errors:
     LedgerRefused: >-
       The ledger's owner has ended, and others may have taken over (`closed`). Or a limit was reached: this member
       already writes 16 other ledgers, or has 16 orphaned ledgers with this name (`ledgers-full`).
+    LockLedgerRefused: >-
+      Nothing was changed: the token does not hold the lock on this member (`closed`), or too many locks have a ledger
+      (`ledgers-full`).
     WhichLedger: >-
       There are several orphaned ledgers with this name, or the ledger is still being written (`which-ledger`). Specify
       `instance` and `attachment`.

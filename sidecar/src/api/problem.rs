@@ -5,8 +5,8 @@ use hyper::body::Bytes;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
 use muster_swim::{
-    AppError, AskError, CallError, KeyRefusal, LedgerError, LockError, OfferError, RecoverError,
-    SeedError, ServiceError, ShardError, TagError,
+    AppError, AskError, CallError, KeyRefusal, LedgerError, LockError, LockLedgerError, OfferError,
+    RecoverError, SeedError, ServiceError, ShardError, TagError,
 };
 
 use crate::access::{Class, Peer};
@@ -540,6 +540,22 @@ fn kind_of_call(error: &CallError) -> Kind {
         CallError::TooMany => Kind::TooManyWaiting,
         CallError::Stopped => Kind::Stopping,
         CallError::Reserved => Kind::InvalidRequest,
+    }
+}
+
+impl From<LockLedgerError> for Problem {
+    fn from(error: LockLedgerError) -> Problem {
+        #[allow(clippy::wildcard_enum_match_arm, reason = "it is not exhaustive")]
+        let kind = match &error {
+            LockLedgerError::NotHolder => Kind::Closed,
+            LockLedgerError::Lost => Kind::Lost,
+            LockLedgerError::TooOld => Kind::EarlierRelease,
+            LockLedgerError::Full(_) => Kind::LedgersFull,
+            LockLedgerError::Ledger(error) => kind_of_ledger(error),
+            // As for `Interrupted`, the outcome is unknown.
+            _ => Kind::TooFewCopies,
+        };
+        Problem::new(kind, error.to_string())
     }
 }
 

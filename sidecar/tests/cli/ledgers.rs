@@ -122,3 +122,65 @@ fn ledger_of_a_killed_member_is_taken_over() {
         stderr(&gone)
     );
 }
+
+/// Runs a script, in which `$0` is `muster`, under a wrapper. Returns its output.
+fn wrapped(agent: &Agent, wrapper: &[&str], script: &str) -> String {
+    let mut command = agent.ask(wrapper);
+    let program = command.get_program().to_owned();
+    stdout(command.args(["--", "sh", "-ec", script]).arg(program))
+}
+
+#[test]
+fn the_ledger_of_a_lock_passes_to_its_next_holder() {
+    let dir = TestDir::new();
+    let agents = four_members(&dir, &[]);
+    for agent in &agents {
+        let read = || {
+            let mut command = agent.ask(&["lock", "other", "--"]);
+            let program = command.get_program().to_owned();
+            output(command.arg(program).args(["ledger", "get", "--lock"]))
+        };
+        wait_for(
+            "cluster version 8",
+            || stderr(&read()),
+            || read().status.success().then_some(()),
+        );
+    }
+    let holding = |at: usize, script| wrapped(&agents[at], &["lock", "master"], script);
+    let get = r#""$0" ledger get --lock"#;
+    assert_eq!(holding(0, get), "");
+    let token = holding(
+        1,
+        r#"echo job 1 | "$0" ledger put --lock; echo $MUSTER_TOKEN"#,
+    );
+    assert_eq!(holding(2, get), "job 1\n");
+
+    let mut former = ledger(&agents[1], &["done", "--lock"]);
+    let refusal = stderr(&output(&mut former));
+    assert!(refusal.contains("under `muster lock"), "{refusal}");
+    former.envs([("MUSTER_LOCK", "master"), ("MUSTER_TOKEN", token.trim())]);
+    let refusal = stderr(&output(&mut former));
+    assert!(refusal.contains("does not hold the lock"), "{refusal}");
+    assert_eq!(output(former.arg("n1")).status.code(), Some(2));
+
+    assert_eq!(
+        wrapped(&agents[3], &["lock", "master", "--keep-daemons"], get),
+        "job 1\n"
+    );
+    holding(3, r#""$0" ledger done --lock"#);
+    assert_eq!(holding(0, get), "");
+}
+
+#[test]
+fn a_command_of_an_earlier_attachment_cannot_write() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
+    let attached = |script: &str| wrapped(&agent, &["attach", "--name=web"], script);
+    let former = attached("printf %s $MUSTER_APP_ID");
+    let printed = attached(&format!(
+        r#"echo new | "$0" ledger put web
+        ! echo old | MUSTER_APP_ID={former} "$0" ledger put web 2>&1"#
+    ));
+    assert!(printed.contains("that has ended"), "{printed}");
+    assert_eq!(stdout(&mut ledger(&agent, &["get", "n1", "web"])), "new\n");
+}

@@ -10,6 +10,7 @@ mod downgrade;
 mod history;
 mod latency;
 mod ledgers;
+mod lock_ledgers;
 mod locks;
 mod services;
 mod shards;

@@ -10,6 +10,7 @@ mod history;
 mod keys;
 mod leases;
 mod ledgers;
+mod lock_ledgers;
 mod locks;
 mod monitoring;
 mod ownership;
@@ -174,6 +175,7 @@ impl Handler {
             | Endpoint::WriteLedger
             | Endpoint::Ledger
             | Endpoint::LockValue
+            | Endpoint::LockLedger
             | Endpoint::LockFailure
             | Endpoint::Failover
             | Endpoint::MoveLock
@@ -267,6 +269,10 @@ impl Handler {
             Endpoint::Lock if posts => self.acquire_lock(&argument, &query, &head).await,
             Endpoint::Lock if deletes => self.revoke_lock(caller, &argument, &query).await,
             Endpoint::Lock => self.show_lock(&argument).await,
+            Endpoint::LockLedger => {
+                self.lock_ledger(&head.method, &argument, &query, body)
+                    .await
+            }
             Endpoint::LockWaiters => self.lock_waiters(&argument).await,
             Endpoint::LockValue => self.publish_lock(&argument, &query, body).await,
             Endpoint::LockFailure => self.fail_lock(&argument, &query, &head.headers, body).await,

@@ -4,10 +4,13 @@
 //! session is a secret, and needs no check here.
 
 use hyper::Method;
-use muster_swim::{Attachment, LedgerAnswer, LedgerId, LedgerPick, LockError, NewLedger, Token};
+use muster_swim::{
+    Attachment, LedgerAnswer, LedgerId, LedgerPick, LockError, LockLedgerError, NewLedger, Token,
+};
 
 use super::handler::{Handler, Result};
 use super::ledgers::pick;
+use super::lock_ledgers::ledger_parameters;
 use super::locks::required_token;
 use super::runs::run_token;
 use super::succession::failover_parameters;
@@ -15,7 +18,7 @@ use super::table::Endpoint;
 use crate::access::{Class, Peer};
 use crate::agent::{CommandError, LedgerCommand, LockCommand};
 use crate::api::listener::Caller;
-use crate::api::problem::Problem;
+use crate::api::problem::{Kind, Problem};
 use crate::api::request::query::name;
 use crate::api::state::ledger_owners::Claim;
 use crate::api::state::sessions::Holding;
@@ -48,6 +51,10 @@ impl Handler {
             }
             (Endpoint::LockValue | Endpoint::LockFailure, _) => {
                 self.require_own_lock(peer, first, required_token(query)?)
+                    .await
+            }
+            (Endpoint::LockLedger, _) => {
+                self.require_own_lock_ledger(peer, first, ledger_parameters(method, query)?.0)
                     .await
             }
             (Endpoint::Run, &Method::POST) => {
@@ -115,6 +122,16 @@ impl Handler {
             true => Problem::not_own(&format!("the lock {lock:?}"), peer),
             false => CommandError::Lock(LockError::Stale(lock)).into(),
         })
+    }
+
+    async fn require_own_lock_ledger(&self, peer: &Peer, lock: &str, token: Token) -> Result<()> {
+        self.await_resumed_holder(token).await?;
+        match self.require_own_lock(peer, lock, token).await {
+            Err(problem) if problem.is(Kind::StaleToken) => Err(LockLedgerError::NotHolder.into()),
+            // The coordinator may have confirmed a resumed lock meanwhile.
+            Err(_) if self.sessions.is_held_by(&Holding::Lock(token), peer.uid) => Ok(()),
+            result => result,
+        }
     }
 
     /// A run belongs to its user even after the lock was lost.

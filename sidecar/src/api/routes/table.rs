@@ -42,6 +42,7 @@ pub(crate) enum Endpoint {
     Locks,
     Lock,
     LockValue,
+    LockLedger,
     LockWaiters,
     LockFailure,
     Failover,
@@ -76,7 +77,7 @@ type Methods = &'static [(&'static str, Class)];
 /// A route of the class `App` that names an app, a lock or a ledger also checks who holds it; see
 /// [`super::ownership`].
 #[rustfmt::skip]
-pub(crate) const ROUTES: [(&str, Endpoint, Methods); 57] = [
+pub(crate) const ROUTES: [(&str, Endpoint, Methods); 58] = [
     ("/v1/status", Endpoint::Status, &[("GET", Read)]),
     ("/v1/members", Endpoint::Members, &[("GET", Read)]),
     ("/v1/members/{name}", Endpoint::Member, &[("GET", Read), ("DELETE", Admin)]),
@@ -112,6 +113,8 @@ pub(crate) const ROUTES: [(&str, Endpoint, Methods); 57] = [
     ("/v1/locks/{name}", Endpoint::Lock,
         &[("GET", Read), ("POST", App), ("DELETE", Admin)]),
     ("/v1/locks/{name}/value", Endpoint::LockValue, &[("PUT", App)]),
+    ("/v1/locks/{name}/ledger", Endpoint::LockLedger,
+        &[("GET", App), ("PUT", App), ("DELETE", App)]),
     ("/v1/locks/{name}/waiters", Endpoint::LockWaiters, &[("GET", Read)]),
     ("/v1/locks/{name}/failure", Endpoint::LockFailure, &[("PUT", App)]),
     ("/v1/locks/{name}/failover", Endpoint::Failover, &[("POST", App)]),

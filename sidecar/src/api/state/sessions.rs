@@ -39,6 +39,12 @@ impl Sessions {
         self.open.borrow().len()
     }
 
+    pub(crate) fn is_held(&self, holding: &Holding) -> bool {
+        let open = self.open.borrow();
+        open.values()
+            .any(|(_, held)| held.as_ref() == Some(holding))
+    }
+
     pub(crate) fn is_held_by(&self, holding: &Holding, user: u32) -> bool {
         let open = self.open.borrow();
         open.values()

@@ -115,7 +115,7 @@ fn every_route_admits_exactly_its_classes() {
                 let route = format!("{method} {path}");
                 let (lowest, setting) = match *method {
                     _ if ADMINISTRATION.contains(&&*route) => (ADMIN, "allow_users"),
-                    "GET" if !path.contains("ledgers") => (READER, "read_users"),
+                    "GET" if !path.contains("ledger") => (READER, "read_users"),
                     _ => (APP, "app_users"),
                 };
                 // Access is checked first, so a request that is admitted is then found invalid.
@@ -226,5 +226,49 @@ fn a_run_is_reported_only_by_its_user_even_after_the_release() {
         let lock = next_line(&mut send(&handler, READER, "GET /v1/locks/job").await).await;
         assert_eq!(lock["last_run"]["status"], 3);
         assert_eq!(lock["last_run"]["user"], APP.to_string());
+    });
+}
+
+#[test]
+fn the_ledger_of_a_lock_serves_only_the_user_that_holds_it() {
+    let world = World::with_long_leases();
+    let handler = handler(&world);
+    world.run_with_timers(async || {
+        world.until_version_8().await;
+        let mut held = send(&handler, APP, "POST /v1/locks/db").await;
+        let token = &next_line(&mut held).await["token"];
+        for (method, success) in [("PUT", 204), ("GET", 200), ("DELETE", 204)] {
+            let request = format!("{method} /v1/locks/db/ledger?token={token}");
+            for (user, status) in [(OTHER_APP, 403), (APP, success), (ADMIN, success)] {
+                assert_eq!(
+                    send(&handler, user, &request).await.status(),
+                    status,
+                    "{request} {user}"
+                );
+            }
+        }
+        for (request, problem) in [
+            (
+                format!("GET /v1/locks/other/ledger?token={token}"),
+                "closed",
+            ),
+            ("PUT /v1/locks/db/ledger?token=1".to_owned(), "closed"),
+            ("GET /v1/locks/db/ledger".to_owned(), "invalid-request"),
+            (
+                format!("GET /v1/locks/db/ledger?token={token}&copies=1"),
+                "invalid-request",
+            ),
+            (
+                format!("PUT /v1/locks/db/ledger?token={token}&copies=0"),
+                "invalid-request",
+            ),
+        ] {
+            let refusal = next_line(&mut send(&handler, APP, &request).await).await;
+            assert_eq!(
+                refusal["type"],
+                format!("urn:muster:problem:{problem}"),
+                "{request}"
+            );
+        }
     });
 }

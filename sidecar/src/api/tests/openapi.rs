@@ -123,6 +123,9 @@ fn try_locks() {
         get(path, "/v1/locks/broker/waiters").await;
         let value = format!("/v1/locks/broker/value?token={}", line["token"]);
         ask(path, "PUT", &value, "", b"there").await;
+        for method in ["PUT", "GET", "DELETE"] {
+            ask(path, method, &value.replace("value", "ledger"), "", b"").await;
+        }
         let run = value.replace("value", "run");
         ask(path, "POST", &format!("{run}&min_hold=1s"), "", b"").await;
         ask(

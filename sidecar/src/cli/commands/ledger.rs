@@ -1,12 +1,14 @@
 //! `muster ledger`: writes, reads, lists and deletes ledgers.
 
+use std::env;
 use std::io::Read;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
-use muster_client::{AsyncClient, LedgerOf};
+use muster_client::{AsyncClient, LedgerOf, operations};
 use muster_swim::limits::LEDGER_BYTES;
 
+use super::attach::LOCK_TOKEN;
 use crate::cli::output::table::{Cell, Style, Table, Tone, printable};
 use crate::cli::output::{Format, notice, print_json, print_line, print_lines, write};
 use crate::cli::{Failure, OutputArgs};
@@ -17,11 +19,15 @@ A ledger is a small record of a worker's work in progress, replicated to other m
 worker dies, its successor reads the ledger, finishes the work, and deletes the ledger. A ledger
 holds at most 64 KiB, and is kept for one day after its writer is gone.
 
+With --lock, a command under `muster lock` uses the ledger of that lock, which passes from each
+holder to the next, and is kept until it is deleted.
+
 Examples:
   echo 'jobs 4711 4712' | muster ledger put web    returns once the ledger is replicated
   muster ledger list                               list the ledgers whose writers are gone
   muster ledger get m3 web                         print m3's work in progress
-  muster ledger done m3 web                        delete it after taking over the work";
+  muster ledger done m3 web                        delete it after taking over the work
+  muster lock master -- muster ledger get --lock   print what the lock's holders wrote last";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -46,7 +52,12 @@ enum Action {
 struct PutArgs {
     /// Name of the ledger. If a local app has the same name, the ledger belongs to that app
     #[arg(value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
-    name: String,
+    #[arg(required_unless_present = "lock")]
+    name: Option<String>,
+
+    /// Write the ledger of the lock that the enclosing `muster lock` holds, and print nothing
+    #[arg(long, conflicts_with_all = ["name", "instance", "output"])]
+    lock: bool,
 
     /// Number of other members that store a copy; all of them if the cluster has fewer
     #[arg(long, value_name = "N", default_value_t = 2)]
@@ -74,11 +85,17 @@ struct ListArgs {
 struct SelectArgs {
     /// Member that wrote the ledger
     #[arg(value_name = "MEMBER", value_parser = NonEmptyStringValueParser::new())]
-    member: String,
+    #[arg(required_unless_present = "lock")]
+    member: Option<String>,
 
     /// Name of the ledger
     #[arg(value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
-    name: String,
+    #[arg(required_unless_present = "lock")]
+    name: Option<String>,
+
+    /// Select the ledger of the lock that the enclosing `muster lock` holds
+    #[arg(long, conflicts_with_all = ["member", "name", "instance", "attachment"])]
+    lock: bool,
 
     /// Instance of the member [default: the one with the most recently orphaned ledger, or else the
     /// running one]
@@ -91,25 +108,29 @@ struct SelectArgs {
 }
 
 impl SelectArgs {
-    fn of(&self) -> LedgerOf<'_> {
-        let mut of = LedgerOf::new(&self.member, &self.name);
+    /// `None` with `--lock`.
+    fn of(&self) -> Option<LedgerOf<'_>> {
+        let mut of = LedgerOf::new(self.member.as_ref()?, self.name.as_ref()?);
         if let Some(instance) = self.instance {
             of = of.in_life(instance);
         }
         if let Some(attachment) = self.attachment {
             of = of.of_attachment(attachment);
         }
-        of
+        Some(of)
     }
 }
 
 pub(crate) async fn run(client: &AsyncClient, args: &LedgerArgs) -> Result<(), Failure> {
     match &args.action {
         Action::Put(args) => put(client, args).await,
-        Action::Get(args) => {
-            let ledger = client.ledger(&args.of()).await?;
-            write(&ledger.body)
-        }
+        Action::Get(args) => match args.of() {
+            Some(of) => write(&client.ledger(&of).await?.body),
+            None => {
+                let (lock, token) = held_lock()?;
+                write(&client.ask(&operations::lock_ledger(&lock, token)).await?)
+            }
+        },
         Action::List(args) => {
             let left = client.left_ledgers().await?;
             match args.output.output {
@@ -117,17 +138,46 @@ pub(crate) async fn run(client: &AsyncClient, args: &LedgerArgs) -> Result<(), F
                 Format::Table => list(&left),
             }
         }
-        Action::Done(args) => Ok(client.drop_ledger(&args.of()).await?),
+        Action::Done(args) => match args.of() {
+            Some(of) => Ok(client.drop_ledger(&of).await?),
+            None => {
+                let (lock, token) = held_lock()?;
+                Ok(client
+                    .ask(&operations::delete_lock_ledger(&lock, token))
+                    .await?)
+            }
+        },
     }
 }
 
-async fn put(client: &AsyncClient, args: &PutArgs) -> Result<(), Failure> {
+/// The lock and token of the enclosing `muster lock`.
+fn held_lock() -> Result<(String, u64), Failure> {
+    // The first is empty with `--keep-daemons`.
+    let mut variables = [LOCK_TOKEN, "MUSTER_TOKEN"].into_iter();
+    let token = variables.find_map(|name| env::var(name).ok()?.parse().ok());
+    let lock = env::var("MUSTER_LOCK").ok().filter(|lock| !lock.is_empty());
+    let advice = "--lock needs MUSTER_LOCK and MUSTER_TOKEN: run this under `muster lock NAME --`";
+    lock.zip(token)
+        .ok_or_else(|| Failure::Message(advice.to_owned()))
+}
+
+fn read_input() -> Result<Vec<u8>, Failure> {
     let mut body = Vec::new();
     // One byte over the limit is enough for the write to be rejected.
     let limit = LEDGER_BYTES as u64 + 1;
     let read = std::io::stdin().take(limit).read_to_end(&mut body);
     read.map_err(|error| Failure::Message(format!("cannot read standard input: {error}")))?;
-    let written = client.write_ledger(&args.name, &body, args.copies, args.instance);
+    Ok(body)
+}
+
+async fn put(client: &AsyncClient, args: &PutArgs) -> Result<(), Failure> {
+    let Some(name) = &args.name else {
+        let ((lock, token), body) = (held_lock()?, read_input()?);
+        let write = operations::write_lock_ledger(&lock, token, &body, args.copies);
+        return Ok(client.ask(&write).await?);
+    };
+    let body = read_input()?;
+    let written = client.write_ledger(name, &body, args.copies, args.instance);
     let written = written.await?;
     if args.output.output == Format::Json {
         return print_json(&written);
@@ -137,7 +187,7 @@ async fn put(client: &AsyncClient, args: &PutArgs) -> Result<(), Failure> {
         1 => "1 other member holds it".to_owned(),
         many => format!("{many} other members hold it"),
     };
-    print_line(format!("{}: {others}", printable(&args.name)))
+    print_line(format!("{}: {others}", printable(name)))
 }
 
 fn list(left: &LeftLedgers) -> Result<(), Failure> {

@@ -70,6 +70,11 @@ impl Link {
         is_attached(held.state()).then(|| held.attachment())
     }
 
+    /// The ID that ties a ledger write to the current attachment. Agents before 0.6 have none.
+    pub(crate) fn app_id(&self) -> Option<String> {
+        self.held.as_ref()?.0.id()
+    }
+
     /// Waits until the attachment changes, or makes one attempt to reattach. Call it in a loop. The
     /// future is cancel-safe.
     pub(crate) async fn keep(&mut self) {

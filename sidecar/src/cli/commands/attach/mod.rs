@@ -57,8 +57,8 @@ const DRAIN_RETRY: Duration = Duration::from_millis(20);
 const EXAMPLES: &str = "\
 All members are notified when the app starts and when it exits, including how it exited. The signals
 INT, TERM, HUP, QUIT, ABRT, USR1, USR2, ALRM and WINCH are forwarded to the command, whose
-environment has MUSTER_SOCKET and MUSTER_APP. If the agent stops, the command keeps running. When
-the agent is back, the app is attached again, with its health and its ledger.
+environment has MUSTER_SOCKET, MUSTER_APP and MUSTER_APP_ID. If the agent stops, the command keeps
+running. When the agent is back, the app is attached again, with its health and its ledger.
 
 Examples:
   muster attach -- /usr/sbin/nginx -g 'daemon off;'
@@ -245,9 +245,12 @@ async fn supervise(
     };
     let notifications = unit::is_notifying().then(NotifySocket::bind).transpose();
     let notifications = notifications.map_err(|error| program.unsupervised(&error))?;
+    // An empty value replaces that of an enclosing `muster attach`.
+    let id = link.app_id().unwrap_or_default();
     let mut variables = vec![
         ("MUSTER_SOCKET", client.socket().as_os_str()),
         ("MUSTER_APP", OsStr::new(&app)),
+        ("MUSTER_APP_ID", OsStr::new(&id)),
     ];
     variables.extend(notifications.iter().map(NotifySocket::variable));
     let command = match Supervised::start(program, &variables, Role::Attached).await {
