@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"net/http"
 	"sync"
 	"time"
 )
@@ -19,6 +19,10 @@ var ErrDetached = errors.New("the app is not attached")
 // attachedApps has the latest open handle for each appKey. It is global, because an app belongs
 // to the process, whichever client writes its ledger.
 var attachedApps sync.Map
+
+// appIDs has the latest Muster-App-Id for each appKey. It outlives the handle, so that this process
+// never writes the ledger of the next app with that name.
+var appIDs sync.Map
 
 type appKey struct{ socket, name string }
 
@@ -65,6 +69,8 @@ type App struct {
 
 	mu   sync.Mutex
 	line *attachedLine
+	// id is empty if the agent is of release 0.5 or earlier.
+	id string
 	// goneSince is zero while the app is attached.
 	goneSince      time.Time
 	wasInterrupted bool
@@ -149,6 +155,41 @@ func (a *App) Err() error {
 	return nil
 }
 
+// CheckQuorum is like [App.Err], and also asks the agent whether others may be taking over the
+// app's ledger. It fails with [ErrNoCoordinator] while the member is cut off or removed, with
+// [ErrLedgerClosed] after a takeover, and with [ErrSilent] if the agent hangs. It is not a lease: a
+// takeover can precede the first failure.
+func (a *App) CheckQuorum(ctx context.Context) error {
+	for end := time.Now().Add(requestTimeout); ; {
+		if err := a.Err(); err != nil {
+			return err
+		}
+		err := a.askQuorum(ctx)
+		if !isAny(err, ErrNoAgent, ErrDisconnected, Code("stopping")) || time.Now().After(end) {
+			return err
+		}
+		if !sleep(ctx, retryDelay) {
+			return fmt.Errorf("%w: %w", contextError(ctx), err)
+		}
+	}
+}
+
+func (a *App) askQuorum(ctx context.Context) error {
+	a.mu.Lock()
+	r := newRequest("GET", "/v1/apps/%s/quorum", a.name).withAppID(a.id)
+	a.mu.Unlock()
+	err := a.client.do(ctx, r)
+	if !errors.Is(err, Code("no-such-route")) {
+		return err
+	}
+	// The agent is of release 0.5 or earlier.
+	err = a.client.do(ctx, newRequest("GET", "/readyz"))
+	if statusOf(err) == http.StatusServiceUnavailable {
+		return fmt.Errorf("%w: %w", ErrNoCoordinator, err)
+	}
+	return err
+}
+
 // Done is closed when the app has ended permanently. [App.Err] then returns why.
 func (a *App) Done() <-chan struct{} { return a.done }
 
@@ -205,7 +246,7 @@ func (a *App) supersede() bool {
 func (a *App) attach(
 	ctx context.Context, resume string, timeout time.Duration,
 ) (*conn, *attachedLine, error) {
-	resume = strings.Join(strings.FieldsFunc(resume, isNotGraphic), "")
+	resume = onlyGraphic(resume)
 	conn, err := a.client.openStream(ctx, a.request.header("Muster-Resume", resume).within(timeout))
 	if err != nil {
 		return nil, nil, err
@@ -217,6 +258,10 @@ func (a *App) attach(
 		return nil, nil, err
 	}
 	conn.setTimeout(0)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.id = conn.response.Header.Get("Muster-App-Id")
+	appIDs.Store(a.key(), a.id)
 	return conn, line, nil
 }
 

@@ -60,7 +60,7 @@ type Answer struct {
 
 // Result is the outcome of a call on one member.
 type Result struct {
-	// Member is empty for a call to a shard whose owner was not found.
+	// Member is empty for a call to a lock or shard whose holder was not found.
 	Member   string
 	Instance uint64
 	Outcome  Outcome
@@ -74,7 +74,8 @@ type Result struct {
 type CallError struct {
 	Result
 	Topic string
-	// Err is why the local agent did not report the outcome, or nil if it did.
+	// Err is why the local agent did not report the outcome, or nil if it did. For a lock
+	// without a holder, it is the agent's [*Problem].
 	Err error
 }
 
@@ -125,7 +126,7 @@ func (c *Client) Call(
 		}
 	}
 	if err != nil {
-		return nil, unreported(ctx, conn, target, topic, err)
+		return nil, orZero(options).explain(ctx, conn, target, topic, err)
 	}
 	_, _ = conn.readBody() // Only a complete response leaves the connection reusable.
 	if result.Outcome != Answered && result.Outcome != Told {
@@ -158,7 +159,7 @@ func (c *Client) CallAll(
 				return
 			}
 		}
-		yield(nil, unreported(ctx, conn, target, topic, err))
+		yield(nil, orZero(options).explain(ctx, conn, target, topic, err))
 	}
 }
 
@@ -195,8 +196,15 @@ func readResult(conn *conn) (*Result, error) {
 	}, nil
 }
 
-// unreported marks an error as an unknown outcome, unless the agent cannot have accepted the call.
-func unreported(ctx context.Context, conn *conn, target, topic string, err error) error {
+// explain adds the outcome to an error. That is unknown if the agent may have accepted the call.
+func (o CallOptions) explain(
+	ctx context.Context, conn *conn, target, topic string, err error,
+) error {
+	var code Code
+	// An earlier call with the same key may have been executed.
+	if o.Key == "" && errors.As(err, &code) && (code == "lock-free" || code == ErrNoCoordinator) {
+		return &CallError{Result{Outcome: NotDone, Reason: string(code)}, topic, err}
+	}
 	if conn == nil || !conn.isSent || statusOf(err) != 0 {
 		return err
 	}

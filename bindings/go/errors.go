@@ -36,6 +36,7 @@ const (
 	ErrNotSynchronized Code = "not-synchronized"
 	ErrAppAttached     Code = "app-attached"
 	ErrLedgerClosed    Code = "closed"
+	ErrLedgerLost      Code = "lost"
 	ErrLockHeld        Code = "lock-held"
 	ErrStaleToken      Code = "stale-token"
 	ErrShardCount      Code = "shard-count"

@@ -34,8 +34,8 @@ type Ledger struct {
 }
 
 // WriteLedger records this process's work in progress for a successor, in up to 64 KiB. It returns
-// when other members have stored their copies. If this process has an open [App] of that name, or
-// runs under `muster attach`, the write fails with [ErrLedgerClosed] while the app is not attached.
+// when other members have stored their copies. If this process has attached an [App] of that name,
+// or runs under `muster attach`, the write fails with [ErrLedgerClosed] once that attachment ends.
 func (c *Client) WriteLedger(
 	ctx context.Context, name string, body []byte, options *WriteLedgerOptions,
 ) (*WrittenLedger, error) {
@@ -48,11 +48,16 @@ func (c *Client) WriteLedger(
 	return fetch[WrittenLedger](ctx, c, c.withOwner(r, name))
 }
 
-// withOwner keeps an app's write from silently assigning its ledger to the member.
+// withOwner keeps an app's write from reaching the ledger of the member, or of a later app.
 func (c *Client) withOwner(r request, name string) request {
-	_, hasHandle := attachedApps.Load(appKey{c.socket, name})
-	if hasHandle || os.Getenv("MUSTER_APP") == name && os.Getenv("MUSTER_SOCKET") == c.socket {
-		return r.header("Muster-Owner", "app")
+	key := appKey{c.socket, name}
+	_, hasHandle := attachedApps.Load(key)
+	latest, _ := appIDs.Load(key)
+	if id, _ := latest.(string); hasHandle || id != "" {
+		return r.header("Muster-Owner", "app").withAppID(id)
+	}
+	if os.Getenv("MUSTER_APP") == name && os.Getenv("MUSTER_SOCKET") == c.socket {
+		return r.header("Muster-Owner", "app").withAppID(os.Getenv("MUSTER_APP_ID"))
 	}
 	return r
 }
@@ -93,4 +98,40 @@ func (id LedgerID) request(method string) request {
 		r = r.param("attachment", strconv.FormatUint(*id.Attachment, 10))
 	}
 	return r.number("instance", id.Instance).within(ledgerTimeout)
+}
+
+// LockLedgerOptions are the options of [Lock.WriteLedger].
+type LockLedgerOptions struct {
+	// Copies is how many other members store the ledger, from 1 to 5. The default is 2.
+	Copies int
+}
+
+// ReadLedger returns the lock's ledger, which is empty if no holder has written one. It has the
+// last acknowledged write of any holder, or a later one whose outcome was unknown. From then on, no
+// earlier holder can write. It fails with [ErrLedgerLost] if all copies are gone. A write then
+// starts the ledger again.
+func (l *Lock) ReadLedger(ctx context.Context) ([]byte, error) {
+	response, err := l.lease.client.exchange(ctx, l.ledgerRequest("GET"))
+	return orZero(response).Body, err
+}
+
+// WriteLedger replaces the lock's ledger with up to 64 KiB, and returns when other members have
+// stored their copies. [ErrLedgerClosed] means that this process no longer holds the lock, and
+// nothing was written. After any other error, the write may have taken effect.
+func (l *Lock) WriteLedger(ctx context.Context, body []byte, options *LockLedgerOptions) error {
+	r := l.ledgerRequest("PUT").withBody(typeBytes, body)
+	if copies := orZero(options).Copies; copies != 0 {
+		r = r.param("copies", strconv.Itoa(copies))
+	}
+	return l.lease.client.do(ctx, r)
+}
+
+// DeleteLedger deletes the lock's ledger, so that later holders read an empty one.
+func (l *Lock) DeleteLedger(ctx context.Context) error {
+	return l.lease.client.do(ctx, l.ledgerRequest("DELETE"))
+}
+
+func (l *Lock) ledgerRequest(method string) request {
+	r := newRequest(method, "/v1/locks/%s/ledger", l.name)
+	return r.number("token", l.token).within(ledgerTimeout)
 }

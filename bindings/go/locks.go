@@ -155,9 +155,31 @@ func (l *Lock) Progress() { l.progress.isReported.Store(true) }
 // another context ends.
 func (l *Lock) Cancel() { l.cancel(&LostError{"freed", "this process is about to release it"}) }
 
+// Fail records that the work has ended with err, and returns err. Call it before [Lock.Close]. For
+// ten minutes, the waiters on this member then yield to all others. It ignores nil,
+// [context.Canceled], and any error after [Lock.Context] has ended.
+func (l *Lock) Fail(err error) error {
+	if err != nil && !errors.Is(err, context.Canceled) && l.Err() == nil {
+		l.report(failure{Reason: "error", Detail: truncate(err.Error(), 200)})
+	}
+	return err
+}
+
+// report only explains the release that follows, so its own failure is ignored.
+func (l *Lock) report(why failure) {
+	r := newRequest("PUT", "/v1/locks/%s/failure", l.name).number("token", l.token)
+	_ = l.lease.client.do(context.Background(), r.withJSON(why).within(time.Second))
+}
+
 // Close releases the lock, so stop the work first. Call it after a loss too, or the next holder
 // has to wait until the lease expires. It always returns nil.
+//
+// As `defer lock.Close()`, it records a panic as [Lock.Fail] does. The panic then continues.
 func (l *Lock) Close() error {
+	if value := recover(); value != nil {
+		defer panic(value)
+		_ = l.Fail(fmt.Errorf("panic: %v", value))
+	}
 	l.closing.Do(func() {
 		l.lease.lose(errFreed)
 		l.running.Wait()
@@ -202,10 +224,8 @@ func (l *Lock) watch() {
 		}
 		if stall := l.progress.check(); stall != nil && l.Err() == nil {
 			l.lease.lose(stall)
-			// This only explains the loss. It must precede the release, so Close waits for it.
-			r := newRequest("PUT", "/v1/locks/%s/failure", l.name).number("token", l.token).
-				withJSON(failure{Reason: stall.Reason, Detail: stall.Detail}).within(time.Second)
-			_ = l.lease.client.do(context.Background(), r)
+			// This must precede the release, so Close waits for it.
+			l.report(failure{Reason: stall.Reason, Detail: stall.Detail})
 		}
 	}
 }

@@ -92,6 +92,13 @@ func (r request) header(name, value string) request {
 	return r
 }
 
+func (r request) withAppID(id string) request {
+	if id == "" {
+		return r
+	}
+	return r.header("Muster-App-Id", onlyGraphic(id))
+}
+
 func (r request) withBody(contentType string, body []byte) request {
 	r.body = body
 	return r.header("Content-Type", contentType)
@@ -165,6 +172,11 @@ func (c *Client) Request(
 }
 
 func isNotGraphic(r rune) bool { return r <= ' ' || r > '~' }
+
+// onlyGraphic makes text safe as the value of a header.
+func onlyGraphic(text string) string {
+	return strings.Join(strings.FieldsFunc(text, isNotGraphic), "")
+}
 
 func (c *Client) exchange(ctx context.Context, r request) (*Response, error) {
 	conn, err := c.sendPooled(ctx, r)

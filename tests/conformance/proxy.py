@@ -48,6 +48,8 @@ class Proxy:
     def __init__(self, agent, is_newer):
         self.socket, self.target, self.is_newer = f"{agent.socket}.proxy", agent.socket, is_newer
         self.is_open, self.connections, self.sent = True, [], {}
+        #: Requests with this text in their path get `no-such-route`, as from an earlier release.
+        self.unknown_route = None
         self.listener = socket.socket(socket.AF_UNIX)
         self.listener.bind(self.socket)
         self.listener.listen()
@@ -87,7 +89,7 @@ class Proxy:
 
     def record(self, client, agent):
         while data := client.recv(65536):
-            agent.sendall(data)
+            agent.sendall(data.replace(self.unknown_route, b"/added-later") if self.unknown_route else data)
             self.sent[client] = self.sent.get(client, b"") + data
 
     def forward(self, method, source, target):

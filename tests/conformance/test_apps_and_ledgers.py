@@ -1,6 +1,7 @@
 import json
 import signal
 
+import pytest
 from testbed.loopback import SHORT_TIMEOUTS
 from testbed.wait import eventually
 
@@ -73,3 +74,51 @@ def test_an_app_that_was_ended_cannot_write(cluster, drive):
     n2.api.request("DELETE", "/v1/apps/web")
     assert web.ask("write jobs", "written", "error") == ["closed"]
     assert app(n2, "n2")["state"] == "down"
+
+
+@pytest.mark.parametrize("end", ["by the agent", "by the program"])
+def test_a_former_app_cannot_write_the_ledger_of_the_next_one(cluster, drive, end):
+    n1, n2 = cluster(2)
+    former = attach(drive, n2)
+    if end == "by the agent":
+        n2.api.request("DELETE", "/v1/apps/web")
+    else:
+        former.ask("stop", "stopped")
+    attach(drive, n2).ask("write new", "written")
+    assert former.ask("write old", "written", "error") == ["closed"]
+    assert n1.api.request("GET", "/v1/members/n2/ledgers/web").text == "new"
+
+
+def check(web):
+    return web.ask("check", "valid", "error")
+
+
+@pytest.mark.parametrize("unknown_route", [None, b"/quorum"], ids=["current", "earlier"])
+def test_the_check_of_an_app_fails_while_the_quorum_is_lost(cluster, drive, proxy, unknown_route):
+    n1, n2 = cluster(2, SHORT_TIMEOUTS)
+    path = proxy(n2)
+    path.unknown_route = unknown_route
+    web = attach(drive, path)
+    assert check(web) == []
+    with n1.paused():
+        assert eventually(lambda: check(web)) == ["no-coordinator"]
+    eventually(lambda: check(web) == [])
+
+
+def test_the_check_of_an_app_fails_after_a_takeover(cluster, drive):
+    n1, n2 = cluster(2, SHORT_TIMEOUTS)
+    web = attach(drive, n2)
+    web.ask("write jobs", "written")
+    with n2.paused():
+        assert eventually(lambda: drive(n1, "takeover").output()) == ["ledger n2 web jobs"]
+    eventually(lambda: app(n1, "n2").get("state") == "up" and n2.api.request("GET", "/readyz").status == 200)
+    eventually(lambda: check(web) == ["closed"], lambda: f"`closed` in {web.lines}")
+
+
+def test_the_check_of_an_app_waits_for_a_restart_of_the_agent(cluster, drive):
+    _, n2 = cluster(2, "--restart-grace=60s")
+    web = attach(drive, n2)
+    n2.stop()
+    web.send("check")
+    n2.start()
+    assert web.expect("valid", "error") == []

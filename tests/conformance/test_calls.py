@@ -22,6 +22,11 @@ def test_a_call_is_answered_or_not_done(cluster, drive):
     eventually(lambda: call(drive, n1, "n2", "late").output() == ["not-done no-consumer"])
 
 
+def test_a_call_to_a_lock_without_a_holder_is_not_done(cluster, drive):
+    [n1] = cluster(1)
+    assert call(drive, n1, "@lock.master", "early").output() == ["not-done lock-free"]
+
+
 def test_a_call_that_has_begun_is_unknown_at_its_deadline(cluster, drive):
     [n1] = cluster(1)
     consumer = consumer_on(drive, n1)

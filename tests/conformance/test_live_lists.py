@@ -1,3 +1,5 @@
+import signal
+
 from testbed.agent import Agent
 from testbed.loopback import SHORT_TIMEOUTS
 from testbed.schedule import pause
@@ -52,6 +54,17 @@ def test_lists_are_never_partial_over_a_restart_of_the_agent(cluster, drive):
     shows(service, "n1:8080 n3:8081")
     assert all("n1" in names for names in members.printed("list")), members.lines
     assert all("n1:8080" in endpoints for endpoints in service.printed("list")), service.lines
+
+
+def test_a_list_keeps_its_own_member_over_a_graceful_restart(cluster, drive):
+    _, n2 = cluster(2)
+    drive(n2, "attach web 8080").expect("attached")
+    members = drive(n2, "live-members")
+    assert members.expect("list") == ["n1", "n2"]
+    n2.restart(signal.SIGTERM)
+    cluster(1)
+    shows(members, "n1 n2 n3")
+    assert all("n2" in names for names in members.printed("list")), members.lines
 
 
 def test_a_list_notifies_when_it_becomes_stale(cluster, drive):

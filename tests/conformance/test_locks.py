@@ -30,6 +30,15 @@ def test_a_lock_is_exclusive_until_it_is_released(cluster, drive):
     assert takes_over(waiter, token)
 
 
+@pytest.mark.parametrize("line, answer, reason", [("crash", "crashed", "error"), ("stop", "stopped", "freed")])
+def test_a_crash_is_a_failure_and_a_cancellation_is_not(cluster, drive, line, answer, reason):
+    n1, n2 = cluster(2)
+    holder, token, waiter = compete(drive, n2, n1)
+    holder.ask(line, answer)
+    assert takes_over(waiter, token)
+    assert [one["reason"] for one in n1.api.get("/v1/locks/db")["past"]] == [reason]
+
+
 def test_cancelling_a_wait_leaves_the_queue(cluster, drive):
     [n1] = cluster(1)
     _, _, waiter = compete(drive, n1, n1)

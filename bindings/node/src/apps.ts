@@ -2,12 +2,12 @@ import { performance } from "node:perf_hooks";
 
 import type { AttachedLine, Check, Health } from "./api.js";
 import { checkMilliseconds, route, show } from "./arguments.js";
-import { Broken, UsageError, VersionMismatch, isProblem, isTransient } from "./errors.js";
+import { Broken, Refused, UsageError, VersionMismatch, isProblem, isTransient } from "./errors.js";
 import { parse, stringify } from "./json.js";
 import * as schema from "./options.js";
 import { type Agent, JSON_BODY } from "./transport/agent.js";
 import type { Exchange } from "./transport/exchange.js";
-import { Deferred, RETRY_MS, type RequestOptions, TIMEOUT_MS, limit } from "./waiting.js";
+import { Deferred, RETRY_MS, type RequestOptions, TIMEOUT_MS, limit, pause } from "./waiting.js";
 
 /** How long a restart of the agent may take before `check` fails, and attempts slow down. */
 const TOLERATED_MS = 3000;
@@ -37,14 +37,25 @@ export type AppState = "attached" | "ledger-closed" | "reattaching" | "detached"
 /** The handles that this process has not closed, whichever client opened them. */
 const handles = new Map<App, string>();
 
+/** The latest ID of each app. It outlives the handle, whose name may pass to another process. */
+const ids = new Map<string, string | undefined>();
+
 function keyOf(socket: string, name: string): string {
   return `${socket}\0${name}`;
 }
 
-/** Whether the ledger of this name must belong to an app, and never silently to the member. */
-export function isOwnApp(socket: string, name: string): boolean {
+/** Keeps an app's write from reaching the ledger of the member, or of a later app. */
+export function ownerHeaders(socket: string, name: string): string {
+  const [key, owner] = [keyOf(socket, name), "muster-owner: app\r\n"];
+  const id = ids.get(key);
+  if (id !== undefined || [...handles.values()].includes(key)) return owner + idHeader(id);
   const isWrapped = process.env.MUSTER_APP === name && process.env.MUSTER_SOCKET === socket;
-  return isWrapped || [...handles.values()].includes(keyOf(socket, name));
+  return isWrapped ? owner + idHeader(process.env.MUSTER_APP_ID) : "";
+}
+
+/** Agents before release 0.6 assign no ID. */
+function idHeader(id: string | undefined): string {
+  return id ? `muster-app-id: ${id.replace(/[^!-~]/g, "")}\r\n` : "";
 }
 
 /**
@@ -62,6 +73,7 @@ export class App implements AsyncDisposable {
   #retry: NodeJS.Timeout | undefined;
   #state: AppState = "reattaching";
   #attachment: bigint | undefined;
+  #id: string | undefined;
   #resume = "new";
   #interruptedAt: number | undefined;
   /** Until then, the name may still belong to a handle that this one has superseded. */
@@ -129,6 +141,29 @@ export class App implements AsyncDisposable {
     }
   }
 
+  /**
+   * Like `check`, and also asks the agent whether others may be taking over the app's ledger.
+   * Rejects with the code `no-coordinator` while the member is cut off or removed, `closed` after a
+   * takeover, and `silent` if the agent hangs. It is not a lease: a takeover can precede that.
+   */
+  async checkQuorum(options: RequestOptions = {}): Promise<void> {
+    schema.check(options, schema.REQUEST);
+    const end = performance.now() + checkMilliseconds("timeoutMs", options.timeoutMs ?? TIMEOUT_MS);
+    const leftMs = () => Math.max(0, end - performance.now());
+    for (;;) {
+      if (this.attachment === undefined) this.check();
+      try {
+        await this.#askQuorum({ signal: options.signal, timeoutMs: leftMs() });
+        return;
+      } catch (error) {
+        const isRestart = error instanceof Refused ? error.code === "stopping" : isTransient(error);
+        if (!isRestart || leftMs() < RETRY_MS) throw error;
+      }
+      this.check();
+      await pause(RETRY_MS, options.signal);
+    }
+  }
+
   /** Unlists the app's endpoint, while the app stays attached. With `off`, lists it again. */
   async drain(options: RequestOptions & { off?: boolean } = {}): Promise<void> {
     schema.check(options, { ...schema.REQUEST, off: "a boolean" });
@@ -170,6 +205,21 @@ export class App implements AsyncDisposable {
     return this.close();
   }
 
+  async #askQuorum(options: RequestOptions): Promise<void> {
+    try {
+      const request = { method: "GET", path: `${this.#path}/quorum`, headers: idHeader(this.#id) };
+      await this.#agent.send(request, options);
+    } catch (error) {
+      if (!(error instanceof VersionMismatch)) throw error;
+      // The agent is of release 0.5 or earlier.
+      this.check();
+      await this.#agent.send({ method: "GET", path: "/readyz" }, options).catch((why: unknown) => {
+        if (!(why instanceof Refused) || why.status !== 503) throw why;
+        throw new Refused("no-coordinator", 503, "it is not ready; check `muster status`");
+      });
+    }
+  }
+
   #connect(): Exchange {
     const { port, service, address, tags, meta, check } = this.#options;
     const body = stringify({ port, service, address, tags, meta, check });
@@ -177,6 +227,7 @@ export class App implements AsyncDisposable {
     this.#exchange = this.#agent.lines(
       { method: "POST", path: this.#path, headers, body },
       {
+        onOpen: (head) => (this.#id = head.header("muster-app-id")),
         onLine: (line) => this.#onLine(parse(line)),
         onEnd: (error) => this.#onEnd(error ?? new Broken("the agent has stopped: start it again")),
       },
@@ -196,6 +247,7 @@ export class App implements AsyncDisposable {
       this.#state = line.ledger_closed ? "ledger-closed" : "attached";
       this.#attachment = line.attachment;
       this.#resume = line.resume?.replace(/[^!-~]/g, "") ?? "new";
+      ids.set(keyOf(this.#agent.socket, this.name), this.#id);
       this.#opened.resolve();
     }
   }

@@ -2,8 +2,8 @@ import { performance } from "node:perf_hooks";
 import { unescape } from "node:querystring";
 
 import type * as api from "./api.js";
-import { App, type AttachOptions, isOwnApp } from "./apps.js";
-import { type Bytes, checkBody, checkMilliseconds, query, route } from "./arguments.js";
+import { App, type AttachOptions, ownerHeaders } from "./apps.js";
+import { type Bytes, checkBody, checkMilliseconds, query, route, show } from "./arguments.js";
 import { type CallOptions, type Called, callAll, callOne } from "./calls/caller.js";
 import type { Handler } from "./calls/consumer.js";
 import { Inbox, type InboxOptions } from "./calls/inbox.js";
@@ -19,11 +19,10 @@ import { Agent, JSON_BODY, type Log } from "./transport/agent.js";
 import { prepareClock } from "./transport/clock.js";
 import { findSocket } from "./transport/discovery.js";
 import { utf8 } from "./transport/response.js";
-import { type RequestOptions, TIMEOUT_MS } from "./waiting.js";
+import { LEDGER_TIMEOUT_MS, type RequestOptions, TIMEOUT_MS } from "./waiting.js";
 
-/** The default timeouts of requests for which the agent waits for the cluster. */
+/** The default timeout of requests for which the agent waits for the cluster. */
 const CLUSTER_TIMEOUT_MS = 65_000;
-const LEDGER_TIMEOUT_MS = 20_000;
 
 /** The longest wait that the agent accepts, and its default for a change of a service. */
 const LONGEST_WAIT_MS = 300_000;
@@ -229,7 +228,7 @@ export class Client {
       throw new UsageError(`${JSON.stringify(`${method} ${path}`)} is not a request: ${next}`);
     }
     const ledger = method === "PUT" && /^\/v1\/ledgers\/([^?]+)/.exec(path)?.[1];
-    const owner = ledger ? this.#ownerHeader(unescape(ledger)) : "";
+    const owner = ledger ? ownerHeaders(this.socket, unescape(ledger)) : "";
     const headers = owner + (contentType && `content-type: ${contentType}\r\n`);
     const request = { method, path, headers, body: isJson ? stringify(body) : body, isRaw: true };
     const response = await this.#agent.send(request, options);
@@ -344,7 +343,7 @@ export class Client {
     schema.check(options, { ...schema.LEDGER, copies: "a number" });
     const { copies, instance, attachment } = options;
     const path = route`/v1/ledgers/${name}` + query({ copies, instance, attachment });
-    const headers = this.#ownerHeader(name);
+    const headers = ownerHeaders(this.socket, name);
     const request = { method: "PUT", path, headers, body: checkBody(body) };
     return this.#agent.json(request, options, LEDGER_TIMEOUT_MS);
   }
@@ -379,7 +378,8 @@ export class Client {
   }
 
   /**
-   * Waits for a cluster-wide lock, including across agent restarts.
+   * Waits for a cluster-wide lock, including across agent restarts. Disposal cannot see an
+   * exception, so use `withLock` or `lock.fail` to record one.
    *
    * @example
    * await using lock = await client.lock("scheduler");
@@ -388,6 +388,30 @@ export class Client {
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
     schema.check(options, schema.LOCK);
     return Lock.acquire(this.#agent, name, options);
+  }
+
+  /**
+   * Runs `work` under a lock, releases it, and returns the result. If `work` throws, that is
+   * recorded as the holder's failure, unless it is a cancellation.
+   *
+   * @example
+   * await client.withLock("scheduler", (lock) => schedule(lock.token, lock.signal));
+   */
+  async withLock<T>(
+    name: string,
+    work: (lock: Lock) => T | PromiseLike<T>,
+    options: LockOptions = {},
+  ): Promise<T> {
+    if (typeof work !== "function") throw new UsageError(`work is ${show(work)}: pass a function`);
+    const lock = await this.lock(name, options);
+    try {
+      return await work(lock);
+    } catch (error) {
+      if (!options.signal?.aborted) await lock.fail(error);
+      throw error;
+    } finally {
+      await lock.release();
+    }
   }
 
   /** Lists the locks that have a holder or waiters. */
@@ -477,11 +501,6 @@ export class Client {
     const wait = ms === undefined ? undefined : agentWait(ms);
     const limits = extended(options, ms ?? (since === undefined ? 0 : SERVICE_WAIT_MS));
     return this.#agent.get(path + query({ tag: tags, all, key, near, since, wait }), limits);
-  }
-
-  /** Makes the agent refuse an app's write, instead of assigning the ledger to the member. */
-  #ownerHeader(ledger: string): string {
-    return isOwnApp(this.socket, ledger) ? "muster-owner: app\r\n" : "";
   }
 }
 

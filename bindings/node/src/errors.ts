@@ -107,8 +107,29 @@ const NOT_DONE: Record<string, string> = {
   "earlier-release": "its agent runs a release without support for calls; upgrade it",
 };
 
-/** A call never started and never will, so it is safe to retry. */
+/** The refusals that are also a `NotDone`. A class cannot extend both. */
+const refusedCalls = new WeakSet();
+
+/** Makes the refusal of a call whose target has no holder a `NotDone`. Returns the error. */
+export function markNotDone<T>(error: T, key: string | undefined): T {
+  // An earlier call with the same key may have been executed.
+  if (key === undefined && isProblem(error, "lock-free", "no-coordinator")) {
+    refusedCalls.add(Object.assign(error, { member: "", reason: error.code }));
+  }
+  return error;
+}
+
+/**
+ * A call never started and never will, so it is safe to retry. For a lock without a holder, the
+ * error is also a `Refused`, and both its `code` and its `reason` are `lock-free` or
+ * `no-coordinator`.
+ */
 export class NotDone extends MusterError {
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    if (this === NotDone && value instanceof Refused) return refusedCalls.has(value);
+    return super[Symbol.hasInstance](value);
+  }
+
   constructor(topic: string, readonly member: string, readonly reason: string) {
     const who = member ? `${member} did not execute` : "no member executed";
     super("not-done", `${who} "${topic}": ${NOT_DONE[reason] ?? `${reason}; retry`}`);
@@ -119,6 +140,7 @@ export class NotDone extends MusterError {
 const UNKNOWN: Record<string, string> = {
   "consumer-gone": "the consumer started the call, then exited or did not answer",
   "member-gone": "the member died or left",
+  "other-life": "the requested instance has ended, and its idempotency keys with it",
   "at-work": "the call was still running at the deadline",
   "silent": "the member has not responded since the call was sent",
   "agent-gone": "the local agent did not report the outcome",
@@ -130,7 +152,8 @@ const UNKNOWN: Record<string, string> = {
 export class OutcomeUnknown extends MusterError {
   constructor(topic: string, readonly member: string, readonly reason: string, cause?: unknown) {
     const next = "check there before you retry, or use `instance` and `key` to make retries safe";
-    const message = `${member} may have executed "${topic}": ${UNKNOWN[reason] ?? reason}; ${next}`;
+    const who = member || "a member";
+    const message = `${who} may have executed "${topic}": ${UNKNOWN[reason] ?? reason}; ${next}`;
     super("unknown", message, cause === undefined ? undefined : { cause });
   }
 }
@@ -150,6 +173,12 @@ export function isTransient(error: unknown, isFirstAttempt = false): boolean {
     return (error.cause as NodeJS.ErrnoException | undefined)?.syscall === "connect";
   }
   return error instanceof NoAgent || error instanceof Broken || error instanceof Silent;
+}
+
+/** Whether an aborted signal caused this. */
+export function isCancellation(thrown: unknown): boolean {
+  const cause = thrown instanceof OutcomeUnknown ? thrown.cause : thrown;
+  return cause instanceof Error && cause.name === "AbortError";
 }
 
 /** One line about anything that was thrown. */

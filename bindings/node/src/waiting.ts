@@ -3,6 +3,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 /** The default timeout of a request. */
 export const TIMEOUT_MS = 10_000;
 
+/** Includes the agent's wait for the members that store a ledger's copies. */
+export const LEDGER_TIMEOUT_MS = 20_000;
+
 /** The delay before a request is repeated while the agent is busy or restarting. */
 export const RETRY_MS = 20;
 

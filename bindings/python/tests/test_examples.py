@@ -181,7 +181,8 @@ class Hosts:
 
     def leader(self) -> Optional[str]:
         """The member on which the lock is held. None if it is free, or that instance was killed."""
-        (holder,) = [lock.holder for lock in self.client().locks()] or [None]
+        locks = [lock for lock in self.client().locks() if not lock.name.startswith("pool-worker-")]
+        (holder,) = [lock.holder for lock in locks] or [None]
         if holder is None:
             return None
         now = self.sidecars[holder.member].client().member(holder.member)
@@ -251,10 +252,23 @@ def test_a_pool_loses_no_job_and_repeats_only_interrupted_ones(
     took = time.monotonic() - begun
     twice = count_repeated(results, hosts.ended)
     print(f"{JOBS} jobs in {took:.0f} s, {KILLS} rounds of kills, {twice} ran twice")
-    # A worker rejects an order with a stale token.
-    client, order = hosts.client(), json.dumps([1, 1, 0, 10])
-    topic = f"work-{client.member('n3').apps['worker']['attachment']}"
-    assert client.call("n3", topic, order).status == 1
+
+
+@pytest.mark.short_timeouts
+@pytest.mark.system
+def test_a_pool_finishes_without_its_frozen_master(trio: List[Sidecar], programs: Programs, tmp_path: Path) -> None:
+    results, pool = tmp_path / "results.txt", [sys.executable, EXAMPLES / "pool/pool.py"]
+    master, output = programs.start(*pool, "--socket", trio[0].socket, "--results", results, "--seconds", "3600")
+    subprocess.run([*pool, "--socket", trio[0].socket, "--jobs", "100"], check=True)
+    eventually(lambda: results.exists() and "begin 0" in results.read_text())
+    for one in trio[1:]:
+        programs.start(*pool, "--socket", one.socket, "--results", results, "--seconds", "0.02")
+    eventually(lambda: count_done(results) >= 10)
+    master.send_signal(signal.SIGSTOP)
+    eventually(lambda: count_done(results) == 100, timeout=60)
+    master.send_signal(signal.SIGCONT)
+    output.wait_for("exiting")
+    assert count_repeated(results, [master.pid]) == 1
 
 
 @pytest.mark.short_timeouts

@@ -127,3 +127,37 @@ def test_a_child_gets_errors_and_does_not_disturb_its_parent(sidecar: Sidecar) -
         assert lock.is_held and client.held_lock("job").token == lock.token
         outcomes = client.call_all("n1", "stop")
         assert next(inbox).answer(b"done") and next(outcomes).answer == b"done"
+
+
+FORMER_CHILD = """
+import muster, os, sys
+client = muster.Client(sys.argv[1])
+app, (reading, writing) = client.attach("web"), os.pipe()
+
+def write(body):
+    try:
+        muster.with_retries(lambda: muster.Client(sys.argv[1]).write_ledger("web", body))
+        print(body, "written", flush=True)
+    except muster.Refused as error:
+        print(body, error.problem, flush=True)
+
+if os.fork() == 0:
+    write("early")
+    os._exit(0)
+os.wait()
+if os.fork() == 0:
+    os.read(reading, 1)
+    write("late")
+    os._exit(0)
+app.close()
+app = client.attach("web")
+write("new")
+os.write(writing, b"!")
+os.wait()
+"""
+
+
+def test_a_child_writes_only_the_ledger_of_the_attachment_that_it_inherited(sidecar: Sidecar, programs: Programs) -> None:
+    _, output = programs.start(sys.executable, "-c", FORMER_CHILD, sidecar.socket)
+    for line in "early written", "new written", "late closed":
+        output.wait_for(line)

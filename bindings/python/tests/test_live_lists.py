@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -37,16 +38,36 @@ def test_opening_reports_why_there_is_no_list(sidecar: Sidecar) -> None:
         client.live_members(timeout=2)
 
 
-def test_one_task_waits_until_the_client_is_closed(sidecar: Sidecar) -> None:
+def test_every_task_wakes_at_a_change_and_when_the_client_is_closed(sidecar: Sidecar) -> None:
     async def main() -> None:
         client = aio.Client(sidecar.socket)
-        async with client.live_service("web") as web:
-            waiting = asyncio.create_task(web.wait())
+        async with client.live_members() as members:
+            cancelled, *waiting = [asyncio.create_task(members.wait()) for _ in range(4)]
             await asyncio.sleep(0)
-            with pytest.raises(muster.WrongUse, match="another"):
-                await web.wait(0)
+            cancelled.cancel()
+            await client.set_tag("role", "web")
+            assert await asyncio.wait_for(asyncio.gather(*waiting), 20) == [True] * 3
+            assert await members.wait(0), "a task that was busy has missed the change"
+            waiting = [asyncio.create_task(members.wait()) for _ in range(3)]
+            await asyncio.sleep(0)
             client.close()
-            with pytest.raises(muster.Closed):
-                await waiting
+            for task in waiting:
+                with pytest.raises(muster.Closed):
+                    await task
 
     asyncio.run(main())
+
+
+def test_every_thread_sees_each_change(sidecar: Sidecar) -> None:
+    client, seen = sidecar.client(), {}
+
+    def follow(number: int) -> None:
+        for (member,) in members.updates():
+            seen[number] = member.tags.get("step")
+
+    with ThreadPoolExecutor(4) as pool, client.live_members() as members:
+        followers = pool.map(follow, range(4))
+        for step in "12345":
+            client.set_tag("step", step)
+            eventually(lambda: list(seen.values()) == [step] * 4)
+    assert list(followers) == [None] * 4

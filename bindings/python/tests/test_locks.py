@@ -355,3 +355,47 @@ def test_many_lock_requests_at_once_leave_the_agent_running(cluster: Any) -> Non
     with ThreadPoolExecutor(6) as pool:
         list(pool.map(take_turns, "abcdef"))
     assert client.status()["name"] == "b"
+
+
+def test_only_an_exception_that_is_no_cancellation_is_a_failure(sidecar: Sidecar) -> None:
+    client = sidecar.client()
+    failures = [OSError("no database"), SystemExit(3), ValueError("\0\n\udc80" * 9999)]
+    others = [KeyboardInterrupt(), SystemExit(), SystemExit(0), SystemExit(143), muster.Closed("closed")]
+    for number, error in enumerate([*failures, *others]):
+        with pytest.raises(type(error)), client.lock(f"db{number}"):
+            raise error
+        (past,) = eventually(lambda: client.held_lock(f"db{number}").past)
+        assert past.reason == ("error" if error in failures else "freed"), type(error)
+    assert client.held_lock("db0").past[0].detail == "OSError: no database"
+
+
+def test_a_call_to_a_free_lock_is_both_refused_and_not_done(sidecar: Sidecar) -> None:
+    with pytest.raises(muster.Refused) as refused:
+        sidecar.client().call("@lock.master", "kill")
+    assert isinstance(refused.value, muster.NotDone)
+    assert (refused.value.problem, refused.value.http_status, refused.value.status) == ("lock-free", 404, 26)
+
+
+def test_a_lock_lists_its_last_run_and_its_actions(sidecar: Sidecar) -> None:
+    client = sidecar.client()
+    cron = [os.environ["MUSTER_BIN"], "lock", "--socket", sidecar.socket, "cron", "--min-hold=1s", "--", "true"]
+    subprocess.run(cron, check=True)
+    run = client.held_lock("cron").last_run
+    assert run and (run.member, run.state, run.status) == (sidecar.name, "exited", 0)
+    with client.lock("db") as lock:
+        client.revoke_lock("db")
+        (action,) = client.held_lock("db").actions
+    assert (action.type, action.member, action.token) == ("revoked", sidecar.name, lock.token)
+
+
+MANY_LOCKS = """
+import muster, resource, sys
+resource.setrlimit(resource.RLIMIT_NOFILE, (1024, 1024))
+client = muster.Client(sys.argv[1])
+locks = [client.lock(f"db{number}", timeout=10) for number in range(400)]
+assert all(lock.is_held for lock in locks)
+"""
+
+
+def test_400_locks_fit_into_1024_descriptors(sidecar: Sidecar) -> None:
+    subprocess.run([sys.executable, "-c", MANY_LOCKS, sidecar.socket], check=True)

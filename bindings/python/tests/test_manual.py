@@ -304,6 +304,19 @@ def test_simulations(hosts: Tuple[Host, Host], tmp_path: Path) -> None:
     assert "quorum" in here.run("muster simulate ./long.toml --members 10")
 
 
+@pytest.mark.system
+def test_tutorial(trio: List[Sidecar], programs: Programs, tmp_path: Path) -> None:
+    source = (DOCS.parent / "bindings/python/examples/pool/pool.py").read_text(encoding="utf-8")
+    for excerpt in samples("tutorial", "python"):
+        assert excerpt in source
+    (tmp_path / "pool.py").write_text(source)
+    (tmp_path / "dev").mkdir()
+    for number, sidecar in enumerate(trio, 1):
+        (tmp_path / f"dev/n{number}.sock").symlink_to(sidecar.socket)
+    script = f"DIR=dev PATH={Path(sys.executable).parent}:$PATH\n" + samples("tutorial")[0]
+    Host(tmp_path, programs, trio[0]).start(script).wait_for("done 50 ")
+
+
 def test_no_page_is_forgotten() -> None:
     tried = set(re.findall(r'samples\("([\w-]+)"', Path(__file__).read_text(encoding="utf-8")))
     pages = {page.stem for page in DOCS.glob("*.md") if samples(page.stem) or samples(page.stem, "python")}

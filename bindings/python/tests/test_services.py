@@ -268,3 +268,24 @@ def test_the_endpoints_of_an_embedded_agent_end_with_it(client: muster.Client, w
     with app:
         eventually(lambda: client.member("inner").state is muster.State.LEFT)
         assert apps(client) == []
+
+
+def test_an_app_sets_its_health(sidecar: Sidecar) -> None:
+    client = sidecar.client()
+
+    def reported(name: str) -> object:
+        app = client.member(sidecar.name).apps[name]
+        return app["health"], app.get("note") or ""
+
+    with client.attach("web") as web:
+        web.set_health(muster.Health.WARNING, "queue long")
+        eventually(lambda: reported("web") == ("warning", "queue long"))
+        with pytest.raises(muster.Refused, match="passing"):
+            web.set_health("fine")
+
+    async def main() -> None:
+        async with await aio.Client(sidecar.socket).attach("mail") as mail:
+            await mail.set_health("failing")
+            eventually(lambda: reported("mail") == ("failing", ""))
+
+    asyncio.run(main())

@@ -9,10 +9,11 @@ from collections.abc import Awaitable, Callable
 import muster
 from muster import aio
 from protocol import (
-    code_of,
+    Crash,
     is_from_agent,
     reporting_errors,
     reporting_outcome,
+    reporting_refusal,
     say,
     say_endpoints,
     say_event,
@@ -20,8 +21,8 @@ from protocol import (
     seconds,
 )
 
-working = asyncio.Event()
-orders: dict[str, Callable[..., Awaitable[None] | None]] = {"go": working.set}
+working, crashing = asyncio.Event(), asyncio.Event()
+orders: dict[str, Callable[..., Awaitable[None] | None]] = {"go": working.set, "crash": crashing.set}
 
 
 async def members(client: aio.Client) -> None:
@@ -38,14 +39,17 @@ async def watch(client: aio.Client) -> None:
 
 async def attach(client: aio.Client, name: str, port: str) -> None:
     async def write(body: str) -> None:
-        try:
+        with reporting_refusal():
             await client.write_ledger(name, body)
             say("written")
-        except muster.MusterError as error:
-            say("error", code_of(error))
 
-    orders["write"] = write
-    async with await client.attach(name, port=int(port), check="none"):
+    async def check() -> None:
+        with reporting_refusal():
+            await app.check(quorum=True)
+            say("valid")
+
+    orders.update(write=write, check=check)
+    async with await client.attach(name, port=int(port), check="none") as app:
         say("attached")
         await asyncio.Future()
 
@@ -78,15 +82,36 @@ async def work_until(stop: asyncio.Event, progress: Callable[[], None]) -> None:
     # Not `is_set()`, which reads the clock: the library must wake the waiter.
     stopped = asyncio.create_task(stop.wait())
     while not stopped.done():
+        if crashing.is_set():
+            raise Crash("no database")
         if working.is_set():
             progress()
         await asyncio.wait([stopped], timeout=0.05)
+
+
+def serve_ledger(held: aio.Lock) -> None:
+    async def read() -> None:
+        with reporting_refusal():
+            say("ledger", (await held.read_ledger()).decode())
+
+    async def write(body: str) -> None:
+        with reporting_refusal():
+            await held.write_ledger(body)
+            say("written")
+
+    async def delete() -> None:
+        with reporting_refusal():
+            await held.delete_ledger()
+            say("deleted")
+
+    orders.update(read=read, write=write, delete=delete)
 
 
 async def lock(client: aio.Client, name: str, progress: str | None = None) -> None:
     priority = int(os.environ.get("PRIORITY", "0"))
     async with client.lock(name, progress_timeout=seconds(progress), priority=priority) as held:
         orders["check"] = lambda: say("valid", *[held.token] * held.is_held)
+        serve_ledger(held)
         say("held", held.token)
         await work_until(held.lost, held.progress)
         say("lost", held.reason)
@@ -146,7 +171,10 @@ async def answer(client: aio.Client, topic: str) -> None:
 
 async def run(name: str, *arguments: str) -> None:
     with contextlib.suppress(asyncio.CancelledError), reporting_errors():
-        await globals()[name.replace("-", "_")](aio.Client(), *arguments)
+        try:
+            await globals()[name.replace("-", "_")](aio.Client(), *arguments)
+        except Crash:
+            return say("crashed")
         os._exit(0)
     say("stopped")
 

@@ -34,6 +34,16 @@ async function work(held, end) {
 
 const unhung = () => work(undefined, AbortSignal.abort());
 
+/** Prints `word` and the result, or the error. */
+const report = (word, request) =>
+  request.then(
+    (result) => print(word, ...(Buffer.isBuffer(result) ? [result] : [])),
+    (error) => print("error", error.code),
+  );
+
+const crash = new Error("no database");
+let hasCrashed = false;
+
 const commands = {
   async members(client) {
     for (const { name, instance, state } of (await client.members()).members) {
@@ -76,11 +86,8 @@ const commands = {
 
   async attach(client, name, port) {
     const app = await client.attach(name, { port: Number(port), check: "none", signal });
-    inputs.write = (body = "") =>
-      client.writeLedger(name, body).then(
-        () => print("written"),
-        (error) => print("error", error.code),
-      );
+    inputs.write = (body = "") => report("written", client.writeLedger(name, body));
+    inputs.check = () => report("valid", app.checkQuorum());
     print("attached");
     await aborted(signal);
     await app.close();
@@ -101,14 +108,20 @@ const commands = {
 
   async lock(client, name, progressMs) {
     const [progressTimeoutMs, priority] = [progressMs, process.env.PRIORITY].map(optional);
-    const lock = await client.lock(name, { progressTimeoutMs, priority, signal });
-    inputs.check = () => print("valid", ...(lock.isHeld() ? [lock.token] : []));
-    print("held", lock.token);
-    aborted(lock.signal).then(() => lock.reason === "released" || print("lost", lock.reason));
-    const reporting = setInterval(() => isHanging || lock.progress(), 50);
-    await aborted(signal);
-    clearInterval(reporting);
-    await lock.release();
+    const lead = (lock) => {
+      inputs.check = () => print("valid", ...(lock.isHeld() ? [lock.token] : []));
+      inputs.read = () => report("ledger", lock.readLedger());
+      inputs.write = (body) => report("written", lock.writeLedger(body));
+      inputs.delete = () => report("deleted", lock.deleteLedger());
+      print("held", lock.token);
+      aborted(lock.signal).then(() => lock.reason === "released" || print("lost", lock.reason));
+      const reporting = setInterval(() => isHanging || lock.progress(), 50);
+      return new Promise((_, reject) => {
+        inputs.crash = () => reject(crash);
+        aborted(signal).then(() => reject(signal.reason));
+      }).finally(() => clearInterval(reporting));
+    };
+    await client.withLock(name, lead, { progressTimeoutMs, priority, signal });
   },
 
   async "try-lock"(client, name) {
@@ -146,7 +159,7 @@ const commands = {
     } catch (error) {
       if (signal.aborted) return;
       if (!(error instanceof NotDone || error instanceof OutcomeUnknown)) throw error;
-      print(error.code, error.reason);
+      print(error instanceof NotDone ? "not-done" : "unknown", error.reason);
     }
   },
 
@@ -177,8 +190,10 @@ try {
     print("error", error.code);
     process.exit(1);
   }
-  if (error !== signal.reason) throw error;
+  hasCrashed = error === crash;
+  if (!hasCrashed && error !== signal.reason) throw error;
 }
 // The open input keeps the process running after `stop`.
 if (signal.aborted) print("stopped");
+else if (hasCrashed) print("crashed");
 else process.stdin.destroy();

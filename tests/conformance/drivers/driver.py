@@ -8,10 +8,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import muster
 from protocol import (
-    code_of,
+    Crash,
     is_from_agent,
     reporting_errors,
     reporting_outcome,
+    reporting_refusal,
     say,
     say_endpoints,
     say_event,
@@ -19,8 +20,8 @@ from protocol import (
     seconds,
 )
 
-stopping, working = threading.Event(), threading.Event()
-orders: dict[str, Callable[..., object]] = {"go": working.set}
+stopping, working, crashing = threading.Event(), threading.Event(), threading.Event()
+orders: dict[str, Callable[..., object]] = {"go": working.set, "crash": crashing.set}
 
 
 def read_orders(client: muster.Client) -> None:
@@ -50,14 +51,17 @@ def watch(client: muster.Client) -> None:
 
 def attach(client: muster.Client, name: str, port: str) -> None:
     def write(body: str) -> None:
-        try:
+        with reporting_refusal():
             client.write_ledger(name, body)
             say("written")
-        except muster.MusterError as error:
-            say("error", code_of(error))
 
-    orders["write"] = write
-    with client.attach(name, port=int(port), check="none"):
+    def check() -> None:
+        with reporting_refusal():
+            app.check(quorum=True)
+            say("valid")
+
+    orders.update(write=write, check=check)
+    with client.attach(name, port=int(port), check="none") as app:
         say("attached")
         stopping.wait()
 
@@ -88,13 +92,34 @@ def takeover(client: muster.Client) -> None:
 
 def work_until(stop: threading.Event, progress: Callable[[], None]) -> None:
     while not stop.wait(0.05) and not stopping.is_set():
+        if crashing.is_set():
+            raise Crash("no database")
         if working.is_set():
             progress()
+
+
+def serve_ledger(held: muster.Lock) -> None:
+    def read() -> None:
+        with reporting_refusal():
+            say("ledger", held.read_ledger().decode())
+
+    def write(body: str) -> None:
+        with reporting_refusal():
+            held.write_ledger(body)
+            say("written")
+
+    def delete() -> None:
+        with reporting_refusal():
+            held.delete_ledger()
+            say("deleted")
+
+    orders.update(read=read, write=write, delete=delete)
 
 
 def lock(client: muster.Client, name: str, progress: str | None = None) -> None:
     with client.lock(name, progress_timeout=seconds(progress), priority=int(os.environ.get("PRIORITY", "0"))) as held:
         orders["check"] = lambda: say("valid", *[held.token] * held.is_held)
+        serve_ledger(held)
         say("held", held.token)
         work_until(held.lost, held.progress)
         if held.reason:
@@ -164,7 +189,10 @@ def main(name: str, *arguments: str) -> None:
     with reporting_errors():
         client = muster.Client()
         threading.Thread(target=read_orders, args=[client]).start()
-        globals()[name.replace("-", "_")](client, *arguments)
+        try:
+            globals()[name.replace("-", "_")](client, *arguments)
+        except Crash:
+            return say("crashed")
     if not stopping.is_set():
         os._exit(0)
     say("stopped")

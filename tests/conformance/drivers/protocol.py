@@ -37,6 +37,18 @@ def reporting_errors() -> Iterator[None]:
 
 
 @contextlib.contextmanager
+def reporting_refusal() -> Iterator[None]:
+    try:
+        yield
+    except muster.MusterError as error:
+        say("error", code_of(error))
+
+
+class Crash(Exception):
+    """The exception that the line `crash` raises in a lock's block."""
+
+
+@contextlib.contextmanager
 def reporting_outcome() -> Iterator[None]:
     try:
         yield

@@ -60,6 +60,14 @@ def ran(t: float, host: str, due: int, delay: float = 0) -> Entry:
     return entry("cron-ran", t, host, due=due, begun_by=due + delay)
 
 
+def ledger(t: float, token: int, outcome: str, *version: int) -> Entry:
+    return entry("lock-ledger", t, began=t - 0.5, token=token, outcome=outcome, version=list(version))
+
+
+def repetition(reason: str, is_upgraded: bool = True) -> Entry:
+    return entry("repetition-not-done", 2, call="c", reason=reason, is_upgraded=is_upgraded)
+
+
 def dead(t, subject="h2/1"):
     return event(t, type="member-dead", subject=subject)
 
@@ -133,6 +141,7 @@ RAN_TWICE = [ran(12, "h2", 12), ran(15, "h3", 12)]
 TAGGED = [entry("tagged", 1, key="a", value="1"), entry("tagged", 2, key="b", value=None)]
 KEPT = entry("write", 4, resource="register", token=1, holder=1)
 STORED = entry("stored", 1, job="j", step=2)
+WRITTEN = ledger(1, 1, "written", 1, 0)
 KILLED = fault("kill", 1, "h2")
 SKIPPED = entry("cron", 14, due=13, status=124)
 GROWTH = [event(1), view(2, 2, "h1/1"), view(4, 3, "h1/1", "h2/1"), event(5, view=3)]
@@ -209,7 +218,20 @@ CASES = {
         (holds("h1", 1, 1), [KEPT], [KEPT | {"holder": "restarted"}]),
         (holds("h1", 1, 1), holds("h2", 2, 2), holds("h2", 1, 2)),
     ],
+    "no rollback": [
+        ([WRITTEN], [ledger(2, 2, "read", 1, 0)], [ledger(2, 2, "read")]),
+        ([WRITTEN, ledger(2, 2, "read", 1, 1)], [ledger(3, 3, "read", 1, 1)], [ledger(3, 3, "read", 1, 0)]),
+        ([WRITTEN, ledger(2, 2, "read", 1, 0)], [ledger(2.1, 1, "unknown", 1, 1)], [ledger(2.1, 1, "written", 1, 1)]),
+    ],
+    "closed writes nothing": [
+        ([ledger(2, 2, "read", 1, 1)], [ledger(1, 1, "too-few-copies", 1, 1)], [ledger(1, 1, "closed", 1, 1)]),
+    ],
+    "former holders are fenced": [
+        ([ledger(2, 2, "written", 2, 0)], [ledger(2.1, 1, "written", 1, 1)], [ledger(3, 1, "written", 1, 1)]),
+    ],
+    "a lock's ledger survives": [([WRITTEN, ledger(15, 2, "lost")], [fault("kill", 1, *HOSTS)], [KILLED])],
     "true outcomes": [
+        ([EXECUTED], [repetition("unreached"), repetition("other-life", False)], [repetition("other-life")]),
         ([entry("call", 2, call="c", outcome="not-done")], [], [EXECUTED]),
         ([entry("call", 2, call="c", outcome="answered", answer="c")], [EXECUTED], []),
         ([entry("call", 2, call="c", outcome="unknown"), EXECUTED], [], [EXECUTED]),

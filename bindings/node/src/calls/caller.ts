@@ -1,6 +1,14 @@
 import type * as api from "../api.js";
 import { type Bytes, checkBody, checkMilliseconds, query, route } from "../arguments.js";
-import { Broken, NotDone, OutcomeUnknown, Silent, SystemFailed, UsageError } from "../errors.js";
+import {
+  Broken,
+  NotDone,
+  OutcomeUnknown,
+  Silent,
+  SystemFailed,
+  UsageError,
+  markNotDone,
+} from "../errors.js";
 import { bytesOf, parse } from "../json.js";
 import { Queue } from "../queue.js";
 import { type Agent, JSON_LINES } from "../transport/agent.js";
@@ -48,7 +56,10 @@ export async function callOne(
   // The agent then responds only when the outcome is known, which saves a wakeup.
   request.headers = "muster-buffer: true\r\n";
   const ifSent = (error: Error) => unreported(target, topic, error, signal);
-  const response = await agent.send(request, { signal }, timeoutOf(options), ifSent);
+  const sent = agent.send(request, { signal }, timeoutOf(options), ifSent);
+  const response = await sent.catch((error: unknown) => {
+    throw markNotDone(error, options.key);
+  });
   let called: Called | undefined;
   try {
     agent.checkType(response.head, JSON_LINES);
@@ -82,7 +93,7 @@ export async function callAll(
     cancel();
     exchange.close();
     queue.end(error);
-    if (error !== undefined) accepted.reject(error);
+    if (error !== undefined) accepted.reject(markNotDone(error, options.key));
   };
   const exchange = agent.lines(requestFor(agent, target, topic, body, options), {
     onOpen: () => {

@@ -1,16 +1,25 @@
 import { performance } from "node:perf_hooks";
 
-import type { LockLine } from "../api.js";
-import { checkMilliseconds, query, route } from "../arguments.js";
-import { UsageError, VersionMismatch, isTransient } from "../errors.js";
+import type { Failure, LockLine } from "../api.js";
+import { type Bytes, checkBody, checkMilliseconds, query, route } from "../arguments.js";
+import { UsageError, VersionMismatch, describe, isCancellation, isTransient } from "../errors.js";
 import { stringify } from "../json.js";
+import * as schema from "../options.js";
 import { type Agent, JSON_BODY } from "../transport/agent.js";
-import { Deferred, RETRY_MS, TIMEOUT_MS, limit, pause } from "../waiting.js";
+import {
+  Deferred,
+  LEDGER_TIMEOUT_MS,
+  RETRY_MS,
+  type RequestOptions,
+  TIMEOUT_MS,
+  limit,
+  pause,
+} from "../waiting.js";
 import { Lease } from "./lease.js";
 import { Progress } from "./progress.js";
 import { Stop } from "./stop.js";
 
-/** How long reporting a stall may delay the release. */
+/** How long reporting a failure may delay the release. */
 const REPORT_MS = 1000;
 
 export interface LockOptions {
@@ -117,6 +126,52 @@ export class Lock implements AsyncDisposable {
     this.#progress.note();
   }
 
+  /**
+   * Returns the lock's ledger, which is empty if no holder has written one. It has the last
+   * acknowledged write of any holder, or a later one whose outcome was unknown. From then on, no
+   * earlier holder can write. Rejects with `Refused` (`lost`) if all copies are gone. A write then
+   * starts the ledger again.
+   */
+  async readLedger(options: RequestOptions = {}): Promise<Buffer> {
+    schema.check(options, schema.REQUEST);
+    const request = { method: "GET", path: this.#ledgerPath() };
+    const { body } = await this.#agent.send(request, options, LEDGER_TIMEOUT_MS);
+    return Buffer.from(body, "latin1");
+  }
+
+  /**
+   * Replaces the lock's ledger, and resolves when `copies` other members store it. `Refused`
+   * (`closed`) means that this process no longer holds the lock, and nothing was written. After any
+   * other error, the write may have taken effect.
+   */
+  async writeLedger(
+    body: Bytes,
+    options: RequestOptions & { copies?: number } = {},
+  ): Promise<void> {
+    schema.check(options, { ...schema.REQUEST, copies: "a number" });
+    const path = this.#ledgerPath(options.copies);
+    const request = { method: "PUT", path, body: checkBody(body) };
+    await this.#agent.send(request, options, LEDGER_TIMEOUT_MS);
+  }
+
+  /** Deletes the lock's ledger, so that later holders read an empty one. */
+  async deleteLedger(options: RequestOptions = {}): Promise<void> {
+    schema.check(options, schema.REQUEST);
+    const request = { method: "DELETE", path: this.#ledgerPath() };
+    await this.#agent.send(request, options, LEDGER_TIMEOUT_MS);
+  }
+
+  /**
+   * Records that the work has failed. Call it before `release`. For ten minutes, the waiters on
+   * this member then yield to all others. It ignores an `AbortError`, and any error after the lock
+   * was lost. Never rejects.
+   */
+  async fail(error: unknown): Promise<void> {
+    if (isCancellation(error) || !this.isHeld()) return;
+    this.#reportFailure({ reason: "error", detail: describe(error) });
+    await this.#report;
+  }
+
   /** Lets the next waiter acquire the lock. Stop the work first. Call it after a loss too. */
   async release(): Promise<void> {
     this.#stop.request("released");
@@ -160,10 +215,18 @@ export class Lock implements AsyncDisposable {
     }
     const failure = this.#isWorking && !this.#stop.lost && this.#progress.check();
     if (!failure) return;
+    this.#reportFailure(failure);
+    this.#lease.lose(failure.reason);
+  }
+
+  #reportFailure(failure: Failure): void {
     const path = route`/v1/locks/${this.name}/failure` + query({ token: this.token });
     const request = { method: "PUT", path, headers: JSON_BODY, body: stringify(failure) };
     // This only explains the loss, and must precede the release.
     this.#report = this.#agent.send(request, {}, REPORT_MS).catch(() => undefined);
-    this.#lease.lose(failure.reason);
+  }
+
+  #ledgerPath(copies?: number): string {
+    return route`/v1/locks/${this.name}/ledger` + query({ token: this.token, copies });
   }
 }

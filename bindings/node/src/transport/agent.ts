@@ -23,7 +23,7 @@ export interface Response {
 }
 
 export interface LineListener {
-  onOpen?(): void;
+  onOpen?(head: Head): void;
   onLine(line: string): void;
   onEnd(error: Error | undefined): void;
 }
@@ -82,7 +82,7 @@ export class Agent {
     return new Exchange(this, request, {
       onOpen: (head) => {
         this.checkType(head, mediaType);
-        listener.onOpen?.();
+        listener.onOpen?.(head);
       },
       onData: (bytes) => {
         const lines = this.#append(partial, bytes).split("\n");

@@ -14,7 +14,7 @@ from typing import Any, Callable, Generator, Generic, Iterator, List, Optional, 
 from . import _lib, _operations, model
 from ._retries import BUSY_PROBLEMS, RETRY_DELAY, Retry, ignoring_transient, is_transient
 from ._waiting import GRACE, TIMEOUT, Bell, Closing, Deadline, Waits, ask
-from .errors import Broken, Closed, Denied, MusterError, NoAgent, Refused, Silent, UsageError, WrongUse
+from .errors import Broken, Closed, Denied, MusterError, NoAgent, NoHolder, Refused, Silent, UsageError, WrongUse
 
 OfferT = TypeVar("OfferT", bound="Offer")
 
@@ -117,6 +117,7 @@ class Calling:
     def __init__(self, client: Any, call: _operations.Call) -> None:
         self.lines = Lines(client, call.path, call.body)
         self.lines.send()
+        self._has_key = call.key is not None
         self.deadline = Deadline(call.deadline + GRACE)
         self.is_over = False
         #: Whether the agent is known to have accepted it.
@@ -126,7 +127,13 @@ class Calling:
         """Returns the next member's outcome if one is ready."""
         if not self.lines.is_sent and not self.is_over and self.lines.retry.error is not None:
             self.check()
-        line = None if self.is_over else self.lines.next_now()
+        try:
+            line = None if self.is_over else self.lines.next_now()
+        except Refused as refused:
+            # An earlier call with the same key may have been executed.
+            if refused.problem in ("lock-free", "no-coordinator") and not self._has_key:
+                raise NoHolder(*refused.args) from None
+            raise
         if line is None:
             return None
         self.is_accepted = True

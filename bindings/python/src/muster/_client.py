@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import time
 from types import TracebackType
 from typing import Any, Dict, Iterable, Iterator, List, Mapping, Optional, Type, TypeVar, Union
 
@@ -13,6 +14,8 @@ from ._calls import MAX_CONCURRENT, Connections, Inbox, Outcomes, call_one
 from ._live import LiveList, follow_members, follow_service
 from ._locks import Lease, Lock
 from ._operations import Operation
+from ._quorum import QuorumCheck
+from ._retries import RETRY_DELAY
 from ._shard_threads import Handler, Work, Worker
 from ._waiting import LEDGER_TIMEOUT, LONG_TIMEOUT, TIMEOUT, Bell, Closing, Deadline, Waits, ask
 from .errors import Broken, Closed, MusterError, VersionMismatch, WrongUse
@@ -249,7 +252,8 @@ class Client(Closing):
 
         Returns when ``copies`` other members have stored it, or all of them if there are fewer.
         Pass the ``instance`` that the first write returned to make later writes fail with
-        ``closed`` once that instance of the member has ended.
+        ``closed`` once that instance of the member has ended. If this process has attached an app
+        of that name, the write fails with ``closed`` once that attachment has ended.
 
         >>> Client(SOCKET).write_ledger("web", "jobs 4711 4712").copies
         0
@@ -714,24 +718,48 @@ class App(Closing):
         while the app is not attached."""
         return int(_lib.lib.muster_attached_attachment(self._owned.use())) or None
 
-    def check(self) -> None:
+    def check(self, *, quorum: bool = False, timeout: Optional[float] = TIMEOUT) -> None:
         """Raises ``Broken`` if the app has ended, while the agent has been gone for more than three
-        seconds, and while the app's ledger is closed because of a takeover."""
-        _lib.call_for_status(_lib.lib.muster_attached_check, self._owned.use())
+        seconds, and while the app's ledger is closed because of a takeover. This never blocks.
+
+        With ``quorum``, it asks the agent whether others may be taking over the app's ledger. That
+        raises ``Refused`` while the member is cut off or removed (``no-coordinator``) and after a
+        takeover (``closed``), and ``Silent`` if the agent does not respond within ``timeout``. It is
+        not a lease: a takeover can precede the first failure.
+        """
+        if not quorum:
+            _lib.call_for_status(_lib.lib.muster_attached_check, self._owned.use())
+            return None
+        check, interruption = QuorumCheck(self, self._name, timeout), self._waits.checker()
+        while True:
+            request = check.request()
+            try:
+                return ask(self._client, request, check.deadline.remaining, interruption)
+            except MusterError as error:
+                check.fail(error)
+            time.sleep(RETRY_DELAY)
+
+    def set_health(
+        self, health: "str | model.Health", note: str = "", *, timeout: Optional[float] = TIMEOUT
+    ) -> None:
+        """Reports the app's health to all members: ``passing``, ``warning`` or ``failing``, which
+        unlists its endpoint. Raises ``Broken`` while the app is not attached."""
+        operation = _operations.set_health(self._attached_name(), health, note)
+        ask(self._client, operation, timeout, self._waits.checker())
 
     def drain(self, *, off: bool = False, timeout: Optional[float] = TIMEOUT) -> None:
         """Unlists the app's endpoint, while the app stays attached. With ``off``, lists it again.
         Raises ``Broken`` while the app is not attached."""
-        ask(self._client, self._drain(off), timeout, self._waits.checker())
+        ask(self._client, _operations.drain(self._attached_name(), off), timeout, self._waits.checker())
 
-    def _drain(self, off: bool) -> Operation[None]:
+    def _attached_name(self) -> str:
         # After this app has ended, its name may belong to another process.
         if self.attachment is None:
             raise Broken(
                 f"the app {self._name!r} is not attached by this process: retry if the agent is "
                 "restarting, or else attach it again"
             )
-        return _operations.drain(self._name, off)
+        return self._name
 
     def close(self) -> None:
         """Detaches the app, which is then reported as ``detached``."""

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import json
-from typing import Any, Callable, Generator, Generic, Iterator, List, Optional, Tuple, TypeVar
+import threading
+import weakref
+from dataclasses import dataclass
+from typing import Any, Callable, Generator, Generic, Iterator, Optional, Tuple, TypeVar
 
 from . import _lib, _operations, _services, model
-from ._waiting import Closing, Deadline, Waits
-from .errors import Closed, WrongUse
+from ._waiting import Bell, Closing, Deadline, Waits
+from .errors import Closed
 
 T = TypeVar("T")
 
@@ -61,12 +64,21 @@ def follow_service(client: Any, name: str, query: _services.Query) -> Source[mod
     return Source(client, "live_service", "endpoints", model.endpoint_of, _lib.c_name("service", name), options)
 
 
+@dataclass
+class Reader:
+    """A thread, a task or a loop over ``updates``, with the number of changes that it has seen."""
+
+    changes: int
+
+
 class BaseList(Generic[T]):
     """The base of the blocking and the asyncio ``LiveList``."""
 
     def __init__(self, source: Source[T], waits: Waits) -> None:
         self._source, self._waits = source, waits
-        self._waiters: List[object] = []
+        self._changes = 0
+        self._readers: "weakref.WeakKeyDictionary[Any, Reader]" = weakref.WeakKeyDictionary()
+        self._waiters = Waits()
 
     @property
     def current(self) -> Tuple[T, ...]:
@@ -79,27 +91,31 @@ class BaseList(Generic[T]):
         return not self._source.is_fresh()
 
     def close(self) -> None:
-        """Stops the updates, and ends a wait for them. Any thread may call it."""
+        """Stops the updates, and ends all waits for them. Any thread may call it."""
         self._source.cancel()
 
+    def _reader(self, owner: object) -> Reader:
+        return self._readers.setdefault(owner, Reader(self._changes))
+
+    def _has_changed(self, reader: Reader) -> bool:
+        # The C library reports each change only once.
+        if self._source.take_change():
+            self._changes += 1
+            self._waiters.interrupt()
+        seen, reader.changes = reader.changes, self._changes
+        return seen != reader.changes
+
     @contextlib.contextmanager
-    def _waiting(self) -> Generator[None, None, None]:
-        turn = object()
-        try:
-            self._waiters.append(turn)
-            if self._waiters[0] is not turn:
-                raise WrongUse("another thread or task is waiting on this live list: give each its own")
-            with self._waits.reading(self.close, indefinite=True):
-                yield
-        finally:
-            if turn in self._waiters:
-                self._waiters.remove(turn)
+    def _waiting(self, wake: Callable[[], None]) -> Generator[None, None, None]:
+        """``wake`` is called if another waiter takes a change during the block."""
+        with self._waiters.waking(wake), self._waits.reading(self.close, indefinite=True):
+            yield
 
 
 class LiveList(BaseList[T], Closing):
     """A list that stays current and complete, also over restarts of the agent, until it is closed.
 
-    Any thread may read it, and one at a time may wait for changes. A forked child needs its own.
+    Any number of threads may read it and wait for changes. A forked child needs its own.
     """
 
     def __init__(self, source: Source[T], waits: Waits, timeout: Optional[float]) -> None:
@@ -112,19 +128,24 @@ class LiveList(BaseList[T], Closing):
             raise
 
     def wait(self, timeout: Optional[float] = None) -> bool:
-        """Waits until the list has changed since the last wait. Returns False after ``timeout``
-        seconds."""
-        deadline = Deadline(timeout)
-        with self._waiting():
-            while not self._source.take_change():
+        """Waits until the list has changed since this thread's last wait. Returns False after
+        ``timeout`` seconds."""
+        return self._wait(self._reader(threading.current_thread()), Deadline(timeout))
+
+    def _wait(self, reader: Reader, deadline: Deadline) -> bool:
+        bell = Bell()
+        with self._waiting(bell.ring):
+            while not self._has_changed(reader):
                 if deadline.is_over:
                     return False
-                deadline.wait(self._source.descriptor)
+                deadline.wait(self._source.descriptor, bell.descriptor)
+                bell.clear()
         return True
 
     def updates(self) -> Iterator[Tuple[T, ...]]:
         """Yields the current list, and then the latest one after each change, until it is closed."""
+        reader = Reader(self._changes)
         with contextlib.suppress(Closed):
             while True:
                 yield self.current
-                self.wait()
+                self._wait(reader, Deadline(None))

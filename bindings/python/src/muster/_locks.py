@@ -5,13 +5,30 @@ from __future__ import annotations
 import contextlib
 import math
 import os
+import signal
 import threading
 import weakref
-from typing import Any, Generator, Optional, Protocol
+from types import TracebackType
+from typing import Any, Generator, Optional, Protocol, Type, TypeVar
 
-from . import _lib
-from ._waiting import TIMEOUT, Closing, Deadline, Waits
-from .errors import Closed, UsageError, WrongUse
+from . import _lib, _operations
+from ._operations import Operation
+from ._waiting import LEDGER_TIMEOUT, TIMEOUT, Closing, Deadline, Waits, ask
+from .errors import Closed, MusterError, UsageError, WrongUse
+
+T = TypeVar("T")
+
+#: How long reporting a failure may delay the release, in seconds.
+REPORT_TIMEOUT = 1.0
+
+
+def is_failure(error: BaseException) -> bool:
+    """Whether an exception is neither a cancellation nor a normal exit."""
+    if isinstance(error, SystemExit):
+        return error.code not in (None, 0, 128 + signal.SIGINT, 128 + signal.SIGTERM)
+    # Closing a client is how a blocking program cancels its waits and calls.
+    is_cancellation = isinstance(error, Closed) or isinstance(error.__cause__, Closed)
+    return isinstance(error, Exception) and not is_cancellation
 
 
 def progress_milliseconds(timeout: Optional[float]) -> Optional[int]:
@@ -57,7 +74,7 @@ class Lease:
         wanted = _lib.c_name("lock", name), _lib.options(options.items())
         # A closed client must not take the lock, even briefly.
         waits.checker(indefinite=True)()
-        self._waits, self._process = waits, os.getpid()
+        self.client, self.waits, self._name, self._process = client, waits, name, os.getpid()
         self._handle = _lib.call_for_handle("muster_lock", _lib.lib.muster_client_request_lock, client, *wanted)
         self.token = 0
 
@@ -86,8 +103,8 @@ class Lease:
     @contextlib.contextmanager
     def waiting(self) -> Generator[None, None, None]:
         """The wait for the lock, which closing the client ends."""
-        check = self._waits.checker(indefinite=True)
-        with self._waits.reading(self.close, indefinite=True):
+        check = self.waits.checker(indefinite=True)
+        with self.waits.reading(self.close, indefinite=True):
             yield
         # The client may have been closed, and the request with it, just as the lock was granted.
         check()
@@ -104,6 +121,13 @@ class Lease:
     def note_progress(self) -> None:
         """Restarts the deadline for progress, if there is one."""
         _lib.lib.muster_lock_progress(self._handle)
+
+    def failure_report(self, error: Optional[BaseException]) -> Optional[Operation[None]]:
+        """The request to send before the release, if ``error`` has left the lock's block. An
+        exception that follows the loss of the lock is not its cause."""
+        if error is None or not is_failure(error) or self.reason is not None:
+            return None
+        return _operations.fail_lock(self._name, self.token, _operations.failure_answer(error).decode())
 
     def close(self) -> None:
         """Releases the lock, or leaves its queue."""
@@ -173,6 +197,9 @@ class Lock(Held, Closing):
     completes before ``lost`` is set.
 
     A native thread renews the lock, without the GIL. A forked child does not inherit the lock.
+
+    An exception that leaves the ``with`` block is recorded as the holder's failure, unless it is a
+    cancellation or a normal exit.
     """
 
     def __init__(self, name: str, lease: Lease) -> None:
@@ -203,9 +230,52 @@ class Lock(Held, Closing):
             )
         return self
 
+    def __exit__(
+        self,
+        kind: Optional[Type[BaseException]],
+        error: Optional[BaseException],
+        trace: Optional[TracebackType],
+    ) -> None:
+        with contextlib.closing(self), contextlib.suppress(MusterError):
+            if report := self._lease.failure_report(error):
+                self._ask(report, REPORT_TIMEOUT)
+
     def close(self) -> None:
         """Releases the lock."""
         self._lease.close()
+
+    def read_ledger(self, *, timeout: Optional[float] = LEDGER_TIMEOUT) -> bytes:
+        """Returns the lock's ledger, which is empty if no holder has written one.
+
+        It has the last acknowledged write of any holder, or a later one whose outcome was unknown.
+        From now on, no earlier holder can write. Raises ``Refused`` (``lost``) if all copies are
+        gone. A write then starts the ledger again.
+        """
+        return self._ask(_operations.read_lock_ledger(self.name, self.token), timeout)
+
+    def write_ledger(
+        self, body: _operations.Bytes, *, copies: int = 2, timeout: Optional[float] = LEDGER_TIMEOUT
+    ) -> None:
+        """Replaces the lock's ledger, and returns when ``copies`` other members have stored it.
+
+        ``Refused`` (``closed``) means that this process no longer holds the lock, and nothing was
+        written. After any other error, the write may have taken effect.
+
+        >>> from muster import Client
+        >>> with Client(SOCKET).lock("master") as lock:
+        ...     lock.write_ledger(lock.read_ledger() + b"4711")
+        >>> with Client(SOCKET).lock("master") as lock:
+        ...     lock.read_ledger()
+        b'4711'
+        """
+        self._ask(_operations.write_lock_ledger(self.name, self.token, body, copies), timeout)
+
+    def delete_ledger(self, *, timeout: Optional[float] = LEDGER_TIMEOUT) -> None:
+        """Deletes the lock's ledger, so that later holders read an empty one."""
+        self._ask(_operations.delete_lock_ledger(self.name, self.token), timeout)
+
+    def _ask(self, operation: Operation[T], timeout: Optional[float]) -> T:
+        return ask(self._lease.client, operation, timeout, self._lease.waits.checker())
 
 
 def signal_loss(lease: Lease, lost: threading.Event) -> None:

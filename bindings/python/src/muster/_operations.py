@@ -209,6 +209,19 @@ def drain(app: Optional[str], off: bool) -> Operation[None]:
     return Operation("DELETE" if off else "PUT", path, _ignore_body)
 
 
+def set_health(app: str, health: "str | model.Health", note: str) -> Operation[None]:
+    document = {"health": str(health), **({"note": note} if note else {})}
+    return Operation("PUT", f"/v1/apps/{part(app)}/health", _ignore_body, json.dumps(document))
+
+
+def check_quorum(app: str) -> Operation[None]:
+    return Operation("GET", f"/v1/apps/{part(app)}/quorum", _ignore_body)
+
+
+def check_readiness() -> Operation[None]:
+    return Operation("GET", "/readyz", _ignore_body, is_raw=True)
+
+
 def write_ledger(
     name: str, body: Bytes, copies: int, instance: Optional[int], number: Optional[int]
 ) -> Operation[model.WrittenLedger]:
@@ -261,6 +274,28 @@ def held_lock(name: str) -> Operation[model.LockInfo]:
 
 def publish_lock(name: str, token: int, value: str) -> Operation[None]:
     return Operation("PUT", f"{_lock(name)}/value?token={token}", _ignore_body, bytes_of(value))
+
+
+def fail_lock(name: str, token: int, detail: str) -> Operation[None]:
+    body = json.dumps({"reason": "error", "detail": detail})
+    return Operation("PUT", f"{_lock(name)}/failure?token={token}", _ignore_body, body)
+
+
+def read_lock_ledger(name: str, token: int) -> Operation[bytes]:
+    return Operation("GET", _lock_ledger(name, token), _lib.bytes_of, is_raw=True)
+
+
+def write_lock_ledger(name: str, token: int, body: Bytes, copies: int) -> Operation[None]:
+    path = f"{_lock_ledger(name, token)}&{urlencode({'copies': copies})}"
+    return Operation("PUT", path, _ignore_body, bytes_of(body))
+
+
+def delete_lock_ledger(name: str, token: int) -> Operation[None]:
+    return Operation("DELETE", _lock_ledger(name, token), _ignore_body)
+
+
+def _lock_ledger(name: str, token: int) -> str:
+    return f"{_lock(name)}/ledger?token={token}"
 
 
 def revoke_lock(name: str, token: Optional[int]) -> Operation[None]:
@@ -359,6 +394,11 @@ def bytes_of(body: Bytes) -> bytes:
         raise errors.UsageError(f"the body is {body!r}: pass bytes or a valid string") from None
 
 
+def failure_answer(error: BaseException) -> bytes:
+    """Describes an exception, as the answer to a call or the detail of a failure."""
+    return f"{type(error).__name__}: {error}"[:1000].encode("utf-8", "replace")
+
+
 @dataclass(frozen=True)
 class Call:
     """The parameters of an outgoing call."""
@@ -443,6 +483,7 @@ _NOT_DONE = {
 _UNKNOWN = {
     "consumer-gone": "the consumer started the call, then exited or did not answer",
     "member-gone": "the member died or left",
+    "other-life": "the requested instance has ended, and its idempotency keys with it",
     "at-work": "the call was still running at the deadline",
     "silent": "the member has not responded since the call was sent",
     "agent-gone": "the local agent stopped before the outcome was known",
@@ -460,7 +501,7 @@ def unanswered(topic: str, called: model.Called) -> errors.MusterError:
         who = f"{member} did not execute" if member else "no member executed"
         return errors.NotDone(f"{who} {topic!r}: {why}", reason, member)
     return errors.OutcomeUnknown(
-        f"{member} may have executed {topic!r}: {_UNKNOWN.get(reason, reason)}; check on that "
+        f"{member or 'a member'} may have executed {topic!r}: {_UNKNOWN.get(reason, reason)}; check on that "
         "member before you retry, or use `instance` and `key` to make retries safe",
         reason,
         member,

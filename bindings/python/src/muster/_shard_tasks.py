@@ -9,7 +9,7 @@ from typing import Any, Awaitable, Callable, Coroutine, Mapping, Optional, Set, 
 
 from . import _lib, _operations
 from ._membership import Ownership
-from ._shards import BaseWorker, OwnedShard, Slot, failure_answer
+from ._shards import BaseWorker, OwnedShard, Slot
 from ._tasks import Call, Lost, any_readable
 from .errors import MusterError, UsageError, WrongUse
 
@@ -143,7 +143,7 @@ class Worker(BaseWorker[Shard, Call]):
         except Exception as error:
             if call.has_begun:
                 with contextlib.suppress(MusterError):
-                    await call.answer(failure_answer(error), 1)
+                    await call.answer(_operations.failure_answer(error), 1)
             raise
         finally:
             call.abandon()

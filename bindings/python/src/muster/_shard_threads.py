@@ -11,7 +11,7 @@ from . import _lib, _operations
 from ._calls import Call
 from ._locks import Lost
 from ._membership import Ownership
-from ._shards import BaseWorker, OwnedShard, Slot, failure_answer
+from ._shards import BaseWorker, OwnedShard, Slot
 from ._waiting import Closing, Deadline
 from .errors import MusterError, UsageError, WrongUse
 
@@ -141,7 +141,7 @@ class Worker(BaseWorker[Shard, Call], Closing):
         except Exception as error:
             if call.has_begun:
                 with contextlib.suppress(MusterError):
-                    call.answer(failure_answer(error), 1)
+                    call.answer(_operations.failure_answer(error), 1)
             raise
         finally:
             call.abandon()

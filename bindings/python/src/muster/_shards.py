@@ -12,6 +12,7 @@ from . import _operations, model
 from ._calls import MAX_CONCURRENT, Offer, Offers
 from ._locks import progress_milliseconds
 from ._membership import Change, Membership, Ownership
+from ._operations import failure_answer
 from ._retries import RETRY_DELAY
 from ._waiting import Bell, Deadline
 from .errors import MusterError, Refused, UsageError, WrongUse
@@ -327,8 +328,3 @@ class BaseWorker(Generic[ShardT, CallT]):
             elif topic not in self._inbox_pauses:
                 descriptors.append(inbox.lines.descriptor)
         return descriptors, Deadline(min(timeouts, default=None))
-
-
-def failure_answer(error: BaseException) -> bytes:
-    """The answer to a call whose handler raised."""
-    return f"{type(error).__name__}: {error}"[:1000].encode("utf-8", "replace")

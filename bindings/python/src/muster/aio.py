@@ -6,6 +6,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import weakref
+from functools import partial
 from types import TracebackType
 from typing import (
     Any,
@@ -13,15 +14,18 @@ from typing import (
     AsyncGenerator,
     AsyncIterator,
     Callable,
+    Coroutine,
     Dict,
     Generator,
     Iterable,
     List,
+    Literal,
     Mapping,
     Optional,
     Tuple,
     Type,
     TypeVar,
+    overload,
 )
 
 from . import _lib, _operations, _services, model
@@ -30,10 +34,11 @@ from ._client import App as BlockingApp
 from ._client import Events as BlockingEvents
 from ._client import Path
 from ._handlers import Handlers
-from ._live import BaseList, Source, follow_members, follow_service
-from ._locks import Held, Lease
+from ._live import BaseList, Reader, Source, follow_members, follow_service
+from ._locks import REPORT_TIMEOUT, Held, Lease
 from ._operations import Operation
-from ._retries import ignoring_transient
+from ._quorum import QuorumCheck
+from ._retries import RETRY_DELAY, ignoring_transient
 from ._shard_tasks import Handler, Work
 from ._shard_tasks import Shard as Shard
 from ._shard_tasks import Worker as Worker
@@ -41,7 +46,7 @@ from ._tasks import Call as Call
 from ._tasks import Lost as Lost
 from ._tasks import ask, in_thread, more, readable, wake
 from ._waiting import LEDGER_TIMEOUT, LONG_TIMEOUT, TIMEOUT, Deadline, Waits
-from .errors import Broken, Closed, Silent, WrongUse
+from .errors import Broken, Closed, MusterError, Silent, WrongUse
 
 T = TypeVar("T")
 
@@ -220,6 +225,11 @@ class Client:
             watching = asyncio.create_task(_signal_loss(lease, lock.lost))
             try:
                 yield lock
+            except BaseException as error:
+                if report := lease.failure_report(error):
+                    with contextlib.suppress(MusterError):
+                        await self._ask(report, REPORT_TIMEOUT)
+                raise
             finally:
                 watching.cancel()
 
@@ -527,13 +537,45 @@ class Client:
 
 class App(BlockingApp):
     """Like ``muster.App``. It also supports ``async with``, which detaches without blocking the
-    loop, and ``drain`` is a coroutine."""
+    loop. Await ``drain``, ``set_health`` and ``check(quorum=True)``."""
+
+    @overload  # type: ignore[override]
+    def check(self, *, quorum: Literal[False] = False) -> None: ...
+
+    @overload
+    def check(self, *, quorum: Literal[True], timeout: Optional[float] = TIMEOUT) -> Coroutine[Any, Any, None]: ...
+
+    def check(  # pyright: ignore[reportIncompatibleMethodOverride]
+        self, *, quorum: bool = False, timeout: Optional[float] = TIMEOUT
+    ) -> Optional[Coroutine[Any, Any, None]]:
+        """See ``muster.App.check``. With ``quorum`` it sends a request, so await the result."""
+        if quorum:
+            return self._check_quorum(timeout)
+        super().check()
+        return None
+
+    async def _check_quorum(self, timeout: Optional[float]) -> None:
+        check, interruption = QuorumCheck(self, self._name, timeout), self._waits.checker()
+        while True:
+            request = check.request()
+            try:
+                return await ask(self._client, request, check.deadline.remaining, interruption)
+            except MusterError as error:
+                check.fail(error)
+            await asyncio.sleep(RETRY_DELAY)
+
+    async def set_health(  # type: ignore[override]
+        self, health: "str | model.Health", note: str = "", *, timeout: Optional[float] = TIMEOUT
+    ) -> None:
+        """Reports the app's health to all members. See ``muster.App.set_health``."""
+        operation = _operations.set_health(self._attached_name(), health, note)
+        await ask(self._client, operation, timeout, self._waits.checker())
 
     async def drain(  # type: ignore[override]
         self, *, off: bool = False, timeout: Optional[float] = TIMEOUT
     ) -> None:
         """Unlists the app's endpoint. See ``muster.App.drain``."""
-        await ask(self._client, self._drain(off), timeout, self._waits.checker())
+        await ask(self._client, _operations.drain(self._attached_name(), off), timeout, self._waits.checker())
 
     async def __aenter__(self) -> "App":
         return self
@@ -555,6 +597,23 @@ class Lock(Held):
         super().__init__(name, lease)
         self.lost: asyncio.Event = Lost(lease)
 
+    async def read_ledger(self, *, timeout: Optional[float] = LEDGER_TIMEOUT) -> bytes:
+        """Returns the lock's ledger. See ``muster.Lock.read_ledger``."""
+        return await self._ask(_operations.read_lock_ledger(self.name, self.token), timeout)
+
+    async def write_ledger(
+        self, body: _operations.Bytes, *, copies: int = 2, timeout: Optional[float] = LEDGER_TIMEOUT
+    ) -> None:
+        """Replaces the lock's ledger. See ``muster.Lock.write_ledger``."""
+        await self._ask(_operations.write_lock_ledger(self.name, self.token, body, copies), timeout)
+
+    async def delete_ledger(self, *, timeout: Optional[float] = LEDGER_TIMEOUT) -> None:
+        """Deletes the lock's ledger, so that later holders read an empty one."""
+        await self._ask(_operations.delete_lock_ledger(self.name, self.token), timeout)
+
+    async def _ask(self, operation: Operation[T], timeout: Optional[float]) -> T:
+        return await ask(self._lease.client, operation, timeout, self._lease.waits.checker())
+
 
 async def _signal_loss(lease: Lease, lost: asyncio.Event) -> None:
     try:
@@ -569,25 +628,45 @@ async def _changed(lease: Lease) -> None:
 
 
 class LiveList(BaseList[T]):
-    """Like ``muster.LiveList``, with coroutines."""
+    """Like ``muster.LiveList``, with coroutines. Any number of tasks of one loop may wait."""
+
+    _watchers = 0
 
     async def wait(self, timeout: Optional[float] = None) -> bool:
-        """Waits until the list has changed since the last wait. Returns False after ``timeout``
-        seconds. Cancelling it loses no change."""
-        deadline = Deadline(timeout)
-        with self._waiting():
-            while not self._source.take_change():
+        """Waits until the list has changed since this task's last wait. Returns False after
+        ``timeout`` seconds. Cancelling it loses no change."""
+        return await self._wait(self._reader(asyncio.current_task()), Deadline(timeout))
+
+    async def _wait(self, reader: Reader, deadline: Deadline) -> bool:
+        while True:
+            ready: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+            with self._waiting(partial(wake, ready)):
+                if self._has_changed(reader):
+                    return True
                 if deadline.is_over:
                     return False
-                await readable(self._source.descriptor, asyncio.get_running_loop().create_future(), deadline.left)
-        return True
+                with self._watching(ready.get_loop()):
+                    await asyncio.wait([ready], timeout=deadline.left)
+
+    @contextlib.contextmanager
+    def _watching(self, loop: asyncio.AbstractEventLoop) -> Generator[None, None, None]:
+        """A loop has one callback for each descriptor, so the waiting tasks share it."""
+        loop.add_reader(self._source.descriptor, self._waiters.interrupt)
+        self._watchers += 1
+        try:
+            yield
+        finally:
+            self._watchers -= 1
+            if not self._watchers:
+                loop.remove_reader(self._source.descriptor)
 
     async def updates(self) -> AsyncIterator[Tuple[T, ...]]:
         """Yields the current list, and then the latest one after each change, until it is closed."""
+        reader = Reader(self._changes)
         with contextlib.suppress(Closed):
             while True:
                 yield self.current
-                await self.wait()
+                await self._wait(reader, Deadline(None))
 
 
 class Events:

@@ -103,6 +103,20 @@ class NotDone(MusterError):
         self.member = member
 
 
+class NoHolder(Refused, NotDone):
+    """A call was not sent, because its lock is free or no coordinator can name its target. Catch
+    it as ``NotDone`` or as ``Refused``.
+
+    >>> error = NoHolder("the lock is free", "lock-free", 404)
+    >>> error.reason, error.problem
+    ('lock-free', 'lock-free')
+    """
+
+    def __init__(self, message: str, problem: str = "", http_status: int = 0) -> None:
+        super().__init__(message, problem, http_status)
+        self.reason, self.member = self.problem, ""
+
+
 class OutcomeUnknown(MusterError):
     """A call may have been executed. ``reason`` is a stable code for why the outcome is unknown.
 

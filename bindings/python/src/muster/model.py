@@ -439,6 +439,41 @@ class PastLock:
 
 
 @dataclass(frozen=True)
+class LockRun:
+    """A run of a cron job."""
+
+    #: When it started, by the coordinator's clock.
+    time: datetime
+    member: str
+    token: int
+    #: ``running``, ``exited``, ``interrupted`` or ``not-started``. More values may be added.
+    state: str
+    #: Its exit status, or 128 plus the number of the signal that killed it.
+    status: Optional[int] = None
+    #: The local user that ran it.
+    user: Optional[str] = None
+
+
+@dataclass(frozen=True)
+class LockAction:
+    """An operator's action on a lock."""
+
+    #: ``paused``, ``resumed``, ``moved`` or ``revoked``. More values may be added.
+    type: str
+    time: datetime
+    #: The member on which it was requested.
+    member: Optional[str] = None
+    #: The local user that requested it. None for a drain.
+    user: Optional[str] = None
+    #: The length of a pause, in milliseconds.
+    pause_ms: Optional[int] = None
+    #: The member to which the lock was moved.
+    to: Optional[str] = None
+    #: The token of the holder that a move or revocation applied to.
+    token: Optional[int] = None
+
+
+@dataclass(frozen=True)
 class LockInfo:
     """A lock, as the coordinator knows it."""
 
@@ -457,6 +492,11 @@ class LockInfo:
     known_since: datetime
     #: When the pause of its failover expires, while there is one.
     paused_until: Optional[datetime] = None
+    #: The last run of its cron job, if it has one.
+    last_run: Optional[LockRun] = None
+    #: Its last pause or resumption, move and revocation, most recent first. Only ``held_lock``
+    #: returns them.
+    actions: Tuple[LockAction, ...] = ()
 
 
 def lock_of(raw: Json) -> LockInfo:
@@ -473,7 +513,19 @@ def lock_of(raw: Json) -> LockInfo:
         past=tuple(past_lock_of(one, details.get(one["token"])) for one in raw.get("past", [])),
         known_since=time_of(raw["known_since"]),
         paused_until=time_of(raw["paused_until"]) if "paused_until" in raw else None,
+        last_run=_lock_run_of(raw["last_run"]) if "last_run" in raw else None,
+        actions=tuple(map(_lock_action_of, raw.get("actions", []))),
     )
+
+
+def _lock_run_of(raw: Json) -> LockRun:
+    time = time_of(raw["time"])
+    return LockRun(time, raw["member"], raw["token"], raw["state"], raw.get("status"), raw.get("user"))
+
+
+def _lock_action_of(raw: Json) -> LockAction:
+    details = {name: raw.get(name) for name in ("member", "user", "pause_ms", "to", "token")}
+    return LockAction(raw["type"], time_of(raw["time"]), **details)
 
 
 def past_lock_of(raw: Json, detail: Optional[str] = None) -> PastLock:

@@ -23,7 +23,10 @@ var (
 	client    *muster.Client
 	isHanging atomic.Bool
 	// held has each *muster.Lock, and each *muster.Shard whose work has not returned.
-	held sync.Map
+	held       sync.Map
+	isCrashing atomic.Bool
+	ownApp     atomic.Pointer[muster.App]
+	ownLock    atomic.Pointer[muster.Lock]
 )
 
 var commands = map[string]func(context.Context) error{
@@ -62,13 +65,24 @@ func readOrders(stop func()) {
 		case "go":
 			isHanging.Store(false)
 		case "write":
-			write(body)
+			report(write([]byte(body)), "written")
+		case "read":
+			ledger, err := ownLock.Load().ReadLedger(context.Background())
+			report(err, "ledger", string(ledger))
+		case "delete":
+			report(ownLock.Load().DeleteLedger(context.Background()), "deleted")
+		case "crash":
+			isCrashing.Store(true)
 		}
 	}
 	os.Exit(0)
 }
 
 func check() {
+	if app := ownApp.Load(); app != nil {
+		report(app.CheckQuorum(context.Background()), "valid")
+		return
+	}
 	var valid []uint64
 	for each := range held.Range {
 		if lock, ok := each.(*muster.Lock); ok && lock.Err() == nil {
@@ -85,12 +99,19 @@ func check() {
 	fmt.Println(words...)
 }
 
-func write(body string) {
-	_, err := client.WriteLedger(context.Background(), os.Args[2], []byte(body), nil)
+func write(body []byte) error {
+	if lock := ownLock.Load(); lock != nil {
+		return lock.WriteLedger(context.Background(), body, nil)
+	}
+	_, err := client.WriteLedger(context.Background(), os.Args[2], body, nil)
+	return err
+}
+
+func report(err error, success ...any) {
 	if err != nil {
 		printError(err)
 	} else {
-		fmt.Println("written")
+		fmt.Println(success...)
 	}
 }
 
@@ -127,6 +148,9 @@ func workUntil(ctx context.Context, stop <-chan struct{}, progress func()) {
 		case <-stop:
 			return
 		case <-time.After(tick):
+			if isCrashing.Load() {
+				panic("no database")
+			}
 			if !isHanging.Load() {
 				progress()
 			}
@@ -181,6 +205,7 @@ func attach(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	ownApp.Store(app)
 	fmt.Println("attached")
 	<-ctx.Done()
 	return app.Close()
@@ -278,6 +303,14 @@ func lock(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer func() {
+		if isCrashing.Load() && recover() == "no database" {
+			fmt.Println("crashed")
+			select {}
+		}
+	}()
+	defer lock.Close()
+	ownLock.Store(lock)
 	held.Store(lock, nil)
 	fmt.Println("held", lock.Token())
 	workUntil(lock.Context(), ctx.Done(), lock.Progress)
@@ -286,7 +319,7 @@ func lock(ctx context.Context) error {
 		fmt.Println("lost", lost.Reason)
 	}
 	<-ctx.Done()
-	return lock.Close()
+	return lock.Fail(ctx.Err())
 }
 
 func tryLock(ctx context.Context) error {

@@ -1,14 +1,18 @@
 """Judges a history. It shares no code with Muster, and knows only what the programs and the steps recorded."""
 
 from ..history import Entry
-from . import accounts, apps, causes, deadlines, events, holders, isolation, tags, views
+from . import accounts, apps, causes, deadlines, events, holders, isolation, lock_ledgers, tags, views
 from .base import Violation
 
 CHECKS = [
     holders.check_holders,
     holders.check_tokens,
     apps.check_calls,
+    apps.check_repeated_calls,
     apps.check_ledgers,
+    lock_ledgers.check_versions,
+    lock_ledgers.check_fencing,
+    lock_ledgers.check_losses,
     apps.check_services,
     apps.check_crashes,
     tags.check_tags,

@@ -24,6 +24,16 @@ def check_calls(history: list[Entry]) -> Iterator[Violation]:
             yield Violation(call["t"], "true outcomes", detail)
 
 
+def check_repeated_calls(history: list[Entry]) -> Iterator[Violation]:
+    """A call with a key to an instance that has ended is `unknown`, except with release 0.5.
+
+    `check_calls` counts the executions, and checks the answers to repetitions.
+    """
+    for call in having("repetition-not-done", history):
+        if call["reason"] in ("other-life", "member-gone") and call["is_upgraded"]:
+            yield Violation(call["t"], "true outcomes", f"{call['call']} was repeated, and is not-done ({call['reason']})")
+
+
 def check_ledgers(history: list[Entry]) -> Iterator[Violation]:
     """A takeover reads the last step that is ever acknowledged, or a later one."""
     stored = {entry["job"]: entry for entry in having("stored", history)}

@@ -19,6 +19,9 @@ def missing_progress(history: list[Entry], since: float, ports: dict[str, int], 
     # The copies of a ledger are on other members.
     if len(ports) > 1:
         successes["a ledger write"] = having("stored", recent)
+    uses = {entry["outcome"] for entry in having("lock-ledger", recent)}
+    if len(ports) > 1 and "earlier-release" not in uses:
+        missing += [f"a lock's ledger that was {outcome}" for outcome in ("read", "written") if outcome not in uses]
     for what, entries in successes.items():
         missing += [f"{what} on {host}" for host in sorted(ports.keys() - {entry["host"] for entry in entries})]
     views = {entry["host"]: (entry["epoch"], entry["view"], len(entry["up"])) for entry in having("view", recent)}

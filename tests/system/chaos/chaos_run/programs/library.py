@@ -48,6 +48,33 @@ def lead(client: muster.Client) -> None:
         write_while("library lock", lock, lambda: lock.is_held, random.choice([0.3, 1, 6]))
 
 
+def keep_job_list(client: muster.Client) -> None:
+    """A holder may skip the read or the writes. It ignores a loss, and writes once more after its release."""
+
+    def use(lock: muster.Lock, version: list[int] | None = None) -> None:
+        began, is_read = time.monotonic(), version is None
+        try:
+            if is_read:
+                outcome, version = "read", json.loads(lock.read_ledger() or "[]")
+            else:
+                lock.write_ledger(json.dumps(version))
+                outcome = "written"
+        except muster.Refused as error:
+            outcome = "unread" if is_read and error.problem == "closed" else error.problem
+        except muster.MusterError as error:
+            outcome = "earlier-release" if isinstance(error, muster.VersionMismatch) else "unknown"
+        record("lock-ledger", began=began, token=lock.token, outcome=outcome, version=version)
+
+    with client.lock("job-list") as lock:
+        if random.random() < 0.8:
+            use(lock)
+        for _ in range(random.choice([0, 1, 8])):
+            use(lock, [lock.token, next(numbers)])
+            pause(0.2)
+    pause(random.random() / 5)
+    use(lock, [lock.token, next(numbers)])
+
+
 def own_shards(client: muster.Client) -> None:
     def work(shard: muster.Shard) -> None:
         def is_working() -> bool:
@@ -70,6 +97,28 @@ def call(client: muster.Client) -> None:
         record("call", call=number, outcome="not-done")
     except muster.OutcomeUnknown:
         record("call", call=number, outcome="unknown")
+
+
+def repeat_call(client: muster.Client) -> None:
+    """Repeats a call with its key for several seconds, in which the called instance may end."""
+    number, member = unique(), client.member(random.choice(callees))
+    for attempt in range(4):
+        pause(attempt + 0.5)
+        with contextlib.suppress(muster.MusterError):
+            was_upgraded = is_upgraded(client)
+            try:
+                called = client.call(member.name, "echo", number, deadline=2, instance=member.instance, key=number)
+                record("call", call=number, outcome="answered", answer=called.answer.decode())
+            except muster.NotDone as error:
+                if attempt == 0:
+                    return record("call", call=number, outcome="not-done")
+                record("repetition-not-done", call=number, reason=error.reason, is_upgraded=was_upgraded and is_upgraded(client))
+            except muster.OutcomeUnknown:
+                record("call", call=number, outcome="unknown")
+
+
+def is_upgraded(client: muster.Client) -> bool:
+    return (client.status().get("cluster_version") or 0) >= 8
 
 
 def answer(client: muster.Client) -> None:
@@ -185,6 +234,6 @@ def repeat(workload: Callable[[muster.Client], None]) -> None:
 
 
 observers = list_services, list_grants, watch, list_members, compare_live_lists
-for workload in lead, own_shards, call, answer, keep_ledger, take_over, *observers:
+for workload in lead, keep_job_list, own_shards, call, repeat_call, answer, keep_ledger, take_over, *observers:
     if not selected or workload.__name__ in selected:
         threading.Thread(target=repeat, args=[workload]).start()
