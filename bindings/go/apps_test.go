@@ -94,3 +94,14 @@ func TestAWrappedCommandCannotWriteWhileItsAppIsNotAttached(t *testing.T) {
 		muster.ErrLedgerClosed)
 	must(client.WriteLedger(ctx, "other", body, nil))
 }
+
+func TestAWrappedCommandCannotWriteTheLedgerOfALaterApp(t *testing.T) {
+	ctx, client, a := setUp(t)
+	// With another spelling of the path, the app counts as that of another process.
+	defer must(must(muster.Dial(ctx, "/"+a.socket)).Attach(ctx, "web", nil)).Close()
+	t.Setenv("MUSTER_APP", "web")
+	t.Setenv("MUSTER_SOCKET", a.socket)
+	must(client.WriteLedger(ctx, "web", []byte("x"), nil))
+	t.Setenv("MUSTER_APP_ID", "1.1")
+	is(t, errorOf(client.WriteLedger(ctx, "web", []byte("x"), nil)), muster.ErrLedgerClosed)
+}

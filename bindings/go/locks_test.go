@@ -2,6 +2,7 @@ package muster_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -51,4 +52,21 @@ func TestAStallIsReportedBeforeTheRelease(t *testing.T) {
 	equal(t, as[*muster.LostError](t, lock.Err()).Reason, "stalled")
 	defer must(client.Lock(ctx, "db", nil)).Close()
 	equal(t, must(client.LockInfo(ctx, "db")).Past[0].Reason, "stalled")
+}
+
+func TestAnErrorIsRecordedAsAFailure(t *testing.T) {
+	ctx, client, _ := setUp(t)
+	lock, err := must(client.Lock(ctx, "db", nil)), errors.New("no database")
+	check(lock.Fail(nil))
+	equal(t, lock.Fail(err), err)
+	check(lock.Close())
+	defer must(client.Lock(ctx, "db", nil)).Close()
+	equal(t, must(client.LockInfo(ctx, "db")).Failures[0].Detail, "no database")
+}
+
+func TestACallToAFreeLockIsBothAProblemAndNotDone(t *testing.T) {
+	ctx, client, _ := setUp(t)
+	err := errorOf(client.Call(ctx, "@lock.db", "kill", nil, nil))
+	is(t, err, muster.ErrNotDone)
+	equal(t, as[*muster.Problem](t, err).Code(), "lock-free")
 }

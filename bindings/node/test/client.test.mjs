@@ -239,3 +239,16 @@ test("requests that share a signal add one listener, and are all cancelled", asy
   for (const { reason } of await outcomes) assert.equal(reason, "enough");
   assert.deepEqual(getEventListeners(signal, "abort"), []);
 });
+
+test("a wrapped command sends its app's ID with a write", async (context) => {
+  let sent = "";
+  const wrapped = await startMock(context, (connection, request) => {
+    sent += request;
+    connection.write("HTTP/1.1 204 No Content\r\n\r\n");
+  });
+  const { env } = process;
+  context.after(() => (process.env = env));
+  process.env = { MUSTER_APP: "web", MUSTER_APP_ID: "7.1", MUSTER_SOCKET: wrapped.socket };
+  await wrapped.request("PUT", "/v1/ledgers/web");
+  assert.match(sent, /\r\nmuster-app-id: 7\.1\r\n/);
+});

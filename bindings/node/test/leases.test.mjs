@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { PATIENCE_MS, until } from "../../../tests/lib/node/wait.mjs";
-import { Lost, UsageError, shardOf } from "../dist/index.js";
+import { Lost, NotDone, Refused, UsageError, shardOf } from "../dist/index.js";
 import { system } from "../dist/transport/clock.js";
 import { aborted, gate, startClient } from "./support.mjs";
 
@@ -23,6 +23,25 @@ test("a lock publishes its value, and is revoked", async () => {
   assert.ok(lock.signal.reason instanceof Lost);
   await lock[Symbol.asyncDispose]();
   assert.equal(lock.reason, "taken-away");
+});
+
+test("a lock's ledger is binary, and an aborted wait in its block is no failure", async () => {
+  const bytes = Buffer.from([0xff, 0]);
+  const cancelled = client.withLock("master", async (lock) => {
+    await lock.writeLedger(bytes, { copies: 1 });
+    await sleep(1, undefined, { signal: AbortSignal.abort() });
+  });
+  await assert.rejects(cancelled, { name: "AbortError" });
+  assert.deepEqual(await client.withLock("master", (lock) => lock.readLedger()), bytes);
+  assert.equal((await client.heldLock("master")).past.at(-1).reason, "freed");
+  await assert.rejects(client.withLock("master", {}), UsageError);
+});
+
+test("only a call to a free lock is both refused and not done", async () => {
+  const kinds = (error) => [error.code, error instanceof Refused, error instanceof NotDone];
+  assert.deepEqual(await client.call("@lock.no", "x").catch(kinds), ["lock-free", true, true]);
+  assert.deepEqual(await client.callAll("@lock.no", "x").catch(kinds), ["lock-free", true, true]);
+  assert.deepEqual(await client.revokeLock("no").catch(kinds), ["lock-free", true, false]);
 });
 
 const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);

@@ -21,6 +21,7 @@ import pytest
 import muster
 from interrupts import LONG, ctrl_c
 from muster import EventType, aio
+from support import Sidecar
 from testbed.loopback import OUTAGE_TOLERANCE, SHORT_TIMEOUTS
 from testbed.wait import eventually
 

@@ -284,7 +284,7 @@ def test_an_app_sets_its_health(sidecar: Sidecar) -> None:
             web.set_health("fine")
 
     async def main() -> None:
-        async with await aio.Client(sidecar.socket).attach("mail") as mail:
+        async with await muster.aio.Client(sidecar.socket).attach("mail") as mail:
             await mail.set_health("failing")
             eventually(lambda: reported("mail") == ("failing", ""))
 
