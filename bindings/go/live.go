@@ -173,6 +173,9 @@ func (l *LiveList[T]) publish(items []T, isStale bool) {
 
 // withMember applies an event's member to a sorted list, without modifying that.
 func withMember(members []Member, member Member) []Member {
+	if member.Self && member.State == "left" {
+		return members // The agent is stopping, so the list is about to be stale.
+	}
 	index, isKnown := slices.BinarySearchFunc(members, member, compareNames)
 	before, after := members[:index], members[index:]
 	if isKnown {
@@ -192,5 +195,5 @@ func compareNames(a, b Member) int { return strings.Compare(a.Name, b.Name) }
 func isGone(member Member) bool {
 	// One that was never admitted gets no verdict, and is forgotten without an event.
 	hasVanished := member.State == "unreachable" && member.Verdict == ""
-	return hasVanished || member.State == "dead" || member.State == "left"
+	return !member.Self && (hasVanished || member.State == "dead" || member.State == "left")
 }

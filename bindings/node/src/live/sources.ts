@@ -31,6 +31,8 @@ export function endpointSource(
 }
 
 function withMember(members: Member[], member: Member): Member[] {
+  // The agent is stopping, so the list is about to be stale.
+  if (member.self && member.state === "left") return members;
   const known = members.find(({ name }) => name === member.name);
   if (known && member.instance < known.instance) return members;
   if (!isPresent(member)) return members.filter((other) => other !== known);
@@ -39,7 +41,8 @@ function withMember(members: Member[], member: Member): Member[] {
   return [...members, member].sort((a, b) => Buffer.from(a.name).compare(Buffer.from(b.name)));
 }
 
-function isPresent({ state, verdict }: Member): boolean {
+function isPresent({ self, state, verdict }: Member): boolean {
+  if (self) return true;
   // One that was never admitted gets no verdict, and is forgotten without an event.
   if (state === "unreachable" && !verdict) return false;
   return state !== "dead" && state !== "left";
