@@ -167,7 +167,9 @@ def test_ledgers(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
     put, *look = commands(*samples("ledgers"))
     put_by_hand, *look_by_hand = requests("/v1/ledgers")
-    (sample,) = samples("ledgers", "python")
+    sample, of_a_lock = samples("ledgers", "python")
+    here.python(of_a_lock + 'print("written")').wait_for("written")
+    assert there.run("muster lock master -- muster ledger get --lock") == " 4711"
 
     def left_behind() -> None:
         there.sidecar.await_links()
