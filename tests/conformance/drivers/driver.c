@@ -368,7 +368,8 @@ static void send_call(const char *to, const char *topic, const char *body) {
     muster_outgoing *call = NULL;
     muster_outcome *outcome = NULL;
     must(muster_client_start_call(client, to, topic, body, strlen(body), options, &call, &error));
-    while (!is_stopped && muster_outgoing_wait(call, 0, &outcome, &error) == MUSTER_STATUS_TIMEOUT) {
+    while (!is_stopped &&
+           muster_outgoing_wait(call, 0, &outcome, &error) == MUSTER_STATUS_TIMEOUT) {
         next_order(muster_outgoing_fd(call));
     }
     muster_result result = muster_outcome_result(outcome);
