@@ -136,9 +136,14 @@ fn the_ledger_of_a_lock_passes_to_its_next_holder() {
     let agents = four_members(&dir, &[]);
     for agent in &agents {
         let read = || {
-            let mut command = agent.ask(&["lock", "other", "--"]);
+            let mut command = agent.ask(&["lock", "other"]);
             let program = command.get_program().to_owned();
-            output(command.arg(program).args(["ledger", "get", "--lock"]))
+            output(
+                command
+                    .arg("--")
+                    .arg(program)
+                    .args(["ledger", "get", "--lock"]),
+            )
         };
         wait_for(
             "cluster version 8",
