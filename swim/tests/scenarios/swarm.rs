@@ -318,6 +318,11 @@ impl Swarm {
             crontab.check(&mut self.cluster);
         }
         outsiders::rotate(self);
+        if let Some(ledgers) = &mut self.app_ledgers
+            && self.config.parts.verdicts
+        {
+            ledgers.check(&mut self.cluster);
+        }
         self.cluster.check();
     }
 

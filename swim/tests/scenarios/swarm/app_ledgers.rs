@@ -10,6 +10,7 @@ use muster_swim::{
 };
 
 use super::actions::one_of;
+use crate::support::*;
 
 const APP: &str = "jobs";
 const WORKERS: usize = 3;
@@ -88,11 +89,24 @@ impl AppLedgers {
         if let Some(pid) = one_of(&hosts, &mut self.dice).filter(|pid| is_running(cluster, *pid)) {
             if self.workers.len() < WORKERS {
                 self.add_worker(pid, cluster);
-            } else if let Some(lineage) = lineage(cluster, pid).filter(|_| self.dice.chance(0.02)) {
+            }
+            if let Some(lineage) = lineage(cluster, pid).filter(|_| self.dice.chance(0.03)) {
                 self.takers.push((pid, lineage, cluster.list_ledgers(pid)));
             }
         }
         self.take_over(cluster);
+    }
+
+    /// In a cluster that works, a new job is written and taken over. That also checks the ledgers
+    /// that the faults have left.
+    pub(super) fn check(&mut self, cluster: &mut Cluster) {
+        let (began, earlier) = (cluster.now(), self.jobs.len());
+        let is_taken = |job: &Job| !job.acknowledged.is_empty() && !job.taken.is_empty();
+        while !self.jobs[earlier..].iter().any(is_taken) {
+            assert!(cluster.now() < began + secs(300), "a job is taken over");
+            cluster.run_for(super::STEP);
+            self.step(cluster);
+        }
     }
 
     fn add_worker(&mut self, pid: Pid, cluster: &mut Cluster) {
@@ -132,7 +146,7 @@ impl AppLedgers {
         }
         // Nothing is promised across histories.
         let is_foreign = lineage(cluster, worker.pid).is_some_and(|of| of != worker.lineage);
-        if is_foreign || self.dice.chance(0.005) {
+        if is_foreign || self.dice.chance(0.01) {
             return false;
         }
         if let Some(history) = cluster.node(worker.pid).ledger_history(APP) {
@@ -151,7 +165,7 @@ impl AppLedgers {
             {
                 (worker.pid, worker.write) = (pid, None);
             }
-        } else if worker.write.is_none() && self.dice.chance(0.1) {
+        } else if worker.write.is_none() && self.dice.chance(0.25) {
             worker.step += 1;
             let body = worker.job.map(|job| format!("{job} {}", worker.step));
             match cluster.write_app_ledger(worker.pid, worker.id, ledger(body.unwrap_or_default()))
