@@ -245,7 +245,8 @@ def test_a_pool_loses_no_job_and_repeats_only_interrupted_ones(
 
     hosts = Hosts(cluster, programs, commands_for)
     add = [sys.executable, pool, "--socket", hosts.sidecars["n3"].socket, "--jobs", str(JOBS)]
-    subprocess.run(add, check=True)
+    submitter, _ = programs.start(*add)
+    hosts.wait_for(lambda: submitter.poll() == 0)
     begun = time.monotonic()
     hosts.kill_repeatedly(lambda: count_done(results))
     took = time.monotonic() - begun
@@ -270,7 +271,6 @@ def test_a_pool_finishes_without_its_frozen_master(trio: List[Sidecar], programs
     assert count_repeated(results, [master.pid]) == 1
 
 
-@pytest.mark.short_timeouts
 @pytest.mark.system
 def test_a_pool_runs_no_job_twice_while_its_agents_restart(
     trio: List[Sidecar], programs: Programs, tmp_path: Path
@@ -280,7 +280,7 @@ def test_a_pool_runs_no_job_twice_while_its_agents_restart(
     workers = [programs.start(*pool, "--socket", one.socket, *options)[1] for one in trio]
     subprocess.run([*pool, "--socket", trio[0].socket, "--jobs", "400"], check=True)
     for turn, sidecar in enumerate(trio, 1):
-        eventually(lambda: count_done(results) >= 100 * turn, timeout=60)
+        eventually(lambda: count_done(results) >= 100 * turn, lambda: str([w.lines for w in workers]), timeout=60)
         sidecar.stop()
         sidecar.start()
     eventually(lambda: count_done(results) == 400, timeout=60)

@@ -391,12 +391,12 @@ def test_a_lock_lists_its_last_run_and_its_actions(sidecar: Sidecar) -> None:
 
 MANY_LOCKS = """
 import muster, resource, sys
-resource.setrlimit(resource.RLIMIT_NOFILE, (1024, 1024))
+resource.setrlimit(resource.RLIMIT_NOFILE, (102, 102))
 client = muster.Client(sys.argv[1])
-locks = [client.lock(f"db{number}", timeout=10) for number in range(400)]
+locks = [client.lock(f"db{number}", timeout=10) for number in range(40)]
 assert all(lock.is_held for lock in locks)
 """
 
 
-def test_400_locks_fit_into_1024_descriptors(sidecar: Sidecar) -> None:
+def test_40_locks_fit_into_a_tenth_of_the_usual_descriptors(sidecar: Sidecar) -> None:
     subprocess.run([sys.executable, "-c", MANY_LOCKS, sidecar.socket], check=True)

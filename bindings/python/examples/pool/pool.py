@@ -62,12 +62,13 @@ def lead(client: muster.Client) -> None:
         jobs, reclaim_at = load(lock), 0.0
         while lock.is_held:
             if call := inbox.wait(1):
-                request, job = json.loads(call.body), None
+                request, before, job = json.loads(call.body), asdict(jobs), None
                 if "total" in request:
                     jobs.submitted = max(jobs.submitted, request["total"])
                 else:
                     job = jobs.next_for(request["worker"], request["finished"])
-                save(lock, jobs)  # Before the answer, so that every successor knows of it.
+                if job is not None or asdict(jobs) != before:
+                    save(lock, jobs)  # Before the answer, so that every successor knows of it.
                 call.answer(json.dumps(job))
             if time.monotonic() > reclaim_at:
                 reclaim(client, jobs)
@@ -86,7 +87,7 @@ def ask_master(client: muster.Client, **request: object) -> int | None:
     """Both requests are idempotent, so they are repeated until a master answers."""
     while True:
         with contextlib.suppress(muster.NotDone, muster.OutcomeUnknown):
-            called = muster.with_retries(lambda: client.call("@lock.pool", "pool", json.dumps(request), deadline=3))
+            called = muster.with_retries(lambda: client.call("@lock.pool", "pool", json.dumps(request)))
             job: int | None = json.loads(called.answer)
             return job
         time.sleep(0.1)
