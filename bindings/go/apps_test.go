@@ -98,7 +98,9 @@ func TestAWrappedCommandCannotWriteWhileItsAppIsNotAttached(t *testing.T) {
 func TestAWrappedCommandCannotWriteTheLedgerOfALaterApp(t *testing.T) {
 	ctx, client, a := setUp(t)
 	// With another spelling of the path, the app counts as that of another process.
-	defer must(must(muster.Dial(ctx, "/"+a.socket)).Attach(ctx, "web", nil)).Close()
+	other := must(muster.Dial(ctx, "/"+a.socket))
+	defer other.Close()
+	defer must(other.Attach(ctx, "web", nil)).Close()
 	t.Setenv("MUSTER_APP", "web")
 	t.Setenv("MUSTER_SOCKET", a.socket)
 	must(client.WriteLedger(ctx, "web", []byte("x"), nil))
