@@ -155,6 +155,16 @@ func (a *App) Err() error {
 	return nil
 }
 
+// Environ returns the variables to append to the environment of a child process, so that its writes
+// of the app's ledger fail with [ErrLedgerClosed] once this attachment has ended.
+func (a *App) Environ() []string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return []string{
+		"MUSTER_SOCKET=" + a.client.socket, "MUSTER_APP=" + a.name, "MUSTER_APP_ID=" + a.id,
+	}
+}
+
 // CheckQuorum is like [App.Err], and also asks the agent whether others may be taking over the
 // app's ledger. It fails with [ErrNoCoordinator] while the member is cut off or removed, with
 // [ErrLedgerClosed] after a takeover, and with [ErrSilent] if the agent hangs. It is not a lease: a

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -106,4 +107,20 @@ func TestAWrappedCommandCannotWriteTheLedgerOfALaterApp(t *testing.T) {
 	must(client.WriteLedger(ctx, "web", []byte("x"), nil))
 	t.Setenv("MUSTER_APP_ID", "1.1")
 	is(t, errorOf(client.WriteLedger(ctx, "web", []byte("x"), nil)), muster.ErrLedgerClosed)
+}
+
+func TestAChildWritesOnlyTheLedgerOfItsAttachment(t *testing.T) {
+	ctx, child, a := setUp(t)
+	// With another spelling of the path, the app counts as that of another process.
+	parent := must(muster.Dial(ctx, "/"+a.socket))
+	defer parent.Close()
+	app := must(parent.Attach(ctx, "web", nil))
+	for _, variable := range app.Environ() {
+		name, value, _ := strings.Cut(variable, "=")
+		t.Setenv(name, strings.TrimPrefix(value, "/"))
+	}
+	must(child.WriteLedger(ctx, "web", []byte("x"), nil))
+	app.Close()
+	defer must(parent.Attach(ctx, "web", nil)).Close()
+	is(t, errorOf(child.WriteLedger(ctx, "web", []byte("x"), nil)), muster.ErrLedgerClosed)
 }

@@ -1991,6 +1991,14 @@ int32_t muster_attached_fd(const muster_attached *attached);
 uint64_t muster_attached_attachment(const muster_attached *attached);
 
 /*
+ Returns the opaque ID with which the app was attached, which is empty if the agent was of a
+ release before 0.6. It is valid until the handle is freed. A program that you start writes
+ this app's ledger with `MUSTER_SOCKET`, `MUSTER_APP` and this as `MUSTER_APP_ID` in its
+ environment.
+ */
+const char *muster_attached_id(const muster_attached *attached);
+
+/*
  Returns `MUSTER_STATUS_OK` while the app is attached, including during a short restart of
  the agent. Returns `MUSTER_STATUS_BROKEN` if the app has ended, while the agent has been
  gone for more than three seconds, and while the app's ledger is closed because of a

@@ -1,5 +1,6 @@
 //! An app that is attached for as long as its handle exists.
 
+use std::ffi::CString;
 use std::os::fd::{AsFd, AsRawFd};
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{PoisonError, RwLock, RwLockWriteGuard};
@@ -23,6 +24,8 @@ pub struct Attached {
     app: RwLock<Option<muster_client::Attached>>,
     /// A copy, so that reading it never makes the handle busy.
     descriptor: AtomicI32,
+    /// Empty if the agent assigned none.
+    pub(crate) id: CString,
 }
 
 impl Attached {
@@ -69,6 +72,7 @@ impl Attached {
         Attached {
             origin: Origin::here(),
             descriptor: AtomicI32::new(app.as_fd().as_raw_fd()),
+            id: CString::new(app.id().unwrap_or_default()).unwrap_or_default(),
             app: RwLock::new(Some(app)),
         }
     }

@@ -328,6 +328,7 @@ const LATER: [(&str, &[&str]); 6] = [
         "MUSTER_0_6",
         &[
             "muster_attached_check_quorum",
+            "muster_attached_id",
             "muster_error_is_not_done",
             "muster_lock_delete_ledger",
             "muster_lock_read_ledger",

@@ -120,6 +120,15 @@ export class App implements AsyncDisposable {
     return this.#controller.signal;
   }
 
+  /**
+   * The variables to add to the environment of a child process or a worker thread, so that its
+   * writes of the app's ledger fail with `closed` once this attachment has ended.
+   */
+  environment(): Record<string, string> {
+    const { socket } = this.#agent;
+    return { MUSTER_SOCKET: socket, MUSTER_APP: this.name, MUSTER_APP_ID: this.#id ?? "" };
+  }
+
   /** Waits until the app has ended. Rejects with `Broken` unless that was because of `close`. */
   async wait(): Promise<void> {
     const error = await this.#ended.promise;

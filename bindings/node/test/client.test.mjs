@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { getEventListeners } from "node:events";
 import { join } from "node:path";
 import { test } from "node:test";
+import { promisify } from "node:util";
 
 import { directory } from "../../../tests/lib/node/process.mjs";
 import { PATIENCE_MS, until } from "../../../tests/lib/node/wait.mjs";
@@ -251,4 +253,16 @@ test("a wrapped command sends its app's ID with a write", async (context) => {
   process.env = { MUSTER_APP: "web", MUSTER_APP_ID: "7.1", MUSTER_SOCKET: wrapped.socket };
   await wrapped.request("PUT", "/v1/ledgers/web");
   assert.match(sent, /\r\nmuster-app-id: 7\.1\r\n/);
+});
+
+test("a child writes only the ledger of its attachment", async () => {
+  const app = await client.attach("parent");
+  const options = { env: app.environment(), cwd: new URL("..", import.meta.url) };
+  const script = 'require("./dist").connect().then((own) => own.writeLedger("parent", "job"))';
+  const write = () => promisify(execFile)(process.execPath, ["-e", script], options);
+  await write();
+  await app.close();
+  const next = await client.attach("parent");
+  await assert.rejects(write(), /that has ended/);
+  await next.close();
 });

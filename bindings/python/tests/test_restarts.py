@@ -2,6 +2,8 @@
 
 import asyncio
 import os
+import subprocess
+import sys
 import time
 from typing import Any, List, Optional, Tuple
 
@@ -155,3 +157,13 @@ def test_a_forked_child_leaves_the_app_to_its_parent(sidecar: Any) -> None:
         sidecar.stop()
         sidecar.start()
         eventually(lambda: health(sidecar))
+
+
+def test_a_spawned_child_writes_only_the_ledger_of_its_attachment(sidecar: Sidecar) -> None:
+    client = sidecar.client()
+    child = [sys.executable, "-c", "import muster; muster.Client().write_ledger('web', b'job 1')"]
+    with client.attach("web") as app:
+        env = {**os.environ, **app.environment()}
+        subprocess.run(child, env=env, check=True)
+    with client.attach("web"):
+        assert b"that has ended" in subprocess.run(child, env=env, check=False, capture_output=True).stderr

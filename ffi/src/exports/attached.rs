@@ -46,6 +46,14 @@ export! {
         attached.attachment()
     }
 
+    /// Returns the opaque ID with which the app was attached, which is empty if the agent was of a
+    /// release before 0.6. It is valid until the handle is freed. A program that you start writes
+    /// this app's ledger with `MUSTER_SOCKET`, `MUSTER_APP` and this as `MUSTER_APP_ID` in its
+    /// environment.
+    fn muster_attached_id(attached: Option<&Attached>) -> *const c_char {
+        attached.id.as_ptr()
+    }
+
     /// Returns `MUSTER_STATUS_OK` while the app is attached, including during a short restart of
     /// the agent. Returns `MUSTER_STATUS_BROKEN` if the app has ended, while the agent has been
     /// gone for more than three seconds, and while the app's ledger is closed because of a

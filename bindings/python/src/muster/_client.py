@@ -718,6 +718,16 @@ class App(Closing):
         while the app is not attached."""
         return int(_lib.lib.muster_attached_attachment(self._owned.use())) or None
 
+    def environment(self) -> Dict[str, str]:
+        """Returns the variables to add to the environment of a child process, so that its writes of
+        the app's ledger fail with ``closed`` once this attachment has ended."""
+        handle = self._owned.use()
+        return {
+            "MUSTER_SOCKET": _lib.text(_lib.lib.muster_client_socket(self._client)),
+            "MUSTER_APP": self._name,
+            "MUSTER_APP_ID": _lib.text(_lib.lib.muster_attached_id(handle)),
+        }
+
     def check(self, *, quorum: bool = False, timeout: Optional[float] = TIMEOUT) -> None:
         """Raises ``Broken`` if the app has ended, while the agent has been gone for more than three
         seconds, and while the app's ledger is closed because of a takeover. This never blocks.

@@ -135,6 +135,7 @@ static void apps(muster_client *client) {
     OK(muster_client_attach(client, "web", NULL, 60000, &app, &error));
     EXPECT(MUSTER_STATUS_REFUSED, muster_client_attach(client, "web", NULL, 60000, &twice, &error));
     OK(muster_attached_check(app, &error));
+    CHECK(muster_attached_id(app)[0] != '\0');
     CHECK(muster_attached_fd(app) >= 0);
     muster_member *one = NULL;
     OK(muster_client_member(client, "n1", 60000, &one, &error));
