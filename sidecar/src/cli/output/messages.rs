@@ -39,6 +39,9 @@ const REPLACEMENTS: [(&str, &str); 15] = [
     ("GET /v1/members", "`muster members`"),
 ];
 
+/// The advice for a broken connection. The client library adds it to some reasons by itself.
+const IS_IT_RUNNING: &str = "; check that the agent is running";
+
 /// Rewrites the `detail` of an API problem in terms of commands and flags.
 pub(crate) fn in_cli_terms(detail: &str) -> String {
     REPLACEMENTS
@@ -53,9 +56,9 @@ pub(crate) fn describe(error: &Error) -> String {
     match error {
         Error::NoAgent(attempts) => no_agent(attempts),
         Error::Broken { socket, reason } => format!(
-            "the connection to the agent at {} failed: {reason}; check whether the agent has \
-             stopped",
-            socket.display()
+            "the connection to the agent at {} failed: {}{IS_IT_RUNNING}",
+            socket.display(),
+            reason.trim_end_matches(IS_IT_RUNNING)
         ),
         Error::Silent { socket, waited } => format!(
             "the agent at {} did not answer within {}; check whether it is suspended or overloaded",
@@ -205,6 +208,15 @@ mod tests {
         problem.detail.clear();
         let refused = "the agent rejected the request: Bad seed (HTTP status 400)";
         assert_eq!(describe(&Error::Refused(problem)), refused);
+    }
+
+    #[test]
+    fn broken_connection_has_its_advice_once() {
+        for reason in ["reset", "reset; check that the agent is running"] {
+            let (socket, reason) = ("/s".into(), reason.to_owned());
+            let text = describe(&Error::Broken { socket, reason });
+            assert_eq!(text.matches("; check").count(), 1, "{text}");
+        }
     }
 
     #[test]
