@@ -249,3 +249,13 @@ fn a_call_with_a_key_is_unknown_unless_it_reaches_its_instance() {
         Some(125)
     );
 }
+
+#[test]
+fn an_agent_that_has_not_joined_does_not_report_an_instance_as_gone() {
+    let dir = TestDir::new();
+    let starting = Agent::start_with(&dir, "n1", &["--expect=3"]);
+    let call = ["call", "n2", "run", "--instance=1", "--key=k"];
+    let keyed = output(&mut starting.ask(&call));
+    assert_eq!(keyed.status.code(), Some(124), "{keyed:?}");
+    assert!(text(&keyed.stderr).contains("(silent)"), "{keyed:?}");
+}

@@ -21,6 +21,7 @@ use crate::api::listener::ReadCheck;
 use crate::api::problem::{Kind, Problem};
 use crate::api::request::client_clock::ClientClock;
 use crate::api::request::query::{name, number};
+use crate::api::state::readiness::why_not_ready;
 
 /// The default deadline of a call.
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -86,6 +87,11 @@ impl Handler {
             return Err(Problem::invalid(CallError::Reserved.to_string()));
         }
         let has_key = call.key.is_some();
+        // An agent that has just restarted does not know the other members yet.
+        let may_be_uninformed = has_key
+            && self
+                .handle
+                .read(|node| why_not_ready(node, started).is_some());
         let body = match resolved {
             Ok(target) => {
                 self.start_call(NewCall { target, ..call }, shard, started)
@@ -94,7 +100,7 @@ impl Handler {
             Err(problem) => Err(problem),
         };
         let body = body.or_else(|problem| {
-            let why = why_unresolved(&problem)
+            let why = why_unresolved(&problem, may_be_uninformed)
                 .filter(|_| has_key)
                 .ok_or(problem)?;
             let member = if target.starts_with('@') { "" } else { target };
@@ -251,9 +257,13 @@ impl Handler {
 }
 
 /// Why a valid target leads to no member now, although it may have earlier.
-fn why_unresolved(problem: &Problem) -> Option<Unknown> {
+fn why_unresolved(problem: &Problem, may_be_uninformed: bool) -> Option<Unknown> {
+    let unlisted = match may_be_uninformed {
+        true => Unknown::Silent,
+        false => Unknown::MemberGone,
+    };
     let reasons = [
-        (Kind::NoSuchMember, Unknown::MemberGone),
+        (Kind::NoSuchMember, unlisted),
         (Kind::LockFree, Unknown::MemberGone),
         (Kind::NoSuchGroup, Unknown::MemberGone),
         (Kind::NoCoordinator, Unknown::Silent),
