@@ -53,8 +53,10 @@ func (c *Client) withOwner(r request, name string) request {
 	key := appKey{c.socket, name}
 	_, hasHandle := attachedApps.Load(key)
 	latest, _ := appIDs.Load(key)
-	if id, _ := latest.(string); hasHandle || id != "" {
+	if id, _ := latest.(string); hasHandle {
 		return r.header("Muster-Owner", "app").withAppID(id)
+	} else if id != "" {
+		return r.withAppID(id)
 	}
 	if os.Getenv("MUSTER_APP") == name && os.Getenv("MUSTER_SOCKET") == c.socket {
 		return r.header("Muster-Owner", "app").withAppID(os.Getenv("MUSTER_APP_ID"))

@@ -48,7 +48,8 @@ function keyOf(socket: string, name: string): string {
 export function ownerHeaders(socket: string, name: string): string {
   const [key, owner] = [keyOf(socket, name), "muster-owner: app\r\n"];
   const id = ids.get(key);
-  if (id !== undefined || [...handles.values()].includes(key)) return owner + idHeader(id);
+  if ([...handles.values()].includes(key)) return owner + idHeader(id);
+  if (id !== undefined) return idHeader(id);
   const isWrapped = process.env.MUSTER_APP === name && process.env.MUSTER_SOCKET === socket;
   return isWrapped ? owner + idHeader(process.env.MUSTER_APP_ID) : "";
 }

@@ -152,10 +152,12 @@ def test_the_shard_recipes_share_a_group(sidecar: Sidecar, programs: Programs, t
 @pytest.mark.system
 def test_all_samples_pass_mypy_strict(tmp_path: Path) -> None:
     pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("bindings/**/*.md")]
+    pool = (ROOT / "bindings/python/examples/pool/pool.py").read_text()
     for page in pages:
         name = re.sub(r"\W", "_", str(page.relative_to(ROOT)))
         for number, sample in enumerate(samples(page), 1):
-            (tmp_path / f"{name}_{number}.py").write_text(sample)
+            if sample not in pool:  # An excerpt is checked with its program.
+                (tmp_path / f"{name}_{number}.py").write_text(sample)
     assert (tmp_path / "docs_python_md_1.py").exists() and (tmp_path / "bindings_python_README_md_1.py").exists()
     (tmp_path / "tasks.py").write_text(TASKS)
     examples = ROOT / "bindings/python/examples"

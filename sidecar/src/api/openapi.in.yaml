@@ -503,7 +503,7 @@ paths:
         the app has ended or lost its ledger. After a restart of the agent, it waits up to two seconds each for the app
         to resume and for the member to join. It sends nothing to other members.
       header:
-        Muster-App-Id: &as_app
+        Muster-App-Id:
           description: The value that attaching the app returned. Once that app has ended, the result is `closed`.
           schema: *app_id
       responses:
@@ -827,7 +827,10 @@ paths:
           description: Write only as this attachment of the app.
           schema: *u64
       header:
-        Muster-App-Id: *as_app
+        Muster-App-Id:
+          description: >-
+            The value that attaching the app returned. If another app has its name now, the result is `closed`.
+          schema: *app_id
         Muster-Owner:
           description: >-
             `app` requires that the ledger belongs to the app of the same name. The write waits up to two seconds for

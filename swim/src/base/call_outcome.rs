@@ -117,6 +117,9 @@ impl Unknown {
     }
 }
 
+/// The prefix of the lock name under which a call addresses a shard.
+pub(crate) const SHARD_PREFIX: &str = "muster.shard.";
+
 /// Which calls of its topic a consumer gets. A worker is given by the number of its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Binding {

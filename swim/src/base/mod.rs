@@ -15,7 +15,7 @@ pub mod time;
 pub(crate) mod timers;
 pub(crate) mod token;
 
-pub(crate) use call_outcome::{Binding, CallOutcome, NotDone, OfferId};
+pub(crate) use call_outcome::{Binding, CallOutcome, NotDone, OfferId, SHARD_PREFIX};
 pub(crate) use config::{Config, ConfigError, LockTiming, NotifySuspects, ProtocolSettings};
 pub(crate) use fields::{Field, Fields};
 pub(crate) use ids::{Epoch, View, VoterId};

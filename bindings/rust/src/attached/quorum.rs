@@ -64,20 +64,21 @@ impl Pollable for QuorumCheck<'_> {
             Err(error) => error,
         };
         self.exchange = None;
-        match error {
-            error if error.is_problem("no-such-route") && !self.uses_readiness => {
-                self.uses_readiness = true;
-                self.advance()
-            }
-            Error::Refused(problem) if self.uses_readiness && problem.status == 503 => {
-                Err(Error::problem(503, "no-coordinator", &problem.detail))
-            }
-            error if error.is_transient() && !error.is_problem("no-coordinator") => {
-                self.retry.schedule(Some(error));
-                Ok(None)
-            }
-            error => Err(error),
+        if error.is_problem("no-such-route") && !self.uses_readiness {
+            self.uses_readiness = true;
+            return self.advance();
         }
+        if let Error::Refused(problem) = &error
+            && self.uses_readiness
+            && problem.status == 503
+        {
+            return Err(Error::problem(503, "no-coordinator", &problem.detail));
+        }
+        if !error.is_transient() || error.is_problem("no-coordinator") {
+            return Err(error);
+        }
+        self.retry.schedule(Some(error));
+        Ok(None)
     }
 
     fn awaits(&self) -> Readiness<'_> {

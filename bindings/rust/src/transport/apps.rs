@@ -162,7 +162,8 @@ pub(crate) fn identify<'a>(
     let Some(app) = find_or_inherit(socket, name) else {
         return (unchanged, String::new());
     };
-    let headers = id_header(&app) + OWNED_BY_APP;
+    let is_closed = find(socket, name).is_some_and(|own| own.shared.is_none());
+    let headers = id_header(&app) + if is_closed { "" } else { OWNED_BY_APP };
     // An agent of release 0.2 ignores the headers, but it checks the attachment.
     let is_pinned = query.split('&').any(|pair| pair.starts_with("attachment="));
     let attachment = app.handle().and_then(|shared| shared.legacy_attachment());

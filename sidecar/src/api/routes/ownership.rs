@@ -81,7 +81,7 @@ impl Handler {
         }
     }
 
-    fn is_attached(&self, app: &str) -> bool {
+    pub(super) fn is_attached(&self, app: &str) -> bool {
         self.handle
             .read(|node| node.apps().get(app).is_some_and(|app| app.is_up()))
     }

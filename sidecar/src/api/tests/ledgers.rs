@@ -128,7 +128,7 @@ fn only_the_current_attachment_writes_and_passes_the_check() {
         (held, id)
     };
     let statuses = async |id: &str, body: &[u8]| {
-        let header = format!("Muster-App-Id: {id}\r\n");
+        let header = format!("Muster-Owner: app\r\nMuster-App-Id: {id}\r\n");
         let write = ask(path, "PUT", "/v1/ledgers/web", &header, body).await;
         let check = ask(path, "GET", "/v1/apps/web/quorum", &header, b"").await;
         (write.status, check.status)

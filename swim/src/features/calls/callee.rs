@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::any::{self, LimitedCall};
 use super::{CallOutcome, CallUpdate, Calls, ConsumerId, NotDone, OfferId, Unknown, internal};
-use crate::base::{Binding, StreamId, Time, Timers, Token, limits};
+use crate::base::{Binding, SHARD_PREFIX, StreamId, Time, Timers, Token, limits};
 use crate::features::calls::CallContext;
 use crate::members::{Instance, Name};
 use crate::runtime::{Sender, ToFeatures};
@@ -50,8 +50,7 @@ pub(super) struct Callee {
     highest: BTreeMap<CallerId, (u64, Time)>,
     /// When `highest` is next cleared of the callers that have been silent for long.
     next_sweep: Time,
-    /// Offers by topic and idempotency key.
-    keys: BTreeMap<(TopicKey, Name), OfferId>,
+    keys: BTreeMap<ScopedKey, OfferId>,
     /// The stream of each caller, and the reverse.
     connections: BTreeMap<CallerId, StreamId>,
     callers: BTreeMap<StreamId, CallerId>,
@@ -84,6 +83,25 @@ struct Consumer {
 struct Topic {
     consumers: VecDeque<ConsumerId>,
     queue: VecDeque<OfferId>,
+}
+
+/// An idempotency key applies to one topic and shard, whichever worker owns that.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ScopedKey {
+    key: Name,
+    topic: Name,
+    shard: Option<Name>,
+}
+
+impl ScopedKey {
+    fn new(key: Name, topic: &TopicKey, holder: Option<&(Name, Token)>) -> ScopedKey {
+        let shard = holder.filter(|(lock, _)| lock.as_str().starts_with(SHARD_PREFIX));
+        ScopedKey {
+            key,
+            topic: topic.name.clone(),
+            shard: shard.map(|of| of.0.clone()),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -269,7 +287,7 @@ impl Calls {
             self.callee.numbers.remove(&caller);
         }
         if let Some(key) = offer.key {
-            let key = (offer.topic.clone(), key);
+            let key = ScopedKey::new(key, &offer.topic, offer.holder.as_ref());
             if self.callee.keys.get(&key) == Some(&id) {
                 self.callee.keys.remove(&key);
             }
@@ -407,7 +425,10 @@ impl Calls {
         let (topic, shard) = self
             .callee
             .queue_for(wanted.topic.clone(), binding.unwrap_or(Binding::Member));
-        let key = wanted.key.clone().map(|key| (topic.clone(), key));
+        let key = wanted
+            .key
+            .clone()
+            .map(|key| ScopedKey::new(key, &topic, holder.as_ref()));
         let same = key.as_ref().and_then(|key| self.callee.keys.get(key));
         let same = same.filter(|id| {
             self.callee

@@ -5,13 +5,11 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{ShardCause, WaitReason};
+use crate::base::SHARD_PREFIX;
 use crate::base::Token;
 use crate::features::calls::Target;
 use crate::features::leases::{Failure, FailureKind};
 use crate::members::Name;
-
-/// The prefix of the lock name under which a call addresses a shard.
-const CALL_PREFIX: &str = "muster.shard.";
 
 /// Identifies a query; see the example of [`Node::query_shards`](crate::Node::query_shards).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -227,7 +225,7 @@ impl GroupTable {
     /// that is [bound](crate::Node::attend_shards) to it. `None` if it has no owner.
     pub fn target(&self, shard: &ShardInfo) -> Option<Target> {
         let owner = shard.state.owner()?;
-        let lock = format!("{CALL_PREFIX}{}.{}", self.name, shard.shard);
+        let lock = format!("{SHARD_PREFIX}{}.{}", self.name, shard.shard);
         Some(Target::Holder {
             member: owner.member.clone(),
             lock: Name::new(&lock).ok()?,
@@ -238,6 +236,6 @@ impl GroupTable {
 
 /// The group and shard that [`GroupTable::target`] has put into a lock name.
 pub(super) fn addressed(lock: &Name) -> Option<(&str, u32)> {
-    let (group, shard) = lock.as_str().strip_prefix(CALL_PREFIX)?.rsplit_once('.')?;
+    let (group, shard) = lock.as_str().strip_prefix(SHARD_PREFIX)?.rsplit_once('.')?;
     Some((group, shard.parse().ok()?))
 }

@@ -93,13 +93,21 @@ fn target(world: &mut World, shard: u32) -> Target {
 
 /// Calls from member 1, and returns what member 0 is notified of.
 fn call(world: &mut World, target: Target) -> Vec<CallUpdate> {
+    call_with_key(world, target, None)
+}
+
+fn call_with_key(
+    world: &mut World,
+    target: Target,
+    key: Option<muster_swim::Name>,
+) -> Vec<CallUpdate> {
     let call = NewCall {
         target,
         topic: name("refresh"),
         body: Vec::new(),
         deadline: secs(5),
         instance: None,
-        key: None,
+        key,
         redeliver: false,
         answers: true,
     };
@@ -107,6 +115,28 @@ fn call(world: &mut World, target: Target) -> Vec<CallUpdate> {
     started.expect("a valid call");
     world.run(20);
     world.cluster.take_calls(world.pids[0])
+}
+
+#[test]
+fn a_key_applies_to_its_shard_whichever_consumer_serves_that() {
+    let mut world = World::new(1, 1, 4);
+    world.start(0);
+    world.settle(50);
+    let (pid, topic, shard) = (world.pids[0], name("refresh"), world.a_shard_of(1));
+    let ids = [0, 1].map(|number| world.workers.all[number].id);
+    for id in ids {
+        world.cluster.attend_shards(pid, &topic, (id, None));
+    }
+    let offers = |world: &mut World, shard| {
+        let target = target(world, shard);
+        call_with_key(world, target, Some(name("job"))).len()
+    };
+    let other = world.a_shard_of(0);
+    assert_eq!([shard, other].map(|of| offers(&mut world, of)), [1, 1]);
+    world
+        .cluster
+        .attend_shards(pid, &topic, (ids[1], Some(shard)));
+    assert_eq!(offers(&mut world, shard), 0);
 }
 
 #[test]
