@@ -155,6 +155,36 @@ fn one_stops(cluster: &mut Cluster, pids: [Pid; 2], limit: Duration) -> Pid {
 }
 
 #[test]
+fn a_member_keeps_its_name_before_it_learns_that_the_cluster_has_formed() {
+    for seed in seeds(0..10) {
+        let mut cluster = Cluster::new(seed, options());
+        let launch = |at| {
+            let mut launch = if at == 1 {
+                non_voting(at)
+            } else {
+                Launch::numbered(at)
+            };
+            launch.config.expect = 3;
+            launch.seed(Launch::numbered(0).addr)
+        };
+        let [first, holder] = [0, 1].map(|at| cluster.launch(launch(at)));
+        must(&mut cluster, secs(5), "they meet", Cluster::agrees);
+        let [second, third] = [2, 3].map(|at| cluster.launch(launch(at)));
+        cluster.separate(&[holder], &[first, second, third]);
+        must(&mut cluster, secs(5), "it forms", |cluster| {
+            cluster.last_view().0 > 0
+        });
+        let mut duplicate = launch(1);
+        duplicate.addr = Launch::numbered(44).addr;
+        let newer = cluster.launch(duplicate);
+        must(&mut cluster, secs(1), "the duplicate stops", |cluster| {
+            *cluster.condition(newer) != Condition::Running
+        });
+        assert_eq!(one_stops(&mut cluster, [holder, newer], secs(1)), newer);
+    }
+}
+
+#[test]
 fn a_duplicate_name_stays_with_the_first_member() {
     for seed in seeds(0..20) {
         let (mut cluster, pids) = settled(seed, 9);

@@ -88,7 +88,8 @@ pub(super) enum StreamRuling {
     Visit,
     /// In this and the following cases, the peer is met. The stream's owner gets a refusal.
     Refuse,
-    /// The answer to a probe shows whether its target has merged, or has been replaced.
+    /// The answer to a probe shows whether its target has merged, or has been replaced. The
+    /// holder of a name also refuses the greeting if it has yet to learn that its cluster has formed.
     AwaitAck,
     Drop,
 }
@@ -106,7 +107,7 @@ pub(super) fn on_welcome(role: Role, relation: Relation, facts: WelcomeFacts) ->
         StreamRuling::Accept
     } else if is_seed || role == Role::Pull {
         StreamRuling::Refuse
-    } else if matches!(role, Role::Probe(_)) {
+    } else if matches!(role, Role::Probe(_)) || role == Role::NameCheck && !facts.has_diverged {
         StreamRuling::AwaitAck
     } else {
         StreamRuling::Drop
@@ -159,6 +160,8 @@ mod tests {
             (Role::CatchUp, "diverged", [Drop; 4]),
             (Role::Meeting, "", [Visit; 4]),
             (Role::Probe(1), "", [Accept, Accept, Accept, AwaitAck]),
+            (Role::NameCheck, "refused", [AwaitAck; 4]),
+            (Role::NameCheck, "diverged", [Drop; 4]),
             (Role::CallsOut, "met", [Accept, Accept, Accept, Drop]),
             (Role::KeyOffer(0), "refused", [Drop; 4]),
         ] {
