@@ -107,6 +107,10 @@ func TestAWrappedCommandCannotWriteTheLedgerOfALaterApp(t *testing.T) {
 	must(client.WriteLedger(ctx, "web", []byte("x"), nil))
 	t.Setenv("MUSTER_APP_ID", "1.1")
 	is(t, errorOf(client.WriteLedger(ctx, "web", []byte("x"), nil)), muster.ErrLedgerClosed)
+	t.Setenv("MUSTER_APP", "other")
+	t.Setenv("MUSTER_LOCK_APP", "web")
+	t.Setenv("MUSTER_LOCK_APP_ID", "lock.1")
+	is(t, errorOf(client.WriteLedger(ctx, "web", []byte("x"), nil)), muster.ErrLedgerClosed)
 }
 
 func TestAChildWritesOnlyTheLedgerOfItsAttachment(t *testing.T) {

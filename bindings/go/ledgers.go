@@ -61,6 +61,9 @@ func (c *Client) withOwner(r request, name string) request {
 	if os.Getenv("MUSTER_APP") == name && os.Getenv("MUSTER_SOCKET") == c.socket {
 		return r.header("Muster-Owner", "app").withAppID(os.Getenv("MUSTER_APP_ID"))
 	}
+	if os.Getenv("MUSTER_LOCK_APP") == name && os.Getenv("MUSTER_SOCKET") == c.socket {
+		return r.withAppID(os.Getenv("MUSTER_LOCK_APP_ID"))
+	}
 	return r
 }
 

@@ -50,8 +50,10 @@ export function ownerHeaders(socket: string, name: string): string {
   const id = ids.get(key);
   if ([...handles.values()].includes(key)) return owner + idHeader(id);
   if (id !== undefined) return idHeader(id);
-  const isWrapped = process.env.MUSTER_APP === name && process.env.MUSTER_SOCKET === socket;
-  return isWrapped ? owner + idHeader(process.env.MUSTER_APP_ID) : "";
+  const { env } = process;
+  if (env.MUSTER_SOCKET !== socket) return "";
+  if (env.MUSTER_APP === name) return owner + idHeader(env.MUSTER_APP_ID);
+  return env.MUSTER_LOCK_APP === name ? idHeader(env.MUSTER_LOCK_APP_ID) : "";
 }
 
 /** Agents before release 0.6 assign no ID. */

@@ -253,6 +253,9 @@ test("a wrapped command sends its app's ID with a write", async (context) => {
   process.env = { MUSTER_APP: "web", MUSTER_APP_ID: "7.1", MUSTER_SOCKET: wrapped.socket };
   await wrapped.request("PUT", "/v1/ledgers/web");
   assert.match(sent, /\r\nmuster-app-id: 7\.1\r\n/);
+  Object.assign(process.env, { MUSTER_LOCK_APP: "db", MUSTER_LOCK_APP_ID: "lock.9" });
+  await wrapped.request("PUT", "/v1/ledgers/db");
+  assert.match(sent, /\r\nmuster-app-id: lock\.9\r\n/);
 });
 
 test("a child writes only the ledger of its attachment", async () => {

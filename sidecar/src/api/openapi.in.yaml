@@ -36,7 +36,7 @@ shared:
   key: &key { type: string, minLength: 1, maxLength: 128, pattern: '^[^=\u0000-\u001f\u007f-\u009f]+$' }
   strings: &strings { type: array, items: { type: string } }
   digits: &digits { type: string, pattern: '^[0-9]+$' }
-  app_id: &app_id { type: string, pattern: '^[0-9]{1,19}\.[0-9]{1,19}$' }
+  app_id: &app_id { type: string, pattern: '^(lock|[0-9]{1,19})\.[0-9]{1,19}$' }
   wait: &wait { type: string, pattern: '^([0-9]{1,3}ms|[0-9]{1,2}s|[1-5]m)$' }
   payload: &payload { type: string, maxLength: 65536 }
   member_name: &member_name

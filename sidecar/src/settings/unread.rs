@@ -9,11 +9,13 @@ const PREFIX: &str = "MUSTER_";
 
 /// Known variables that are not settings: the path of the settings file, and those that `muster
 /// attach`, `lock`, `shard` and `watch --exec` pass to their command, which may be an agent.
-const OF_COMMANDS: [&str; 15] = [
+const OF_COMMANDS: [&str; 17] = [
     "MUSTER_CONFIG",
     "MUSTER_APP",
     "MUSTER_APP_ID",
     "MUSTER_LOCK",
+    "MUSTER_LOCK_APP",
+    "MUSTER_LOCK_APP_ID",
     "MUSTER_SHARD",
     "MUSTER_SHARD_GROUP",
     "MUSTER_SHARD_COUNT",

@@ -189,3 +189,20 @@ fn a_command_of_an_earlier_attachment_cannot_write() {
     assert!(printed.contains("that has ended"), "{printed}");
     assert_eq!(stdout(&mut ledger(&agent, &["get", "n1", "web"])), "new\n");
 }
+
+#[test]
+fn a_command_of_an_earlier_holder_cannot_write_the_ledger_of_the_endpoint() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
+    let lock = ["lock", "web", "--port=80", "--check=none"];
+    let former = wrapped(&agent, &lock, "env | grep ^MUSTER_LOCK").replace('\n', " ");
+    let script = format!(
+        r#"until "$0" services web | grep -q :80; do sleep 0.01; done
+        echo new | "$0" ledger put web
+        ! echo old | MUSTER_APP= {former} "$0" ledger put web 2>&1"#
+    );
+    for successor in [lock, ["attach", "--name=web", "--port=80", "--check=none"]] {
+        let printed = wrapped(&agent, &successor, &script);
+        assert!(printed.contains("that has ended"), "{printed}");
+    }
+}

@@ -103,16 +103,26 @@ fn find(socket: &Path, segment: &str) -> Option<Entry> {
     with_apps(|apps| apps.iter().rfind(is_it).cloned())
 }
 
-/// Like [`find`], but also for the app of a wrapper such as `muster attach`.
-fn find_or_inherit(socket: &Path, segment: &str) -> Option<Entry> {
-    find(socket, segment).or_else(|| {
-        Some(Entry {
-            name: (env::var("MUSTER_APP").ok()).filter(|app| names(segment, app))?,
+/// Like [`find`], but also for the app of a wrapper. The flag is set if the process must not write
+/// the member's ledger in its place.
+fn find_or_inherit(socket: &Path, segment: &str) -> Option<(Entry, bool)> {
+    if let Some(own) = find(socket, segment) {
+        let is_open = own.shared.is_some();
+        return Some((own, is_open));
+    }
+    let inherit = |(variable, needs_app): (&str, bool)| {
+        let entry = Entry {
+            name: env::var(variable).ok().filter(|app| names(segment, app))?,
             socket: (env::var_os("MUSTER_SOCKET").filter(|path| socket == path))?.into(),
-            id: env::var("MUSTER_APP_ID").ok(),
+            id: env::var(format!("{variable}_ID")).ok(),
             shared: None,
-        })
-    })
+        };
+        Some((entry, needs_app))
+    };
+    // The command of `muster lock --port` starts before its app is attached.
+    [("MUSTER_APP", true), ("MUSTER_LOCK_APP", false)]
+        .into_iter()
+        .find_map(inherit)
 }
 
 fn id_header(app: &Entry) -> String {
@@ -156,14 +166,13 @@ pub(crate) fn identify<'a>(
             .and_then(|(rest, _)| find_or_inherit(socket, rest.strip_suffix("/quorum")?));
         return (
             unchanged,
-            checked.as_ref().map(id_header).unwrap_or_default(),
+            checked.map(|(app, _)| id_header(&app)).unwrap_or_default(),
         );
     };
-    let Some(app) = find_or_inherit(socket, name) else {
+    let Some((app, needs_app)) = find_or_inherit(socket, name) else {
         return (unchanged, String::new());
     };
-    let is_closed = find(socket, name).is_some_and(|own| own.shared.is_none());
-    let headers = id_header(&app) + if is_closed { "" } else { OWNED_BY_APP };
+    let headers = id_header(&app) + if needs_app { OWNED_BY_APP } else { "" };
     // An agent of release 0.2 ignores the headers, but it checks the attachment.
     let is_pinned = query.split('&').any(|pair| pair.starts_with("attachment="));
     let attachment = app.handle().and_then(|shared| shared.legacy_attachment());

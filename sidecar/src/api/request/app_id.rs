@@ -1,7 +1,7 @@
 //! The header `Muster-App-Id`, which ties a request to the attachment of its process.
 
 use hyper::header::{HeaderMap, HeaderName};
-use muster_swim::{AppId, Attachment, Instance};
+use muster_swim::{AppId, Attachment, Instance, Token};
 
 use crate::api::problem::Problem;
 
@@ -19,11 +19,24 @@ pub(crate) fn decode(text: &str) -> Option<AppId> {
     })
 }
 
-pub(crate) fn of(headers: &HeaderMap) -> Result<Option<AppId>, Problem> {
+/// The app to which a process belongs.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum OwnApp {
+    Attached(AppId),
+    /// The endpoint of a lock's holder. It is attached after the holder's command has started, so
+    /// that command knows only the token.
+    OfHolder(Token),
+}
+
+pub(crate) fn of(headers: &HeaderMap) -> Result<Option<OwnApp>, Problem> {
     let Some(value) = headers.get(HEADER) else {
         return Ok(None);
     };
-    let id = value.to_str().ok().and_then(decode);
+    let text = value.to_str().unwrap_or_default();
+    let id = match text.strip_prefix("lock.") {
+        Some(token) => token.parse().ok().map(Token).map(OwnApp::OfHolder),
+        None => decode(text).map(OwnApp::Attached),
+    };
     id.map(Some).ok_or_else(|| {
         Problem::invalid(format!(
             "Muster-App-Id must be the value that attaching the app returned, not {value:?}"

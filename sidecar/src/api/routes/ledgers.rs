@@ -58,6 +58,7 @@ impl Handler {
             let current = self.attachment_of(of).await?;
             ledger.attachment.get_or_insert(current);
         }
+        let app = app.map(|own| self.id_of(of, own)).transpose()?;
         let _claim = self.claim_write(caller, &ledger)?;
         let written = match app {
             Some(app) => self

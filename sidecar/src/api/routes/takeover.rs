@@ -10,7 +10,7 @@ use super::handler::{Handler, Result, empty};
 use crate::agent::CommandError;
 use crate::api::body::ResponseBody;
 use crate::api::problem::{Kind, Problem};
-use crate::api::request::app_id;
+use crate::api::request::app_id::{self, OwnApp};
 use crate::api::state::readiness::why_not_ready;
 
 /// How long a request waits for its app or lock to be resumed after a restart.
@@ -25,6 +25,7 @@ impl Handler {
     ) -> Result<Response<ResponseBody>> {
         let id = app_id::of(headers)?;
         self.attachment_of(app).await?;
+        let id = id.map(|own| self.id_of(app, own)).transpose()?;
         let membership = self.require_membership().await;
         self.why_closed(app, id).map_or(membership, Err)?;
         Ok(empty(StatusCode::NO_CONTENT))
@@ -73,23 +74,40 @@ impl Handler {
         is_up.then_some(attachment).ok_or_else(detached)
     }
 
+    /// Fails for a lock's holder if the attached app is not its endpoint.
+    pub(super) fn id_of(&self, app: &str, own: OwnApp) -> Result<AppId> {
+        let token = match own {
+            OwnApp::Attached(id) => return Ok(id),
+            OwnApp::OfHolder(token) => token,
+        };
+        let id = self.handle.read(|node| {
+            let (_, current) = node.registration(app)?.service.lock()?;
+            node.ledger_history(app)?
+                .app_id
+                .filter(|_| current == token)
+        });
+        id.ok_or_else(|| ended(app))
+    }
+
     /// The reason why a process with this `id` no longer owns the app's ledger, if there is one.
     pub(super) fn why_closed(&self, app: &str, id: Option<AppId>) -> Option<Problem> {
         let history = self.handle.read(|node| node.ledger_history(app));
-        let detail = if id.is_some() && id != history.as_ref().and_then(|of| of.app_id) {
-            format!(
-                "this process belongs to an attachment of {app:?} that has ended, so others may \
-                 have taken over its ledger; abandon the work in it, and restart the process"
-            )
-        } else if history?.is_closed {
-            format!(
-                "the ledger of {app:?} was offered for takeover while the agent restarted or was \
-                 cut off; abandon the work in it, then write an empty ledger or create a new \
-                 attachment"
-            )
-        } else {
-            return None;
-        };
+        if id.is_some() && id != history.as_ref().and_then(|of| of.app_id) {
+            return Some(ended(app));
+        }
+        history.filter(|history| history.is_closed)?;
+        let detail = format!(
+            "the ledger of {app:?} was offered for takeover while the agent restarted or was cut \
+             off; abandon the work in it, then write an empty ledger or create a new attachment"
+        );
         Some(Problem::new(Kind::Closed, detail))
     }
+}
+
+fn ended(app: &str) -> Problem {
+    let detail = format!(
+        "this process belongs to an attachment of {app:?} that has ended, so others may have taken \
+         over its ledger; abandon the work in it, and restart the process"
+    );
+    Problem::new(Kind::Closed, detail)
 }

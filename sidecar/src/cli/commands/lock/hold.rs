@@ -72,7 +72,13 @@ pub(super) async fn hold(
         ),
     ];
     let watchdog = watchdog.iter().map(|(name, value)| (*name, &**value));
-    let variables: Vec<_> = own.into_iter().chain(watchdog).collect();
+    let mut variables: Vec<_> = own.into_iter().chain(watchdog).collect();
+    let app_id = format!("lock.{token}");
+    // `MUSTER_APP` may name the app of an enclosing `muster attach`.
+    if let Some(endpoint) = &job.endpoint {
+        variables.push(("MUSTER_LOCK_APP", OsStr::new(&endpoint.app)));
+        variables.push(("MUSTER_LOCK_APP_ID", OsStr::new(&app_id)));
+    }
     let lease = Lease::of_lock(&lock.held, lock.lines.get_mut());
     let lease = SharedLease::new(lease, lock.lines.get_mut().connection()).map_err(unsupervised)?;
     lock.lines.get_mut().on_reconnect(lease.connection_keeper());
