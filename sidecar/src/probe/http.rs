@@ -3,6 +3,7 @@
 use std::io;
 use std::net::TcpStream;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
 use http_body_util::{BodyExt, Empty};
@@ -20,7 +21,8 @@ use smol::future::{or, pending};
 use smol::io::{AsyncRead, AsyncWrite};
 use smol_hyper::rt::FuturesIo;
 
-use super::{Finding, tls};
+use super::Finding;
+use super::tls::{self, CertificateRequest, NO_CLIENT_CERTIFICATE};
 use crate::service::{Host, HttpProbe};
 
 /// The most that is read of a response's headers, and of its body.
@@ -28,6 +30,8 @@ const RESPONSE_BYTES: usize = 128 * 1024;
 
 /// The most headers of a response.
 const HEADERS: usize = 1000;
+
+const NO_RESPONSE: &str = "no HTTP response";
 
 pub(super) async fn run(
     stream: Async<TcpStream>,
@@ -39,9 +43,10 @@ pub(super) async fn run(
         Ok(request) => request,
         Err(error) => return (AppHealth::Failing, format!("invalid request: {error}")),
     };
+    let asked = Arc::<CertificateRequest>::default();
     let status = match &probe.tls {
         None => exchange(stream, request).await,
-        Some(trust) => match tls::connect(stream, &server_name(&request), trust).await {
+        Some(trust) => match tls::connect(stream, &server_name(&request), trust, &asked).await {
             Ok(stream) => exchange(stream, request).await,
             Err(note) => return (AppHealth::Failing, note),
         },
@@ -49,6 +54,15 @@ pub(super) async fn run(
     match status {
         Ok(200..=299) => (AppHealth::Passing, String::new()),
         Ok(429) => (AppHealth::Warning, format!("HTTP 429: GET {path}")),
+        // With TLS 1.3, a server rejects a client after the handshake. nginx does it with a status.
+        Err(NO_RESPONSE) if asked.was_received() => (
+            AppHealth::Failing,
+            format!("{NO_RESPONSE}: {NO_CLIENT_CERTIFICATE}"),
+        ),
+        Ok(400) if asked.was_received() => (
+            AppHealth::Failing,
+            format!("HTTP 400: {NO_CLIENT_CERTIFICATE}"),
+        ),
         Ok(status) => (AppHealth::Failing, format!("HTTP {status}: GET {path}")),
         Err(cause) => (AppHealth::Failing, format!("{cause}: GET {path}")),
     }
@@ -87,7 +101,7 @@ async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     request: Request<Empty<Bytes>>,
 ) -> Result<u16, &'static str> {
-    let no_response = |_| "no HTTP response";
+    let no_response = |_| NO_RESPONSE;
     let (mut sender, connection) = http1::Builder::new()
         .title_case_headers(true)
         .allow_spaces_after_header_name_in_responses(true)

@@ -2,19 +2,21 @@
 
 use std::net::TcpStream;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_rustls::TlsConnector;
 use futures_rustls::client::TlsStream;
 use futures_rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use futures_rustls::rustls::client::Resumption;
 use futures_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
+use futures_rustls::rustls::client::{ResolvesClientCert, Resumption};
 use futures_rustls::rustls::crypto::{
     CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
 };
+use futures_rustls::rustls::sign::CertifiedKey;
 use futures_rustls::rustls::{
-    AlertDescription, ClientConfig, DigitallySignedStruct, Error, SignatureScheme,
+    AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme,
 };
 use smol::Async;
 
@@ -41,6 +43,32 @@ const CERTIFICATE_FAULTS: [(&str, &str); 9] = [
 const OTHER_FAULT: &str =
     "it breaks the rules for server certificates; reissue it, or make the check `insecure`";
 
+const NO_NAME: &str = "it has no subjectAltName, and its CN is ignored; reissue it with one, or make it the check's CA";
+
+pub(super) const NO_CLIENT_CERTIFICATE: &str =
+    "the server asks for a client certificate; use an exec: check that sends one, or a tcp check";
+
+/// Notes whether the server has asked for a client certificate, which a check does not have.
+#[derive(Debug, Default)]
+pub(super) struct CertificateRequest(AtomicBool);
+
+impl CertificateRequest {
+    pub(super) fn was_received(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+impl ResolvesClientCert for CertificateRequest {
+    fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        self.0.store(true, Ordering::Relaxed);
+        None
+    }
+
+    fn has_certs(&self) -> bool {
+        false
+    }
+}
+
 /// Verifies that the server has the key of its certificate. Whether that certificate is trusted is
 /// decided after the handshake, because it takes reading files.
 #[derive(Debug)]
@@ -54,6 +82,7 @@ pub(super) async fn connect(
     stream: Async<TcpStream>,
     name: &str,
     trust: &Trust,
+    request: &Arc<CertificateRequest>,
 ) -> Result<TlsStream<Async<TcpStream>>, String> {
     let failed = |error: &dyn std::error::Error| format!("TLS failed: {error}");
     let name = ServerName::try_from(name.to_owned()).map_err(|error| failed(&error))?;
@@ -63,11 +92,14 @@ pub(super) async fn connect(
         .map_err(|error| failed(&error))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(KeyVerifier { algorithms }))
-        .with_no_client_auth();
+        .with_client_cert_resolver(Arc::<CertificateRequest>::clone(request));
     config.resumption = Resumption::disabled();
     let connected = TlsConnector::from(Arc::new(config)).connect(name.clone(), stream);
     let stream = connected.await.map_err(|error| {
         let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+        if request.was_received() && matches!(cause, None | Some(Error::AlertReceived(_))) {
+            return format!("TLS failed: {NO_CLIENT_CERTIFICATE}");
+        }
         cause.map_or_else(|| failed(&error), explain)
     })?;
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
@@ -98,6 +130,11 @@ pub(super) fn explain(error: &Error) -> String {
         };
         return format!("TLS failed: {text}");
     };
+    if let CertificateError::NotValidForNameContext { presented, .. } = why
+        && presented.is_empty()
+    {
+        return format!("the certificate is not trusted: {NO_NAME}");
+    }
     // The library has no public type for most causes.
     let cause = format!("{why:?}");
     let known = CERTIFICATE_FAULTS

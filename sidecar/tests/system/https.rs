@@ -16,7 +16,11 @@ fn openssl(dir: &TestDir, line: &str) -> Command {
 
 /// Serves with the files `NAME.pem` and `NAME.key`. Port 0 is any.
 fn serve(dir: &TestDir, name: &str, port: u16) -> (u16, Running) {
-    let line = format!("s_server -www -accept 127.0.0.1:{port} -cert {name}.pem -key {name}.key");
+    serve_with(dir, &format!("-cert {name}.pem -key {name}.key"), port)
+}
+
+fn serve_with(dir: &TestDir, options: &str, port: u16) -> (u16, Running) {
+    let line = format!("s_server -www -accept 127.0.0.1:{port} {options}");
     let server = Running::start(&mut openssl(dir, &line));
     let line = server
         .stdout
@@ -54,7 +58,11 @@ fn an_https_check_accepts_only_the_certificates_that_it_is_told_to() {
             check(&format!("{ca}, headers = {{ Host = 'db.example:1' }}")),
             None,
         ),
-        (db, check(&ca), untrusted),
+        (
+            db,
+            check(&ca),
+            Some("the certificate is not trusted: it is for another name"),
+        ),
         // The note depends on whether this machine has any certificates.
         (db, check("headers = { Host = 'db.example' }"), Some("")),
         (
@@ -159,4 +167,44 @@ fn a_renewed_certificate_is_trusted_without_a_restart() {
     is_listed(0);
     let _server = serve(&dir, "a", port);
     is_listed(2);
+}
+
+#[test]
+fn a_missing_name_and_a_missing_client_certificate_are_explained() {
+    let dir = TestDir::new();
+    for rest in [
+        "-subj /CN=ca -keyout ca.key -out ca.pem",
+        "-subj /CN=db -keyout db.key -out db.pem -CA ca.pem -CAkey ca.key \
+         -addext basicConstraints=CA:FALSE",
+    ] {
+        stdout(&mut openssl(&dir, &format!("{NEW} {rest}")));
+    }
+    let [optional, old, new] = ["-verify 1", "-Verify 1 -tls1_2", "-Verify 1 -tls1_3"]
+        .map(|more| serve_with(&dir, &format!("-cert db.pem -key db.key {more}"), 0));
+    let check = |more: &str| format!("http = 'https:/', timeout = '1m', {more}");
+    let ca = format!("ca_file = '{}'", dir.join("ca.pem"));
+    let no_name = Some("the certificate is not trusted: it has no subjectAltName");
+    let cases = [
+        (optional.0, check("insecure = true"), None),
+        (optional.0, check(&ca), no_name),
+        (
+            optional.0,
+            check(&format!("{ca}, headers = {{ Host = 'db' }}")),
+            no_name,
+        ),
+        (
+            old.0,
+            check("insecure = true"),
+            Some("TLS failed: the server asks for a client certificate"),
+        ),
+        (
+            new.0,
+            check("insecure = true"),
+            Some("no HTTP response: the server asks for a client certificate"),
+        ),
+    ];
+    // One member has no room for all of these notes.
+    for some in cases.chunks(3) {
+        assert_judged(&TestDir::new(), some);
+    }
 }
