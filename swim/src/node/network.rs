@@ -279,6 +279,7 @@ impl Node {
         }
         match received.fault {
             Some(Fault::Dropped(reason)) => context!(self).streams().drop_for(stream, reason),
+            Some(Fault::KeyRemoved) => context!(self).streams().close(stream),
             Some(Fault::Rejected) => {
                 self.on_stream(stream, StreamEvent::KeyRejected);
                 context!(self).streams().close(stream);

@@ -93,6 +93,8 @@ pub(crate) enum Fault {
     Dropped(DropReason),
     /// The peer replied that it cannot decrypt this node's traffic.
     Rejected,
+    /// The stream has outlived its key, as those between members do in every key rotation.
+    KeyRemoved,
 }
 
 impl Channel {
@@ -182,7 +184,7 @@ impl Channel {
     pub(crate) fn take(&mut self, seal: &mut Crypto, data: &[u8]) -> Received {
         let mut received = Received::default();
         if self.key.is_some_and(|key| !seal.has(key)) {
-            received.fault = Some(Fault::Dropped(DropReason::Key));
+            received.fault = Some(Fault::KeyRemoved);
             return received;
         }
         if let Stage::Plain = self.stage {

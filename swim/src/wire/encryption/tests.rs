@@ -247,7 +247,7 @@ fn a_stream_fails_once_its_key_is_removed() {
         pair.encrypts[1].set(removed, Plaintext::Accept);
         let words = pair.ends[0].seal(b"words".to_vec().into());
         let fault = pair.carry(1, &words, 100).expect_err("it is closed");
-        assert_eq!(fault, Fault::Dropped(DropReason::Key));
+        assert_eq!(fault, Fault::KeyRemoved);
     }
 }
 
