@@ -28,7 +28,11 @@ fn a_reload_changes_the_value_of_all_members() {
         wait_for("the new value", status, || {
             (status().contains(difference) == differs).then_some(())
         });
-        assert_eq!(printed(&first, &["doctor"]).contains(difference), differs);
+        let is_warning = |line: &str| line.starts_with("warn") && line.contains(difference);
+        assert_eq!(
+            printed(&first, &["doctor"]).lines().any(is_warning),
+            differs
+        );
         assert_eq!(
             printed(&first, &["settings"]).contains("the running cluster uses 40s"),
             differs

@@ -168,7 +168,9 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
         .filter_map(|of| Some((&of.name, of.tags.get("zone")?)));
     findings.extend(zones::check(&status.voters, zoned));
     let differences = agent.report.timing_differences.iter();
-    findings.extend(differences.map(|text| Finding::ok("timing", text)));
+    let advice = "the highest value among the members applies, and slows every failover. Lower it \
+                  on that member; or, if it is intended, set it here too. Then run `muster reload`";
+    findings.extend(differences.map(|text| Finding::warn("timing", text, advice)));
     findings.extend(agent::outages(&agent.report));
     findings.extend(outages::check(
         &agent.incidents,
