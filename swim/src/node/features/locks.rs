@@ -326,6 +326,22 @@ impl Node {
         self.features.get::<Locks>().coordinator.vacant(now)
     }
 
+    /// On the coordinator, the held locks that have waiters, none of which is eligible, each with
+    /// the member of each waiter. Waiters on drained members do not count.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (node, now) = founder()?;
+    /// assert!(node.locks_without_eligible_waiter(now).is_empty());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn locks_without_eligible_waiter(&self, now: Time) -> Vec<(Name, Vec<Name>)> {
+        self.features
+            .get::<Locks>()
+            .coordinator
+            .without_eligible_waiter(now)
+    }
+
     /// The failure or move that ended the holder with this token. It is known for the holders that
     /// a recent [change](LockUpdate::Changed), or the listing of a single lock, has named.
     pub fn lock_ending(&self, token: Token) -> Option<&LockEnding> {

@@ -58,6 +58,27 @@ impl Coordinator {
         vacant.collect()
     }
 
+    /// The held locks whose waiters are all ineligible, with the members of those waiters.
+    pub(crate) fn without_eligible_waiter(&self, now: Time) -> Vec<(Name, Vec<Name>)> {
+        let locks = self.table.iter().flat_map(|table| &table.locks);
+        let found = locks
+            .filter(|(_, lock)| lock.is_held())
+            .filter_map(|(name, lock)| {
+                let waiters = lock
+                    .queue()
+                    .filter(|of| !of.is_drained && !of.is_silent(now));
+                let members = waiters.map(|of| {
+                    of.terms
+                        .ineligible
+                        .as_ref()
+                        .map(|_| of.requester.name.clone())
+                });
+                let members = members.collect::<Option<Vec<Name>>>()?;
+                (!members.is_empty()).then(|| (name.clone(), members))
+            });
+        found.collect()
+    }
+
     /// Returns the lock `name` with its history, or else one page of the locks that sort after
     /// `after`.
     pub(super) fn on_list(
