@@ -51,6 +51,10 @@ impl<T: Clone + Ord + Hash> Timers<T> {
         }
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.order.len()
+    }
+
     pub(crate) fn is_set(&self, timer: &T) -> bool {
         self.deadlines.contains_key(timer)
     }

@@ -1,4 +1,4 @@
-use muster_swim::{Config, PersistentState, Registration, Service, Time, VoterKey};
+use muster_swim::{Config, PersistentState, Registration, Service, Time, VoterKey, limits};
 
 use super::*;
 use crate::catalog::{SharedCatalog, sample};
@@ -107,4 +107,20 @@ fn an_unlisted_endpoint_counts_only_if_it_has_failed() {
         let expected = Vec::from_iter(is_down.then_some("alone"));
         assert_eq!(down(&snapshot), expected, "{state:?}");
     }
+}
+
+#[test]
+fn a_crash_counts_after_any_number_of_short_lived_services() {
+    let mut host = Host::new();
+    for number in 0..=limits::SERVICES_KEPT {
+        let job = Registration::new(Service::new(format!("job-{number}"), 80));
+        host.change(|node| {
+            node.attach_service("job", &job, None, Time::ZERO).unwrap();
+        });
+        host.end("job", Ending::Detached);
+    }
+    host.start("a");
+    host.end("a", Ending::Lost);
+    assert!(host.is_down());
+    assert!(host.node.service("job-0").is_none());
 }

@@ -69,7 +69,7 @@ pub const SERVICE_TAGS: usize = 64;
 /// How long a service stays known after its last endpoint has ended.
 pub const SERVICE_KEPT: Duration = Duration::from_secs(3600);
 
-/// With this many known services, one without endpoints is forgotten immediately.
+/// The most services without endpoints that are remembered. The oldest is forgotten first.
 pub const SERVICES_KEPT: usize = 4096;
 
 /// Maximum size of a datagram. It is below the minimum IPv6 MTU (1280) minus the IP and UDP

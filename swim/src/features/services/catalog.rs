@@ -18,8 +18,6 @@ use crate::runtime::ToMembership;
 enum Timer {
     /// The first of a member's retained endpoints expires.
     Retained(Name),
-    /// A service without endpoints is forgotten.
-    Unused(String),
     /// An unreachable member is examined again. Its instance can end without a change of its own
     /// entry: when its predecessor is removed, or when a whole roster is adopted. So is a member
     /// outside the view, which waits for its readmission.
@@ -39,6 +37,8 @@ pub(super) struct Catalog {
     retaining: BTreeSet<Name>,
     services: Index,
     timers: Timers<Timer>,
+    /// When each service without endpoints is forgotten.
+    unused: Timers<String>,
     /// Until then, the end of an instance may be old news, so nothing is retained.
     behind_until: Time,
 }
@@ -184,7 +184,7 @@ impl Catalog {
 
     /// The services without endpoints, each with the time at which it is forgotten.
     pub(super) fn unused(&self) -> impl Iterator<Item = (&str, Time)> {
-        let due = |name: &str| self.timers.due(&Timer::Unused(name.to_owned()));
+        let due = |name: &str| self.unused.due(&name.to_owned());
         self.services
             .unused()
             .filter_map(move |name| Some((name, due(name)?)))
@@ -288,18 +288,26 @@ impl Catalog {
     }
 
     pub(super) fn next_timer(&self) -> Option<Time> {
-        self.timers.first().map(|(at, _)| at)
+        let unused = self.unused.first().map(|(at, _)| at);
+        self.timers
+            .first()
+            .map(|(at, _)| at)
+            .into_iter()
+            .chain(unused)
+            .min()
     }
 
     /// Returns the members that must be refreshed.
     pub(super) fn expire(&mut self, now: Time) -> Vec<Name> {
+        while let Some(service) = self.unused.take_due(now) {
+            self.services.forget(&service);
+        }
         let mut unreachable = Vec::new();
         while let Some(timer) = self.timers.take_due(now) {
             match timer {
                 Timer::Retained(name) => self.change(&name, now, |entry| {
                     entry.retained.retain(|_, (_, until)| *until > now);
                 }),
-                Timer::Unused(service) => self.services.forget(&service),
                 Timer::Unreachable(name) => unreachable.push(name),
             }
         }
@@ -339,8 +347,7 @@ impl Catalog {
         }
         for added in after.iter().filter(|endpoint| !before.contains(endpoint)) {
             if self.services.add(added) {
-                self.timers
-                    .cancel(&Timer::Unused(added.service.name.clone()));
+                self.unused.cancel(&added.service.name);
             }
         }
         for removed in before.iter().filter(|endpoint| !after.contains(endpoint)) {
@@ -353,10 +360,15 @@ impl Catalog {
         }
     }
 
+    /// The newest is always kept, because its last endpoint may just have crashed.
     fn remember(&mut self, service: String, until: Time) {
-        if self.services.len() < limits::SERVICES_KEPT {
-            self.services.add_unused(&service);
-            self.timers.set(Timer::Unused(service), until);
+        self.services.add_unused(&service);
+        self.unused.set(service, until);
+        if self.unused.len() > limits::SERVICES_KEPT
+            && let Some((first, _)) = self.unused.first()
+            && let Some(oldest) = self.unused.take_due(first)
+        {
+            self.services.forget(&oldest);
         }
     }
 }

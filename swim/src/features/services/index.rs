@@ -44,10 +44,6 @@ fn counts(endpoint: &Endpoint) -> [usize; 4] {
 }
 
 impl Index {
-    pub(super) fn len(&self) -> usize {
-        self.services.len()
-    }
-
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
         self.services.keys().map(String::as_str)
     }
