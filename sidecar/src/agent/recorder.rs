@@ -5,13 +5,13 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use muster_swim::{
-    AppHealth, AppState, EventKind, Instance, Listing, LostCause, Name, Node, Time,
-    UnreachableCause,
+    AppHealth, AppState, EventKind, Instance, Listing, Name, Node, Time, UnreachableCause,
 };
 
 use crate::clock::{Clock, since_boot};
 use crate::history::{
-    self, Coverage, HeldLeases, HistoryFile, Lease, Limits, Line, Millis, Page, Record, Store,
+    self, Cause, Coverage, HeldLeases, HistoryFile, Kind, Lease, Limits, Line, Millis, Page,
+    Record, Silence, Store,
 };
 use crate::shapes::{self, Event};
 
@@ -111,11 +111,11 @@ impl Recorder {
         });
         let leases = dir.and_then(HistoryFile::read_leases);
         self.leases = HeldLeases::inherit(leases.as_deref(), self.store.last_start(), both_times());
-        let mut record = own_record("agent-started", me);
+        let mut record = own_record(Kind::AgentStarted, me);
         record.since = self.store.last_time().map(history::format_time);
         let mut added = Vec::new();
         if self.store.has_crashed() {
-            let mut crash = own_report("agent-crashed", me);
+            let mut crash = own_report(Kind::AgentCrashed, me);
             (crash.since, crash.instance) = (record.since.clone(), Some(self.origin.0));
             added.extend(self.store.add(&crash));
         }
@@ -128,15 +128,15 @@ impl Recorder {
 
     /// Records this stop. The future waits for the disk.
     pub(super) fn stop(&mut self, me: &Name) -> Option<impl Future<Output = ()> + use<>> {
-        self.add(&own_record("agent-stopped", me));
+        self.add(&own_record(Kind::AgentStopped, me));
         Some(self.file.take()?.finish(&self.store))
     }
 
     /// Records the loss of a lease on this host.
-    pub(super) fn add_loss(&mut self, lease: Lease, cause: &'static str) {
-        let mut record = own_record("lock-lost", &self.me);
+    pub(super) fn add_loss(&mut self, lease: Lease, cause: Cause) {
+        let mut record = own_record(Kind::LockLost, &self.me);
         if lease.worker.is_some() {
-            (record.kind, record.id) = ("shard-lost".into(), Some(new_id()));
+            (record.kind, record.id) = (Kind::ShardLost, Some(new_id()));
             (record.group, record.shards) = (Some(lease.name), lease.shards);
             record.tokens = lease.tokens;
         } else {
@@ -144,14 +144,14 @@ impl Recorder {
         }
         let (now, wall) = both_times();
         record.time = history::format_time(wall.saturating_sub(now.saturating_sub(lease.due)));
-        record.cause = Some(cause.into());
+        record.cause = Some(cause);
         self.add(&record);
     }
 
     /// Records the losses of inherited leases, and returns whether their file is to be written.
     pub(super) fn review_leases(&mut self) -> bool {
         for lease in self.leases.take_expired(self.last_turn) {
-            self.add_loss(lease, LostCause::NotRenewed.as_str());
+            self.add_loss(lease, Cause::NotRenewed);
         }
         self.file.is_some() && self.leases.is_due(self.last_turn)
     }
@@ -160,7 +160,7 @@ impl Recorder {
     pub(super) fn expire_leases_at_stop(&mut self) {
         self.last_turn = uptime();
         for lease in self.leases.take_expired_at_stop(self.last_turn) {
-            self.add_loss(lease, LostCause::NotRenewed.as_str());
+            self.add_loss(lease, Cause::NotRenewed);
         }
     }
 
@@ -266,20 +266,20 @@ impl Recorder {
         if let Some((service, lock)) = record.app.as_ref().and_then(|app| self.services.get(app)) {
             (record.service, record.under_lock) = (Some(service.clone()), lock.clone());
         }
-        if is_starting && record.kind == "app-health" {
-            record.cause = Some("starting".into());
+        if is_starting && record.kind == Kind::AppHealth {
+            record.cause = Some(Cause::Starting);
         }
         // If this member is cut off, the others may never see it.
         let is_own_crash = event.member.is_self
-            && record.kind == "app-down"
+            && record.kind == Kind::AppDown
             && history::is_failure_of_work(&record);
         if is_own_crash
             || matches!(event.kind, EventKind::Suspect { .. } | EventKind::Reachable)
-            || record.kind == "member-unreachable" && record.cause.as_deref() != Some("verdict")
+            || record.kind == Kind::MemberUnreachable && record.cause != Some(Cause::Verdict)
         {
             record.by = Some(self.me.clone());
         }
-        if record.kind.starts_with("quorum-") {
+        if record.kind.is_of_quorum() {
             record.id = Some(new_id());
         }
         if matches!(event.kind, EventKind::QuorumLost) {
@@ -298,8 +298,7 @@ impl Recorder {
             record.unnoticed_ms = gap.try_into().ok();
         }
         let is_death = matches!(event.kind, EventKind::Dead { .. });
-        let is_agreed =
-            record.kind == "member-degraded" || record.cause.as_deref() == Some("verdict");
+        let is_agreed = record.kind == Kind::MemberDegraded || record.cause == Some(Cause::Verdict);
         if is_death || is_agreed {
             let files = node.case_files(event.member.name.as_str());
             let mut files = files.iter();
@@ -307,7 +306,7 @@ impl Recorder {
                 .find(|file| file.removed == is_death && file.instance == event.member.instance);
             record.evidence = file.map(|file| Box::new(shapes::case(file, clock)));
             let testimonies = record.evidence.iter().flat_map(|case| &case.testimonies);
-            let silences = testimonies.filter_map(|of| of.silence.clone());
+            let silences = testimonies.filter_map(|of| of.silence.as_deref().map(Silence::from));
             record.silence = history::prevailing_silence(silences);
         }
         self.add(&record);
@@ -425,7 +424,7 @@ impl Recorder {
             self.store.shift(step);
         } else {
             self.store.settle();
-            let mut record = own_record("clock-set", &self.me);
+            let mut record = own_record(Kind::ClockSet, &self.me);
             record.since = Some(history::format_time(before));
             self.store.add(&record);
         }
@@ -457,15 +456,12 @@ impl Recorder {
 }
 
 /// A record of the present time about this member.
-pub(super) fn own_record(kind: &'static str, me: &(impl ToString + ?Sized)) -> Record {
-    let mut record = Record::default();
-    (record.time, record.kind) = (shapes::rfc3339(SystemTime::now()), kind.into());
-    record.member = me.to_string();
-    record
+pub(super) fn own_record(kind: Kind, me: &(impl ToString + ?Sized)) -> Record {
+    Record::new(shapes::rfc3339(SystemTime::now()), kind, me.to_string())
 }
 
 /// The same for a fact that only this agent knows.
-pub(super) fn own_report(kind: &'static str, me: &Name) -> Record {
+pub(super) fn own_report(kind: Kind, me: &Name) -> Record {
     let mut record = own_record(kind, me);
     record.id = Some(new_id());
     record

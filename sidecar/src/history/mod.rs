@@ -8,21 +8,28 @@ mod coverage;
 mod file;
 mod held;
 mod incidents;
+mod kinds;
+mod line;
+mod named_enum;
 mod record;
 mod sentence;
 mod store;
+mod time;
 mod troubles;
 
 pub(crate) use coverage::Coverage;
 pub(crate) use file::HistoryFile;
 pub(crate) use held::{HeldLeases, Lease};
 pub(crate) use incidents::{Query, find_incidents};
+pub(crate) use kinds::{Action, Cause, Condition, Health, Kind, Run, Silence};
+pub(crate) use line::Line;
 pub(crate) use record::{
-    Millis, Record, START, format_time, from_event, is_crash, is_failure_of_work, is_standby_note,
-    millis_of, parse_time, parse_timestamp, prevailing_silence, subject_of_condition,
+    Record, START, from_event, is_crash, is_failure_of_work, is_standby_note, prevailing_silence,
+    subject_of_condition,
 };
 pub(crate) use sentence::{Sentence, duration};
-pub(crate) use store::{Limits, Line, Page, Store};
+pub(crate) use store::{Limits, Page, Store};
+pub(crate) use time::{Millis, format_time, millis_of, parse_time, parse_timestamp};
 pub(crate) use troubles::{Dormant, REPEAT, Streak};
 
 #[cfg(test)]

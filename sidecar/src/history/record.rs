@@ -1,52 +1,141 @@
 //! Records: what is kept of an event, and how they compare.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::time::{Duration, SystemTime};
 
-pub(crate) use muster_client::shapes::HistoryRecord as Record;
+use muster_client::shapes::Word;
+use serde::{Deserialize, Serialize};
 
-use crate::shapes::{self, Event};
+use super::kinds::{Cause, Health, Kind, Run, Silence, Topic};
+use super::time::Millis;
+use crate::shapes::{Case, Event};
 
-/// Milliseconds since 1970.
-pub(crate) type Millis = u64;
-
-/// The last time that RFC 3339 can express.
-const LATEST: Millis = 253_402_300_799_999;
-
-pub(crate) fn millis_of(time: SystemTime) -> Millis {
-    let since = time.duration_since(SystemTime::UNIX_EPOCH);
-    u64::try_from(since.unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
+/// What this release understands of a stored line. The API returns the same line as a
+/// [`HistoryRecord`](muster_client::shapes::HistoryRecord), which documents the fields.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Record {
+    pub(crate) time: String,
+    #[serde(rename = "type")]
+    pub(crate) kind: Kind,
+    pub(crate) member: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) zone: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) instance: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) incarnation: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) id: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) by: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) under_lock: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) count: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) total: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) epoch: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) app: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) attachment: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) service: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) lock: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) user: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) to: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) pause_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) group: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) shards: Vec<u32>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) tokens: Vec<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) token: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cause: Option<Cause>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) status: Option<u8>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) signal: Option<Word>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) health: Option<Health>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) note: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) silence: Option<Silence>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) tolerance_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) unnoticed_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) evidence: Option<Box<Case>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) repeats: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) since: Option<String>,
 }
 
-pub(crate) fn format_time(time: Millis) -> String {
-    shapes::rfc3339(SystemTime::UNIX_EPOCH + Duration::from_millis(time))
-}
-
-pub(crate) fn parse_time(text: &str) -> Option<Millis> {
-    humantime::parse_rfc3339(text).ok().map(millis_of)
-}
-
-/// Parses a user's date or time. It is in UTC unless it has an offset.
-pub(crate) fn parse_timestamp(text: &str) -> Option<Millis> {
-    let text = text.trim().trim_end_matches(" UTC");
-    let in_utc = |_| jiff::tz::Offset::UTC.to_timestamp(text.parse()?);
-    let time = text.parse::<jiff::Timestamp>().or_else(in_utc).ok()?;
-    Some(time.as_millisecond().try_into().unwrap_or_default())
+impl Record {
+    pub(crate) fn new(time: String, kind: Kind, member: String) -> Record {
+        Record {
+            time,
+            kind,
+            member,
+            zone: None,
+            instance: None,
+            incarnation: None,
+            id: None,
+            by: None,
+            under_lock: None,
+            count: None,
+            total: None,
+            epoch: None,
+            app: None,
+            attachment: None,
+            service: None,
+            lock: None,
+            user: None,
+            to: None,
+            pause_ms: None,
+            group: None,
+            shards: Vec::new(),
+            tokens: Vec::new(),
+            token: None,
+            cause: None,
+            status: None,
+            signal: None,
+            health: None,
+            note: None,
+            silence: None,
+            tolerance_ms: None,
+            unnoticed_ms: None,
+            evidence: None,
+            repeats: None,
+            since: None,
+        }
+    }
 }
 
 pub(crate) fn from_event(event: &Event) -> Record {
-    let (details, mut record) = (event.details.clone(), Record::default());
-    (record.time, record.kind) = (event.time.clone(), event.kind.clone());
-    (record.member, record.zone) = (event.member.name.clone(), event.member.zone.clone());
+    let (details, kind) = (event.details.clone(), Kind::from(&*event.kind));
+    let mut record = Record::new(event.time.clone(), kind, event.member.name.clone());
+    record.zone.clone_from(&event.member.zone);
     // A lease's event has the member's present instance, which need not be that of the holder.
     record.instance = details.token.is_none().then_some(event.member.instance);
-    record.epoch = (event.kind == "coordinator-changed").then_some(event.epoch);
+    record.epoch = (record.kind == Kind::CoordinatorChanged).then_some(event.epoch);
     record.incarnation = record.instance.and(Some(event.member.incarnation));
     (record.app, record.attachment) = (details.app, details.attachment);
     (record.lock, record.token) = (details.lock, details.token);
-    (record.cause, record.silence) = (details.cause, details.silence);
+    record.cause = details.cause.as_deref().map(Cause::from);
+    record.silence = details.silence.as_deref().map(Silence::from);
     (record.status, record.signal) = (details.status, details.signal);
-    record.health = details.health;
+    record.health = details.health.as_deref().map(Health::from);
     record.note = details.note.filter(|note| !note.is_empty());
     record
 }
@@ -54,20 +143,9 @@ pub(crate) fn from_event(event: &Event) -> Record {
 /// Chooses what describes a failure from the results of its probes, oldest first. Only a member
 /// whose link was closed reports a refusal, and all others take the same answer for a host that is
 /// cut off. So one refusal shows that the host was up.
-pub(crate) fn prevailing_silence<T: AsRef<str>>(all: impl Iterator<Item = T>) -> Option<T> {
-    all.max_by_key(|silence| silence.as_ref() == "refused")
+pub(crate) fn prevailing_silence(all: impl Iterator<Item = Silence>) -> Option<Silence> {
+    all.max_by_key(|silence| *silence == Silence::Refused)
 }
-
-/// The types of the records with which the coordinator opens a condition.
-pub(crate) const CONDITIONS: [&str; 4] = [
-    "service-down",
-    "lock-vacant",
-    "shards-unowned",
-    "shards-failing",
-];
-
-/// The types of the records of what an operator has done to a lock.
-pub(super) const ACTIONS: [&str; 4] = ["lock-paused", "lock-resumed", "lock-moved", "lock-revoked"];
 
 /// How long an app may take to pass its first check.
 pub(crate) const START: Millis = 120_000;
@@ -83,15 +161,15 @@ pub(crate) fn is_crash(status: Option<u8>, signal: Option<&str>) -> bool {
 
 /// Whether an app, a lock's holder or the work on a shard has failed.
 pub(crate) fn is_failure_of_work(record: &Record) -> bool {
-    match (&*record.kind, record.cause.as_deref()) {
-        ("app-health", cause) => is_failing(record) && cause != Some("starting"),
-        ("app-down", Some("signalled" | "exited")) => {
+    match (&record.kind, &record.cause) {
+        (Kind::AppHealth, cause) => is_failing(record) && *cause != Some(Cause::Starting),
+        (Kind::AppDown, Some(Cause::Signalled | Cause::Exited)) => {
             is_crash(record.status, record.signal.as_deref())
         }
-        ("app-down", Some("lost"))
-        | ("shard-failed" | "shard-lost" | "lock-failed" | "lock-lost", _) => true,
-        ("run-exited", _) => record.status != Some(0),
-        ("lock-free", Some(cause)) => cause != "moved",
+        (Kind::AppDown, Some(Cause::Lost))
+        | (Kind::ShardFailed | Kind::ShardLost | Kind::LockFailed | Kind::LockLost, _) => true,
+        (Kind::Run(Run::Exited), _) => record.status != Some(0),
+        (Kind::LockFree, Some(cause)) => *cause != Cause::Moved,
         _ => false,
     }
 }
@@ -104,54 +182,59 @@ pub(crate) fn is_standby_note(note: &str) -> bool {
 
 /// Whether an app is failing, other than by standing by or without a result yet.
 pub(super) fn is_failing(record: &Record) -> bool {
-    record.health.as_deref() == Some("failing")
+    record.health == Some(Health::Failing)
         && (record.note.as_deref()).is_none_or(|note| note != "starting" && !is_standby_note(note))
 }
 
 /// Whether an app works.
 pub(super) fn is_serving(record: &Record) -> bool {
-    matches!(record.health.as_deref(), Some("passing" | "warning"))
+    matches!(record.health, Some(Health::Passing | Health::Warning))
 }
 
 pub(super) fn is_condition(record: &Record) -> bool {
-    CONDITIONS.contains(&&*record.kind)
+    record.kind.condition().is_some()
 }
 
 /// Whether it is about an operator's action or a cron job, other than the job's failure.
 pub(super) fn is_action_or_run(record: &Record) -> bool {
-    ACTIONS.contains(&&*record.kind) || is_of_run(record) && !is_failure_of_work(record)
+    matches!(record.kind, Kind::Action(_)) || is_of_run(record) && !is_failure_of_work(record)
 }
 
 pub(super) fn is_of_run(record: &Record) -> bool {
-    record.kind.starts_with("run-")
+    matches!(record.kind, Kind::Run(_))
 }
 
 /// Whether a drained or ineligible candidate has left a cron job to the others.
 pub(super) fn is_passed_over(record: &Record) -> bool {
-    record.kind == "run-missed" && record.cause.as_deref() == Some("passed-over")
+    record.kind == Kind::Run(Run::Missed) && record.cause == Some(Cause::PassedOver)
 }
 
 /// Whether an app has ended only because its member has.
 pub(super) fn ends_with_member(record: &Record) -> bool {
-    let cause = record.cause.as_deref();
-    record.kind == "app-down" && cause.is_some_and(|cause| cause.starts_with("member-"))
+    record.kind == Kind::AppDown
+        && matches!(
+            record.cause,
+            Some(Cause::MemberDead | Cause::MemberLeft | Cause::MemberReplaced)
+        )
 }
 
 /// Whether its maker may be the only one that knows it, and therefore sends it to the voters.
 pub(super) fn is_reported(record: &Record) -> bool {
     is_condition(record)
-        || record.kind == "app-down" && record.by.is_some()
-        || matches!(&*record.kind, "member-left" | "member-dead" | "run-missed")
-            && record.id.is_some()
+        || record.kind == Kind::AppDown && record.by.is_some()
         || matches!(
-            &*record.kind,
-            "lock-failed"
-                | "lock-lost"
-                | "shard-failed"
-                | "shard-lost"
-                | "agent-crashed"
-                | "member-retired"
-                | "resolved"
+            record.kind,
+            Kind::MemberLeft | Kind::MemberDead | Kind::Run(Run::Missed)
+        ) && record.id.is_some()
+        || matches!(
+            record.kind,
+            Kind::LockFailed
+                | Kind::LockLost
+                | Kind::ShardFailed
+                | Kind::ShardLost
+                | Kind::AgentCrashed
+                | Kind::MemberRetired
+                | Kind::Resolved
         )
 }
 
@@ -181,14 +264,14 @@ pub(super) const CLASSES: usize = 5;
 
 /// The class of a record that is not routine.
 pub(super) fn class(record: &Record) -> Class {
-    match record.kind.split('-').next() {
-        Some("member") if record.kind == "member-dead" => Class::Decisions,
-        Some("coordinator" | "quorum" | "self" | "agent" | "clock") => Class::Decisions,
-        Some("app" | "service") => Class::Apps,
-        Some("resolved") if record.instance.is_some() => Class::Decisions,
-        Some("resolved") if record.service.is_some() => Class::Apps,
-        Some("lock" | "run" | "shard" | "shards" | "resolved") => Class::Leases,
-        _ => Class::Members,
+    match record.kind.topic() {
+        Topic::Member if record.kind == Kind::MemberDead => Class::Decisions,
+        Topic::Member => Class::Members,
+        Topic::Cluster | Topic::Agent => Class::Decisions,
+        Topic::App => Class::Apps,
+        Topic::Condition if record.instance.is_some() => Class::Decisions,
+        Topic::Condition if record.service.is_some() => Class::Apps,
+        Topic::Condition | Topic::Lock | Topic::Shard => Class::Leases,
     }
 }
 
@@ -204,11 +287,11 @@ pub(super) enum Audience {
 }
 
 pub(super) fn audience(record: &Record) -> Audience {
-    match record.kind.split('-').next() {
+    match record.kind.topic() {
         _ if is_reported(record) => Audience::All,
-        Some("self" | "agent" | "clock") => Audience::Nobody,
-        Some("lock" | "run" | "shard" | "coordinator" | "quorum") => Audience::All,
-        _ => Audience::Absent,
+        Topic::Agent => Audience::Nobody,
+        Topic::Lock | Topic::Shard | Topic::Cluster | Topic::Condition => Audience::All,
+        Topic::Member | Topic::App => Audience::Absent,
     }
 }
 
@@ -219,15 +302,19 @@ pub(super) fn identity(record: &Record) -> (u64, bool) {
     if let Some(id) = record.id {
         return (hash((kind, id)), true);
     }
-    if kind.starts_with("quorum-") {
+    if kind.is_of_quorum() {
         return (hash((kind, member)), false);
     }
     let of_app = (&record.app, record.attachment, &record.health);
     let of_lease = (&record.lock, &record.group, record.token, &record.shards);
     let is_unique = record.token.is_some()
         || matches!(
-            &**kind,
-            "member-up" | "member-dead" | "member-left" | "coordinator-changed" | "app-down"
+            kind,
+            Kind::MemberUp
+                | Kind::MemberDead
+                | Kind::MemberLeft
+                | Kind::CoordinatorChanged
+                | Kind::AppDown
         );
     let who = (
         kind,
@@ -236,7 +323,7 @@ pub(super) fn identity(record: &Record) -> (u64, bool) {
         record.epoch,
         is_agreed(record),
         // What an isolated member has believed must not displace what the others saw.
-        record.by.as_ref().filter(|_| kind != "app-down"),
+        record.by.as_ref().filter(|_| *kind != Kind::AppDown),
     );
     let identity = hash((who, of_app, of_lease));
     // The app may have crashed before, which only its own agent knows.
@@ -257,12 +344,13 @@ pub(super) fn version(record: &Record) -> Option<u64> {
 
 /// Whether the voters have agreed that a member is unreachable.
 pub(super) fn is_agreed(record: &Record) -> bool {
-    record.cause.as_deref() == Some("verdict")
+    record.cause == Some(Cause::Verdict)
 }
 
 /// Equal for the records of one busy source, such as a lock or an app in a crash loop.
 pub(super) fn source(record: &Record) -> u64 {
-    let is_of_cluster = record.lock.is_some() || is_condition(record) || record.kind == "resolved";
+    let is_of_cluster =
+        record.lock.is_some() || is_condition(record) || record.kind == Kind::Resolved;
     let member = (!is_of_cluster).then_some(&record.member);
     let name = if is_of_cluster {
         &record.service
@@ -277,35 +365,4 @@ pub(super) fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
-}
-
-/// Moves the times in a record's line. In a user's text, the quotes around a key would be escaped.
-pub(super) fn shifted(line: &str, by: i64) -> String {
-    // This one is about the time before the clock was read.
-    let keeps_since = ["agent-started", "agent-crashed", "clock-set"]
-        .iter()
-        .any(|kind| line.contains(&format!("\"type\":\"{kind}\"")));
-    let keys = [
-        "time",
-        "at",
-        "asked_at",
-        if keeps_since { "" } else { "since" },
-    ];
-    let mut parts: Vec<String> = line.split("\":\"").map(str::to_owned).collect();
-    for at in 1..parts.len() {
-        let key = parts[at - 1]
-            .rsplit('"')
-            .next()
-            .filter(|key| !key.is_empty());
-        if key.is_some_and(|key| keys.contains(&key))
-            && let Some((time, rest)) = parts[at].split_once('"')
-            && let Some(time) = parse_time(time)
-        {
-            parts[at] = format!(
-                "{}\"{rest}",
-                format_time(time.saturating_add_signed(by).min(LATEST))
-            );
-        }
-    }
-    parts.join("\":\"")
 }

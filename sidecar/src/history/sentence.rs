@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use muster_client::shapes::SummaryPart;
 
-use super::{Millis, Record};
+use super::{Cause, Millis, Record};
 
 /// The most members that are named.
 const NAMES: usize = 4;
@@ -71,22 +71,20 @@ impl Sentence {
 
     /// How an app has ended, such as ` exited with status 3`.
     pub(crate) fn ending(&mut self, record: &Record) -> &mut Sentence {
-        self.text(
-            match (record.cause.as_deref(), record.status, &record.signal) {
-                (_, Some(status), _) => format!(" exited with status {status}"),
-                (_, _, Some(signal)) => format!(" was ended by {signal}"),
-                (Some("detached"), ..) => " detached".to_owned(),
-                (Some("lost"), ..) => " vanished without an exit status".to_owned(),
-                _ => " ended".to_owned(),
-            },
-        )
+        self.text(match (&record.cause, record.status, &record.signal) {
+            (_, Some(status), _) => format!(" exited with status {status}"),
+            (_, _, Some(signal)) => format!(" was ended by {signal}"),
+            (Some(Cause::Detached), ..) => " detached".to_owned(),
+            (Some(Cause::Lost), ..) => " vanished without an exit status".to_owned(),
+            _ => " ended".to_owned(),
+        })
     }
 
     /// How the work under a lock or on a shard has failed.
     pub(crate) fn failure(&mut self, record: &Record) -> &mut Sentence {
-        self.text(match record.cause.as_deref() {
-            Some("stalled") => " stalled",
-            Some("check-failed") => " failed its check",
+        self.text(match record.cause {
+            Some(Cause::Stalled) => " stalled",
+            Some(Cause::CheckFailed) => " failed its check",
             _ => " failed",
         })
     }

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use super::kinds::Topic;
 use super::record::{self, is_condition, is_failure_of_work, is_serving, subject_of_condition};
-use super::{Millis, Record};
+use super::{Action, Cause, Kind, Millis, Record, Run};
 
 /// Failures count as repeats of each other if they are at most this far apart.
 pub(crate) const REPEAT: Millis = 120_000;
@@ -71,22 +72,23 @@ impl Troubles {
             }
             return true;
         }
-        if record.kind == "resolved" {
+        if record.kind == Kind::Resolved {
             self.conditions.remove(&id);
             insert_within(&mut self.resolved, id);
             self.note_resolution(record, time);
             return true;
         }
         if record::is_action_or_run(record) {
-            return match &*record.kind {
-                "run-started" | "run-exited" => false,
-                // A drain can move thousands of locks.
-                "lock-moved" => record.user.is_some(),
-                _ => !record::is_passed_over(record),
-            };
+            // A drain can move thousands of locks.
+            let is_drain = record.kind == Kind::Action(Action::Moved) && record.user.is_none();
+            let is_ordinary = matches!(record.kind, Kind::Run(Run::Started | Run::Exited));
+            return !(is_drain || is_ordinary || record::is_passed_over(record));
         }
         let subject = subject(record);
-        if let Some(instance) = record.instance.filter(|_| record.kind == "member-retired") {
+        if let Some(instance) = record
+            .instance
+            .filter(|_| record.kind == Kind::MemberRetired)
+        {
             self.retirements.truncate(RETIREMENTS - 1);
             self.retirements.push_front((subject, instance));
         }
@@ -101,23 +103,33 @@ impl Troubles {
             *last = token.max(*last);
         }
         if is_failure_of_work(record)
-            && !matches!(&*record.kind, "app-health" | "lock-lost" | "shard-lost")
+            && !matches!(
+                record.kind,
+                Kind::AppHealth | Kind::LockLost | Kind::ShardLost
+            )
         {
             self.count(subject, record, time);
         }
-        let is_goodbye = record.cause.as_deref() == Some("goodbye");
-        let (is_bad, is_good) = match &*record.kind {
-            "member-suspect" | "member-degraded" | "member-dead" => (true, false),
-            "member-unreachable" => (!is_goodbye, false),
-            "member-up" | "member-reachable" | "member-left" | "lock-held" | "shard-owned" => {
-                (false, true)
-            }
-            _ => (is_failure_of_work(record), is_serving(record)),
-        };
+        let is_goodbye = record.cause == Some(Cause::Goodbye);
+        let is_bad = is_failure_of_work(record)
+            || matches!(
+                record.kind,
+                Kind::MemberSuspect | Kind::MemberDegraded | Kind::MemberDead
+            )
+            || record.kind == Kind::MemberUnreachable && !is_goodbye;
+        let is_good = is_serving(record)
+            || matches!(
+                record.kind,
+                Kind::MemberUp
+                    | Kind::MemberReachable
+                    | Kind::MemberLeft
+                    | Kind::LockHeld
+                    | Kind::ShardOwned
+            );
         if is_bad {
             insert_within(&mut self.subjects, subject);
         }
-        let is_of_absent = record.kind.starts_with("shard-")
+        let is_of_absent = record.kind.topic() == Topic::Shard
             && self.subjects.contains(&subject_of_member(&record.member));
         match is_good {
             true => self.subjects.remove(&subject),
@@ -126,7 +138,7 @@ impl Troubles {
     }
 
     fn note_resolution(&mut self, record: &Record, time: Millis) {
-        let is_dismissal = record.cause.as_deref() == Some("dismissed");
+        let is_dismissal = record.cause == Some(Cause::Dismissed);
         let name = subject_of_condition(record);
         if record.service.is_none() && is_dismissal && self.dismissed.len() < MOST {
             let last = self.dismissed.entry(name.to_owned()).or_default();
@@ -188,7 +200,7 @@ impl Troubles {
     /// know since when a service is down or a group has no worker, so those stay dismissed until
     /// they are in use again.
     pub(crate) fn is_dismissed(&self, condition: &Record, began: Millis) -> bool {
-        if condition.service.is_some() || condition.cause.as_deref() == Some("no-worker") {
+        if condition.service.is_some() || condition.cause == Some(Cause::NoWorker) {
             let known = Dormant::of(condition).and_then(|of| self.dormant.get(&of));
             return known.is_some_and(|(_, is_still)| *is_still);
         }

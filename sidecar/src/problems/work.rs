@@ -4,11 +4,13 @@ use muster_client::shapes::OpenProblem;
 
 use super::{MEMBERS, problem};
 use crate::history::{
-    Record, Sentence, Streak, duration, format_time, is_standby_note, subject_of_condition,
+    Cause, Condition, Record, Sentence, Streak, duration, format_time, is_standby_note,
+    subject_of_condition,
 };
 
-/// `latest` describes the condition as it is now.
-pub(crate) fn of_condition(latest: &Record, since: &str) -> OpenProblem {
+/// `latest` describes the condition as it is now. `None` for any other record.
+pub(crate) fn of_condition(latest: &Record, since: &str) -> Option<OpenProblem> {
+    let condition = latest.kind.condition()?;
     let (name, count, mut line) = (
         subject_of_condition(latest),
         latest.count.unwrap_or(1),
@@ -20,8 +22,8 @@ pub(crate) fn of_condition(latest: &Record, since: &str) -> OpenProblem {
         "{count} of {}",
         plural(latest.total.unwrap_or(count), "shard")
     );
-    let advice = match &*latest.kind {
-        "service-down" => {
+    let advice = match condition {
+        Condition::ServiceDown => {
             why_down(
                 line.text("Service ")
                     .name("service", Some(name))
@@ -31,13 +33,13 @@ pub(crate) fn of_condition(latest: &Record, since: &str) -> OpenProblem {
             "`muster services NAME` shows its endpoints, and `muster history --service NAME` what has \
              happened. If it is retired, run `muster problems --dismiss ID`"
         }
-        "lock-vacant" => {
+        Condition::LockVacant => {
             line.text("Lock ")
                 .name("lock", Some(name))
                 .text(format!(" has {} and no holder", plural(count, "waiter")));
             "`muster explain --lock NAME` shows why its waiters are passed over"
         }
-        "shards-unowned" => {
+        Condition::ShardsUnowned => {
             line.text("Shard group ")
                 .name("group", Some(name))
                 .text(format!(" has {shards} unowned"));
@@ -48,7 +50,7 @@ pub(crate) fn of_condition(latest: &Record, since: &str) -> OpenProblem {
             });
             "`muster shards NAME` shows its workers; if it has none, start one"
         }
-        _ => {
+        Condition::ShardsFailing => {
             line.text("Shard group ")
                 .name("group", Some(name))
                 .text(format!(" has {shards} failing. On "));
@@ -59,19 +61,20 @@ pub(crate) fn of_condition(latest: &Record, since: &str) -> OpenProblem {
             "`muster shards NAME` shows the failing shards and their last errors"
         }
     };
-    let mut problem = problem(&latest.kind, Some(name), line, advice);
+    let mut problem = problem(condition.as_str(), Some(name), line, advice);
     (problem.count, problem.since) = (count, Some(since.to_owned()));
     problem.members.extend(
-        matches!(&*latest.kind, "service-down" | "shards-failing").then(|| latest.member.clone()),
+        matches!(condition, Condition::ServiceDown | Condition::ShardsFailing)
+            .then(|| latest.member.clone()),
     );
     problem.ended = has_ended(latest).then(|| latest.time.clone());
-    problem
+    Some(problem)
 }
 
 fn has_ended(record: &Record) -> bool {
     matches!(
-        record.cause.as_deref(),
-        Some("exited" | "signalled" | "lost")
+        record.cause,
+        Some(Cause::Exited | Cause::Signalled | Cause::Lost)
     )
 }
 
@@ -87,11 +90,11 @@ fn why_down(line: &mut Sentence, record: &Record) {
     }
     line.text("On ")
         .name("member", Some(&record.member))
-        .text(match record.cause.as_deref() {
-            Some("check-failed") => ", its check failed",
-            Some("reported-failing") => ", it reports a failure",
-            Some("holder-failed") => ", the holder of its lock has failed or has lost it",
-            Some("member-unreachable") => ", its member is unreachable",
+        .text(match record.cause {
+            Some(Cause::CheckFailed) => ", its check failed",
+            Some(Cause::ReportedFailing) => ", it reports a failure",
+            Some(Cause::HolderFailed) => ", the holder of its lock has failed or has lost it",
+            Some(Cause::MemberUnreachable) => ", its member is unreachable",
             _ => ", it does not become ready",
         });
     if !record.note.as_deref().is_some_and(is_standby_note) {

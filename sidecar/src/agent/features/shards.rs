@@ -17,7 +17,7 @@ use crate::agent::handle::{Feature, Handle};
 use crate::agent::trigger::Trigger;
 use crate::agent::{recorder, report};
 use crate::clock::Clock;
-use crate::history::{self, Lease};
+use crate::history::{self, Kind, Lease};
 use crate::shapes;
 
 /// The most tokens in the record of a loss.
@@ -91,7 +91,7 @@ impl Client {
             let mut recorder = handle.recorder();
             (lease.tokens.iter()).for_each(|token| recorder.leases.note_end(*token));
             if is_fault {
-                recorder.add_loss(lease, cause.as_str());
+                recorder.add_loss(lease, cause.as_str().into());
             }
         }
         self.deadlines = None;
@@ -277,7 +277,7 @@ impl Handle {
             handle.note_released(id, &released);
             if let Some((shard, _, failure)) = first {
                 let me = handle.read(|node| node.identity().name);
-                let mut record = recorder::own_report("shard-failed", &me);
+                let mut record = recorder::own_report(Kind::ShardFailed, &me);
                 (record.group, record.shards) = (Some(group.to_string()), shards);
                 record.tokens = released.iter().map(|(_, token)| token.0).collect();
                 record.cause = Some(failure.kind.as_str().into());

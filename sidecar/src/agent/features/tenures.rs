@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use muster_swim::{
     Failure, Instance, LockChange, LockId, LockUpdate, LostCause, MemberInfo, Name, Node,
-    ShardCause, ShardChange, State, Time, Token,
+    ShardChange, State, Time, Token,
 };
 
 use super::locks::Locks;
@@ -15,7 +15,7 @@ use super::shards::Shards;
 use crate::agent::handle::Handle;
 use crate::agent::recorder::{own_record, own_report};
 use crate::clock::Clock;
-use crate::history::{Lease, Millis, Record};
+use crate::history::{Cause, Kind, Lease, Millis, Record};
 
 /// How long after the end of its lease a wrapper has closed its request.
 const EXIT: Duration = Duration::from_millis(500);
@@ -131,7 +131,7 @@ impl Handle {
     /// Leaves permanently. That ends all leases, so one that a slow program lets expire is no loss.
     pub(in crate::agent) fn retire(&self, now: Time) {
         let me = self.read(Node::me);
-        let mut record = own_report("member-retired", &me.name);
+        let mut record = own_report(Kind::MemberRetired, &me.name);
         record.instance = Some(me.instance.0);
         self.recorder().add(&record);
         self.change(|node| node.retire(now));
@@ -245,10 +245,10 @@ impl Tenures {
         if let Some(local) = held.find(|of| of.hold.is_some_and(|(own, _)| own == token)) {
             let me = handle.read(|node| node.identity().name);
             let mut record = record_of(
-                "lock-failed",
+                Kind::LockFailed,
                 (&local.name, token),
                 &me,
-                failure.kind.as_str(),
+                failure.kind.as_str().into(),
             );
             record.note = Some(failure.detail.clone()).filter(|note| !note.is_empty());
             handle.recorder().add(&record);
@@ -273,12 +273,11 @@ impl Tenures {
             false => self.holders.remove(&change.name),
         };
         if let Some(ended) = ended.filter(|of| of.has_expired(&change.name, handle)) {
-            let cause = LostCause::NotRenewed.as_str();
             handle.recorder().add(&record_of(
-                "lock-lost",
+                Kind::LockLost,
                 (&change.name, ended.token),
                 &ended.member,
-                cause,
+                Cause::NotRenewed,
             ));
         }
     }
@@ -297,7 +296,7 @@ impl Local {
 
     fn record_loss(&self, cause: LostCause, handle: &Handle) {
         if let Some(lease) = self.lease(handle.clock()) {
-            handle.recorder().add_loss(lease, cause.as_str());
+            handle.recorder().add_loss(lease, cause.as_str().into());
         }
     }
 }
@@ -342,15 +341,10 @@ fn is_absent(member: &MemberInfo) -> bool {
     matches!(member.state, State::Dead | State::Unreachable | State::Left)
 }
 
-fn record_of(
-    kind: &'static str,
-    (lock, token): (&Name, Token),
-    member: &Name,
-    cause: &'static str,
-) -> Record {
+fn record_of(kind: Kind, (lock, token): (&Name, Token), member: &Name, cause: Cause) -> Record {
     let mut record = own_record(kind, member);
     (record.lock, record.token, record.cause) =
-        (Some(lock.to_string()), Some(token.0), Some(cause.into()));
+        (Some(lock.to_string()), Some(token.0), Some(cause));
     record
 }
 
@@ -365,10 +359,10 @@ pub(super) fn record_expired_shards(change: &ShardChange, handle: &Handle) {
             && node.member(member.as_str()).is_some_and(is_gone)
     });
     if is_untold {
-        let mut record = own_report("shard-lost", member);
+        let mut record = own_report(Kind::ShardLost, member);
         (record.group, record.shards) = (Some(change.group.to_string()), change.shards.clone());
         record.tokens = vec![change.owner.token.0];
-        record.cause = Some(ShardCause::NotRenewed.as_str().into());
+        record.cause = Some(Cause::NotRenewed);
         handle.recorder().add(&record);
     }
 }

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 
 use super::grouping::PAUSE;
 use super::spells::TAKEOVER;
+use super::types::{Absence, Type};
 use super::{Draft, Timed};
-use crate::history::Millis;
+use crate::history::{Cause, Condition, Millis};
 
 /// How long before this agent's first record of a failure something can be its effect.
 const HEAD_START: Millis = 1000;
@@ -35,17 +36,19 @@ pub(super) fn link(all: &mut [Draft<'_>]) {
     // A lock can be lost with the coordinator, whose change has a cause in turn.
     let changes: Vec<(Millis, Option<usize>)> = all
         .iter()
-        .filter(|draft| draft.what == "coordinator")
+        .filter(|draft| draft.what == Type::Coordinator)
         .map(|draft| (draft.first().at, index.cause_of(draft)))
         .collect();
     for (at, draft) in all.iter_mut().enumerate() {
         let is_loss = matches!(
             draft.what,
-            "lock-lost" | "shard-lost" | "lock-vacant" | "shards-unowned"
+            Type::LockLost
+                | Type::ShardLost
+                | Type::Condition(Condition::LockVacant | Condition::ShardsUnowned)
         );
         let is_own_fault = matches!(
-            draft.first().cause.as_deref(),
-            Some("not-read" | "closed" | "release-timeout")
+            draft.first().cause,
+            Some(Cause::NotRead | Cause::Closed | Cause::ReleaseTimeout)
         );
         let of_election = || {
             changes
@@ -68,7 +71,10 @@ pub(super) fn link(all: &mut [Draft<'_>]) {
             .take(8)
             .last()
             .filter(|root| all[*root].cause.is_none());
-        if let Some(root) = all[at].cause.filter(|_| all[at].what.ends_with("-lost")) {
+        if let Some(root) = all[at]
+            .cause
+            .filter(|_| matches!(all[at].what, Type::LockLost | Type::ShardLost))
+        {
             all[root].has_cost = true;
         }
     }
@@ -97,7 +103,12 @@ impl<'a> Index<'a> {
                     false => Subject::Member(member, false),
                 };
                 add(subject, episode.first.at, Some(until));
-                if matches!(draft.what, "dead" | "removed" | "restarted" | "left") {
+                if matches!(
+                    draft.what,
+                    Type::Absence(
+                        Absence::Dead | Absence::Removed | Absence::Restarted | Absence::Left
+                    )
+                ) {
                     add(
                         Subject::Member(member, true),
                         episode.first.at,
@@ -114,24 +125,19 @@ impl<'a> Index<'a> {
                 add(subject, spell.failures[0].at, spell.end);
             }
             let first = draft.first();
-            match draft.what {
+            if draft.what == Type::QuorumLost {
                 // It is noticed a lease after it has begun.
-                "quorum-lost" => add(
-                    Subject::Quorum,
-                    first.began().saturating_sub(PAUSE),
-                    draft.end,
-                ),
-                "shard-failed" | "shard-lost" => add(
-                    Subject::Group(first.record.group.as_deref().unwrap_or_default()),
-                    first.began(),
-                    draft.end,
-                ),
-                "restarted" if draft.episodes.is_empty() => add(
+                let began = first.began().saturating_sub(PAUSE);
+                add(Subject::Quorum, began, draft.end);
+            } else if matches!(draft.what, Type::ShardFailed | Type::ShardLost) {
+                let group = first.record.group.as_deref().unwrap_or_default();
+                add(Subject::Group(group), first.began(), draft.end);
+            } else if draft.what == Type::Absence(Absence::Restarted) && draft.episodes.is_empty() {
+                add(
                     Subject::Member(&first.record.member, false),
                     first.at,
                     draft.end,
-                ),
-                _ => {}
+                );
             }
         }
         Index(index)
@@ -165,43 +171,58 @@ impl<'a> Index<'a> {
         };
         let group = || self.during(Subject::Group(first.group.as_deref()?), moment, PAUSE);
         let mut losers = draft.from.iter().copied().chain(
-            draft
-                .what
-                .ends_with("-free")
+            matches!(draft.what, Type::LockFree | Type::ShardFree)
                 .then(|| draft.members())
                 .into_iter()
                 .flatten(),
         );
         match draft.what {
-            "suspect" | "unreachable" | "recovered" | "restarted" => self.during(
+            Type::Absence(
+                Absence::Suspect | Absence::Unreachable | Absence::Recovered | Absence::Restarted,
+            ) => self.during(
                 Subject::Quorum,
                 (first.at, draft.end.unwrap_or(Millis::MAX - HEAD_START)),
                 0,
             ),
-            "lock-lost" | "shard-lost" if first.cause.as_deref() == Some("not-read") => {
+            Type::LockLost | Type::ShardLost if first.cause == Some(Cause::NotRead) => {
                 member(HEAD_START).or_else(suspect)
             }
-            "lock-lost" | "shard-lost" => member(HEAD_START)
+            Type::LockLost | Type::ShardLost => member(HEAD_START)
                 .or_else(|| quorum(EXPIRY))
                 .or_else(suspect)
                 .or_else(|| self.during(Subject::Member(&first.member, true), moment, EXPIRY)),
-            "app-down" | "app-health" if first.is_failure => lock(&first.under_lock)
-                .or_else(|| member(0).filter(|_| first.cause.as_deref() == Some("lost"))),
-            "service-down" => (first.app.as_deref())
+            Type::AppDown | Type::AppHealth if first.is_failure => lock(&first.under_lock)
+                .or_else(|| member(0).filter(|_| first.cause == Some(Cause::Lost))),
+            Type::Condition(Condition::ServiceDown) => (first.app.as_deref())
                 .and_then(|app| self.during(Subject::App(&first.member, app), moment, HEAD_START))
                 .or_else(|| lock(&first.under_lock))
                 .or_else(|| member(EXPIRY)),
-            "run-interrupted" | "run-missed" => member(HEAD_START).or_else(|| quorum(0)),
-            "lock-vacant" => lock(&first.lock).or_else(|| quorum(EXPIRY)),
-            "shards-unowned" | "shards-failing" => group().or_else(|| quorum(EXPIRY)),
+            Type::RunInterrupted | Type::RunMissed => member(HEAD_START).or_else(|| quorum(0)),
+            Type::Condition(Condition::LockVacant) => lock(&first.lock).or_else(|| quorum(EXPIRY)),
+            Type::Condition(Condition::ShardsUnowned | Condition::ShardsFailing) => {
+                group().or_else(|| quorum(EXPIRY))
+            }
             // A program releases a lock by itself, unless its member has ended.
-            "lock-free" | "lock-held" => {
+            Type::LockFree | Type::LockHeld => {
                 losers.find_map(|of| self.during(Subject::Member(of, true), span, 0))
             }
-            "coordinator" | "shard-free" | "shard-owned" => losers
+            Type::Coordinator | Type::ShardFree | Type::ShardOwned => losers
                 .find_map(|of| self.during(Subject::Member(of, false), span, PAUSE))
                 .or_else(|| quorum(PAUSE).filter(|_| !draft.from.is_empty())),
-            _ => None,
+            Type::Absence(_)
+            | Type::Action(_)
+            | Type::Joined
+            | Type::Tags
+            | Type::AgentStarted
+            | Type::QuorumLost
+            | Type::SelfRemoved
+            | Type::AppUp
+            | Type::AppDown
+            | Type::AppHealth
+            | Type::CrashLoop
+            | Type::LockFailed
+            | Type::ShardFailed
+            | Type::Run => None,
         }
     }
 }

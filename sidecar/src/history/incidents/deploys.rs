@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::Timed;
-use crate::history::Millis;
 use crate::history::record::{START, is_failing, is_failure_of_work};
+use crate::history::{Cause, Health, Kind, Millis};
 
 /// A wrapper drains its app when that is asked to stop. Any other may close its port this long
 /// before it ends.
@@ -21,9 +21,9 @@ pub(super) fn mark_failures(records: &mut [Timed], now: Millis) {
         }
     }
     for own in attachments.into_values() {
-        let is_unready = |at: &&usize| records[**at].health.as_deref() == Some("failing");
+        let is_unready = |at: &&usize| records[**at].health == Some(Health::Failing);
         let (first, last) = (&records[own[0]], &records[own[own.len() - 1]]);
-        let has_start = first.kind == "app-up" || first.cause.as_deref() == Some("starting");
+        let has_start = first.kind == Kind::AppUp || first.cause == Some(Cause::Starting);
         let starting: Vec<usize> = own
             .iter()
             .take_while(is_unready)
@@ -32,14 +32,14 @@ pub(super) fn mark_failures(records: &mut [Timed], now: Millis) {
             .collect();
         let started = own.get(starting.len()).map_or(now, |at| records[*at].at);
         let is_late = started > first.at + START;
-        let is_stop = last.kind == "app-down" && !last.is_failure;
+        let is_stop = last.kind == Kind::AppDown && !last.is_failure;
         let stopping = own.iter().rev().skip(1).take_while(is_unready).copied();
         let stopping: Vec<usize> = stopping
             .filter(|at| is_stop && last.at <= records[*at].at + STOP)
             .collect();
         let verdicts = starting.into_iter().map(|at| (at, is_late));
         for (at, is_failure) in verdicts.chain(stopping.into_iter().map(|at| (at, false))) {
-            if records[at].kind == "app-health" && is_failing(&records[at]) {
+            if records[at].kind == Kind::AppHealth && is_failing(&records[at]) {
                 (records[at].is_failure, records[at].is_excused) = (is_failure, !is_failure);
             }
         }

@@ -2,9 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use muster_swim::State;
+
 use super::Timed;
-use crate::history::Millis;
+use super::types::Absence;
 use crate::history::record::{ends_with_member, is_agreed, prevailing_silence};
+use crate::history::{Cause, Kind, Millis, Silence};
 
 /// A period from the first suspicion of a member, or its departure, until it is back.
 #[derive(Debug)]
@@ -13,7 +16,7 @@ pub(super) struct Episode<'a> {
     /// Its other records.
     pub(super) later: Vec<&'a Timed>,
     /// Each state lasts until the next one begins.
-    pub(super) phases: Vec<(&'static str, Millis)>,
+    pub(super) phases: Vec<(State, Millis)>,
     pub(super) verdict: Option<&'a Timed>,
     /// Whether the instance has ended, so that only a new one can return.
     is_over: bool,
@@ -41,37 +44,41 @@ impl<'a> Episode<'a> {
     }
 
     /// How the probes of its member have failed.
-    pub(super) fn how(&self) -> Option<&'a str> {
-        prevailing_silence(self.records().filter_map(|of| of.record.silence.as_deref()))
+    pub(super) fn how(&self) -> Option<Silence> {
+        prevailing_silence(self.records().filter_map(|of| of.record.silence.clone()))
     }
 
     /// When the voters first agreed about it. Without that, it is only what one agent believed.
     pub(super) fn agreed_at(&self) -> Option<Millis> {
         let is_decision = |of: &&Timed| {
-            is_agreed(of) || matches!(&*of.kind, "member-dead" | "member-left" | "member-degraded")
+            is_agreed(of)
+                || matches!(
+                    of.kind,
+                    Kind::MemberDead | Kind::MemberLeft | Kind::MemberDegraded
+                )
         };
         self.records().find(is_decision).map(|record| record.at)
     }
 
     /// The type of its incident.
-    pub(super) fn outcome(&self) -> &'static str {
-        let was = |state: &str| self.phases.iter().any(|(of, _)| *of == state);
+    pub(super) fn outcome(&self) -> Absence {
+        let was = |state: State| self.phases.iter().any(|(of, _)| *of == state);
         let evidence = self.verdict.and_then(|verdict| verdict.evidence.as_ref());
-        match self.verdict.map(|verdict| verdict.cause.as_deref()) {
-            _ if was("left") => "left",
-            Some(Some("replaced")) => "restarted",
-            None if self.is_over => "restarted",
-            Some(_) if evidence.is_some_and(|case| case.reason == "operator") => "removed",
-            Some(_) => "dead",
-            None if was("degraded") => "degraded",
-            None if self.is_back && self.records().any(|of| is_agreed(of)) => "outage",
-            None if self.is_back => "recovered",
-            None if was("unreachable") => "unreachable",
-            None => "suspect",
+        match self.verdict.map(|verdict| &verdict.cause) {
+            _ if was(State::Left) => Absence::Left,
+            Some(Some(Cause::Replaced)) => Absence::Restarted,
+            None if self.is_over => Absence::Restarted,
+            Some(_) if evidence.is_some_and(|case| case.reason == "operator") => Absence::Removed,
+            Some(_) => Absence::Dead,
+            None if was(State::Degraded) => Absence::Degraded,
+            None if self.is_back && self.records().any(|of| is_agreed(of)) => Absence::Outage,
+            None if self.is_back => Absence::Recovered,
+            None if was(State::Unreachable) => Absence::Unreachable,
+            None => Absence::Suspect,
         }
     }
 
-    fn add(&mut self, record: &'a Timed, state: &'static str) {
+    fn add(&mut self, record: &'a Timed, state: State) {
         // A hint that arrives late does not change the verdict.
         if self.verdict.is_some() {
             return;
@@ -79,20 +86,20 @@ impl<'a> Episode<'a> {
         if self.phases.last().is_none_or(|(last, _)| *last != state) {
             self.phases.push((state, record.at));
         }
-        if matches!(&*record.kind, "member-dead" | "member-left") {
+        if matches!(record.kind, Kind::MemberDead | Kind::MemberLeft) {
             self.verdict = Some(record);
         }
         self.is_over |=
-            matches!(state, "dead" | "left") || record.cause.as_deref() == Some("superseded");
+            matches!(state, State::Dead | State::Left) || record.cause == Some(Cause::Superseded);
     }
 
     /// An operator may remove a live member, which then rejoins.
     fn may_return(&self) -> bool {
-        self.end.is_none() || !self.is_back && self.outcome() == "removed"
+        self.end.is_none() || !self.is_back && self.outcome() == Absence::Removed
     }
 
     fn is_removed_by(&self, record: &Timed) -> bool {
-        record.kind == "resolved" && record.instance == self.first.instance
+        record.kind == Kind::Resolved && record.instance == self.first.instance
     }
 
     /// The time until an operator has removed its dead member.
@@ -102,22 +109,21 @@ impl<'a> Episode<'a> {
     }
 
     fn is_ended_by(&self, record: &Timed) -> bool {
-        match &*record.kind {
-            "member-up" => record.instance > self.first.instance,
-            "member-reachable" => !self.is_over && record.instance == self.first.instance,
-            _ => false,
-        }
+        let is_same = !self.is_over && record.instance == self.first.instance;
+        record.kind == Kind::MemberUp && record.instance > self.first.instance
+            || record.kind == Kind::MemberReachable && is_same
     }
 }
 
-fn state_after(record: &Timed) -> Option<&'static str> {
-    match &*record.kind {
-        "member-suspect" => Some("suspect"),
-        "member-degraded" => Some("degraded"),
-        "member-unreachable" if record.cause.as_deref() == Some("goodbye") => Some("left"),
-        "member-unreachable" => Some("unreachable"),
-        "member-dead" => Some("dead"),
-        "member-left" => Some("left"),
+fn state_after(record: &Timed) -> Option<State> {
+    match (&record.kind, &record.cause) {
+        (Kind::MemberSuspect, _) => Some(State::Suspect),
+        (Kind::MemberDegraded, _) => Some(State::Degraded),
+        (Kind::MemberLeft, _) | (Kind::MemberUnreachable, Some(Cause::Goodbye)) => {
+            Some(State::Left)
+        }
+        (Kind::MemberUnreachable, _) => Some(State::Unreachable),
+        (Kind::MemberDead, _) => Some(State::Dead),
         _ => None,
     }
 }
@@ -133,7 +139,7 @@ pub(super) fn find<'a>(records: &'a [Timed], down: &BTreeSet<String>) -> Vec<Epi
             (None, Some(episode)) if ends_with_member(record) => episode.later.push(record),
             (None, Some(episode)) if episode.may_return() && episode.is_ended_by(record) => {
                 (episode.end, episode.is_back) = (Some(record.at), true);
-                episode.is_over |= record.kind == "member-up";
+                episode.is_over |= record.kind == Kind::MemberUp;
                 episode.later.push(record);
             }
             (None, Some(episode)) if episode.end.is_none() && episode.is_removed_by(record) => {
@@ -141,7 +147,7 @@ pub(super) fn find<'a>(records: &'a [Timed], down: &BTreeSet<String>) -> Vec<Epi
                 episode.later.push(record);
             }
             (None, _) => {
-                starts.extend((record.kind == "agent-started").then_some(record.at));
+                starts.extend((record.kind == Kind::AgentStarted).then_some(record.at));
                 if ends_with_member(record) {
                     record.is_taken.set(true);
                 }

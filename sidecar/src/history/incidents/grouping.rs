@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::episodes::{self, Episode};
 use super::spells::{self, Spell, TAKEOVER};
+use super::types::{Absence, Type};
 use super::{Draft, Timed, runs};
-use crate::history::record::{ACTIONS, CONDITIONS, subject_of_condition};
-use crate::history::{Millis, REPEAT};
+use crate::history::record::subject_of_condition;
+use crate::history::{Cause, Health, Kind, Millis, REPEAT, Silence};
 
 /// Similar records form one incident if they are at most this far apart.
 pub(super) const PAUSE: Millis = 5000;
@@ -21,12 +22,30 @@ const ONE_EXPIRY: Millis = 500;
 const LONGEST: Millis = 60_000;
 
 /// The type of an incident, its subject, and what else its records have in common.
-type Key<'a> = (
-    &'static str,
-    Option<&'a str>,
-    [Option<&'a str>; 3],
-    Option<u8>,
-);
+type Key<'a> = (Type, Option<&'a str>, Likeness<'a>);
+
+#[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Likeness<'a> {
+    member: Option<&'a str>,
+    cause: Option<&'a Cause>,
+    health: Option<&'a Health>,
+    status: Option<u8>,
+    signal: Option<&'a str>,
+    note: Option<&'a str>,
+    silence: Option<Silence>,
+    is_agreed: bool,
+}
+
+impl<'a> Likeness<'a> {
+    fn of_ending(record: &'a Timed) -> Likeness<'a> {
+        Likeness {
+            cause: record.cause.as_ref(),
+            status: record.status,
+            signal: record.signal.as_deref(),
+            ..Likeness::default()
+        }
+    }
+}
 
 /// The coordinator's role, a lock, or a shard of a group.
 type Lease<'a> = (Option<&'a str>, Option<u32>);
@@ -55,7 +74,9 @@ pub(super) fn group<'a>(records: &'a [Timed], down: &BTreeSet<String>) -> Vec<Dr
     spells::find(records)
         .into_iter()
         .for_each(|of| grouping.add_spell(of));
-    let ends = records.iter().filter(|record| record.kind == "resolved");
+    let ends = records
+        .iter()
+        .filter(|record| record.kind == Kind::Resolved);
     grouping.resolved = ends.map(|record| (record.id, record)).collect();
     for record in records.iter().filter(|record| !record.is_taken.get()) {
         grouping.add(record);
@@ -101,10 +122,7 @@ impl<'a> Grouping<'a> {
         };
         let at = self.latest.get(&key).copied().filter(continues);
         let at = at.unwrap_or_else(|| {
-            self.all.push(Draft {
-                what: key.0,
-                ..Draft::default()
-            });
+            self.all.push(Draft::new(key.0));
             self.all.len() - 1
         });
         self.latest.insert(key, at);
@@ -114,16 +132,12 @@ impl<'a> Grouping<'a> {
     }
 
     fn add_episode(&mut self, episode: Episode<'a>) {
-        let key = (
-            episode.outcome(),
-            None,
-            [
-                episode.how().filter(|_| episode.outcome() == "dead"),
-                episode.agreed_at().and(Some("")),
-                None,
-            ],
-            None,
-        );
+        let likeness = Likeness {
+            silence: episode.how().filter(|_| episode.outcome() == Absence::Dead),
+            is_agreed: episode.agreed_at().is_some(),
+            ..Likeness::default()
+        };
+        let key = (Type::Absence(episode.outcome()), None, likeness);
         // Each outage of one member is an incident of its own.
         let has_member = |at: &usize| {
             let mut own = self.all[*at].own.iter();
@@ -140,12 +154,12 @@ impl<'a> Grouping<'a> {
     /// The same failure of one app on several members at once is one incident.
     fn add_spell(&mut self, spell: Spell<'a>) {
         let first = spell.failures[0];
-        let what = match &*first.record.kind {
-            _ if spell.is_loop => "crash-loop",
-            "app-down" => "app-down",
-            "app-health" => "app-health",
-            "lock-lost" => "lock-lost",
-            _ => "lock-failed",
+        let what = match (spell.is_loop, &first.kind) {
+            (true, _) => Type::CrashLoop,
+            (_, Kind::AppDown) => Type::AppDown,
+            (_, Kind::AppHealth) => Type::AppHealth,
+            (_, Kind::LockLost) => Type::LockLost,
+            _ => Type::LockFailed,
         };
         // A note has the form `CAUSE: DETAILS`.
         let note = first
@@ -153,16 +167,11 @@ impl<'a> Grouping<'a> {
             .note
             .as_deref()
             .and_then(|note| note.split(':').next());
-        let key = (
-            what,
-            subject(first),
-            [
-                first.record.cause.as_deref(),
-                first.record.signal.as_deref(),
-                note.or(Some("")),
-            ],
-            first.status,
-        );
+        let likeness = Likeness {
+            note: note.or(Some("")),
+            ..Likeness::of_ending(first)
+        };
+        let key = (what, subject(first), likeness);
         let has_member = |at: &usize| self.all[*at].members().contains(&*first.member);
         let is_alone =
             spell.is_loop || first.lock.is_some() || self.latest.get(&key).is_some_and(has_member);
@@ -180,54 +189,68 @@ impl<'a> Grouping<'a> {
     }
 
     fn add(&mut self, record: &'a Timed) {
-        let key = |what| (what, subject(record), [None; 3], None);
-        let fields = |one: &'a Option<_>, two: Option<&'a str>| {
-            [one.as_deref(), record.record.cause.as_deref(), two]
-        };
+        let key = |what| (what, subject(record), Likeness::default());
         let of_app = |what| {
-            (
-                what,
-                subject(record),
-                fields(&record.record.health, record.record.signal.as_deref()),
-                record.status,
-            )
+            let likeness = Likeness {
+                health: record.health.as_ref(),
+                ..Likeness::of_ending(record)
+            };
+            (what, subject(record), likeness)
         };
         let of_work = |what| {
-            (
-                what,
-                subject(record),
-                fields(&None, record.record.note.as_deref()),
-                None,
-            )
+            let likeness = Likeness {
+                note: record.note.as_deref(),
+                ..Likeness::of_ending(record)
+            };
+            (what, subject(record), likeness)
         };
-        match &*record.kind {
-            "member-up" => drop(self.place(key("joined"), record, Some(PAUSE))),
-            "member-updated" => drop(self.place(key("tags"), record, Some(PAUSE))),
-            "agent-started" => drop(self.place(key("agent-started"), record, None)),
-            "app-up" => drop(self.place(of_app("app-up"), record, Some(PAUSE))),
-            "app-down" => drop(self.place(of_app("app-down"), record, Some(PAUSE))),
-            "app-health" => drop(self.place(of_app("app-health"), record, Some(PAUSE))),
-            "shard-failed" => drop(self.place(of_work("shard-failed"), record, Some(REPEAT))),
-            "shard-lost" => self.add_lost_shards(record),
-            "lock-free" => self.release(key("lock-free"), record, None),
-            "shard-free" => self.release(key("shard-free"), record, Some(PAUSE)),
-            "coordinator-changed" => self.acquire(key("coordinator"), record, None),
-            "lock-held" => self.acquire(key("lock-held"), record, Some(BUSY_LOCK)),
-            "shard-owned" => self.acquire(key("shard-owned"), record, Some(PAUSE)),
-            kind => {
-                if let Some(what) = CONDITIONS.into_iter().find(|what| *what == kind) {
-                    self.add_condition(what, record);
-                } else if let Some(what) = ACTIONS.into_iter().find(|what| *what == kind) {
-                    self.place(key(what), record, None);
-                }
-            }
+        match record.kind {
+            Kind::MemberUp => drop(self.place(key(Type::Joined), record, Some(PAUSE))),
+            Kind::MemberUpdated => drop(self.place(key(Type::Tags), record, Some(PAUSE))),
+            Kind::AgentStarted => drop(self.place(key(Type::AgentStarted), record, None)),
+            Kind::AppUp => drop(self.place(of_app(Type::AppUp), record, Some(PAUSE))),
+            Kind::AppDown => drop(self.place(of_app(Type::AppDown), record, Some(PAUSE))),
+            Kind::AppHealth => drop(self.place(of_app(Type::AppHealth), record, Some(PAUSE))),
+            Kind::ShardFailed => drop(self.place(of_work(Type::ShardFailed), record, Some(REPEAT))),
+            Kind::ShardLost => self.add_lost_shards(record),
+            Kind::LockFree => self.release(key(Type::LockFree), record, None),
+            Kind::ShardFree => self.release(key(Type::ShardFree), record, Some(PAUSE)),
+            Kind::CoordinatorChanged => self.acquire(key(Type::Coordinator), record, None),
+            Kind::LockHeld => self.acquire(key(Type::LockHeld), record, Some(BUSY_LOCK)),
+            Kind::ShardOwned => self.acquire(key(Type::ShardOwned), record, Some(PAUSE)),
+            Kind::Condition(condition) => self.add_condition(Type::Condition(condition), record),
+            Kind::Action(action) => drop(self.place(key(Type::Action(action)), record, None)),
+            // `episodes`, `spells`, `runs` and `isolation` find the incidents of these.
+            Kind::MemberSuspect
+            | Kind::MemberDegraded
+            | Kind::MemberUnreachable
+            | Kind::MemberReachable
+            | Kind::MemberDead
+            | Kind::MemberLeft
+            | Kind::LockFailed
+            | Kind::LockLost
+            | Kind::QuorumLost
+            | Kind::QuorumRegained
+            | Kind::SelfRemoved
+            | Kind::SelfReadmitted
+            | Kind::AgentCrashed
+            | Kind::Run(_) => {}
+            // These begin no incident.
+            Kind::MemberRetired
+            | Kind::AgentStopped
+            | Kind::ClockSet
+            | Kind::Resolved
+            | Kind::Other(_) => {}
         }
     }
 
     /// The owner's agent and the coordinator may both have recorded it, the latter for each grant.
     fn add_lost_shards(&mut self, record: &'a Timed) {
-        let how = [Some(&*record.member), record.record.cause.as_deref(), None];
-        let key = ("shard-lost", subject(record), how, None);
+        let likeness = Likeness {
+            member: Some(&record.member),
+            ..Likeness::of_ending(record)
+        };
+        let key = (Type::ShardLost, subject(record), likeness);
         let grants = record.tokens.iter().map(|token| (subject(record), *token));
         let has_member = |at: &&usize| self.all[**at].first().member == record.member;
         let known = (grants.clone()).find_map(|of| self.lost.get(&of).filter(has_member));
@@ -242,12 +265,11 @@ impl<'a> Grouping<'a> {
     }
 
     /// Two coordinators in a row may both open the same condition.
-    fn add_condition(&mut self, what: &'static str, record: &'a Timed) {
+    fn add_condition(&mut self, what: Type, record: &'a Timed) {
         let key = (
             what,
             Some(subject_of_condition(&record.record)),
-            [None; 3],
-            None,
+            Likeness::default(),
         );
         let overlaps = |at: &usize| self.all[*at].end.is_none_or(|end| record.at <= end);
         let at = match self.latest.get(&key).copied().filter(overlaps) {
@@ -271,7 +293,8 @@ impl<'a> Grouping<'a> {
         let leases = leases(record);
         let previous = |lease| self.leases.get(lease).copied();
         let is_recent = |(before, _): &(&Timed, usize)| {
-            !before.kind.ends_with("-free") || record.at <= before.at + TAKEOVER
+            !matches!(before.kind, Kind::LockFree | Kind::ShardFree)
+                || record.at <= before.at + TAKEOVER
         };
         let previous: Vec<_> = leases
             .iter()

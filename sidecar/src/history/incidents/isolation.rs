@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::episodes::Episode;
 use super::grouping::PAUSE;
+use super::types::{Absence, Type};
 use super::{Draft, Timed};
-use crate::history::Millis;
+use crate::history::{Kind, Millis};
 
 /// The voters need this long to decide, so a decision just before a return proves no quorum.
 const RETURN: Millis = 1000;
@@ -30,7 +31,7 @@ pub(super) fn attribute<'a>(
     for (at, draft) in all
         .iter()
         .enumerate()
-        .filter(|(_, draft)| draft.what != "left")
+        .filter(|(_, draft)| draft.what != Type::Absence(Absence::Left))
     {
         for episode in draft.episodes.iter().filter(|of| of.agreed_at().is_some()) {
             blind.push((
@@ -45,7 +46,7 @@ pub(super) fn attribute<'a>(
     let losses = losses(records, has_quorum);
     for loss in &losses {
         let (member, end) = (&*loss.start.member, loss.end.unwrap_or(Millis::MAX));
-        let is_own = loss.start.kind == "quorum-lost" && has_kept_quorum(loss, &losses, records);
+        let is_own = loss.start.kind == Kind::QuorumLost && has_kept_quorum(loss, &losses, records);
         let suspicion = || own_suspicion(all, loss).filter(|_| is_own);
         if let Some(at) = own_incident(all, loss).or_else(suspicion) {
             all[at]
@@ -59,23 +60,22 @@ pub(super) fn attribute<'a>(
         if is_own {
             continue;
         }
-        let what = if loss.start.kind == "quorum-lost" {
-            "quorum-lost"
+        let what = if loss.start.kind == Kind::QuorumLost {
+            Type::QuorumLost
         } else {
-            "self-removed"
+            Type::SelfRemoved
         };
         let overlaps = |at: &usize| {
-            what == "quorum-lost" && all[*at].end.is_none_or(|end| loss.start.at <= end + RETURN)
+            what == Type::QuorumLost && all[*at].end.is_none_or(|end| loss.start.at <= end + RETURN)
         };
         let at = shared.filter(overlaps).unwrap_or_else(|| {
             all.push(Draft {
-                what,
                 end: loss.end,
-                ..Draft::default()
+                ..Draft::new(what)
             });
             all.len() - 1
         });
-        shared = (what == "quorum-lost").then_some(at).or(shared);
+        shared = (what == Type::QuorumLost).then_some(at).or(shared);
         all[at].own.push(loss.start);
         all[at].related.extend(loss.regained);
         all[at].end = all[at].end.into_iter().chain(loss.end).reduce(Millis::max);
@@ -94,7 +94,7 @@ pub(super) fn attribute<'a>(
         };
         let own_incident = |record: &Timed| incident_of(record.by.as_deref()?, record);
         // The voters also mark a member as degraded that only an isolated one fails to reach.
-        let is_absence = |owner: &usize| all[*owner].what != "degraded";
+        let is_absence = |owner: &usize| all[*owner].what != Type::Absence(Absence::Degraded);
         let accusers = all[at].records().flat_map(|record| {
             let testimonies = record.evidence.iter().flat_map(|case| &case.testimonies);
             let accusing = testimonies.filter(|of| of.finding == "unreached");
@@ -103,7 +103,8 @@ pub(super) fn attribute<'a>(
         let accusers: Option<Vec<usize>> = accusers
             .map(|(by, record)| incident_of(by, record).filter(is_absence))
             .collect();
-        let accusers = accusers.filter(|of| all[at].what == "degraded" && !of.is_empty());
+        let accusers = accusers
+            .filter(|of| all[at].what == Type::Absence(Absence::Degraded) && !of.is_empty());
         let agreed = all[at]
             .episodes
             .iter()
@@ -124,7 +125,7 @@ pub(super) fn attribute<'a>(
     }
     for crash in records
         .iter()
-        .filter(|record| record.kind == "agent-crashed")
+        .filter(|record| record.kind == Kind::AgentCrashed)
     {
         add_crash(all, crash);
     }
@@ -134,11 +135,14 @@ pub(super) fn attribute<'a>(
 /// When a quorum returns, the voters may decide on the reports of the time without it, just before
 /// the last members answer again. That is no further outage.
 fn merge_returns(all: &mut [Draft<'_>]) {
-    let is_loss = |draft: &Draft<'_>| draft.what == "quorum-lost";
+    let is_loss = |draft: &Draft<'_>| draft.what == Type::QuorumLost;
     let losses: Vec<usize> = (0..all.len()).filter(|at| is_loss(&all[*at])).collect();
     for at in 0..all.len() {
         let draft = &all[at];
-        if !matches!(draft.what, "outage" | "degraded") {
+        if !matches!(
+            draft.what,
+            Type::Absence(Absence::Outage | Absence::Degraded)
+        ) {
             continue;
         }
         let is_part = |loss: &usize| {
@@ -150,7 +154,7 @@ fn merge_returns(all: &mut [Draft<'_>]) {
         let Some(loss) = losses.iter().copied().find(is_part) else {
             continue;
         };
-        if draft.what == "outage" {
+        if draft.what == Type::Absence(Absence::Outage) {
             let records: Vec<&Timed> = draft.records().collect();
             all[loss].related.extend(records);
             all[at].is_merged = true;
@@ -161,11 +165,11 @@ fn merge_returns(all: &mut [Draft<'_>]) {
 }
 
 fn losses(records: &[Timed], has_quorum: bool) -> Vec<Loss<'_>> {
-    let (mut all, mut open): (Vec<Loss<'_>>, BTreeMap<(&str, &str), usize>) = Default::default();
+    let (mut all, mut open): (Vec<Loss<'_>>, BTreeMap<(&str, &Kind), usize>) = Default::default();
     for record in records {
-        let ends: &[&str] = match &*record.kind {
-            kind @ ("quorum-lost" | "self-removed") => {
-                open.entry((&record.member, kind)).or_insert_with(|| {
+        if matches!(record.kind, Kind::QuorumLost | Kind::SelfRemoved) {
+            open.entry((&record.member, &record.kind))
+                .or_insert_with(|| {
                     all.push(Loss {
                         start: record,
                         regained: None,
@@ -173,17 +177,16 @@ fn losses(records: &[Timed], has_quorum: bool) -> Vec<Loss<'_>> {
                     });
                     all.len() - 1
                 });
-                &[]
-            }
-            "quorum-regained" => &["quorum-lost"],
-            "self-readmitted" => &["self-removed"],
-            // An agent that restarts while it has no quorum never reports its return.
-            "member-up" => &["quorum-lost", "self-removed"],
-            _ => &[],
-        };
+        }
+        // An agent that restarts while it has no quorum never reports its return.
+        let ends = [
+            (&Kind::QuorumLost, Kind::QuorumRegained),
+            (&Kind::SelfRemoved, Kind::SelfReadmitted),
+        ];
         for at in ends
             .iter()
-            .filter_map(|kind| open.remove(&(&*record.member, *kind)))
+            .filter(|(_, end)| record.kind == *end || record.kind == Kind::MemberUp)
+            .filter_map(|(kind, _)| open.remove(&(&*record.member, *kind)))
         {
             (all[at].regained, all[at].end) = (Some(record), Some(record.at));
         }
@@ -194,8 +197,8 @@ fn losses(records: &[Timed], has_quorum: bool) -> Vec<Loss<'_>> {
         let is_decision = |of: &&Timed| {
             of.at > start
                 && matches!(
-                    &*of.kind,
-                    "coordinator-changed" | "member-up" | "quorum-regained"
+                    of.kind,
+                    Kind::CoordinatorChanged | Kind::MemberUp | Kind::QuorumRegained
                 )
         };
         all[at].end = Some(records.iter().find(is_decision).map_or(start, |of| of.at));
@@ -209,7 +212,9 @@ fn has_kept_quorum(loss: &Loss<'_>, losses: &[Loss<'_>], records: &[Timed]) -> b
         return false;
     };
     let earlier = &records[..records.partition_point(|of| of.at <= end.at + RETURN)];
-    let change = earlier.iter().rfind(|of| of.kind == "coordinator-changed");
+    let change = earlier
+        .iter()
+        .rfind(|of| of.kind == Kind::CoordinatorChanged);
     change.is_some_and(|change| {
         let is_shared = |other: &Loss<'_>| {
             other.start.member == change.member
@@ -234,7 +239,7 @@ fn own_suspicion(all: &[Draft<'_>], loss: &Loss<'_>) -> Option<usize> {
 
 /// The incident of the member, if the voters have decided without it during its loss.
 fn own_incident(all: &[Draft<'_>], loss: &Loss<'_>) -> Option<usize> {
-    let (start, is_removal) = (loss.start, loss.start.kind == "self-removed");
+    let (start, is_removal) = (loss.start, loss.start.kind == Kind::SelfRemoved);
     let end = loss.regained.map_or(Millis::MAX, |record| record.at);
     all.iter().position(|draft| {
         draft
@@ -270,10 +275,9 @@ fn add_crash<'a>(all: &mut Vec<Draft<'a>>, crash: &'a Timed) {
     match all.iter().position(is_seen) {
         Some(at) => all[at].related.push(crash),
         None => all.push(Draft {
-            what: "restarted",
             own: vec![crash],
             end: Some(crash.at),
-            ..Draft::default()
+            ..Draft::new(Type::Absence(Absence::Restarted))
         }),
     }
 }

@@ -8,16 +8,18 @@ mod isolation;
 mod runs;
 mod spells;
 mod summary;
+mod types;
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use muster_client::shapes::{Incident, MemberPeriod};
 
-use super::record::{is_condition, parse_time};
-use super::{Line, Millis, Record, format_time};
+use super::record::is_condition;
+use super::{Kind, Line, Millis, Record, format_time, parse_time};
 use episodes::Episode;
 use spells::Spell;
+use types::{Absence, Area, Type};
 
 /// Selects incidents. All of its conditions must hold.
 #[derive(Clone, Debug, Default)]
@@ -46,6 +48,7 @@ struct Timed {
     /// Whether it belongs to an episode or a spell.
     is_taken: Cell<bool>,
     record: Record,
+    line: Line,
 }
 
 impl std::ops::Deref for Timed {
@@ -64,16 +67,16 @@ impl Timed {
 
     /// The time of the first of those, or of the pause that has hidden a lost quorum.
     fn began(&self) -> Millis {
-        let is_late = self.repeats.is_some() || self.kind == "quorum-lost";
+        let is_late = self.repeats.is_some() || self.kind == Kind::QuorumLost;
         let since = self.since.as_deref().filter(|_| is_late);
         since.and_then(parse_time).unwrap_or(self.at).min(self.at)
     }
 }
 
 /// An incident before it is rendered.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Draft<'a> {
-    what: &'static str,
+    what: Type,
     /// The records that it consists of. There is at least one.
     own: Vec<&'a Timed>,
     /// Further records that belong to it, such as those of a return.
@@ -93,6 +96,21 @@ struct Draft<'a> {
 }
 
 impl<'a> Draft<'a> {
+    fn new(what: Type) -> Draft<'a> {
+        Draft {
+            what,
+            own: Vec::new(),
+            related: Vec::new(),
+            episodes: Vec::new(),
+            spells: Vec::new(),
+            end: None,
+            from: BTreeSet::new(),
+            cause: None,
+            has_cost: false,
+            is_merged: false,
+        }
+    }
+
     fn first(&self) -> &'a Timed {
         self.own[0]
     }
@@ -106,29 +124,46 @@ impl<'a> Draft<'a> {
         format!("{}-{:08x}", self.first().began(), identity >> 32)
     }
 
-    fn kind(&self) -> &'static str {
+    fn area(&self) -> Area {
         match self.what {
-            "left" | "joined" | "agent-started" => "members",
-            "coordinator" => "coordinator",
-            "crash-loop" if self.first().lock.is_some() => "locks",
-            "tags" | "app-up" | "app-down" | "app-health" | "crash-loop" | "service-down" => "apps",
-            what if what.starts_with("lock-") || what.starts_with("run") => "locks",
-            what if what.starts_with("shard") => "shards",
-            _ => "failures",
+            Type::Absence(Absence::Left) | Type::Joined | Type::AgentStarted => Area::Members,
+            Type::Coordinator => Area::Coordinator,
+            Type::CrashLoop if self.first().lock.is_some() => Area::Locks,
+            Type::Tags | Type::AppUp | Type::AppDown | Type::AppHealth | Type::CrashLoop => {
+                Area::Apps
+            }
+            Type::Condition(_) if self.first().service.is_some() => Area::Apps,
+            Type::Condition(_) if self.first().lock.is_some() => Area::Locks,
+            Type::LockHeld
+            | Type::LockFree
+            | Type::LockFailed
+            | Type::LockLost
+            | Type::Run
+            | Type::RunInterrupted
+            | Type::RunMissed
+            | Type::Action(_) => Area::Locks,
+            Type::ShardOwned
+            | Type::ShardFree
+            | Type::ShardFailed
+            | Type::ShardLost
+            | Type::Condition(_) => Area::Shards,
+            Type::Absence(_) | Type::QuorumLost | Type::SelfRemoved => Area::Failures,
         }
     }
 
     fn is_failure(&self) -> bool {
-        (self.kind() == "failures" && !self.is_belief())
+        (self.area() == Area::Failures && !self.is_belief())
             || self.first().is_failure
-            || matches!(self.what, "run-interrupted" | "run-missed")
+            || matches!(self.what, Type::RunInterrupted | Type::RunMissed)
             || is_condition(self.first())
     }
 
     /// Whether it is a suspicion that the voters have not confirmed.
     fn is_belief(&self) -> bool {
-        matches!(self.what, "suspect" | "unreachable" | "recovered")
-            && self.episodes.iter().all(|of| of.agreed_at().is_none())
+        matches!(
+            self.what,
+            Type::Absence(Absence::Suspect | Absence::Unreachable | Absence::Recovered)
+        ) && self.episodes.iter().all(|of| of.agreed_at().is_none())
     }
 
     fn members(&self) -> BTreeSet<&'a str> {
@@ -166,21 +201,22 @@ impl<'a> Draft<'a> {
     fn render(&self, all: &[Draft<'_>]) -> Incident {
         let mut incident = Incident::default();
         (incident.id, incident.cause) = (self.id(), self.cause.map(|at| all[at].id()));
-        (incident.what, incident.kind) = (self.what.into(), self.kind().into());
+        (incident.what, incident.kind) = (self.what.as_str().into(), self.area().as_str().into());
         incident.failure = self.is_failure();
         incident.start = format_time(self.first().began());
         incident.end = self.end.map(format_time);
         incident.parts = summary::describe(self);
         incident.summary = incident.parts.iter().map(|part| &*part.text).collect();
         incident.members = self.members().into_iter().map(str::to_owned).collect();
-        if self.what == "outage" {
+        if self.what == Type::Absence(Absence::Outage) {
             incident.outage_ms = self.episodes.iter().filter_map(Episode::silence).max();
             incident.tolerance_ms = self.records().find_map(|record| record.tolerance_ms);
         }
         incident.periods = self.episodes.iter().flat_map(periods).collect();
         let mut records: Vec<&Timed> = self.records().collect();
         records.sort_by_key(|record| record.at);
-        incident.records = records.iter().map(|of| of.record.clone()).collect();
+        let shown = |of: &Timed| serde_json::from_str(&of.line).ok();
+        incident.records = records.into_iter().filter_map(shown).collect();
         incident
     }
 }
@@ -191,7 +227,7 @@ fn periods(episode: &Episode<'_>) -> Vec<MemberPeriod> {
     let periods = phases.map(|((state, from), to)| {
         let mut period = MemberPeriod::default();
         (period.member, period.zone) = (episode.first.member.clone(), episode.first.zone.clone());
-        period.state = (*state).into();
+        period.state = state.as_str().into();
         (period.from, period.to) = (format_time(*from), to.map(format_time));
         period
     });
@@ -217,6 +253,7 @@ pub(crate) fn find_incidents(
             is_excused: false,
             is_taken: Cell::new(false),
             record,
+            line: line.clone(),
         })
     };
     let mut records = Vec::with_capacity(lines.len());

@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use super::types::Type;
 use super::{Draft, Timed};
-use crate::history::Millis;
 use crate::history::record::{is_of_run, is_passed_over};
 use crate::history::store::PER_SOURCE;
+use crate::history::{Kind, Millis, Run};
 
 /// A run this close to a candidate that was passed over is of the same job.
 const SAME_JOB: Millis = 30_000;
@@ -30,7 +31,7 @@ fn of_lock<'a>(records: &[&'a Timed]) -> Vec<Draft<'a>> {
 }
 
 fn has_run_elsewhere(record: &Timed, all: &[&Timed]) -> bool {
-    let starts = || all.iter().filter(|of| of.kind == "run-started");
+    let starts = || all.iter().filter(|of| of.kind == Kind::Run(Run::Started));
     let is_forgotten = || starts().filter(|of| of.at > record.at).count() >= PER_SOURCE;
     is_passed_over(record)
         && (starts().any(|of| of.at.abs_diff(record.at) <= SAME_JOB) || is_forgotten())
@@ -39,20 +40,19 @@ fn has_run_elsewhere(record: &Timed, all: &[&Timed]) -> bool {
 fn of_run<'a>(records: &[&'a Timed]) -> Option<Draft<'a>> {
     // A late report of the holder replaces the coordinator's `run-interrupted`.
     let precedence = [
-        ("run-exited", "run"),
-        ("run-missed", "run-missed"),
-        ("run-interrupted", "run-interrupted"),
-        ("run-started", "run"),
+        (Kind::Run(Run::Exited), Type::Run),
+        (Kind::Run(Run::Missed), Type::RunMissed),
+        (Kind::Run(Run::Interrupted), Type::RunInterrupted),
+        (Kind::Run(Run::Started), Type::Run),
     ];
     let (outcome, what) = precedence
         .into_iter()
         .find_map(|(kind, what)| Some((*records.iter().find(|of| of.kind == kind)?, what)))?;
     let others = records.iter().filter(|of| of.kind != outcome.kind);
     (!outcome.is_failure).then(|| Draft {
-        what,
         own: vec![outcome],
         related: others.copied().collect(),
         end: Some(outcome.at),
-        ..Draft::default()
+        ..Draft::new(what)
     })
 }

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Timed;
-use crate::history::Millis;
 use crate::history::record::{is_action_or_run, is_of_run, is_serving};
 use crate::history::troubles::{CRASH_LOOP, REPEAT};
+use crate::history::{Cause, Kind, Millis};
 
 /// How long after a failure or a release the next holder of a lock ends it.
 pub(super) const TAKEOVER: Millis = 60_000;
@@ -72,12 +72,12 @@ impl<'a> Spell<'a> {
     /// When an app without a service has ended. It may be a job that is not meant to return.
     fn exit(&self) -> Option<Millis> {
         let last = self.records().max_by_key(|record| record.at)?;
-        (last.kind == "app-down" && self.service().is_none()).then_some(last.at)
+        (last.kind == Kind::AppDown && self.service().is_none()).then_some(last.at)
     }
 
     fn crashes(&self) -> impl Iterator<Item = &'a Timed> {
         let failures = self.failures.iter().copied();
-        failures.filter(|record| !matches!(&*record.kind, "app-health" | "lock-lost"))
+        failures.filter(|record| !matches!(record.kind, Kind::AppHealth | Kind::LockLost))
     }
 }
 
@@ -109,7 +109,7 @@ fn of_apps(records: &[Timed]) -> Vec<Vec<Spell<'_>>> {
         let key = record
             .app
             .as_deref()
-            .filter(|_| record.kind.starts_with("app-"))
+            .filter(|_| matches!(record.kind, Kind::AppUp | Kind::AppDown | Kind::AppHealth))
             .map(|app| (&*record.member, app));
         if let Some(key) = key {
             if let Some(exit) = open
@@ -133,7 +133,7 @@ fn of_apps(records: &[Timed]) -> Vec<Vec<Spell<'_>>> {
                 {
                     let is_leader = record.under_lock.is_some();
                     let is_gone = |spell: &Spell<'_>| {
-                        is_leader || spell.records().any(|of| of.kind == "app-down")
+                        is_leader || spell.records().any(|of| of.kind == Kind::AppDown)
                     };
                     let replaced = (open.iter()).filter(|(_, of)| of_service(of) && is_gone(of));
                     let replaced = replaced.take(if is_leader { usize::MAX } else { 1 });
@@ -153,7 +153,7 @@ fn of_apps(records: &[Timed]) -> Vec<Vec<Spell<'_>>> {
                 }
             }
             known.extend((is_serving(record) || record.is_failure).then_some(key));
-        } else if record.kind == "resolved" && record.cause.as_deref() == Some("dismissed") {
+        } else if record.kind == Kind::Resolved && record.cause == Some(Cause::Dismissed) {
             let dismissed = open.iter().filter(|(_, spell)| of_service(spell));
             ended.extend(dismissed.map(|(key, _)| (*key, Outcome::Dismissed)));
         } else if record
@@ -205,7 +205,7 @@ fn spells_of_lock<'a>(tenures: &BTreeMap<u64, Vec<&'a Timed>>) -> Vec<Spell<'a>>
         let has_failed_run = failures.clone().any(|record| is_of_run(record));
         let Some(failure) = failures.min_by_key(|record| {
             (
-                has_failed_run && record.kind == "lock-lost",
+                has_failed_run && record.kind == Kind::LockLost,
                 is_of_run(record),
             )
         }) else {
@@ -214,7 +214,7 @@ fn spells_of_lock<'a>(tenures: &BTreeMap<u64, Vec<&'a Timed>>) -> Vec<Spell<'a>>
         let mut spell = Spell::new(failure);
         let others = own
             .iter()
-            .filter(|of| !std::ptr::eq(**of, *failure) && of.kind != "lock-held");
+            .filter(|of| !std::ptr::eq(**of, *failure) && of.kind != Kind::LockHeld);
         spell.later.extend(others);
         let last = spell
             .records()

@@ -6,8 +6,9 @@ use muster_client::shapes::SummaryPart;
 
 use super::episodes::Episode;
 use super::spells::{Outcome, Spell};
+use super::types::{Absence, Type};
 use super::{Draft, Timed};
-use crate::history::{Sentence, duration};
+use crate::history::{Action, Cause, Condition, Health, Kind, Run, Sentence, Silence, duration};
 
 impl Sentence {
     /// `a and b in zone z`.
@@ -49,12 +50,14 @@ impl Sentence {
 
     fn run(&mut self, record: &Timed) -> &mut Sentence {
         self.text("the job of ").lock(record);
-        match &*record.kind {
-            "run-started" => self.text(" started"),
-            "run-interrupted" => self.text(" was interrupted"),
-            "run-missed" => self.text(" was not started"),
-            _ => self.ending(record),
-        };
+        if let Kind::Run(run) = record.kind {
+            match run {
+                Run::Started => self.text(" started"),
+                Run::Interrupted => self.text(" was interrupted"),
+                Run::Missed => self.text(" was not started"),
+                Run::Exited => self.ending(record),
+            };
+        }
         self.text(" on ")
             .name("member", Some(&record.member))
             .note(record)
@@ -62,10 +65,10 @@ impl Sentence {
 
     /// Why a lease has ended.
     fn loss(&mut self, record: &Timed) -> &mut Sentence {
-        self.text(match record.cause.as_deref() {
-            Some("not-read") => ": the program did not read its renewals",
-            Some("closed") => ": the worker ended without leaving",
-            Some("release-timeout") => ": the worker did not release in time",
+        self.text(match record.cause {
+            Some(Cause::NotRead) => ": the program did not read its renewals",
+            Some(Cause::Closed) => ": the worker ended without leaving",
+            Some(Cause::ReleaseTimeout) => ": the worker did not release in time",
             _ => ": the lease was not renewed",
         })
     }
@@ -117,40 +120,39 @@ impl Sentence {
 
 pub(super) fn describe(draft: &Draft<'_>) -> Vec<SummaryPart> {
     let mut line = Sentence::default();
-    if !draft.episodes.is_empty() {
-        describe_episodes(&mut line, draft);
-    } else if !draft.spells.is_empty() {
-        describe_spells(&mut line, draft);
-    } else {
-        describe_records(&mut line, draft);
-    }
+    describe_into(&mut line, draft);
     line.0
 }
 
-fn describe_episodes(line: &mut Sentence, draft: &Draft<'_>) {
+fn describe_absence<'a>(
+    line: &'a mut Sentence,
+    draft: &Draft<'_>,
+    absence: Absence,
+) -> &'a mut Sentence {
     let episodes = &draft.episodes;
-    if draft.what == "outage" {
-        let longest = episodes.iter().filter_map(Episode::silence).max();
-        let length = duration(longest.unwrap_or_default());
-        let tolerated = if draft.has_cost {
-            ""
-        } else {
-            " that was tolerated,"
-        };
-        line.subject(draft)
-            .text(format!(" had an outage{tolerated} of about {length}"));
-        return;
-    }
-    line.subject(draft).text(match draft.what {
-        "dead" => death(episodes),
-        "removed" => " removed by an operator".to_owned(),
-        "restarted" => " restarted without leaving".to_owned(),
-        "left" => " left".to_owned(),
-        "degraded" => " reachable from only some members".to_owned(),
-        "recovered" => " suspected".to_owned(),
-        state if draft.end.is_none() => format!(" {state}, no verdict yet"),
-        state => format!(" {state}, outcome unknown"),
-    });
+    line.subject(draft);
+    match absence {
+        Absence::Outage => {
+            let longest = episodes.iter().filter_map(Episode::silence).max();
+            let length = duration(longest.unwrap_or_default());
+            let tolerated = if draft.has_cost {
+                ""
+            } else {
+                " that was tolerated,"
+            };
+            return line.text(format!(" had an outage{tolerated} of about {length}"));
+        }
+        Absence::Dead => line.text(death(episodes)),
+        Absence::Removed => line.text(" removed by an operator"),
+        Absence::Restarted => line.text(" restarted without leaving"),
+        Absence::Left => line.text(" left"),
+        Absence::Degraded => line.text(" reachable from only some members"),
+        Absence::Recovered => line.text(" suspected"),
+        Absence::Suspect | Absence::Unreachable => line.text(match draft.end {
+            None => format!(" {}, no verdict yet", absence.as_str()),
+            Some(_) => format!(" {}, outcome unknown", absence.as_str()),
+        }),
+    };
     let mut ending = |word: &str, lengths: Vec<_>| {
         if let Some(longest) = lengths.iter().max() {
             let some = (lengths.len() < episodes.len()).then(|| format!("{} ", lengths.len()));
@@ -162,10 +164,11 @@ fn describe_episodes(line: &mut Sentence, draft: &Draft<'_>) {
         "back",
         episodes.iter().filter_map(Episode::length).collect(),
     );
-    if draft.what == "dead" {
+    if absence == Absence::Dead {
         let removals = episodes.iter().filter_map(Episode::time_to_removal);
         ending("removed", removals.collect());
     }
+    line
 }
 
 /// ` declared dead after 2.4 s (host cut off)`. The time is that of the silence.
@@ -179,16 +182,17 @@ fn death(episodes: &[Episode<'_>]) -> String {
             .saturating_sub(episode.first.at)
             .max(decided.into());
         match episode.how() {
-            Some("cut-off" | "stalled") => (noticed + verdict.unnoticed_ms.unwrap_or_default())
-                .max(verdict.tolerance_ms.unwrap_or_default()),
+            Some(Silence::CutOff | Silence::Stalled) => (noticed
+                + verdict.unnoticed_ms.unwrap_or_default())
+            .max(verdict.tolerance_ms.unwrap_or_default()),
             _ => noticed,
         }
     };
     let how = match episodes[0].how() {
-        Some("cut-off") => " (host cut off)",
-        Some("refused") => " (agent crashed)",
-        Some("stalled") => " (agent stalled)",
-        Some("replaced") => " (agent replaced)",
+        Some(Silence::CutOff) => " (host cut off)",
+        Some(Silence::Refused) => " (agent crashed)",
+        Some(Silence::Stalled) => " (agent stalled)",
+        Some(Silence::Replaced) => " (agent replaced)",
         _ => "",
     };
     match episodes.iter().map(time_to_verdict).max() {
@@ -208,79 +212,50 @@ fn often(draft: &Draft<'_>) -> (u64, String) {
     (count, format!(" {count} times in {}", duration(time)))
 }
 
-fn describe_spells(line: &mut Sentence, draft: &Draft<'_>) {
-    let (first, last, members, spells) =
-        (draft.first(), draft.last(), draft.members(), &draft.spells);
-    // The first records of an app can precede the definition of its service.
-    let app = draft
-        .records()
-        .find(|of| of.service.is_some())
-        .unwrap_or(first);
-    match draft.what {
-        "crash-loop" if first.lock.is_some() => {
-            (line.text("the holder of ").lock(first).text(" failed"))
-                .text(often(draft).1)
-                .text(" on ")
-                .members(&members)
-                .text("; the last time it")
-                .failure(last)
-                .note(last)
+/// The first records of an app can precede the definition of its service.
+fn app_of<'a>(draft: &Draft<'a>) -> &'a Timed {
+    let with_service = draft.records().find(|of| of.service.is_some());
+    with_service.unwrap_or(draft.first())
+}
+
+impl Sentence {
+    fn crash_loop(&mut self, draft: &Draft<'_>) -> &mut Sentence {
+        let (first, last) = (draft.first(), draft.last());
+        match first.lock {
+            Some(_) => self.text("the holder of ").lock(first).text(" failed"),
+            None => self.app(app_of(draft)).text(" crashed"),
+        };
+        self.text(often(draft).1).text(" on ");
+        self.members(&draft.members()).text("; the last time it");
+        match first.lock {
+            Some(_) => self.failure(last).note(last),
+            None => self.ending(last),
         }
-        "crash-loop" => (line
-            .app(app)
-            .text(" crashed")
-            .text(often(draft).1)
-            .text(" on "))
-        .members(&members)
-        .text("; the last time it")
-        .ending(last),
-        "lock-failed" if first.kind == "run-exited" => line.run(first),
-        "lock-failed" => (line
-            .text("the holder of ")
-            .lock(first)
-            .failure(first)
-            .text(" on "))
-        .members(&members)
-        .note(first)
-        .outcome(spells, "held again"),
-        "lock-lost" => (line
-            .lock(first)
-            .text(" was lost on ")
-            .members(&members)
-            .loss(first))
-        .outcome(spells, "held again"),
-        "app-down" => {
-            (line.app(app).ending(first).text(" on ").members(&members)).outcome(spells, "back")
+    }
+
+    fn failed_check(&mut self, draft: &Draft<'_>) -> &mut Sentence {
+        self.app(app_of(draft)).text(match draft.first().cause {
+            Some(Cause::Starting) => " did not become ready on ",
+            _ => " failed on ",
+        });
+        self.members(&draft.members()).note(draft.first());
+        let end = (draft.records()).find(|of| of.kind == Kind::AppDown && is_own_end(of));
+        if let Some(end) = end.filter(|_| draft.spells.len() == 1) {
+            self.text("; then it").ending(end);
         }
-        _ => {
-            let is_start = first.cause.as_deref() == Some("starting");
-            let how = if is_start {
-                " did not become ready on "
-            } else {
-                " failed on "
-            };
-            line.app(app).text(how).members(&members).note(first);
-            if let Some(end) = draft
-                .records()
-                .find(|of| of.kind == "app-down" && is_own_end(of))
-                .filter(|_| spells.len() == 1)
-            {
-                line.text("; then it").ending(end);
-            }
-            line.outcome(spells, "recovered")
-        }
-    };
+        self.outcome(&draft.spells, "recovered")
+    }
 }
 
 /// Whether the app itself has ended, and not only its agent.
 fn is_own_end(record: &Timed) -> bool {
     matches!(
-        record.cause.as_deref(),
-        Some("exited" | "signalled" | "detached" | "lost")
+        record.cause,
+        Some(Cause::Exited | Cause::Signalled | Cause::Detached | Cause::Lost)
     )
 }
 
-fn describe_records(line: &mut Sentence, draft: &Draft<'_>) {
+fn describe_into(line: &mut Sentence, draft: &Draft<'_>) {
     let (first, last, members) = (draft.first(), draft.last(), draft.members());
     let (count, often) = often(draft);
     let after = |words: &str| {
@@ -290,9 +265,9 @@ fn describe_records(line: &mut Sentence, draft: &Draft<'_>) {
             .map(|end| duration(end.saturating_sub(first.began())));
         time.map_or(String::new(), |time| format!(", {words} after {time}"))
     };
-    let resolution = || match draft.related.last().and_then(|end| end.cause.as_deref()) {
-        Some("recovered") => after("recovered"),
-        Some("dismissed") => after("dismissed"),
+    let resolution = || match draft.related.last().and_then(|end| end.cause.as_ref()) {
+        Some(Cause::Recovered) => after("recovered"),
+        Some(Cause::Dismissed) => after("dismissed"),
         _ => after("no longer in use"),
     };
     let shards = match first.count.unwrap_or_default() {
@@ -300,81 +275,97 @@ fn describe_records(line: &mut Sentence, draft: &Draft<'_>) {
         count => format!("{count} shards of "),
     };
     match draft.what {
-        "joined" => line.subject(draft).text(" joined"),
-        "tags" => line.text("tags changed on ").members(&members),
-        "agent-started" => line
+        Type::Joined => line.subject(draft).text(" joined"),
+        Type::Tags => line.text("tags changed on ").members(&members),
+        Type::AgentStarted => line
             .text("this agent, ")
             .members(&members)
             .text(", started"),
-        "restarted" => line.subject(draft).text(" restarted without leaving"),
-        "coordinator" => line.members(&members).text(" became the coordinator"),
-        "quorum-lost" => {
+        Type::Absence(absence) => describe_absence(line, draft, absence),
+        Type::CrashLoop => line.crash_loop(draft),
+        Type::LockFailed if first.kind == Kind::Run(Run::Exited) => line.run(first),
+        Type::LockFailed => (line.text("the holder of ").lock(first).failure(first))
+            .text(" on ")
+            .members(&members)
+            .note(first)
+            .outcome(&draft.spells, "held again"),
+        Type::LockLost => (line.lock(first).text(" was lost on ").members(&members))
+            .loss(first)
+            .outcome(&draft.spells, "held again"),
+        Type::AppDown if !draft.spells.is_empty() => (line.app(app_of(draft)).ending(first))
+            .text(" on ")
+            .members(&members)
+            .outcome(&draft.spells, "back"),
+        Type::AppHealth if !draft.spells.is_empty() => line.failed_check(draft),
+        Type::Coordinator => line.members(&members).text(" became the coordinator"),
+        Type::QuorumLost => {
             (line.text("quorum lost, as seen by ").members(&members)).text(after("regained"))
         }
-        "self-removed" => (line
+        Type::SelfRemoved => (line
             .text("this agent, ")
             .members(&members)
             .text(", was removed"))
         .text(after("back")),
-        "app-up" => line.app(first).text(" started on ").members(&members),
-        "app-down" => line.app(first).ending(last).text(" on ").members(&members),
-        "app-health" => {
-            let health = match (first.cause.as_deref(), first.note.as_deref()) {
-                (Some(word @ "starting"), _) | (_, Some(word @ ("starting" | "draining"))) => word,
+        Type::AppUp => line.app(first).text(" started on ").members(&members),
+        Type::AppDown => line.app(first).ending(last).text(" on ").members(&members),
+        Type::AppHealth => {
+            let health = match (&first.cause, first.note.as_deref()) {
+                (Some(Cause::Starting), _) => "starting",
+                (_, Some(word @ ("starting" | "draining"))) => word,
                 (_, Some(note)) if crate::history::is_standby_note(note) => "without its lock",
                 _ if first.is_excused => "starting or stopping",
-                _ => first.health.as_deref().unwrap_or_default(),
+                _ => first.health.as_ref().map_or("", Health::as_str),
             };
             line.app(first)
                 .text(format!(" is {health} on "))
                 .members(&members)
         }
-        "service-down" => line
+        Type::Condition(Condition::ServiceDown) => line
             .app(first)
             .text(" had no healthy endpoint")
             .text(resolution()),
-        "lock-vacant" => line
+        Type::Condition(Condition::LockVacant) => line
             .lock(first)
             .text(" had waiters and no holder")
             .text(resolution()),
-        "shards-unowned" => line
+        Type::Condition(Condition::ShardsUnowned) => line
             .text(shards)
             .name("group", first.group.as_deref())
             .text(" had no owner")
             .text(resolution()),
-        "shards-failing" => line
+        Type::Condition(Condition::ShardsFailing) => line
             .text(shards)
             .name("group", first.group.as_deref())
             .text(" kept failing")
             .text(resolution()),
-        "run" | "run-interrupted" | "run-missed" => line.run(first),
-        "lock-paused" => (line.lock(first).text(" was paused for "))
+        Type::Run | Type::RunInterrupted | Type::RunMissed => line.run(first),
+        Type::Action(Action::Paused) => (line.lock(first).text(" was paused for "))
             .text(duration(first.pause_ms.unwrap_or_default()))
             .requester(first),
-        "lock-resumed" => line.lock(first).text(" was resumed").requester(first),
-        "lock-moved" => (line.lock(first).text(" was moved to "))
+        Type::Action(Action::Resumed) => line.lock(first).text(" was resumed").requester(first),
+        Type::Action(Action::Moved) => (line.lock(first).text(" was moved to "))
             .name("member", first.to.as_deref())
             .requester(first),
-        "lock-revoked" => line.lock(first).text(" was revoked").requester(first),
-        "lock-held" if count > 1 => (line.lock(first).text(" was acquired").text(often))
+        Type::Action(Action::Revoked) => line.lock(first).text(" was revoked").requester(first),
+        Type::LockHeld if count > 1 => (line.lock(first).text(" was acquired").text(often))
             .text(", last by ")
             .name("member", Some(&last.member)),
-        "lock-held" => line.lock(first).takeover(draft),
-        "lock-free" => line
+        Type::LockHeld => line.lock(first).takeover(draft),
+        Type::LockFree => line
             .lock(first)
             .text(" no longer held by ")
             .members(&members),
-        "shard-owned" => line.shards(draft).takeover(draft),
-        "shard-free" => line
+        Type::ShardOwned => line.shards(draft).takeover(draft),
+        Type::ShardFree => line
             .shards(draft)
             .text(" no longer owned by ")
             .members(&members),
-        "shard-lost" => line
+        Type::ShardLost => line
             .shards(draft)
             .text(" lost on ")
             .members(&members)
             .loss(first),
-        _ => (line.text("the work on ").shards(draft).failure(last))
+        Type::ShardFailed => (line.text("the work on ").shards(draft).failure(last))
             .text(if count > 1 { &often } else { "" })
             .text(" on ")
             .members(&members)

@@ -3,8 +3,9 @@
 use std::ops::RangeInclusive;
 
 use super::{Entry, Line, Origin, PER_SOURCE, Store};
-use crate::history::record::{self, Audience, CLASSES, parse_time};
-use crate::history::{Coverage, Millis, Record};
+use crate::history::line::shifted;
+use crate::history::record::{self, Audience, CLASSES};
+use crate::history::{Coverage, Millis, Record, parse_time};
 
 /// How much two agents' times of the same event may differ.
 const SKEW: Millis = 10_000;
@@ -37,7 +38,7 @@ impl Store {
         let parse = |(at, line): (usize, &&str)| {
             let follows_clock = at >= settled;
             let line: Line = match follows_clock && behind.unsigned_abs() > SAME_CLOCK {
-                true => record::shifted(line, behind).into(),
+                true => shifted(line, behind)?,
                 false => (*line).into(),
             };
             let record: Record = serde_json::from_str(&line).ok()?;
@@ -123,11 +124,10 @@ impl Store {
         room: usize,
     ) -> Page<'_> {
         // A member does not see its own outages.
-        let own = format!("\"member\":{}", serde_json::Value::from(name));
-        let is_own = |line: &str| line.contains("\"type\":\"member-") && line.contains(&own);
+        let own = Some(record::hash(name));
         self.page(after, room, |entry| match entry.audience {
             Audience::Nobody => false,
-            Audience::Absent => coverage.lacks(entry.time, SKEW) || is_own(&entry.line),
+            Audience::Absent => coverage.lacks(entry.time, SKEW) || entry.member == own,
             Audience::All => true,
         })
     }

@@ -6,14 +6,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::record::{self, Audience, CLASSES, Class, parse_time};
+use super::kinds::Topic;
+use super::line::{Line, folded, shifted, to_line};
+use super::record::{self, Audience, CLASSES, Class};
 use super::troubles::{REPEAT, Troubles};
-use super::{Coverage, Millis, Record};
+use super::{Coverage, Kind, Millis, Record, parse_time};
 
 pub(crate) use self::exchange::Page;
-
-/// A record as JSON. It is kept as it was written, so the fields of later releases are not lost.
-pub(crate) type Line = Arc<str>;
 
 /// The most records of one source. Older ones are only counted.
 pub(super) const PER_SOURCE: usize = 64;
@@ -71,6 +70,8 @@ struct Entry {
     is_reported: bool,
     /// The ID of the condition that it opens. It is kept for as long as that is open.
     opens: Option<u64>,
+    /// For a record of a member's state, the hash of its name.
+    member: Option<u64>,
     line: Line,
 }
 
@@ -128,7 +129,7 @@ impl Store {
         entries.sort_unstable_by_key(|entry| entry.number);
         for entry in entries {
             let line = match entry.origin.follows_clock {
-                true => record::shifted(&entry.line, by).into(),
+                true => shifted(&entry.line, by).unwrap_or(entry.line),
                 false => entry.line,
             };
             if let Ok(record) = serde_json::from_str(&line) {
@@ -175,6 +176,7 @@ impl Store {
             version,
             origin,
             is_reported,
+            member: (record.kind.topic() == Topic::Member).then(|| record::hash(&record.member)),
             opens: record.id.filter(|_| record::is_condition(record)),
             source,
             audience: record::audience(record),
@@ -217,26 +219,18 @@ impl Store {
     /// A return is kept for as long as the death before it.
     fn classify(&mut self, record: &Record, time: Millis) -> Class {
         let is_trouble = self.troubles.note(record, time);
-        match &*record.kind {
-            "member-dead" => {
-                let death = (record.instance, time);
-                let last = self.dead.entry(record.member.clone()).or_insert(death);
-                *last = death.max(*last);
-            }
-            "member-up"
-                if self
-                    .dead
-                    .get(&record.member)
-                    .is_some_and(|of| of.0 < record.instance) =>
-            {
-                self.dead.remove(&record.member);
-                return Class::Decisions;
-            }
-            "agent-started" | "clock-set" => {
-                let since = record.since.as_deref().and_then(parse_time);
-                self.downtimes.insert(time, since.unwrap_or_default());
-            }
-            _ => {}
+        if record.kind == Kind::MemberDead {
+            let death = (record.instance, time);
+            let last = self.dead.entry(record.member.clone()).or_insert(death);
+            *last = death.max(*last);
+        } else if record.kind == Kind::MemberUp
+            && (self.dead.get(&record.member)).is_some_and(|of| of.0 < record.instance)
+        {
+            self.dead.remove(&record.member);
+            return Class::Decisions;
+        } else if matches!(record.kind, Kind::AgentStarted | Kind::ClockSet) {
+            let since = record.since.as_deref().and_then(parse_time);
+            self.downtimes.insert(time, since.unwrap_or_default());
         }
         match record::class(record) {
             class if is_trouble || class == Class::Decisions => class,
@@ -259,13 +253,9 @@ impl Store {
         let Some(next) = next.filter(|next| next.time - oldest.time <= REPEAT) else {
             return;
         };
-        let parse = |entry: &Entry| serde_json::from_str::<Record>(&entry.line);
-        if let (Ok(dropped), Ok(mut kept)) = (parse(&oldest), parse(next)) {
-            let repeats = [dropped.repeats, kept.repeats].into_iter().flatten();
-            kept.repeats = Some(repeats.fold(1, u64::saturating_add));
-            kept.since = dropped.since.or(Some(dropped.time));
+        if let Some(line) = folded(&oldest.line, &next.line) {
             self.bytes[class] -= next.line.len();
-            next.line = to_line(&kept);
+            next.line = line;
             self.bytes[class] += next.line.len();
         }
     }
@@ -282,7 +272,7 @@ impl Store {
         if class == Class::Decisions as usize {
             self.horizon = self.horizon.max(entry.time);
             self.downtimes.remove(&entry.time);
-            if let Ok(record) = serde_json::from_str::<Record>(&entry.line)
+            if let Some(record) = entry.record()
                 && self.dead.get(&record.member) == Some(&(record.instance, entry.time))
             {
                 self.dead.remove(&record.member);
@@ -368,16 +358,24 @@ impl Store {
 
     /// Whether the last run has not recorded its end.
     pub(crate) fn has_crashed(&self) -> bool {
-        let decisions = self.classes[Class::Decisions as usize].iter();
-        let is =
-            |entry: &Entry, kind: &str| entry.line.contains(&format!("\"type\":\"agent-{kind}\""));
-        let runs = decisions.filter(|entry| is(entry, "started") || is(entry, "stopped"));
-        runs.max_by_key(|entry| entry.number)
-            .is_some_and(|last| is(last, "started"))
+        let mut decisions = Vec::from_iter(&self.classes[Class::Decisions as usize]);
+        decisions.sort_unstable_by_key(|entry| entry.number);
+        let mut kinds = decisions.iter().filter_map(|of| Some(of.record()?.kind));
+        kinds.rfind(|kind| matches!(kind, Kind::AgentStarted | Kind::AgentStopped))
+            == Some(Kind::AgentStarted)
+    }
+
+    /// The records of a member's states, newest first.
+    pub(crate) fn records_of_member(&self, name: &str) -> impl Iterator<Item = Record> {
+        let (all, member) = (self.classes.iter().flatten(), Some(record::hash(name)));
+        let mut own: Vec<&Entry> = all.filter(|entry| entry.member == member).collect();
+        own.sort_unstable_by_key(|entry| (entry.time, entry.number));
+        own.into_iter().rev().filter_map(Entry::record)
     }
 }
 
-fn to_line(record: &Record) -> Line {
-    let line = serde_json::to_string(record).expect("a record has only text as keys");
-    line.into()
+impl Entry {
+    fn record(&self) -> Option<Record> {
+        serde_json::from_str(&self.line).ok()
+    }
 }

@@ -5,6 +5,7 @@ use muster_swim::{Instance, Name, Node, ViewPosition};
 
 use crate::agent::handle::{Feature, Handle};
 use crate::agent::recorder::own_record;
+use crate::history::{Cause, Kind};
 use crate::shapes;
 
 #[derive(Default)]
@@ -51,10 +52,10 @@ fn record_death(handle: &Handle, name: &Name, instance: Instance) -> bool {
     let Some(file) = files.find(|file| file.removed && file.instance == instance) else {
         return false;
     };
-    let mut record = own_record("member-dead", name);
+    let mut record = own_record(Kind::MemberDead, name);
     // All voters choose the same ID.
     (record.id, record.instance) = (Some(instance.0), Some(instance.0));
-    record.cause = Some("convicted".into());
+    record.cause = Some(Cause::Convicted);
     record.evidence = Some(Box::new(shapes::case(&file, handle.clock())));
     handle.recorder().add(&record);
     true

@@ -13,7 +13,8 @@ use crate::agent::handle::{Feature, Handle};
 use crate::agent::recorder::{own_record, own_report};
 use crate::catalog::Outage;
 use crate::history::{
-    self, Dormant, Millis, Record, format_time, parse_time, subject_of_condition,
+    self, Cause, Condition, Dormant, Kind, Millis, Record, format_time, parse_time,
+    subject_of_condition,
 };
 use crate::{problems, shapes};
 
@@ -40,7 +41,7 @@ const MOST: usize = 1024;
 const COPY_AGE: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(1));
 
 /// The type and the subject of a condition.
-type Key = (String, String);
+type Key = (Kind, String);
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DismissError {
@@ -70,10 +71,7 @@ impl Feature for Conditions {
 }
 
 fn key(record: &Record) -> Key {
-    (
-        record.kind.to_string(),
-        subject_of_condition(record).to_owned(),
-    )
+    (record.kind.clone(), subject_of_condition(record).to_owned())
 }
 
 fn wall() -> Millis {
@@ -129,7 +127,7 @@ impl Handle {
             .iter()
             .filter(|record| !holding.contains_key(&key(record)))
         {
-            let has_served = served.contains(&record.id).then_some("recovered");
+            let has_served = served.contains(&record.id).then_some(Cause::Recovered);
             if let Some(cause) = has_served.or_else(|| self.resolution(record, is_settled)) {
                 self.resolve(record, cause);
             }
@@ -143,7 +141,7 @@ impl Handle {
         for ((what, _), (since, mut record)) in new.take(MOST.saturating_sub(open.len())) {
             let (lasted, mut recorder) = (millis(since.elapsed()), self.recorder());
             let began = wall().saturating_sub(lasted);
-            let least = if what == "service-down" {
+            let least = if what == Kind::Condition(Condition::ServiceDown) {
                 DOWN
             } else {
                 HANDOVER
@@ -162,7 +160,7 @@ impl Handle {
         let dormant: Vec<Dormant> = self.recorder().store.troubles.dormant().cloned().collect();
         let groups = LazyCell::new(|| self.read(Node::shard_stats).groups);
         for subject in dormant {
-            let mut record = own_report("resolved", &self.read(|node| node.identity().name));
+            let mut record = own_report(Kind::Resolved, &self.read(|node| node.identity().name));
             let is_in_use = match subject {
                 Dormant::Service(name) => {
                     (self.catalog().snapshot()).serves(record.service.insert(name))
@@ -173,7 +171,7 @@ impl Handle {
                 }
             };
             if is_in_use {
-                self.resolve(&record, "recovered");
+                self.resolve(&record, Cause::Recovered);
             }
         }
     }
@@ -188,9 +186,9 @@ impl Handle {
             })
         };
         let removal = |(name, instance)| {
-            let mut record = own_record("resolved", name);
+            let mut record = own_record(Kind::Resolved, name);
             (record.id, record.instance) = (Some(instance), Some(instance));
-            record.cause = Some("removed".into());
+            record.cause = Some(Cause::Removed);
             record
         };
         let deaths = recorder.store.open_deaths();
@@ -200,7 +198,10 @@ impl Handle {
     }
 
     fn service_down(&self, name: &str) -> Record {
-        let mut record = own_report("service-down", &self.read(|node| node.identity().name));
+        let mut record = own_report(
+            Kind::Condition(Condition::ServiceDown),
+            &self.read(|node| node.identity().name),
+        );
         record.service = Some(name.to_owned());
         record
     }
@@ -210,7 +211,7 @@ impl Handle {
         let (me, stats) = (node.identity().name, node.shard_stats());
         let mut all = self.services_down(node, now);
         for (name, waiters) in node.vacant_locks(now) {
-            let mut record = own_report("lock-vacant", &me);
+            let mut record = own_report(Kind::Condition(Condition::LockVacant), &me);
             (record.lock, record.count) = (Some(name.to_string()), Some(waiters as u64));
             all.push(record);
         }
@@ -233,15 +234,15 @@ impl Handle {
             let failure = (group.failing > 0)
                 .then(|| loops.find(|of| of.last.group.as_deref() == Some(group.name.as_str())));
             if let Some(streak) = failure.flatten() {
-                let mut record = of_group("shards-failing", group.failing);
+                let mut record = of_group(Kind::Condition(Condition::ShardsFailing), group.failing);
                 record.member.clone_from(&streak.last.member);
                 (record.cause, record.note) = (streak.last.cause.clone(), streak.last.note.clone());
                 all.push(record);
             }
             // A shard whose work has failed has no owner until it is tried again.
             if group.unowned > group.failing || group.unowned > 0 && group.workers == 0 {
-                let mut record = of_group("shards-unowned", group.unowned);
-                record.cause = (group.workers == 0).then(|| "no-worker".into());
+                let mut record = of_group(Kind::Condition(Condition::ShardsUnowned), group.unowned);
+                record.cause = (group.workers == 0).then_some(Cause::NoWorker);
                 all.push(record);
             }
         }
@@ -260,7 +261,7 @@ impl Handle {
         let outages = snapshot.outages(&is_starting, &has_failed).into_iter();
         let describe = |outage: Outage<'_>| {
             let endpoint = outage.endpoint;
-            let mut record = own_report("service-down", &endpoint.member);
+            let mut record = own_report(Kind::Condition(Condition::ServiceDown), &endpoint.member);
             (record.service, record.app) = (
                 Some(endpoint.service.name.clone()),
                 Some(endpoint.app.to_string()),
@@ -286,7 +287,7 @@ impl Handle {
 
     /// Why an open condition that does not hold now has ended, if it has. Its signs also vanish
     /// when agents restart, or when a failing program is stopped.
-    fn resolution(&self, record: &Record, is_settled: bool) -> Option<&'static str> {
+    fn resolution(&self, record: &Record, is_settled: bool) -> Option<Cause> {
         let name = subject_of_condition(record);
         if record.service.is_some() {
             let is_removed = |node: &Node| {
@@ -294,15 +295,15 @@ impl Handle {
                     .is_some_and(|of| shapes::is_removed(&of, node))
             };
             return match self.catalog().snapshot().serves(name) {
-                true => Some("recovered"),
-                false => self.read(is_removed).then_some("removed"),
+                true => Some(Cause::Recovered),
+                false => self.read(is_removed).then_some(Cause::Removed),
             };
         }
         if record.lock.is_some() {
             let is_in_use = |name| self.read(|node| node.is_lock_in_use(&name, self.clock().now()));
             return match muster_swim::Name::new(name).is_ok_and(is_in_use) {
-                true => Some("recovered"),
-                false => is_settled.then_some("withdrawn"),
+                true => Some(Cause::Recovered),
+                false => is_settled.then_some(Cause::Withdrawn),
             };
         }
         let stats = self.read(Node::shard_stats);
@@ -312,17 +313,19 @@ impl Handle {
             .iter()
             .find(|group| group.name.as_str() == name)
         {
-            Some(group) if stats.stopped_groups.contains(&group.name) => Some("withdrawn"),
+            Some(group) if stats.stopped_groups.contains(&group.name) => Some(Cause::Withdrawn),
             // A new coordinator learns that a shard fails only when it has tried it.
-            Some(_) if record.kind == "shards-failing" => is_settled.then_some("recovered"),
-            Some(group) => (group.owned > 0 || is_settled).then_some("recovered"),
-            None => (is_settled && is_old).then_some("withdrawn"),
+            Some(_) if record.kind == Kind::Condition(Condition::ShardsFailing) => {
+                is_settled.then_some(Cause::Recovered)
+            }
+            Some(group) => (group.owned > 0 || is_settled).then_some(Cause::Recovered),
+            None => (is_settled && is_old).then_some(Cause::Withdrawn),
         }
     }
 
-    fn resolve(&self, condition: &Record, cause: &'static str) {
-        let mut record = own_record("resolved", &self.read(|node| node.identity().name));
-        (record.id, record.cause) = (condition.id, Some(cause.into()));
+    fn resolve(&self, condition: &Record, cause: Cause) {
+        let mut record = own_record(Kind::Resolved, &self.read(|node| node.identity().name));
+        (record.id, record.cause) = (condition.id, Some(cause));
         (record.service, record.lock) = (condition.service.clone(), condition.lock.clone());
         record.group.clone_from(&condition.group);
         self.recorder().add(&record);
@@ -343,7 +346,7 @@ impl Handle {
         let (state, recorder) = (self.feature::<Conditions>(), self.recorder());
         let troubles = &recorder.store.troubles;
         let open: BTreeMap<Key, &Record> = troubles.conditions().map(|of| (key(of), of)).collect();
-        let conditions = open.iter().map(|(key, opened)| {
+        let conditions = open.iter().filter_map(|(key, opened)| {
             problems::of_condition(
                 state.holding.get(key).map_or(opened, |(_, latest)| latest),
                 &opened.time,
@@ -359,6 +362,7 @@ impl Handle {
 
     fn dismiss_here(&self, id: &str) -> Answer {
         let (what, name) = id.split_once('/').unwrap_or_default();
+        let what = Kind::from(what);
         let is_it = |record: &&Record| record.kind == what && subject_of_condition(record) == name;
         let mut found: Vec<Record> = self
             .recorder()
@@ -370,7 +374,7 @@ impl Handle {
             .collect();
         // That also ends the incidents of endpoints which have not returned.
         if found.is_empty()
-            && what == "service-down"
+            && what == Kind::Condition(Condition::ServiceDown)
             && self
                 .catalog()
                 .snapshot()
@@ -381,7 +385,7 @@ impl Handle {
         }
         found
             .iter()
-            .for_each(|record| self.resolve(record, "dismissed"));
+            .for_each(|record| self.resolve(record, Cause::Dismissed));
         if found.is_empty() {
             Answer::Unknown
         } else {
@@ -414,7 +418,8 @@ impl Handle {
         );
         let mut state = self.feature::<Conditions>();
         state.copy.retain(|of| {
-            of.what == "service-down" && !snapshot.serves(of.name.as_deref().unwrap_or_default())
+            of.what == Condition::ServiceDown.as_str()
+                && !snapshot.serves(of.name.as_deref().unwrap_or_default())
         });
         let is_new = |record: &Record| !state.copy.iter().any(|of| of.name == record.service);
         let age = if down.iter().any(is_new) {

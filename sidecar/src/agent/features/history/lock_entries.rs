@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 
 use muster_client::shapes::{LockAction, LockRun, MissedRun};
-use muster_swim::{Failure, FailureKind, LockEntry, Name, Node, Token, limits};
+use muster_swim::{
+    Failure, FailureKind, LockEntry, LockEntryKind, Name, Node, RunOutcome, Token, limits,
+};
 
 use crate::agent::command::CommandError;
 use crate::agent::handle::{Feature, Handle};
 use crate::agent::recorder::{own_record, own_report};
-use crate::history::Record;
+use crate::history::{Action, Cause, Kind, Record, Run};
 use crate::shapes;
 
 #[derive(Default)]
@@ -20,9 +22,12 @@ pub(super) struct LockEntries {
 impl Feature for LockEntries {
     fn deliver(&mut self, handle: &Handle) {
         while let Some(entry) = handle.change(Node::poll_committed_entry) {
+            let Some(kind) = kind_of(&entry.kind) else {
+                continue;
+            };
             let record = match shapes::lock_run(&entry) {
-                Some(run) => Some(self.of_run(run, &entry)),
-                None => shapes::lock_action(&entry).and_then(|action| of_action(action, &entry)),
+                Some(run) => Some(self.of_run(kind, run, &entry)),
+                None => shapes::lock_action(&entry).and_then(|of| of_action(kind, of, &entry)),
             };
             if let Some(mut record) = record {
                 (record.lock, record.user) = (Some(entry.lock.to_string()), entry.user);
@@ -33,14 +38,8 @@ impl Feature for LockEntries {
 }
 
 impl LockEntries {
-    fn of_run(&mut self, run: LockRun, entry: &LockEntry) -> Record {
-        let kind = match &*run.state {
-            "running" => "run-started",
-            "exited" => "run-exited",
-            "not-started" => "run-missed",
-            _ => "run-interrupted",
-        };
-        let is_running = run.state == "running";
+    fn of_run(&mut self, kind: Kind, run: LockRun, entry: &LockEntry) -> Record {
+        let is_running = kind == Kind::Run(Run::Started);
         let was_running = self.running.remove(&entry.lock) == Some(entry.token);
         if is_running {
             if self.running.len() >= limits::LOCK_ENTRIES {
@@ -57,10 +56,25 @@ impl LockEntries {
     }
 }
 
+fn kind_of(entry: &LockEntryKind) -> Option<Kind> {
+    Some(match entry {
+        LockEntryKind::Paused { .. } => Kind::Action(Action::Paused),
+        LockEntryKind::Resumed => Kind::Action(Action::Resumed),
+        LockEntryKind::Moved { .. } => Kind::Action(Action::Moved),
+        LockEntryKind::Revoked => Kind::Action(Action::Revoked),
+        LockEntryKind::Run { outcome, .. } => Kind::Run(match outcome {
+            None => Run::Started,
+            Some(RunOutcome::Exited(_)) => Run::Exited,
+            Some(RunOutcome::NotStarted) => Run::Missed,
+            Some(_) => Run::Interrupted,
+        }),
+        _ => return None,
+    })
+}
+
 /// `None` if it is unknown who asked.
-fn of_action(action: LockAction, entry: &LockEntry) -> Option<Record> {
-    let mut record = own_record("", &action.member?);
-    record.kind = format!("lock-{}", action.kind).into();
+fn of_action(kind: Kind, action: LockAction, entry: &LockEntry) -> Option<Record> {
+    let mut record = own_record(kind, &action.member?);
     // An entry can be delivered long after its time, and the coordinator's clock may be ahead.
     record.time = record.time.min(action.time);
     record.id = action.token.is_none().then_some(entry.token.0);
@@ -76,9 +90,12 @@ impl Handle {
         missed: MissedRun,
         user: Option<String>,
     ) -> Result<(), CommandError> {
-        let mut record = own_report("run-missed", &self.read(|node| node.identity().name));
+        let mut record = own_report(
+            Kind::Run(Run::Missed),
+            &self.read(|node| node.identity().name),
+        );
         (record.lock, record.user) = (Some(lock.to_string()), user);
-        record.cause = missed.passed_over.then(|| "passed-over".into());
+        record.cause = missed.passed_over.then_some(Cause::PassedOver);
         let shortened = Failure::new(FailureKind::Error, &missed.detail).detail;
         record.note = Some(shortened).filter(|note| !note.is_empty());
         // The loop then sends it to the voters.

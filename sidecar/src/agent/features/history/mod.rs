@@ -20,7 +20,7 @@ use self::exchange::{Exchange, Need};
 use self::lock_entries::LockEntries;
 use crate::agent::handle::Handle;
 use crate::agent::recorder::own_report;
-use crate::history::{self, Millis, Query, Record, format_time};
+use crate::history::{self, Kind, Millis, Query, format_time};
 use crate::settings::Settings;
 use crate::shapes::{self, Case, Evidence, Member};
 
@@ -48,7 +48,7 @@ impl Handle {
         let (me, voters) = self.read(|node| (node.me(), node.agreement(self.clock().now()).voters));
         let has_others = self.read(|node| node.members().any(|member| !member.is_self));
         if has_others && voters.iter().eq([&me.name]) {
-            let mut record = own_report("member-left", &me.name);
+            let mut record = own_report(Kind::MemberLeft, &me.name);
             (record.instance, record.zone) =
                 (Some(me.instance.0), self.describe_as_known(&me).zone);
             self.recorder().add(&record);
@@ -149,13 +149,8 @@ impl Handle {
         name: &str,
         known: Option<Evidence>,
     ) -> Option<Evidence> {
-        let (recorder, field) = (
-            self.recorder(),
-            format!("\"member\":{}", serde_json::Value::from(name)),
-        );
-        let lines = recorder.store.lines();
-        let lines = lines.iter().rev().filter(|of| of.contains(&field));
-        let records = lines.filter_map(|line| serde_json::from_str::<Record>(line).ok());
+        let recorder = self.recorder();
+        let records = recorder.store.records_of_member(name);
         let mut cases: Vec<Case> = records
             .filter_map(|of| Some(*of.evidence?))
             .take(CASES)

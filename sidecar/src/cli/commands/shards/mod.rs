@@ -6,14 +6,12 @@ use std::time::SystemTime;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use muster_client::AsyncClient;
-use muster_client::shapes::{
-    FailingShard, HistoryRecord, PastShard, Shard, ShardGroup, ShardTable, ShardWorker,
-};
+use muster_client::shapes::{FailingShard, PastShard, Shard, ShardGroup, ShardTable, ShardWorker};
 
 use crate::cli::output::table::{Cell, Style, Table, Tone, printable};
 use crate::cli::output::{ago, between, print_json, print_lines, ranges};
 use crate::cli::{Failure, Format, OutputArgs};
-use crate::history::Sentence;
+use crate::history::{Kind, Record, Sentence};
 
 const EXAMPLES: &str = "\
 A moving shard is revoked, and its owner has not released it yet. A reserved shard waits for a
@@ -104,7 +102,7 @@ pub(crate) async fn explain(
     }
 }
 
-async fn failures(client: &AsyncClient, group: &str) -> Vec<HistoryRecord> {
+async fn failures(client: &AsyncClient, group: &str) -> Vec<Record> {
     let incidents = client
         .history(&[("group", group)])
         .await
@@ -112,15 +110,16 @@ async fn failures(client: &AsyncClient, group: &str) -> Vec<HistoryRecord> {
         .incidents;
     let records = incidents.into_iter().flat_map(|incident| incident.records);
     records
-        .filter(|record| record.kind == "shard-failed")
+        .filter_map(|record| serde_json::from_value(serde_json::json!(record)).ok())
+        .filter(|record: &Record| record.kind == Kind::ShardFailed)
         .collect()
 }
 
 /// The coordinator lists a failure as a release. The worker's member has recorded what it was.
-fn name_failures(table: &mut ShardTable, failures: &[HistoryRecord]) {
+fn name_failures(table: &mut ShardTable, failures: &[Record]) {
     for shard in &mut table.shards {
         for past in &mut shard.past {
-            let is_it = |record: &&HistoryRecord| {
+            let is_it = |record: &&Record| {
                 record
                     .shards
                     .iter()
