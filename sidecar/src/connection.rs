@@ -12,6 +12,7 @@ use std::task::{Context, Poll, ready};
 use muster_peer::fork::ProcessLocal;
 use rustix::io::Errno;
 use rustix::net::sockopt::socket_error;
+use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
 use smol::Async;
 use smol::io::{AsyncRead, AsyncWrite};
 
@@ -135,7 +136,11 @@ where
         context: &mut Context<'_>,
         parts: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.poll_write_with(context, |mut socket| socket.write_vectored(parts))
+        // `writev` would raise SIGPIPE, which a program that embeds the agent may not ignore.
+        self.poll_write_with(context, |socket| {
+            let mut control = SendAncillaryBuffer::default();
+            Ok(sendmsg(socket, parts, &mut control, SendFlags::NOSIGNAL)?)
+        })
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -73,6 +73,7 @@ fn consul_request(target: &[u8], catalog: &Arc<SharedCatalog>) {
         confirmations: smol::channel::bounded(1).0,
         hosts: Vec::new(),
         catalog: Arc::clone(catalog),
+        answers: crate::api::ConsulAnswers::default(),
     };
     // A blocking query has no response yet.
     let response = block_on(poll_once(consul.respond(&request.into_parts().0)));

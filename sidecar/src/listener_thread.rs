@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::io;
 use std::net::TcpListener;
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use muster_peer::fork::ProcessLocal;
 use rustix::process::{Resource, getrlimit};
@@ -17,6 +17,9 @@ use crate::connection::Connection;
 
 /// The pause after `accept` fails, usually for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// The minimum interval between `connection-evicted` warnings.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Dropping it stops the thread, and waits until its sockets are closed.
 #[derive(Debug)]
@@ -62,6 +65,7 @@ pub(crate) async fn serve_connections(
     let executor = LocalExecutor::new();
     let accept = async {
         let mut open: VecDeque<Task<()>> = VecDeque::new();
+        let mut logged: Option<Instant> = None;
         loop {
             let Ok(stream) =
                 Connection::accept(listener, |listener| Ok(listener.accept()?.0)).await
@@ -74,6 +78,16 @@ pub(crate) async fn serve_connections(
             open.retain(|task| !task.is_finished());
             if open.len() >= most {
                 open.pop_front();
+                if logged.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
+                    logged = Some(Instant::now());
+                    let addr = stream
+                        .socket()
+                        .local_addr()
+                        .ok()
+                        .map(tracing::field::display);
+                    let advice = "check the clients of this address for a connection leak";
+                    tracing::warn!(addr, limit = most, advice, "connection-evicted");
+                }
             }
             open.push_back(executor.spawn(serve(stream)));
             smol::future::yield_now().await;

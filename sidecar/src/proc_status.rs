@@ -36,6 +36,13 @@ impl StatusFile {
         File::open(format!("/proc/{pid}/status")).map(StatusFile)
     }
 
+    /// Reads the name of the process's command.
+    pub(crate) fn into_name(self) -> io::Result<String> {
+        let text = io::read_to_string(self.0)?;
+        let name = text.lines().find_map(|line| line.strip_prefix("Name:"));
+        Ok(name.unwrap_or_default().trim().to_owned())
+    }
+
     /// Reads the current status.
     pub(crate) fn read(&mut self) -> io::Result<ProcStatus> {
         let mut bytes = Vec::new();

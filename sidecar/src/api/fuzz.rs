@@ -16,6 +16,7 @@ use muster_swim::{
 use smol::channel::{Receiver, bounded};
 use smol::io::{AsyncRead, AsyncWrite};
 
+use super::listener::slots::Slots;
 use super::listener::{self, Acceptor, Caller, ListenerName};
 use super::routes::Handler;
 use super::server::{Bounds, serve};
@@ -81,8 +82,8 @@ pub(crate) fn connection(input: &[u8]) {
     let state = connection.state.clone();
     let (_keep, stopped) = bounded(1);
     let bounds = Bounds::default();
-    let slot = smol::future::block_on(bounds.slots().reserve());
-    let serving = serve::<FakeListener>(connection, slot, handler.clone(), bounds, stopped);
+    let permit = smol::future::block_on(Slots::new(bounds.connections).permit());
+    let serving = serve::<FakeListener>(connection, permit, handler.clone(), bounds, stopped);
     let requested = member.run(serving, &state);
     let output = state.output.borrow();
     assert!(
@@ -147,8 +148,6 @@ impl Member {
             hosts: vec!["muster.example".to_owned()],
             keep_alive: bounds.keep_alive,
             body_timeout: bounds.body_timeout,
-            waiting: Rc::default(),
-            max_waiting: bounds.waiting,
         }
     }
 

@@ -13,6 +13,7 @@ mod problem;
 mod request;
 mod routes;
 mod server;
+mod shared_answers;
 mod state;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -20,7 +21,7 @@ pub(crate) mod testing;
 mod tests;
 mod ui;
 
-pub(crate) use consul::Consul;
+pub(crate) use consul::{Consul, ConsulAnswers};
 pub use listener::tcp::{HttpError, HttpListener, bind_http};
 pub use listener::unix::{Listener, SocketError, bind};
 pub use server::in_turns;

@@ -12,11 +12,10 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use hyper::body::{Body, Incoming};
-use hyper::header::{CONNECTION, HeaderValue};
+use hyper::header::HeaderValue;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
-use muster_swim::limits;
 use rustix::process::{Resource, getrlimit};
 use smol::channel::{Receiver, Sender, bounded};
 use smol::future::{or, yield_now};
@@ -24,7 +23,8 @@ use smol::{LocalExecutor, Timer};
 
 use super::body::ResponseBody;
 use super::listener::hyper_io::HyperIo;
-use super::listener::slots::{Slot, Slots, Usage};
+use super::listener::slot_body::SlotBody;
+use super::listener::slots::{PerUsage, Permit, Slot, Slots, Usage};
 use super::listener::tcp::HttpListener;
 use super::listener::timer::HeadTimer;
 use super::listener::unix::Listener;
@@ -38,26 +38,14 @@ use crate::connection::check_sockets;
 /// The server's limits. Each has a test.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds {
-    /// The limit on connections for short requests, and separately on event streams. Further
-    /// requests are rejected, unless their path is in [`ALWAYS_SERVED`].
-    pub(super) connections: usize,
-    /// Connections that hold a lock, an attachment, an inbox or a call.
-    pub(super) sessions: usize,
-    /// Connections that clients may keep open between requests. Beyond it, a client is not invited
-    /// to keep its connection, and no request is rejected.
-    pub(super) reused: usize,
-    /// Connections over the limit that are handled at the same time. Others wait in the listen
-    /// backlog.
-    pub(super) refusals: usize,
+    /// Requests beyond these limits are rejected, unless their path is in [`ALWAYS_SERVED`].
+    pub(super) connections: PerUsage<usize>,
     /// How long a connection may be idle, and how long it may take to send the request headers.
     pub(super) head_timeout: Duration,
     /// How long a client may take to send the request body.
     pub(super) body_timeout: Duration,
     /// How long a stream may be idle before a keep-alive is sent.
     pub(super) keep_alive: Duration,
-    /// The limit on requests that wait for a future state. It leaves connections for the requests
-    /// that do not wait.
-    pub(super) waiting: usize,
     /// How long responses in progress may take to finish when the server stops.
     pub(super) stop_timeout: Duration,
 }
@@ -69,8 +57,14 @@ const HEAD_BYTES: usize = 16 * 1024;
 const HEADERS: usize = 64;
 
 /// The paths that are served even over the connection limit, so that many readers cannot make a
-/// health check fail and cause a restart.
-const ALWAYS_SERVED: [&str; 4] = ["/healthz", "/readyz", "/v1/status", "/metrics"];
+/// health check fail and cause a restart, or hide who they are.
+const ALWAYS_SERVED: [&str; 5] = [
+    "/healthz",
+    "/readyz",
+    "/v1/status",
+    "/v1/problems",
+    "/metrics",
+];
 
 /// In a request: the client would like to keep the connection. In a response: it may, and the agent
 /// closes it after this many idle seconds.
@@ -79,7 +73,7 @@ const REUSE: &str = "muster-reuse";
 /// In the request of a call: send the response headers only with the first outcome.
 const BUFFER: &str = "muster-buffer";
 
-/// How long a connection over the limit is kept open.
+/// How long a new connection over the idle limit may take to send its request.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The delay after `accept` fails for lack of file descriptors or memory.
@@ -88,30 +82,21 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 impl Default for Bounds {
     fn default() -> Bounds {
         Bounds {
-            connections: 256,
-            sessions: sessions(),
-            reused: sessions() / 8,
-            refusals: 16,
+            connections: PerUsage::limits(open_file_limit()),
             head_timeout: Duration::from_secs(30),
             body_timeout: Duration::from_secs(10),
             keep_alive: Duration::from_secs(15),
-            waiting: 128,
+
             stop_timeout: Duration::from_secs(1),
         }
     }
 }
 
-/// Leaves half of the file descriptors for short requests and the cluster protocol.
-fn sessions() -> usize {
-    let half = getrlimit(Resource::Nofile).current.map(|files| files / 2);
-    let half = half.and_then(|half| usize::try_from(half).ok());
-    half.map_or(limits::LOCKS_WANTED, |half| half.min(limits::LOCKS_WANTED))
-}
-
-impl Bounds {
-    pub(super) fn slots(&self) -> Rc<Slots> {
-        Slots::new(self.connections, self.sessions, self.reused, self.refusals)
-    }
+fn open_file_limit() -> usize {
+    let files = getrlimit(Resource::Nofile).current;
+    files
+        .and_then(|files| files.try_into().ok())
+        .unwrap_or(usize::MAX)
 }
 
 /// Serves until `stop` completes, and then finishes the responses in progress.
@@ -164,9 +149,7 @@ impl Bounds {
     /// The TCP listener has lower limits, so that remote clients leave resources for local ones.
     fn for_tcp(self) -> Bounds {
         Bounds {
-            connections: self.connections.div_ceil(4),
-            waiting: self.waiting.div_ceil(4),
-            reused: 0,
+            connections: self.connections.divided_by(4),
             ..self
         }
     }
@@ -242,8 +225,6 @@ impl Server {
             hosts,
             keep_alive: bounds.keep_alive,
             body_timeout: bounds.body_timeout,
-            waiting: Rc::default(),
-            max_waiting: bounds.waiting,
         };
         Server {
             handler: Rc::new(handler),
@@ -255,10 +236,11 @@ impl Server {
 
     /// Accepts connections forever.
     async fn accept<'a, D: Acceptor>(&self, executor: &LocalExecutor<'a>, listener: &D) {
-        let slots = self.bounds.slots();
+        let slots = &self.handler.traffic().slots;
+        let slots = slots.get_or_init(|| Slots::new(self.bounds.connections));
         let mut watch = AcceptErrorLog::default();
         loop {
-            let slot = slots.reserve().await;
+            let permit = slots.permit().await;
             let stream = match listener.accept().await {
                 Ok(stream) => stream,
                 Err(error) if is_client_error(&error) => continue,
@@ -274,10 +256,8 @@ impl Server {
             check_sockets().await;
             let (stopped, alive) = (self.stopped.clone(), self.alive.clone());
             let (handler, bounds) = (self.handler.clone(), self.bounds);
-            // If this pool is full, the request may still fit into another.
-            let _ = slot.claim(Usage::Short);
             let task = async move {
-                serve::<D>(stream, slot, handler, bounds, stopped).await;
+                serve::<D>(stream, permit, handler, bounds, stopped).await;
                 drop(alive);
             };
             executor.spawn(task).detach();
@@ -298,7 +278,7 @@ fn is_client_error(error: &io::Error) -> bool {
 /// Serves one connection until it closes.
 pub(super) async fn serve<D: Acceptor>(
     stream: D::Stream,
-    slot: Slot,
+    permit: Permit,
     handler: Rc<Handler>,
     bounds: Bounds,
     stopped: Receiver<Infallible>,
@@ -312,6 +292,7 @@ pub(super) async fn serve<D: Acceptor>(
         }
     };
     let _open = OpenConnection::new(&handler);
+    let slot = Rc::new(permit.assign(caller.client()));
     let read_check = D::read_check(&stream);
     let has_request = Cell::new(false);
     let service = service_fn(|mut request: Request<Incoming>| {
@@ -378,52 +359,52 @@ impl Drop for OpenConnection<'_> {
     }
 }
 
-/// Over the limit, serves only the paths in [`ALWAYS_SERVED`], and then closes the connection.
+/// Admits and answers a request, and decides whether its connection stays open afterwards.
 async fn answer(
     handler: &Handler,
     caller: &Caller,
-    slot: &Slot,
+    slot: &Rc<Slot>,
     idle_timeout: Duration,
     request: Request<Incoming>,
-) -> Response<ResponseBody> {
-    let usage = handler.usage(caller, &request);
-    let may_reuse = request.headers().get(REUSE).is_some_and(|it| it == "true")
-        && (usage == Usage::Short || request.uri().path().starts_with("/v1/calls/"));
-    let admitted = match may_reuse && slot.is_reused() {
-        true => Ok(()),
-        false => slot.claim(usage),
-    };
-    let Err(detail) = admitted else {
-        let buffers = request.headers().get(BUFFER).is_some_and(|it| it == "true");
-        let (head, mut body) = request.into_parts();
-        let request = Request::from_parts(head, &mut body);
-        let mut response = handler.answer(caller, request).await;
-        if let ResponseBody::Inbox(inbox) = response.body_mut() {
-            inbox.read_answers(body);
-            return response;
-        }
-        // hyper may close a connection whose request body was not read.
-        if may_reuse && body.is_end_stream() && slot.claim(Usage::Reused).is_ok() {
-            let seconds = HeaderValue::from(idle_timeout.as_secs());
-            response.headers_mut().insert(REUSE, seconds);
-        }
-        if buffers && let ResponseBody::Call(call) = response.body_mut() {
-            call.await_first().await;
-        }
-        return response;
-    };
-    let mut response = if ALWAYS_SERVED.contains(&request.uri().path()) {
-        handler.answer(caller, request).await
-    } else {
+) -> Response<SlotBody<ResponseBody>> {
+    let (usage, path) = (handler.usage(caller, &request), request.uri().path());
+    let admitted = slot.claim(usage);
+    if let Err(detail) = &admitted
+        && !ALWAYS_SERVED.contains(&path)
+    {
         count_refusal(handler);
-        let problem = Problem::new(Kind::TooManyConnections, detail);
-        problem
-            .respond(Some(request.uri().path()))
-            .map(ResponseBody::Whole)
-    };
-    let close = HeaderValue::from_static("close");
-    response.headers_mut().insert(CONNECTION, close);
-    response
+        let kind = match usage == Usage::Watch && path != "/v1/events" {
+            true => Kind::TooManyWaiting,
+            false => Kind::TooManyConnections,
+        };
+        let response = Problem::new(kind, detail.clone()).respond(Some(path));
+        return SlotBody::then_close(response.map(ResponseBody::Whole));
+    }
+    let is_set = |name| request.headers().get(name).is_some_and(|it| it == "true");
+    let is_stream =
+        path == "/v1/events" || (usage == Usage::Session && !path.starts_with("/v1/calls/"));
+    let mut may_reuse = is_set(REUSE) && !is_stream && caller.peer().is_some();
+    let buffers = is_set(BUFFER);
+    let (head, mut body) = request.into_parts();
+    let mut response = handler
+        .answer(caller, Request::from_parts(head, &mut body))
+        .await;
+    // hyper may close a connection whose request body was not read.
+    may_reuse &= body.is_end_stream();
+    if let ResponseBody::Inbox(inbox) = response.body_mut() {
+        inbox.read_answers(body);
+    } else if buffers && let ResponseBody::Call(call) = response.body_mut() {
+        call.await_first().await;
+    }
+    // Closing an idle connection later could lose a request that is being sent on it.
+    if admitted.is_err() || !slot.check_room(Usage::Idle) {
+        return SlotBody::then_close(response);
+    }
+    if may_reuse {
+        let seconds = HeaderValue::from(idle_timeout.as_secs());
+        response.headers_mut().insert(REUSE, seconds);
+    }
+    SlotBody::then_idle(response, slot)
 }
 
 fn count_refusal(handler: &Handler) {

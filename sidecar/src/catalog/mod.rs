@@ -55,6 +55,8 @@ pub(crate) struct Snapshot {
     /// The index of the services that are unknown.
     unknown_index: u64,
     pub(crate) members_index: u64,
+    /// Differs between any two snapshots.
+    pub(crate) revision: u64,
     replaced: Receiver<Infallible>,
 }
 
@@ -122,6 +124,7 @@ impl SharedCatalog {
             index: first_index,
             unknown_index: first_index,
             members_index: first_index,
+            revision: 0,
             replaced,
         };
         SharedCatalog {
@@ -160,6 +163,7 @@ impl SharedCatalog {
         let mut current = self.lock();
         let snapshot = Arc::make_mut(&mut current.0);
         change(snapshot);
+        snapshot.revision += 1;
         snapshot.replaced = replaced;
         let earlier = std::mem::replace(&mut current.1, sender);
         drop(current);

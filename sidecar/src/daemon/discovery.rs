@@ -64,6 +64,7 @@ impl Sockets {
                 confirmations: handle.confirm_views(),
                 hosts: settings.http_hosts.clone(),
                 catalog: Arc::clone(handle.catalog()),
+                answers: crate::api::ConsulAnswers::default(),
             };
             consul.start(listener)
         });

@@ -115,6 +115,15 @@ pub(crate) fn of_unsupported(peers: &[UnsupportedPeer]) -> Option<OpenProblem> {
     (problem.count > 0).then_some(problem)
 }
 
+/// `limit` names a connection limit that is nearly reached.
+pub(crate) fn of_client_limit(limit: &str, text: String) -> OpenProblem {
+    let advice = "check that client for a connection leak, and restart it, or spread the clients \
+                  over more agents. An open file limit below 8,192 lowers the agent's limits";
+    let mut sentence = Sentence::default();
+    sentence.text(text);
+    problem("client-limit", Some(limit), sentence, advice)
+}
+
 pub(crate) fn of_unpublished_services() -> OpenProblem {
     let text = "this member's services are not published, because its tags leave no room for them \
                 at cluster version 7";

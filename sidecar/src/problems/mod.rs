@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 use muster_client::shapes::{OpenProblem, OpenProblems};
 
 pub(crate) use self::agent::{
-    SLOW_DISK_ADVICE, describe_membership, describe_slow_disk, of_agent, of_members,
-    of_unpublished_services, of_unsupported, unsupported_advice,
+    SLOW_DISK_ADVICE, describe_membership, describe_slow_disk, of_agent, of_client_limit,
+    of_members, of_unpublished_services, of_unsupported, unsupported_advice,
 };
 pub(crate) use self::work::{of_condition, of_crash_loop, of_failing_app};
 use crate::history::Sentence;
@@ -36,7 +36,7 @@ enum Headline {
 
 /// Each type, whether it is critical, and its headline, in the order of the list.
 #[rustfmt::skip]
-const TYPES: [(&str, bool, Headline); 19] = {
+const TYPES: [(&str, bool, Headline); 20] = {
     use Headline::{Count, Instead, Otherwise};
     [
         ("quorum-lost", true, Instead("Quorum lost")),
@@ -56,6 +56,7 @@ const TYPES: [(&str, bool, Headline); 19] = {
         ("services-unpublished", true, Otherwise("Services are not published")),
         ("storage-slow", false, Otherwise("This agent's disk is slow")),
         ("unsupported-release", false, Otherwise("A peer runs an unsupported release")),
+        ("client-limit", false, Otherwise("A client is near a connection limit")),
         ("fault-tolerance", false, Otherwise("Fault tolerance is reduced")),
         ("app-failing", false, Otherwise("An app is failing")),
     ]

@@ -11,13 +11,19 @@ use crate::agent::command::{Answer, reply};
 use crate::agent::report;
 
 /// The limit on pending requests to the coordinator. The core answers each within seconds.
-const MAX_PENDING_REQUESTS: usize = 256;
+const MAX_PENDING_REQUESTS: usize = 768;
+
+/// Consistent reads are refused earlier, which leaves room for the operator's commands.
+const MAX_PENDING_READS: usize = 512;
 
 impl EventLoop {
     pub(super) fn on_request(&mut self, Request { command, answer }: Request, now: Time) {
         let result = match self.handle.read(|node| node.lifecycle()) {
             Lifecycle::Joining | Lifecycle::Member => match command {
                 Command::Leave => return self.leave(answer, now),
+                Command::ConfirmView if self.asked.len() >= MAX_PENDING_READS => {
+                    Err(CommandError::Busy)
+                }
                 Command::ConfirmView => {
                     return self.ask(answer, |node| node.confirm_view(now));
                 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hyper::StatusCode;
+use hyper::body::Bytes;
 use muster_swim::{Endpoint, EndpointState, Identity, Name};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -14,11 +15,12 @@ use super::query::{Query, Refusal};
 use super::routes::{AgentRoute, Route};
 use crate::catalog::{Presence, RoundTrips, Snapshot};
 
+#[derive(Clone)]
 pub(super) struct Answer {
     pub(super) status: StatusCode,
     /// `None` if there is no body.
     pub(super) media_type: Option<&'static str>,
-    pub(super) body: Vec<u8>,
+    pub(super) body: Bytes,
     /// A header that is particular to the route.
     pub(super) header: Option<(&'static str, String)>,
 }
@@ -28,7 +30,7 @@ impl Answer {
         Answer {
             status: StatusCode::OK,
             media_type: Some("application/json"),
-            body,
+            body: body.into(),
             header: None,
         }
     }
@@ -170,7 +172,7 @@ impl<'a> Answers<'a> {
         Answer {
             status,
             media_type,
-            body,
+            body: body.into(),
             header: Some(("x-consul-reason", reason)),
         }
     }

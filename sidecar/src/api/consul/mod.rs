@@ -24,15 +24,16 @@ use muster_swim::Identity;
 use smol::Timer;
 use smol::channel::{Sender, bounded};
 use smol::future::or;
-use smol_hyper::rt::FuturesIo;
 
 use self::answers::{Answer, Answers};
 use self::query::{Query, Refusal};
 use self::routes::{AgentRoute, Route};
+use super::listener::hyper_io::HyperIo;
 use super::listener::tcp::{self, HttpListener};
 use super::listener::timer::HeadTimer;
 use super::routes::add_browser_protections;
-use crate::catalog::{SharedCatalog, Snapshot};
+use super::shared_answers::SharedAnswers;
+use crate::catalog::{RoundTrips, SharedCatalog, Snapshot};
 use crate::connection::Connection;
 use crate::listener_thread::{ListenerThread, serve_connections};
 
@@ -52,7 +53,15 @@ pub(crate) struct Consul {
     pub(crate) confirmations: Sender<Sender<bool>>,
     pub(crate) hosts: Vec<String>,
     pub(crate) catalog: Arc<SharedCatalog>,
+    pub(crate) answers: ConsulAnswers,
 }
+
+/// The answers that requests are waiting for or sending.
+#[derive(Default)]
+pub(crate) struct ConsulAnswers(SharedAnswers<Version, Result<Answer, Refusal>>);
+
+/// The revision of the catalog, and the round-trip times if the answer is sorted by them.
+type Version = (u64, Option<Arc<RoundTrips>>);
 
 impl Consul {
     /// Serves until the result is dropped.
@@ -75,7 +84,7 @@ impl Consul {
             .timer(HeadTimer::default())
             .header_read_timeout(HEAD_TIMEOUT)
             .max_buf_size(HEAD_BYTES)
-            .serve_connection(FuturesIo::new(stream), service);
+            .serve_connection(HyperIo(stream), service);
         // An error ends only this connection.
         let _ = connection.await;
     }
@@ -112,6 +121,10 @@ impl Consul {
             head.uri.query().unwrap_or_default(),
             self.identity.cluster.as_str(),
         )?;
+        let shared = self
+            .answers
+            .0
+            .join(format!("{route:?} {:?}", query.selection()));
         if let Some(known) = query.index {
             let changed = self
                 .catalog
@@ -129,8 +142,14 @@ impl Consul {
             self.confirm_view().await?;
         }
         let snapshot = self.catalog.snapshot();
-        let answer = self.answer_from(&snapshot, &route, &query)?;
-        let mut response = with_body(answer.status, answer.media_type, answer.body);
+        let round_trips = query
+            .near
+            .as_ref()
+            .map(|_| Arc::clone(&self.catalog.round_trips()));
+        let render = async { self.answer_from(&snapshot, &route, &query) };
+        let answer = shared.get((snapshot.revision, round_trips), render).await?;
+        let body = shared.keep_while_sending(answer.body);
+        let mut response = with_body(answer.status, answer.media_type, body);
         if let Some((name, Ok(value))) = answer.header.map(|(name, value)| (name, value.try_into()))
         {
             response.headers_mut().insert(name, value);
@@ -194,7 +213,7 @@ impl Consul {
 fn with_body(
     status: StatusCode,
     media_type: Option<&'static str>,
-    body: Vec<u8>,
+    body: Bytes,
 ) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::from(body));
     *response.status_mut() = status;

@@ -13,10 +13,10 @@ const WAIT: Duration = Duration::from_secs(300);
 const LONGEST_WAIT: Duration = Duration::from_secs(600);
 
 /// An error response, which is plain text.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Refusal(pub(super) StatusCode, pub(super) String);
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Query {
     /// The index that the client has. The request waits until it changes.
     pub(super) index: Option<u64>,
@@ -98,6 +98,17 @@ impl Query {
                 "stale contradicts consistent; remove one of them",
             )),
             false => Ok(query),
+        }
+    }
+
+    /// The query without the parameters that only decide when it is answered.
+    pub(super) fn selection(&self) -> Query {
+        Query {
+            index: None,
+            hash: None,
+            wait: Duration::ZERO,
+            is_consistent: false,
+            ..self.clone()
         }
     }
 

@@ -1,7 +1,7 @@
 //! Implements hyper's I/O interface for a connection.
 
 use std::cell::RefCell;
-use std::io::Result;
+use std::io::{IoSlice, Result};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
@@ -43,6 +43,19 @@ impl<S: AsyncWrite + Unpin> Write for HyperIo<S> {
         bytes: &[u8],
     ) -> Poll<Result<usize>> {
         Pin::new(&mut self.0).poll_write(context, bytes)
+    }
+
+    /// Otherwise hyper copies each body into a buffer, which the connection then keeps.
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<Result<usize>> {
+        Pin::new(&mut self.0).poll_write_vectored(context, parts)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<()>> {

@@ -2,20 +2,23 @@
 //! may do, and the traffic counters.
 
 pub(super) mod hyper_io;
+pub(super) mod slot_body;
 pub(super) mod slots;
 pub(super) mod tcp;
 pub(super) mod timer;
 pub(super) mod unix;
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::io;
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
+use std::rc::Rc;
 
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
 use smol::io::{AsyncRead, AsyncWrite};
 
+use self::slots::{Client, Pressure, Slots};
 use self::tcp::HttpListener;
 use self::unix::Listener;
 use super::problem::{Kind, Problem};
@@ -83,6 +86,8 @@ pub(crate) struct Traffic {
     pub(crate) refused: Cell<u64>,
     /// Responses with a status of 2xx, 4xx and 5xx.
     pub(crate) answers: [Cell<u64>; 3],
+    /// Set when the listener starts to accept connections.
+    pub(crate) slots: OnceCell<Rc<Slots>>,
 }
 
 /// The counters of both listeners.
@@ -182,6 +187,16 @@ impl Caller {
         higher.unwrap_or(Class::Read)
     }
 
+    pub(crate) fn client(&self) -> Client {
+        match self {
+            Caller::Local(peer) => Client::Process {
+                uid: peer.uid,
+                pid: peer.pid,
+            },
+            Caller::Remote(from) => Client::Host(from.ip()),
+        }
+    }
+
     /// The client's process, for the log.
     pub(crate) fn peer(&self) -> Option<&Peer> {
         match self {
@@ -216,6 +231,14 @@ impl Traffic {
 }
 
 impl ListenerTraffic {
+    /// The limits that are nearly reached.
+    pub(crate) fn pressures(&self) -> Vec<Pressure> {
+        let slots = [&self.socket, &self.http]
+            .into_iter()
+            .filter_map(|of| of.slots.get());
+        slots.flat_map(|slots| slots.pressures()).collect()
+    }
+
     pub(crate) fn traffic(&self, name: ListenerName) -> &Traffic {
         match name {
             ListenerName::Socket => &self.socket,

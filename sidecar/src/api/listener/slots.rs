@@ -1,119 +1,339 @@
-//! Separate limits for the kinds of connection, so that none can starve another.
+//! Admission control. Every connection counts against the limit of its current [`Usage`], so that
+//! no usage can starve another. Each limit has a reserve for clients with few connections, so that
+//! no client can starve another.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::ops::{Index, IndexMut};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
+use muster_swim::limits::LOCKS_WANTED;
 use smol::lock::{Semaphore, SemaphoreGuardArc};
+
+/// The reserve is this fraction of a limit, and comes on top of it.
+const RESERVE_DIVISOR: usize = 4;
+
+/// The connections of one usage that a client may have by using the reserve.
+const FEW: usize = 8;
+
+/// The share of a limit from which it is reported.
+const NEAR_PERCENT: usize = 80;
+
+/// The minimum interval between the warnings about one limit.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What a connection is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Usage {
-    /// A request that completes quickly, or a connection that has not sent one yet.
-    Short,
-    /// An event stream, which needs only read access.
-    Events,
-    /// A lock, an attachment, an inbox or a call, which needs app access.
+    /// It has no request in progress.
+    Idle,
+    /// A short request that needs only read access, or one that will be rejected.
+    Read,
+    /// An event stream, or a read that waits for a change.
+    Watch,
+    /// A lock, a shard worker, an attachment, an inbox or a call.
     Session,
-    /// A connection that a client library keeps open for further short requests and calls.
-    Reused,
+    /// Any other request that needs app access.
+    App,
+    /// A request that needs admin access.
+    Admin,
 }
 
-/// The limit of one usage.
+/// A value for each usage.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct PerUsage<T>([T; Usage::ALL.len()]);
+
+/// Whom a connection is attributed to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Client {
+    /// `pid` is 0 for all processes in other PID namespaces.
+    Process {
+        uid: u32,
+        pid: i32,
+    },
+    Host(IpAddr),
+}
+
+/// A limit that is nearly reached, and the client that uses most of it.
 #[derive(Debug)]
-struct Pool {
-    size: usize,
-    free: Arc<Semaphore>,
+pub(crate) struct Pressure {
+    pub(crate) usage: Usage,
+    pub(crate) limit: usize,
+    pub(crate) open: usize,
+    pub(crate) client: Client,
+    pub(crate) of_client: usize,
 }
 
-/// The limits of one listener.
+/// The connections of one listener.
 #[derive(Debug)]
 pub(crate) struct Slots {
-    short: Pool,
-    events: Pool,
-    sessions: Pool,
-    reused: Pool,
-    /// For connections beyond the limit, until their request shows what they are for.
+    limits: PerUsage<usize>,
+    open: PerUsage<Cell<usize>>,
+    clients: RefCell<BTreeMap<Client, PerUsage<usize>>>,
+    logged: PerUsage<Cell<Option<Instant>>>,
+    /// For new connections beyond the idle limit, until their request shows what they are for.
     overflow: Arc<Semaphore>,
 }
+
+/// The right to accept one connection.
+pub(crate) struct Permit(Rc<Slots>, SemaphoreGuardArc);
 
 /// One connection's share of the limits.
 pub(crate) struct Slot {
     slots: Rc<Slots>,
-    /// Without a usage, the permit belongs to the overflow pool.
-    held: RefCell<(Option<Usage>, SemaphoreGuardArc)>,
+    client: Client,
+    usage: Cell<Option<Usage>>,
+    /// Held until the connection has a usage.
+    overflow: Cell<Option<SemaphoreGuardArc>>,
+}
+
+impl Usage {
+    const ALL: [Usage; 6] = [
+        Usage::Idle,
+        Usage::Read,
+        Usage::Watch,
+        Usage::Session,
+        Usage::App,
+        Usage::Admin,
+    ];
+
+    /// The name in logs and in the IDs of problems.
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Usage::Idle => "idle",
+            Usage::Read => "read",
+            Usage::Watch => "watch",
+            Usage::Session => "session",
+            Usage::App => "app",
+            Usage::Admin => "admin",
+        }
+    }
+
+    /// A plural noun for messages.
+    pub(crate) fn noun(self) -> &'static str {
+        match self {
+            Usage::Idle => "idle connections",
+            Usage::Read => "read requests",
+            Usage::Watch => "event streams and blocking queries",
+            Usage::Session => "requests for locks, shards, apps, inboxes and calls",
+            Usage::App => "short requests of apps",
+            Usage::Admin => "admin requests",
+        }
+    }
+}
+
+impl PerUsage<usize> {
+    /// The socket's limits in a process that may open this many files.
+    pub(crate) fn limits(files: usize) -> Self {
+        PerUsage(Usage::ALL.map(|usage| {
+            let (most, divisor) = match usage {
+                Usage::Idle | Usage::App => (512, 16),
+                Usage::Read => (256, 16),
+                Usage::Watch => (1024, 8),
+                Usage::Session => (LOCKS_WANTED, 2),
+                Usage::Admin => (128, 16),
+            };
+            (files / divisor).clamp(1, most)
+        }))
+    }
+
+    pub(crate) fn divided_by(self, divisor: usize) -> Self {
+        PerUsage(self.0.map(|limit| limit.div_ceil(divisor)))
+    }
+}
+
+impl<T> Index<Usage> for PerUsage<T> {
+    type Output = T;
+
+    fn index(&self, usage: Usage) -> &T {
+        &self.0[usage as usize]
+    }
+}
+
+impl<T> IndexMut<Usage> for PerUsage<T> {
+    fn index_mut(&mut self, usage: Usage) -> &mut T {
+        &mut self.0[usage as usize]
+    }
 }
 
 impl Slots {
-    /// `connections` applies to short requests and to streams of events, each.
-    pub(crate) fn new(
-        connections: usize,
-        sessions: usize,
-        reused: usize,
-        overflow: usize,
-    ) -> Rc<Slots> {
-        let pool = |size| Pool {
-            size,
-            free: Arc::new(Semaphore::new(size)),
-        };
+    pub(crate) fn new(limits: PerUsage<usize>) -> Rc<Slots> {
         Rc::new(Slots {
-            short: pool(connections),
-            events: pool(connections),
-            sessions: pool(sessions),
-            reused: pool(reused),
-            overflow: Arc::new(Semaphore::new(overflow)),
+            limits,
+            open: PerUsage::default(),
+            clients: RefCell::default(),
+            logged: PerUsage::default(),
+            overflow: Arc::new(Semaphore::new(limits[Usage::Idle])),
         })
     }
 
     /// Waits until one more connection can at least be refused. Others stay in the kernel's queue.
-    pub(crate) async fn reserve(self: &Rc<Slots>) -> Slot {
-        let place = self.overflow.acquire_arc().await;
-        Slot {
-            slots: Rc::clone(self),
-            held: RefCell::new((None, place)),
-        }
+    pub(crate) async fn permit(self: &Rc<Slots>) -> Permit {
+        Permit(Rc::clone(self), self.overflow.acquire_arc().await)
     }
 
-    fn pool(&self, usage: Usage) -> &Pool {
-        match usage {
-            Usage::Short => &self.short,
-            Usage::Events => &self.events,
-            Usage::Session => &self.sessions,
-            Usage::Reused => &self.reused,
+    pub(crate) fn pressures(&self) -> impl Iterator<Item = Pressure> {
+        Usage::ALL
+            .into_iter()
+            .filter_map(|usage| self.pressure(usage))
+    }
+
+    fn pressure(&self, usage: Usage) -> Option<Pressure> {
+        let (limit, open) = (self.limits[usage], self.open[usage].get());
+        if open * 100 < limit * NEAR_PERCENT {
+            return None;
         }
+        let clients = self.clients.borrow();
+        let (of_client, client) = clients
+            .iter()
+            .map(|(client, own)| (own[usage], *client))
+            .max()?;
+        // The connection pools of many healthy clients may fill the idle limit, which is harmless.
+        let is_harmless = usage == Usage::Idle && of_client * 2 < limit;
+        (!is_harmless).then_some(Pressure {
+            usage,
+            limit,
+            open,
+            client,
+            of_client,
+        })
+    }
+
+    fn warn(&self, usage: Usage) {
+        if self.logged[usage]
+            .get()
+            .is_none_or(|at| at.elapsed() >= LOG_INTERVAL)
+            && let Some(Pressure {
+                limit,
+                client,
+                of_client,
+                ..
+            }) = self.pressure(usage)
+        {
+            self.logged[usage].set(Some(Instant::now()));
+            let (uid, pid, from) = match client {
+                Client::Process { uid, pid } => (Some(uid), Some(pid), None),
+                Client::Host(host) => (None, None, Some(tracing::field::display(host))),
+            };
+            let (kind, held) = (usage.as_str(), of_client);
+            let advice = "check this client for a connection leak";
+            tracing::warn!(kind, limit, held, uid, pid, from, advice, "client-limit");
+        }
+    }
+}
+
+impl Permit {
+    pub(crate) fn assign(self, client: Client) -> Slot {
+        let slot = Slot {
+            slots: self.0,
+            client,
+            usage: Cell::new(None),
+            overflow: Cell::new(Some(self.1)),
+        };
+        if slot.has_room(Usage::Idle) {
+            slot.set_idle();
+        }
+        slot
     }
 }
 
 impl Slot {
-    /// Moves the connection to the pool of `usage`. If that is full, the error says so.
+    /// Counts the connection under `usage`. If that has no room, the error is for the client.
     pub(crate) fn claim(&self, usage: Usage) -> Result<(), String> {
-        let mut held = self.held.borrow_mut();
-        let pool = self.slots.pool(usage);
-        if held.0 != Some(usage) {
-            let place = pool.free.try_acquire_arc();
-            *held = (Some(usage), place.ok_or_else(|| full(usage, pool.size))?);
+        if self.check_room(usage) {
+            self.set(Some(usage));
+            return Ok(());
         }
-        Ok(())
+        let (open, noun) = (self.slots.open[usage].get(), usage.noun());
+        Err(format!(
+            "{open} {noun} are already open; close some and retry. `muster problems` names the \
+             client that has most of them"
+        ))
     }
 
-    pub(crate) fn is_reused(&self) -> bool {
-        self.held.borrow().0 == Some(Usage::Reused)
+    /// Whether `usage` has room for this connection. Logs a warning if it has none.
+    pub(crate) fn check_room(&self, usage: Usage) -> bool {
+        let has_room = self.has_room(usage);
+        if !has_room {
+            self.slots.warn(usage);
+        }
+        has_room
+    }
+
+    /// This ignores the limit, which was checked when the response promised to keep the connection.
+    pub(crate) fn set_idle(&self) {
+        self.set(Some(Usage::Idle));
     }
 
     pub(crate) fn is_overflow(&self) -> bool {
-        self.held.borrow().0.is_none()
+        self.usage.get().is_none()
+    }
+
+    fn has_room(&self, usage: Usage) -> bool {
+        let (limit, open) = (self.slots.limits[usage], self.slots.open[usage].get());
+        let clients = self.slots.clients.borrow();
+        let has_few = || {
+            clients
+                .get(&self.client)
+                .is_none_or(|own| own[usage] < FEW.min(limit))
+        };
+        open < limit || (open < limit + limit / RESERVE_DIVISOR && has_few())
+    }
+
+    fn set(&self, usage: Option<Usage>) {
+        self.overflow.set(None);
+        let mut clients = self.slots.clients.borrow_mut();
+        let (open, own) = (&self.slots.open, clients.entry(self.client).or_default());
+        if let Some(old) = self.usage.replace(usage) {
+            own[old] -= 1;
+            open[old].set(open[old].get() - 1);
+        }
+        if let Some(new) = usage {
+            own[new] += 1;
+            open[new].set(open[new].get() + 1);
+        } else if *own == PerUsage::default() {
+            clients.remove(&self.client);
+        }
     }
 }
 
-fn full(usage: Usage, size: usize) -> String {
-    match usage {
-        Usage::Short | Usage::Reused => {
-            format!("{size} connections are already open; close idle ones and retry")
-        }
-        Usage::Events => format!("{size} event streams are already open; close some and retry"),
-        Usage::Session => format!(
-            "{size} requests for locks, apps, inboxes and calls are already open; close some and \
-             retry. The limit is at most half of the agent's open file limit"
-        ),
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.set(None);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Opens connections until one is refused.
+    fn fill(slots: &Rc<Slots>, pid: i32, usage: Usage) -> Vec<Slot> {
+        let open = || {
+            let slot = smol::block_on(slots.permit()).assign(Client::Process { uid: 1, pid });
+            slot.claim(usage).ok().map(|()| slot)
+        };
+        std::iter::from_fn(open).collect()
+    }
+
+    #[test]
+    fn a_client_at_the_limit_leaves_a_bounded_reserve_and_is_named() {
+        let slots = Slots::new(PerUsage::limits(1024));
+        let open = [1, 2, 3, 4].map(|pid| fill(&slots, pid, Usage::Read));
+        assert_eq!(open.each_ref().map(Vec::len), [64, 8, 8, 0]);
+        assert_eq!(fill(&slots, 1, Usage::App).len(), 64);
+        let named = slots
+            .pressures()
+            .map(|of| (of.client, of.of_client, of.open));
+        assert_eq!(
+            Vec::from_iter(named),
+            [(Client::Process { uid: 1, pid: 1 }, 64, 80)]
+        );
+        drop(open);
+        assert_eq!(slots.pressures().count(), 0);
+        assert!(slots.clients.borrow().is_empty());
     }
 }

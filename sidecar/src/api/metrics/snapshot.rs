@@ -13,6 +13,7 @@ use crate::agent::StoreMetrics;
 use crate::api::listener::{ListenerName, Traffic};
 use crate::api::routes::problems::open_problems;
 use crate::api::state::Shared;
+use crate::api::state::client_limits;
 use crate::api::state::readiness::why_not_ready;
 use crate::catalog::SharedCatalog;
 use crate::shapes::{EVENT_TYPES, RESET, STATES, is_removed};
@@ -85,7 +86,12 @@ impl Snapshot {
             .handle
             .read(|node| node.members_not_alive().collect());
         let conditions = shared.handle.known_conditions();
-        let problems = open_problems(&shared.handle, &not_alive, Some(conditions));
+        let pressures = shared.listeners.pressures();
+        let of_clients = pressures
+            .iter()
+            .map(|of| client_limits::problem(of, "a client"))
+            .collect();
+        let problems = open_problems(&shared.handle, &not_alive, Some(conditions), of_clients);
         let ready = shared.handle.waits_for().is_none();
         shared.handle.read(|node| Snapshot {
             is_ready: ready && why_not_ready(node, now).is_none(),

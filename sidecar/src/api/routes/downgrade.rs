@@ -58,7 +58,6 @@ impl Handler {
 
     /// Returns the version after the coordinator's decision.
     async fn set_downgrade(&self, is_wanted: bool) -> Result<ClusterVersion> {
-        let _guard = self.start_waiting()?;
         let unknown = self.coordinator_of_unknown_release();
         let request = async { Ok(self.handle.set_downgrade(is_wanted).await?) };
         match or(request, self.until(|_| None)).await {

@@ -1,6 +1,5 @@
 //! What all request handlers use: their state, and the builders of responses.
 
-use std::cell::Cell;
 use std::error::Error;
 use std::ops::Deref;
 use std::rc::Rc;
@@ -28,10 +27,6 @@ pub(crate) struct Handler {
     pub(crate) hosts: Vec<String>,
     pub(crate) keep_alive: Duration,
     pub(crate) body_timeout: Duration,
-    /// The number of requests that are currently waiting.
-    pub(crate) waiting: Rc<Cell<usize>>,
-    /// The limit on `waiting`.
-    pub(crate) max_waiting: usize,
 }
 
 pub(super) type Result<T> = std::result::Result<T, Problem>;

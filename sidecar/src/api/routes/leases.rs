@@ -7,14 +7,15 @@ use std::time::Duration;
 use hyper::HeaderMap;
 use hyper::http::request::Parts;
 use muster_client::shapes;
-use muster_swim::{Failure, FailureKind};
+use muster_swim::{Failure, FailureKind, Token};
 
-use super::handler::{Handler, Result};
+use super::handler::{Handler, Result, unknown_parameter};
 use crate::agent::Resumption;
 use crate::api::body::lease::LeaseClient;
 use crate::api::listener::ReadCheck;
 use crate::api::problem::Problem;
 use crate::api::request::client_clock::ClientClock;
+use crate::api::request::query::number;
 
 /// Longer than any lease.
 const LONGEST_LEASE_SECONDS: f64 = 86_400.0;
@@ -102,4 +103,20 @@ fn will_resume(headers: &HeaderMap, subject: &str) -> Result<bool> {
             "Muster-Resume must be `new` for a {subject}, not {value:?}"
         ))),
     }
+}
+
+pub(super) fn token(query: &[(String, String)]) -> Result<Option<Token>> {
+    let mut token = None;
+    for (key, value) in query {
+        match key.as_str() {
+            "token" => token = Some(Token(number("token", value)?)),
+            _ => return Err(unknown_parameter(key, "token")),
+        }
+    }
+    Ok(token)
+}
+
+pub(super) fn required_token(query: &[(String, String)]) -> Result<Token> {
+    let detail = "`token` is required; use the fencing token from the lock's `held` line";
+    token(query)?.ok_or_else(|| Problem::invalid(detail))
 }

@@ -8,8 +8,8 @@ use muster_swim::{LockLedgerRequest, Time, Token, limits};
 use smol::Timer;
 
 use super::handler::{Handler, RequestBody, Result, empty, unknown_parameter, whole};
+use super::leases::required_token;
 use super::ledgers::COPIES;
-use super::locks::required_token;
 use super::takeover::REATTACH;
 use crate::api::body::ResponseBody;
 use crate::api::request::query::{name, number};
@@ -39,7 +39,7 @@ impl Handler {
             _ => LockLedgerRequest::Read,
         };
         let is_read = matches!(request, LockLedgerRequest::Read);
-        self.await_resumed_holder(token).await?;
+        self.await_resumed_holder(token).await;
         let contents = self.handle.use_lock_ledger(lock, token, request).await??;
         if !is_read {
             return Ok(empty(StatusCode::NO_CONTENT));
@@ -51,14 +51,12 @@ impl Handler {
     }
 
     /// After a restart, a holder's request can arrive before the one that resumes its lock.
-    pub(super) async fn await_resumed_holder(&self, token: Token) -> Result<()> {
+    pub(super) async fn await_resumed_holder(&self, token: Token) {
         let clock = self.handle.clock();
         let until = (clock.now() + REATTACH).min(Time::ZERO + RESUME_WINDOW);
         while clock.now() < until && !self.sessions.is_held(&Holding::Lock(token)) {
-            let _guard = self.start_waiting()?;
             Timer::after(RESUME_POLL).await;
         }
-        Ok(())
     }
 }
 

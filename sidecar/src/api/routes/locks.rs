@@ -7,20 +7,20 @@ use hyper::{Response, StatusCode};
 use muster_client::shapes::LockReports;
 use muster_swim::{
     LockAnswer, LockError, LockInfo, LockOptions, LockSteering, LockUpdate, NewLock, Node, Target,
-    Token, limits,
+    limits,
 };
 use smol::future::zip;
 
 use super::handler::{Handler, Result, empty, json, unknown_parameter};
 use super::handler::{RequestBody, lines};
-use super::leases::ResumeParameters;
+use super::leases::{ResumeParameters, required_token, token};
 use super::succession::{LONGEST_STOP, duration};
 use crate::agent::{Command, CommandError, LockCommand, Outcome, Watching};
 use crate::api::body::ResponseBody;
 use crate::api::body::lock::LockBody;
 use crate::api::listener::Caller;
 use crate::api::problem::{Kind, Problem};
-use crate::api::request::query::{name, number};
+use crate::api::request::query::name;
 use crate::shapes;
 
 /// The highest `answer_timeout`.
@@ -69,9 +69,6 @@ impl Handler {
             }
         }
         let is_ineligible = options.ineligible.is_some();
-        // Cron jobs are due together, and the limit on sessions bounds them.
-        let may_wait = !options.answer_timeout.is_zero() && !options.is_cron;
-        let _waiting = may_wait.then(|| self.start_waiting()).transpose()?;
         let resumption = self.resumption(&resume, &head.headers, client.clock)?;
         let locking = self
             .handle
@@ -215,22 +212,6 @@ impl Handler {
         };
         Ok(locks)
     }
-}
-
-fn token(query: &[(String, String)]) -> Result<Option<Token>> {
-    let mut token = None;
-    for (key, value) in query {
-        match key.as_str() {
-            "token" => token = Some(Token(number("token", value)?)),
-            _ => return Err(unknown_parameter(key, "token")),
-        }
-    }
-    Ok(token)
-}
-
-pub(super) fn required_token(query: &[(String, String)]) -> Result<Token> {
-    let detail = "`token` is required; use the fencing token from the lock's `held` line";
-    token(query)?.ok_or_else(|| Problem::invalid(detail))
 }
 
 fn priority(text: &str) -> Result<i16> {

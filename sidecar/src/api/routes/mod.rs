@@ -70,16 +70,23 @@ impl Handler {
             Endpoint::Call,
         ];
         let method = request.method();
-        match find(request.uri().path(), method) {
-            Ok(route) if route.endpoint == Endpoint::Events => Usage::Events,
-            Ok(route)
-                if lasting.contains(&route.endpoint)
-                    && method == Method::POST
-                    && caller.require(route.class, &self.rules, method).is_ok() =>
-            {
-                Usage::Session
+        let Ok(Route {
+            endpoint, class, ..
+        }) = find(request.uri().path(), method)
+        else {
+            return Usage::Read;
+        };
+        let blocks = |query| waiting::is_blocking(endpoint, query);
+        match class {
+            Class::Read if endpoint == Endpoint::Events => Usage::Watch,
+            Class::Read if request.uri().query().is_some_and(blocks) => Usage::Watch,
+            Class::Read => Usage::Read,
+            Class::App | Class::Admin if caller.require(class, &self.rules, method).is_err() => {
+                Usage::Read
             }
-            Ok(_) | Err(_) => Usage::Short,
+            Class::App if lasting.contains(&endpoint) && method == Method::POST => Usage::Session,
+            Class::App => Usage::App,
+            Class::Admin => Usage::Admin,
         }
     }
 

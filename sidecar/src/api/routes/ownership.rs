@@ -9,9 +9,9 @@ use muster_swim::{
 };
 
 use super::handler::{Handler, Result};
+use super::leases::required_token;
 use super::ledgers::pick;
 use super::lock_ledgers::ledger_parameters;
-use super::locks::required_token;
 use super::runs::run_token;
 use super::succession::failover_parameters;
 use super::table::Endpoint;
@@ -125,7 +125,7 @@ impl Handler {
     }
 
     async fn require_own_lock_ledger(&self, peer: &Peer, lock: &str, token: Token) -> Result<()> {
-        self.await_resumed_holder(token).await?;
+        self.await_resumed_holder(token).await;
         match self.require_own_lock(peer, lock, token).await {
             Err(problem) if problem.is(Kind::StaleToken) => Err(LockLedgerError::NotHolder.into()),
             // The coordinator may have confirmed a resumed lock meanwhile.

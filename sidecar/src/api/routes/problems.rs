@@ -11,14 +11,19 @@ use super::state::status;
 use crate::agent::{DismissError, Handle};
 use crate::api::body::ResponseBody;
 use crate::api::problem::{Kind, Problem};
+use crate::api::state::client_limits;
 use crate::api::state::readiness::why_not_ready;
 use crate::{history, problems, shapes};
 
 impl Handler {
     pub(super) async fn problems(&self) -> Result<Response<ResponseBody>> {
+        let mut of_clients = Vec::new();
+        for pressure in self.listeners.pressures() {
+            of_clients.push(client_limits::named_problem(&pressure, &self.user_names).await);
+        }
         let conditions = self.handle.conditions().await;
         let not_alive: Vec<_> = self.handle.read(|node| node.members_not_alive().collect());
-        let problems = open_problems(&self.handle, &not_alive, conditions);
+        let problems = open_problems(&self.handle, &not_alive, conditions, of_clients);
         json(StatusCode::OK, &problems)
     }
 
@@ -39,9 +44,11 @@ pub(in crate::api) fn open_problems(
     handle: &Handle,
     not_alive: &[MemberInfo],
     conditions: Option<Vec<OpenProblem>>,
+    of_clients: Vec<OpenProblem>,
 ) -> OpenProblems {
     let (clock, is_complete) = (handle.clock(), conditions.is_some());
     let mut all = conditions.unwrap_or_default();
+    all.extend(of_clients);
     let has_quorum = handle.read(|node| {
         let report = status(
             node,

@@ -7,7 +7,7 @@ use muster_client::shapes::MissedRun;
 use muster_swim::{LockError, Node, RunOutcome, Token};
 
 use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter};
-use super::locks::required_token;
+use super::leases::required_token;
 use crate::agent::CommandError;
 use crate::api::body::ResponseBody;
 use crate::api::listener::Caller;

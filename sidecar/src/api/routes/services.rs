@@ -2,8 +2,10 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
+use hyper::body::Bytes;
 use hyper::{Response, StatusCode};
 use muster_client::shapes::Service;
 use muster_swim::Endpoint;
@@ -62,13 +64,13 @@ impl Handler {
         form: Form,
         query: &[(String, String)],
     ) -> Result<Response<ResponseBody>> {
-        let selection = self.selection(form, query)?;
+        let mut selection = self.selection(form, query)?;
+        let (since, wait) = (selection.since.take(), selection.wait.take());
+        let shared = self.service_answers.join(format!("{selection:?}"));
         let catalog = self.handle.catalog();
-        if let Some(wait) = selection.wait.or(selection.since.map(|_| WAIT)) {
-            let _waiting = self.start_waiting()?;
+        if let Some(wait) = wait.or(since.map(|_| WAIT)) {
             let changed = catalog.until(|snapshot| {
-                Some(selection.index(snapshot)) != selection.since
-                    && selection.refusal(snapshot).is_none()
+                Some(selection.index(snapshot)) != since && selection.refusal(snapshot).is_none()
             });
             let over = async { _ = or(changed, async { _ = Timer::after(wait).await }).await };
             let over = async {
@@ -81,6 +83,17 @@ impl Handler {
         if let Some(why) = selection.refusal(&snapshot) {
             return Err(Problem::new(Kind::NotSynchronized, why));
         }
+        let text = shared
+            .get(snapshot.revision, self.render_services(selection, snapshot))
+            .await;
+        Ok(whole(
+            StatusCode::OK,
+            "application/json",
+            shared.keep_while_sending(text),
+        ))
+    }
+
+    async fn render_services(&self, selection: Selection, snapshot: Arc<Snapshot>) -> Bytes {
         let size: usize = selection
             .entries(&snapshot)
             .map(|entry| entry.listing.endpoints.len())
@@ -96,7 +109,7 @@ impl Handler {
         } else {
             render()
         };
-        Ok(whole(StatusCode::OK, "application/json", text.into()))
+        text.into()
     }
 
     pub(super) async fn drain_app(

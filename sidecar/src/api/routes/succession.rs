@@ -7,8 +7,7 @@ use muster_client::shapes::Failover;
 use muster_swim::{Deferral, LockError, LockInfo, LockSteering, Name, Node, Token, limits};
 
 use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter};
-use super::leases::failure;
-use super::locks::required_token;
+use super::leases::{failure, required_token};
 use crate::agent::{CommandError, LockCommand};
 use crate::api::body::ResponseBody;
 use crate::api::listener::Caller;

@@ -1,7 +1,5 @@
-//! Requests that wait for a future state, with their timeouts and the limit on their number.
+//! Requests that wait for a future state, and their timeouts.
 
-use std::cell::Cell;
-use std::rc::Rc;
 use std::time::Duration;
 
 use muster_swim::Node;
@@ -9,9 +7,11 @@ use smol::Timer;
 use smol::future::or;
 
 use super::handler::{Handler, Result};
+use super::table::Endpoint;
 use super::version::Version;
 use crate::agent::{Command, Outcome};
 use crate::api::problem::{Kind, Problem};
+use crate::api::request::query::parameters;
 
 /// The longest timeout that a client can request.
 const LONGEST: Duration = Duration::from_secs(300);
@@ -53,15 +53,6 @@ impl Freshness {
             _ => return Ok(false),
         }
         Ok(true)
-    }
-}
-
-/// Counts a request as waiting until it is dropped.
-pub(super) struct WaitGuard(Rc<Cell<usize>>);
-
-impl Drop for WaitGuard {
-    fn drop(&mut self) {
-        self.0.set(self.0.get() - 1);
     }
 }
 
@@ -163,30 +154,30 @@ impl Handler {
             .await
     }
 
-    /// Waits for `work` for up to `timeout`. Fails if too many requests are already waiting.
+    /// Waits for `work` for up to `timeout`.
     pub(super) async fn wait<T>(
         &self,
         timeout: Duration,
         work: impl Future<Output = Result<T>>,
         late: impl FnOnce() -> Problem,
     ) -> Result<T> {
-        let _guard = self.start_waiting()?;
         let late = async {
             Timer::after(timeout).await;
             Err(late())
         };
         or(work, late).await
     }
+}
 
-    pub(super) fn start_waiting(&self) -> Result<WaitGuard> {
-        if self.waiting.get() >= self.max_waiting {
-            let most = self.max_waiting;
-            let detail = format!("{most} requests are already waiting; try again in a moment");
-            return Err(Problem::new(Kind::TooManyWaiting, detail));
-        }
-        self.waiting.set(self.waiting.get() + 1);
-        Ok(WaitGuard(Rc::clone(&self.waiting)))
-    }
+/// Whether a read with this query may wait for a change.
+pub(super) fn is_blocking(endpoint: Endpoint, query: &str) -> bool {
+    let blocks = |(key, value): &(String, String)| match key.as_str() {
+        "wait" => value != "false",
+        "since" => endpoint != Endpoint::History,
+        "at_least" | "at_least_incarnation" => true,
+        _ => false,
+    };
+    parameters(query).is_ok_and(|query| query.iter().any(blocks))
 }
 
 /// Parses `true` or `false`.

@@ -1,5 +1,6 @@
 //! The state that all listeners and responses share.
 
+pub(super) mod client_limits;
 pub(super) mod ledger_owners;
 pub(super) mod member_table;
 pub(super) mod readiness;
@@ -8,10 +9,13 @@ pub(super) mod sessions;
 use std::cell::Cell;
 use std::rc::Rc;
 
+use hyper::body::Bytes;
+
 use self::ledger_owners::LedgerOwners;
 use self::member_table::MemberTable;
 use self::sessions::Sessions;
 use super::listener::ListenerTraffic;
+use super::shared_answers::SharedAnswers;
 use crate::access::Rules;
 use crate::agent::{Handle, UserNames};
 
@@ -29,6 +33,8 @@ pub(crate) struct Shared {
     pub(crate) started: muster_swim::Time,
     pub(crate) stopping: Stopping,
     pub(crate) listeners: ListenerTraffic,
+    /// By the revision of the catalog.
+    pub(crate) service_answers: SharedAnswers<u64, Bytes>,
 }
 
 impl Shared {
@@ -43,6 +49,7 @@ impl Shared {
             member_table: Rc::default(),
             stopping: Rc::default(),
             listeners: ListenerTraffic::default(),
+            service_answers: SharedAnswers::default(),
         }
     }
 }

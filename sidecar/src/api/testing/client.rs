@@ -6,13 +6,13 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 use smol::future::or;
 use smol::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use smol::{Async, Timer};
 
 use super::openapi::check_response;
+pub(crate) use super::reply::Reply;
 
 /// Only a broken test takes this long.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -35,14 +35,6 @@ pub(crate) struct Connection {
     stream: Box<dyn Bytes>,
     /// Bytes that were read but not yet consumed.
     buffer: Vec<u8>,
-}
-
-/// An HTTP response.
-#[derive(Debug)]
-pub(crate) struct Reply {
-    pub(crate) status: u16,
-    pub(crate) headers: BTreeMap<String, String>,
-    pub(crate) body: Vec<u8>,
 }
 
 impl Connection {
@@ -185,28 +177,6 @@ fn find(bytes: &[u8], wanted: &[u8]) -> Option<usize> {
     bytes
         .windows(wanted.len())
         .position(|window| window == wanted)
-}
-
-impl Reply {
-    pub(crate) fn json<T: DeserializeOwned>(&self) -> T {
-        serde_json::from_slice(&self.body).unwrap_or_else(|error| panic!("{error}: {self:?}"))
-    }
-
-    pub(crate) fn header(&self, name: &str) -> &str {
-        self.headers.get(name).map_or("", String::as_str)
-    }
-
-    /// The ID and detail of a problem document.
-    pub(crate) fn problem(&self) -> (String, String) {
-        let problem: crate::shapes::Problem = self.json();
-        assert_eq!(problem.status, self.status);
-        let id = problem
-            .kind
-            .strip_prefix("urn:muster:problem:")
-            .expect("an id")
-            .to_owned();
-        (id, problem.detail)
-    }
 }
 
 /// Sends a request on a new connection, and validates the response against the description.

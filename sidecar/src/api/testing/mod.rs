@@ -3,6 +3,7 @@
 
 pub(crate) mod client;
 pub(crate) mod openapi;
+mod reply;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};

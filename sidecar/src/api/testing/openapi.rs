@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use jsonschema::Validator;
 use serde_json::{Value, json};
 
-use super::client::Reply;
+use super::reply::Reply;
 
 /// The description, changed to forbid undeclared fields. Clients must accept new fields, but the
 /// server must not send any that are undocumented.

@@ -64,8 +64,6 @@ fn handler(world: &World) -> Handler {
         hosts: Vec::new(),
         keep_alive: world.bounds.keep_alive,
         body_timeout: world.bounds.body_timeout,
-        waiting: Default::default(),
-        max_waiting: world.bounds.waiting,
     }
 }
 

@@ -2,18 +2,21 @@
 
 use std::time::Duration;
 
+use muster_client::shapes::OpenProblems;
+
+use crate::api::listener::slots::Usage;
 use crate::api::testing::World;
-use crate::api::testing::client::{Connection, Stream, get, within};
+use crate::api::testing::client::{Connection, Stream, ask, get, within};
 
 /// Asserts that the server still responds to other clients.
 async fn assert_fine(world: &World) {
     assert_eq!(get(&world.path, "/v1/status").await.status, 200);
 }
 
-/// Fills the pool for short requests with idle connections.
-async fn idle_connections(world: &World) -> Vec<Connection> {
+/// Opens connections that stay open after one request.
+async fn idle_connections(world: &World, count: usize) -> Vec<Connection> {
     let mut idle = Vec::new();
-    for _ in 0..world.bounds.connections {
+    for _ in 0..count {
         let mut connection = Connection::open(&world.path).await;
         connection.ask("GET", "/v1/ring", "", b"").await;
         assert_eq!(connection.read_reply("GET").await.status, 200);
@@ -25,7 +28,8 @@ async fn idle_connections(world: &World) -> Vec<Connection> {
 #[test]
 fn long_lived_requests_have_limits_of_their_own() {
     let mut world = World::new(100);
-    (world.bounds.connections, world.bounds.sessions) = (4, 6);
+    world.bounds.connections[Usage::Watch] = 4;
+    world.bounds.connections[Usage::Session] = 6;
     let refusal = async |method: &str, path: &str| {
         let mut connection = Connection::open(&world.path).await;
         connection.ask(method, path, "", b"").await;
@@ -47,14 +51,14 @@ fn long_lived_requests_have_limits_of_their_own() {
         let (kind, detail) = refusal("POST", "/v1/locks/job").await;
         assert_eq!(kind, "too-many-connections");
         assert!(detail.starts_with("6 requests for locks"), "{detail}");
-        assert_eq!(idle_connections(&world).await.len(), 4);
+        assert_eq!(idle_connections(&world, 4).await.len(), 4);
     });
 }
 
 #[test]
-fn reused_connections_have_a_limit_of_their_own() {
+fn connections_are_reused_only_within_the_idle_limit() {
     let mut world = World::new(100);
-    (world.bounds.connections, world.bounds.reused) = (2, 2);
+    world.bounds.connections[Usage::Idle] = 2;
     let may_reuse = async |connection: &mut Connection, body: &[u8]| {
         let header = "Muster-Reuse: true\r\n";
         connection.ask("GET", "/v1/ring", header, body).await;
@@ -221,26 +225,57 @@ fn an_incomplete_body_times_out() {
 }
 
 #[test]
-fn connections_over_the_limit_are_rejected_until_a_slot_is_free() {
-    let world = World::new(100);
-    world.run(async |_| {
-        let idle = idle_connections(&world).await;
-        // More than the server rejects at one time, so some wait in the backlog.
-        let mut turned_away = Vec::new();
-        for _ in 0..2 * world.bounds.refusals {
-            turned_away.push(Connection::open(&world.path).await);
+fn leaked_connections_block_no_request_and_their_process_is_named() {
+    let mut world = World::deciding(100);
+    world.bounds.head_timeout = Duration::from_secs(600);
+    for usage in [
+        Usage::Idle,
+        Usage::Read,
+        Usage::Watch,
+        Usage::App,
+        Usage::Admin,
+    ] {
+        world.bounds.connections[usage] = 4;
+    }
+    let problems = async || {
+        let list: OpenProblems = get(&world.path, "/v1/problems").await.json();
+        Vec::from_iter(
+            list.problems
+                .into_iter()
+                .filter(|of| of.what == "client-limit"),
+        )
+    };
+    world.run_with_timers(async || {
+        let mut streams = Vec::new();
+        for _ in 0..4 {
+            streams.push(Stream::open(&world.path, "", "").await);
         }
-        for connection in &mut turned_away {
-            connection.ask("GET", "/v1/members", "", b"").await;
-            let reply = connection.read_reply("GET").await;
-            assert_eq!(reply.status, 503);
-            let (kind, detail) = reply.problem();
-            assert_eq!(kind, "too-many-connections");
-            assert!(detail.contains("256 connections"), "{detail}");
-        }
-        drop(idle);
-        within("a free place", async {
-            while get(&world.path, "/v1/members").await.status != 200 {}
+        let mut idle = idle_connections(&world, 20).await;
+        assert_eq!(idle.pop().unwrap().read_to_end().await, "");
+        let silent = Connection::open(&world.path).await;
+        assert_eq!(
+            ask(&world.path, "PUT", "/v1/tags/a", "", b"1").await.status,
+            204
+        );
+        assert_eq!(get(&world.path, "/v1/members").await.status, 200);
+        let open = problems().await;
+        let ids = Vec::from_iter(open.iter().map(|of| &*of.id));
+        assert_eq!(
+            ids,
+            ["client-limit/socket-idle", "client-limit/socket-watch"]
+        );
+        let (summary, process) = (
+            &open[0].summary,
+            format!("process {} (", std::process::id()),
+        );
+        assert!(
+            summary.starts_with(&process) && summary.contains(" of user "),
+            "{summary}"
+        );
+        assert_eq!(silent.read_to_end().await, "");
+        drop((idle, streams));
+        within("the end of the problems", async {
+            while !problems().await.is_empty() {}
         })
         .await;
     });
@@ -249,7 +284,7 @@ fn connections_over_the_limit_are_rejected_until_a_slot_is_free() {
 #[test]
 fn health_checks_are_served_over_the_connection_limit() {
     let mut world = World::new(100);
-    world.bounds.connections = 4;
+    world.bounds.connections[Usage::Read] = 1;
     let vital = ["/healthz", "/readyz", "/v1/status", "/metrics"];
     world.run(async |_| {
         let mut alone = Vec::new();
@@ -258,7 +293,10 @@ fn health_checks_are_served_over_the_connection_limit() {
             alone.push((reply.status, reply.header("content-type").to_owned()));
         }
         assert_eq!(alone[0].0, 200);
-        let _idle = idle_connections(&world).await;
+        let mut slow = Connection::open(&world.path).await;
+        slow.ask("GET", "/v1/members?consistent=true&timeout=5m", "", b"")
+            .await;
+        let _unanswered = world.next_request().await;
         let other = get(&world.path, "/v1/members").await;
         assert_eq!(other.problem().0, "too-many-connections");
         for (path, expected) in vital.into_iter().zip(&alone) {

@@ -7,6 +7,7 @@ use serde_json::Value;
 use smol::io::{AsyncReadExt, AsyncWriteExt};
 use smol::net::TcpStream;
 
+use crate::api::listener::slots::Usage;
 use crate::api::routes::ROUTES;
 use crate::api::testing::client::{Connection, Reply, Stream, get, within};
 use crate::api::testing::openapi::check_response;
@@ -141,7 +142,7 @@ fn cross_site_requests_are_rejected_on_every_route() {
 #[test]
 fn tcp_connections_have_their_own_limit() {
     let mut world = World::new(100);
-    world.bounds.connections = 8;
+    world.bounds.connections[Usage::Watch] = 8;
     let addr = world.open_http(&[]);
     world.run(async |_| {
         let mut streams = Vec::new();

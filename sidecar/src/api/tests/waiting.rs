@@ -1,8 +1,9 @@
 //! Requests that wait do not block others, and always end.
 
-use muster_swim::Lifecycle;
+use muster_swim::{AskError, Lifecycle};
 use smol::future::yield_now;
 
+use crate::api::listener::slots::Usage;
 use crate::api::testing::client::{Connection, ask, get, within};
 use crate::api::testing::{World, stopper};
 use crate::shapes::Member;
@@ -81,20 +82,23 @@ fn a_client_can_wait_for_the_incarnation_of_a_tag_change() {
 #[test]
 fn the_number_of_waiting_requests_is_limited() {
     let mut world = World::new(100);
-    world.bounds.waiting = 2;
+    world.bounds.connections[Usage::Watch] = 2;
     world.run(async |_| {
         let one = waiter(&world, WAITING).await;
         let _other = waiter(&world, "/v1/members?at_least=7").await;
         until_waiting(&world, 2).await;
-        for path in [WAITING, "/v1/members?consistent=true"] {
+        for path in [WAITING, "/v1/services/web?since=1"] {
             let reply = get(&world.path, path).await;
             assert_eq!(
                 (reply.status, reply.problem().0.as_str()),
                 (503, "too-many-waiting")
             );
         }
-        let reply = ask(&world.path, "DELETE", "/v1/members/n1", "", b"").await;
-        assert_eq!(reply.status, 503);
+        let remove = ask(&world.path, "DELETE", "/v1/members/n1", "", b"");
+        let (reply, _) = world
+            .answered(remove, Err(AskError::Unanswered.into()))
+            .await;
+        assert_eq!(reply.status, 504, "an operator's command is still admitted");
         drop(one);
         until_waiting(&world, 1).await;
         let _third = waiter(&world, WAITING).await;

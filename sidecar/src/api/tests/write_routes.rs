@@ -176,8 +176,6 @@ async fn ask_as(world: &World, peer: &Peer, method: &str, path: &str) -> Reply {
         hosts: Vec::new(),
         keep_alive: world.bounds.keep_alive,
         body_timeout: world.bounds.body_timeout,
-        waiting: Default::default(),
-        max_waiting: world.bounds.waiting,
     };
     let request = Request::builder().method(method).uri(path);
     let request = request

@@ -93,6 +93,7 @@ fn check_of(problem: &OpenProblem, me: &str) -> Option<&'static str> {
         | "not-admitted"
         | "conflict"
         | "storage-slow"
+        | "client-limit"
         | "unsupported-release" => Some("cluster"),
         "fault-tolerance" => Some("voters"),
         what if what.starts_with("members-") => Some("members"),
