@@ -52,6 +52,8 @@ pub(crate) struct HeldLeases {
     written: Millis,
     /// When the file is to be written.
     next: Option<Millis>,
+    /// Whether `lease-file-full` has been logged.
+    was_full: bool,
 }
 
 impl HeldLeases {
@@ -129,14 +131,19 @@ impl HeldLeases {
         held: impl Iterator<Item = Lease>,
         (now, wall): (Millis, Millis),
     ) -> Line {
-        let mut room = MOST;
+        let (mut room, mut omitted) = (MOST, 0);
         let fits = |lease: &Lease| {
             let left = room.checked_sub(lease.shards.len().max(1));
             room = left.unwrap_or(room);
+            omitted += usize::from(left.is_none());
             left.is_some()
         };
         let all = self.inherited.iter().cloned().chain(held);
         let leases: Vec<Lease> = all.filter(fits).collect();
+        if omitted > 0 && !std::mem::replace(&mut self.was_full, true) {
+            let effect = "the history omits these leases if they expire while no agent runs";
+            tracing::info!(omitted, limit = MOST, effect, "lease-file-full");
+        }
         let tokens = leases.iter().flat_map(|of| &of.tokens).copied().collect();
         (self.listed, self.written, self.next) = (tokens, now, None);
         let snapshot = Snapshot {

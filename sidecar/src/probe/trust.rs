@@ -123,8 +123,14 @@ impl Authorities {
             );
         };
         let mut pem = Vec::new();
-        let read = File::open(path).and_then(|file| file.take(CA_BYTES).read_to_end(&mut pem));
+        let read = File::open(path).and_then(|file| file.take(CA_BYTES + 1).read_to_end(&mut pem));
         read.map_err(|error| format!("cannot read the CA file: {}: {error}", path.display()))?;
+        if pem.len() as u64 > CA_BYTES {
+            let path = path.display();
+            return Err(format!(
+                "the CA file exceeds 1 MiB; remove unused certificates: {path}"
+            ));
+        }
         Authorities::of(certificates(&pem), &path.to_string_lossy())
     }
 
@@ -161,6 +167,14 @@ mod tests {
     use futures_rustls::pki_types::TrustAnchor;
 
     use super::*;
+
+    #[test]
+    fn a_ca_file_is_never_truncated() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        file.as_file().set_len(CA_BYTES + 1).unwrap();
+        let error = Authorities::load(Some(file.path())).err().unwrap();
+        assert!(error.contains("exceeds 1 MiB"), "{error}");
+    }
 
     #[test]
     fn a_replaced_certificate_is_trusted_until_the_server_has_had_time_to_follow() {

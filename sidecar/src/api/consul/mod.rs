@@ -221,3 +221,43 @@ fn with_body(
     response.headers_mut().extend(header);
     response
 }
+
+#[cfg(test)]
+mod tests {
+    use http_body_util::BodyExt;
+
+    use super::*;
+    use crate::catalog::sample;
+
+    #[test]
+    fn equal_queries_share_a_body_until_the_catalog_changes() {
+        let consul = Consul {
+            identity: sample::identity(),
+            confirmations: bounded(1).0,
+            hosts: Vec::new(),
+            catalog: sample::catalog(&[("web", 3)]),
+            answers: ConsulAnswers::default(),
+        };
+        let get = |query: &str| {
+            let request = Request::get(format!("/v1/health/service/web?{query}"));
+            let (head, ()) = request
+                .header("host", "127.0.0.1")
+                .body(())
+                .unwrap()
+                .into_parts();
+            let mut body = smol::block_on(consul.respond(&head)).into_body();
+            smol::block_on(body.frame())
+                .unwrap()
+                .unwrap()
+                .into_data()
+                .unwrap()
+        };
+        let first = get("");
+        assert_eq!(get("index=0&wait=1ms").as_ptr(), first.as_ptr());
+        assert_eq!(get("tag=unknown"), "[]");
+        consul
+            .catalog
+            .update(|snapshot| drop(snapshot.set_endpoints("web", None, None)));
+        assert_eq!(get(""), "[]");
+    }
+}

@@ -1,6 +1,5 @@
 //! A raw HTTP client that validates each response against the OpenAPI description.
 
-use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::path::Path;

@@ -184,7 +184,10 @@ pub(crate) async fn explain(
 ) -> Result<(), Failure> {
     let lock = client.lock_report(name).await?;
     // A coordinator of release 0.2 cannot list them.
-    let waiters = client.lock_waiters(name).await.unwrap_or_default().waiters;
+    let waiters = match client.lock_waiters(name).await {
+        Err(error) if error.is_busy() => return Err(error.into()),
+        list => list.unwrap_or_default().waiters,
+    };
     match format {
         Format::Json => print_json(&Explained { lock, waiters }),
         Format::Table => {

@@ -20,6 +20,7 @@ use smol::Async;
 use smol::future::{pending, yield_now};
 use tempfile::TempDir;
 
+use crate::cli::output::notice;
 use crate::cli::support::descendants::is_descendant;
 use crate::service_manager::{DESCRIPTORS, NOTIFY_SOCKET};
 
@@ -145,9 +146,9 @@ fn remove_stale(parent: &Path) {
     }
 }
 
-/// Returns `None` for a message from another sender than the command.
+/// Returns `None` for a message from another sender than the command, or one that is too long.
 fn receive(socket: &UnixDatagram) -> io::Result<Option<Message>> {
-    let mut bytes = [0; MESSAGE_BYTES];
+    let mut bytes = [0; MESSAGE_BYTES + 1];
     let mut space =
         [MaybeUninit::uninit(); rustix::cmsg_space!(ScmCredentials(1), ScmRights(DESCRIPTORS))];
     let mut ancillary = RecvAncillaryBuffer::new(&mut space);
@@ -161,6 +162,10 @@ fn receive(socket: &UnixDatagram) -> io::Result<Option<Message>> {
             descriptors.extend(rights);
         }
     }
+    if is_from_command && read.bytes > MESSAGE_BYTES {
+        notice!("ignoring an sd_notify message of more than {MESSAGE_BYTES} bytes; shorten it");
+        return Ok(None);
+    }
     let text = String::from_utf8_lossy(&bytes[..read.bytes]).into_owned();
     Ok(is_from_command.then_some(Message { text, descriptors }))
 }
@@ -168,4 +173,22 @@ fn receive(socket: &UnixDatagram) -> io::Result<Option<Message>> {
 /// The wrapper's own user and root could signal the command anyway.
 fn is_trusted(sender: &UCred) -> bool {
     sender.uid == geteuid() || sender.uid.is_root() || is_descendant(sender.pid)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_is_never_truncated() {
+        let (command, wrapper) = UnixDatagram::pair().unwrap();
+        set_socket_passcred(&wrapper, true).unwrap();
+        for (sent, expected) in [
+            (MESSAGE_BYTES, Some(MESSAGE_BYTES)),
+            (MESSAGE_BYTES + 1, None),
+        ] {
+            command.send(&vec![b'x'; sent]).unwrap();
+            assert_eq!(receive(&wrapper).unwrap().map(|of| of.text.len()), expected);
+        }
+    }
 }

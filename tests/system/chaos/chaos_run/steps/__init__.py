@@ -4,6 +4,7 @@ from . import (
     acknowledged,
     disks,
     moves,
+    neighbours,
     network,
     other_clusters,
     processes,
@@ -16,7 +17,7 @@ from . import (
 )
 
 FAULTS = processes.STEPS | network.STEPS | slow_links.STEPS | disks.STEPS | other_clusters.STEPS | together.FAULTS
-FAULTS |= acknowledged.STEPS | tags.STEPS
+FAULTS |= acknowledged.STEPS | tags.STEPS | neighbours.STEPS
 OPERATIONS = rollouts.STEPS | scaling.STEPS | moves.STEPS | steering.STEPS | together.OPERATIONS
 STEPS = FAULTS | OPERATIONS
 
