@@ -76,6 +76,10 @@ const BUFFER: &str = "muster-buffer";
 /// How long a new connection over the idle limit may take to send its request.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The most connections that are accepted before the open ones are served. A flood then waits in
+/// the listen backlog. In the queue of tasks, it would delay the renewals of leases.
+const ACCEPT_BATCH: usize = 8;
+
 /// The delay after `accept` fails for lack of file descriptors or memory.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -239,6 +243,7 @@ impl Server {
         let slots = &self.handler.traffic().slots;
         let slots = slots.get_or_init(|| Slots::new(self.bounds.connections));
         let mut watch = AcceptErrorLog::default();
+        let mut accepted = 0;
         loop {
             let permit = slots.permit().await;
             let stream = match listener.accept().await {
@@ -261,6 +266,11 @@ impl Server {
                 drop(alive);
             };
             executor.spawn(task).detach();
+            accepted = (accepted + 1) % ACCEPT_BATCH;
+            if accepted == 0 {
+                // Tasks run in order, so this waits until all that are ready have had a turn.
+                executor.spawn(async {}).await;
+            }
         }
     }
 }
