@@ -53,8 +53,8 @@ pub use command::{
 };
 pub use events::EventLog;
 pub(crate) use features::{
-    AppSnapshot, Delivery, DismissError, Drain, FOREIGN_ADDRESS, Resumption, Selection,
-    ServiceFailure, Serving, ShardFailure, TagState, TagStore, Worker, local_or_loopback,
+    AppSnapshot, Delivery, DismissError, Drain, Resumption, RunOf, Selection, ServiceFailure,
+    Serving, ShardFailure, TagState, TagStore, Worker, local_or_loopback,
 };
 pub use handle::Handle;
 pub(crate) use handle::{Listeners, Paths};

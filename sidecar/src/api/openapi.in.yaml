@@ -1109,6 +1109,23 @@ paths:
           description: The failure is recorded.
       errors: [StaleToken, UnsupportedMediaType, EarlierRelease, NoCoordinator]
 
+  /v1/locks/{name}/lost:
+    path: { name: *lock_name }
+    post:
+      operationId: report_lost_lock
+      summary: Report that the holder has stopped because its lease ran out.
+      description: >-
+        A renewal can reach a program too late, although the agent sent it in time. This only adds `lock-lost` to the
+        history, at most once. The holder must still close its request.
+      query:
+        token:
+          description: The holder's fencing token.
+          schema: *u64
+          required: true
+      responses:
+        204:
+          description: It is recorded, or no client of this agent holds the lock with that token.
+
   /v1/locks/{name}/failover:
     path: { name: *lock_name }
     post:
@@ -1191,7 +1208,7 @@ paths:
     path: { name: *lock_name }
     post:
       operationId: report_missed_run
-      summary: Record in the history that a cron job gave up without a run.
+      summary: Record in the history that a lock's job was not started.
       description: It requires neither the lock nor a quorum.
       requestBody:
         description: The reason.
@@ -1394,6 +1411,35 @@ paths:
         202:
           description: The worker is leaving.
       errors: [NoSuchWorker]
+
+  /v1/shards/{group}/lost:
+    path: { group: *group_name }
+    post:
+      operationId: report_lost_shards
+      summary: Report that a worker has stopped because its lease ran out.
+      description: >-
+        A renewal can reach a program too late, although the agent sent it in time. This only adds `shard-lost` to the
+        history, at most once. The worker must still close its request.
+      query: { session: *session }
+      responses:
+        204:
+          description: It is recorded.
+      errors: [NoSuchWorker]
+
+  /v1/shards/{group}/run/missed:
+    path: { group: *group_name }
+    post:
+      operationId: report_missed_worker
+      summary: Record in the history that a worker could not start.
+      description: It requires neither a session nor a quorum.
+      requestBody:
+        description: The reason.
+        required: true
+        json: MissedRun
+      responses:
+        204:
+          description: It is recorded.
+      errors: [UnsupportedMediaType]
 
   /v1/join:
     post:
@@ -1683,7 +1729,7 @@ errors:
       `instance` and `attachment`.
     LockHeld: >-
       Another client holds the lock and the timeout has passed (`lock-held`; the detail names its member), or the lock
-      cannot be resumed (`stale-token`).
+      cannot be resumed (`stale-token`). With `cron`, a drained member refuses a free lock with `drained`.
     StaleToken: 'The fencing token is stale: the lock has another holder, or none (`stale-token`).'
     WorkerRefused: >-
       The group has another number of shards (`shard-count`; the detail names it), or the worker cannot resume

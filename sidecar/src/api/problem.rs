@@ -126,6 +126,8 @@ pub(super) enum Kind {
     HolderSilent,
     /// Another client holds the lock.
     LockHeld,
+    /// A cron job is passed over, because this member's locks are drained.
+    Drained,
     /// The fencing token is not that of the current holder.
     StaleToken,
     /// The lock is not held.
@@ -298,6 +300,7 @@ impl Kind {
             | Kind::LedgersFull
             | Kind::WhichLedger
             | Kind::LockHeld
+            | Kind::Drained
             | Kind::StaleToken
             | Kind::ShardCount
             | Kind::NotOwner
@@ -391,6 +394,7 @@ impl Kind {
             Kind::Lost => ("lost", "The ledger is lost"),
             Kind::HolderSilent => ("holder-silent", "A member is not responding"),
             Kind::LockHeld => ("lock-held", "Another client holds the lock"),
+            Kind::Drained => ("drained", "This member is drained"),
             Kind::StaleToken => ("stale-token", "The fencing token is stale"),
             Kind::LockFree => ("lock-free", "The lock is not held"),
             Kind::NoWaiter => ("no-waiter", "The lock has no such waiter"),

@@ -1,9 +1,11 @@
 //! Records as JSON, and the changes to a stored one.
 
+use std::fmt;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde::de::{MapAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::Value;
 
 use super::kinds::Kind;
 use super::time::{LATEST, format_time, parse_time};
@@ -19,7 +21,7 @@ struct Editable {
     #[serde(rename = "type")]
     kind: Kind,
     #[serde(flatten)]
-    others: Map<String, Value>,
+    others: Fields,
     #[serde(skip_serializing_if = "Option::is_none")]
     evidence: Option<Evidence>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -33,14 +35,44 @@ struct Evidence {
     at: String,
     testimonies: Vec<Testimony>,
     #[serde(flatten)]
-    others: Map<String, Value>,
+    others: Fields,
 }
 
 #[derive(Serialize, Deserialize)]
 struct Testimony {
     at: String,
     #[serde(flatten)]
-    others: Map<String, Value>,
+    others: Fields,
+}
+
+/// The fields of an object, in their order.
+struct Fields(Vec<(String, Value)>);
+
+impl Serialize for Fields {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_map(self.0.iter().map(|(key, value)| (key, value)))
+    }
+}
+
+impl<'de> Deserialize<'de> for Fields {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Fields, D::Error> {
+        from.deserialize_map(Fields(Vec::new()))
+    }
+}
+
+impl<'de> Visitor<'de> for Fields {
+    type Value = Fields;
+
+    fn expecting(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+        to.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Fields, A::Error> {
+        while let Some(field) = map.next_entry()? {
+            self.0.push(field);
+        }
+        Ok(self)
+    }
 }
 
 pub(super) fn to_line(record: &impl Serialize) -> Line {

@@ -3,6 +3,7 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use muster_client::shapes::Word;
+use muster_swim::EndpointState;
 use serde::{Deserialize, Serialize};
 
 use super::kinds::{Cause, Health, Kind, Run, Silence, Topic};
@@ -177,13 +178,16 @@ pub(crate) fn is_failure_of_work(record: &Record) -> bool {
 /// Whether the note of a failing app says that it is not meant to serve. The loss of a lock has a
 /// record of its own.
 pub(crate) fn is_standby_note(note: &str) -> bool {
-    matches!(note, "draining" | "its lock is not held")
+    matches!(
+        EndpointState::from_note(note),
+        Some(EndpointState::Draining | EndpointState::NotHolder)
+    )
 }
 
 /// Whether an app is failing, other than by standing by or without a result yet.
 pub(super) fn is_failing(record: &Record) -> bool {
     record.health == Some(Health::Failing)
-        && (record.note.as_deref()).is_none_or(|note| note != "starting" && !is_standby_note(note))
+        && (record.note.as_deref()).is_none_or(|note| EndpointState::from_note(note).is_none())
 }
 
 /// Whether an app works.

@@ -2,6 +2,7 @@
 
 mod runs;
 mod storage;
+mod types;
 
 use std::collections::BTreeSet;
 
@@ -617,4 +618,24 @@ fn an_outage_that_costs_a_lock_was_not_tolerated() {
         summaries(&store, Query::default())[..2],
         ["n2 had an outage of about 1.9 s", lost]
     );
+}
+
+#[test]
+fn a_loss_of_shards_ends_when_all_are_owned_again() {
+    let owned = |ms, shard: u32, token: u64| {
+        let more = json!({"group": "g", "shards": [shard], "token": token});
+        record(ms, "shard-owned", "n1", more)
+    };
+    let lost = json!({"id": 1, "group": "g", "shards": [0, 1], "tokens": [5]});
+    let mut store = store_of([
+        owned(0, 1, 4),
+        record(1000, "shard-lost", "n2", lost),
+        owned(2000, 0, 6),
+    ]);
+    let loss = "2 shards of g lost on n2: the lease was not renewed";
+    assert_eq!(summaries(&store, Query::default()), [loss]);
+    store.add(&owned(4000, 1, 7));
+    let found = incidents(&store, Query::default());
+    assert_eq!(found[0].summary, format!("{loss}, owned again after 3.0 s"));
+    assert_eq!(found[0].end, Some(format_time(BASE + 4000)));
 }

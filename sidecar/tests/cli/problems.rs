@@ -1,5 +1,6 @@
 //! The list of open problems, and the facts behind it. `n1` is the only voter.
 
+use muster_client::operations;
 use muster_tests::{Agent, Running, TestDir, output, signal, stdout, wait_for, wait_for_metrics};
 use rustix::process::Signal;
 
@@ -156,6 +157,89 @@ fn a_holder_that_reads_a_renewal_too_late_has_lost_its_lock() {
     prints(&leader, "stopping");
     signal(leader.pid(), Signal::CONT);
     pair.shows("history", "lock db was lost on n2");
+}
+
+#[test]
+fn a_worker_that_reads_a_renewal_too_late_has_lost_its_shards() {
+    let pair = Pair::new();
+    let script = "trap 'echo stopping' TERM; echo runs; while :; do sleep 0.05; done 2>&-";
+    let worker = pair.wrap(1, "shard g --count 1", script);
+    prints(&worker, "runs");
+    signal(worker.pid(), Signal::STOP);
+    prints(&worker, "stopping");
+    signal(worker.pid(), Signal::CONT);
+    pair.shows("history", "shard 0 of g lost on n2: the ");
+    pair.shows("history", ", owned again after ");
+}
+
+#[test]
+fn a_loss_that_only_the_program_knows_is_recorded_once() {
+    let pair = Pair::new();
+    let client = pair.agents[1].client();
+    let start = |line, variable| {
+        let running = pair.wrap(
+            1,
+            line,
+            &format!("echo ${variable}; echo runs; exec sleep 600"),
+        );
+        prints(&running, "runs");
+        let value = running.stdout.get().lines().next().unwrap().to_owned();
+        (running, value)
+    };
+    let (_leader, token) = start("lock db", "MUSTER_TOKEN");
+    let (_worker, session) = start("shard g --count 1", "MUSTER_SHARD_SESSION");
+    for (report, kind) in [
+        (
+            operations::report_lost_lock("db", token.parse().unwrap()),
+            "lock-lost",
+        ),
+        (operations::report_lost_shards("g", &session), "shard-lost"),
+    ] {
+        client.ask(&report).unwrap();
+        client.ask(&report).unwrap();
+        let incidents = client.history(&[]).unwrap().incidents;
+        let records = incidents.iter().flat_map(|of| &of.records);
+        assert_eq!(
+            records.filter(|of| of.kind == kind).count(),
+            1,
+            "{incidents:?}"
+        );
+    }
+}
+
+#[test]
+fn the_missing_command_of_a_lock_or_a_worker_is_recorded() {
+    let pair = Pair::new();
+    for (wrapper, subject) in [
+        ("lock db", "the job of lock db"),
+        ("shard g --count 1", "a worker of g"),
+    ] {
+        let history = || stdout(&mut pair.muster(1, "history"));
+        let expected = format!("{subject} was not started on n2: ");
+        // A wrapper does not wait for a slow agent.
+        wait_for(&expected, history, || {
+            let ended = output(&mut pair.muster(1, &format!("{wrapper} -- /no/such/server")));
+            assert_eq!(ended.status.code(), Some(127));
+            history().contains(&expected).then_some(())
+        });
+    }
+}
+
+#[test]
+fn a_suspended_waiter_is_passed_over_until_it_continues() {
+    let pair = Pair::new();
+    let leader = pair.leader(0, "");
+    let (first, second) = (pair.standby(1, " --priority 1"), pair.standby(0, ""));
+    signal(first.pid(), Signal::STOP);
+    pair.shows(
+        "explain --lock db",
+        "not eligible: its program is suspended",
+    );
+    signal(leader.pid(), Signal::TERM);
+    prints(&second, "runs");
+    signal(first.pid(), Signal::CONT);
+    signal(second.pid(), Signal::TERM);
+    prints(&first, "runs");
 }
 
 #[test]

@@ -141,6 +141,27 @@ impl EndpointState {
         }
     }
 
+    /// The note that replaces an app's own in this state. Members exchange it and histories store
+    /// it, so it never changes.
+    pub(crate) fn note(self) -> Option<&'static str> {
+        match self {
+            EndpointState::Starting => Some("starting"),
+            EndpointState::Draining | EndpointState::MemberDraining => Some("draining"),
+            EndpointState::NotHolder => Some("its lock is not held"),
+            EndpointState::Passing
+            | EndpointState::Warning
+            | EndpointState::CheckFailed
+            | EndpointState::ReportedFailing => None,
+        }
+    }
+
+    /// The state that the note of a failing app stands for: `Starting`, `Draining` or `NotHolder`.
+    /// `None` if the app or its check wrote the note.
+    pub fn from_note(note: &str) -> Option<EndpointState> {
+        let states = [Self::Starting, Self::Draining, Self::NotHolder];
+        states.into_iter().find(|state| state.note() == Some(note))
+    }
+
     /// Whether it may only be that its agent has just restarted, and does not know better yet.
     pub(crate) fn is_provisional(self) -> bool {
         matches!(self, EndpointState::Starting | EndpointState::NotHolder)

@@ -53,7 +53,10 @@ pub use locks::{
     unpause_lock, write_lock_ledger,
 };
 #[doc(hidden)]
-pub use runs::{begin_run, end_run, report_missed_run};
+pub use runs::{
+    begin_run, end_run, report_lost_lock, report_lost_shards, report_missed_run,
+    report_missed_worker,
+};
 pub use services::{attach_service, drain, drain_locks, service, service_since, services};
 pub use shards::{shard, shard_for_key, shard_groups, shard_inbox, shard_table};
 

@@ -1,4 +1,4 @@
-//! The requests of `muster lock --min-hold`.
+//! The requests with which `muster lock` and `muster shard` report on their commands.
 
 use std::time::Duration;
 
@@ -37,10 +37,31 @@ pub fn end_run(
 
 /// `POST /v1/locks/{name}/run/missed`.
 pub fn report_missed_run(name: &str, detail: &str, passed_over: bool) -> Operation<'static, ()> {
-    let target = path("/v1/locks/", name) + "/run/missed";
+    missed_run(path("/v1/locks/", name), detail, passed_over)
+}
+
+/// `POST /v1/shards/{group}/run/missed`.
+pub fn report_missed_worker(group: &str, detail: &str) -> Operation<'static, ()> {
+    missed_run(path("/v1/shards/", group), detail, false)
+}
+
+fn missed_run(path: String, detail: &str, passed_over: bool) -> Operation<'static, ()> {
+    let target = path + "/run/missed";
     let detail = detail.chars().take(200).collect();
     Operation::new("POST", target, ignore_body).with(&MissedRun {
         detail,
         passed_over,
     })
+}
+
+/// `POST /v1/locks/{name}/lost`.
+pub fn report_lost_lock(name: &str, token: u64) -> Operation<'static, ()> {
+    let target = format!("{}/lost?token={token}", path("/v1/locks/", name));
+    Operation::new("POST", target, ignore_body)
+}
+
+/// `POST /v1/shards/{group}/lost`.
+pub fn report_lost_shards(group: &str, session: &str) -> Operation<'static, ()> {
+    let target = format!("{}/lost?session={session}", path("/v1/shards/", group));
+    Operation::new("POST", target, ignore_body)
 }

@@ -134,8 +134,18 @@ impl Handle {
     /// Records that a holder has read its last line, so that its lease may be renewed.
     pub(crate) fn note_lock_read(&self, id: LockId) {
         self.change(|node| node.note_lock_read(id));
-        let now = self.clock().now();
-        self.feature::<Locks>().tenures.note_read(id, now);
+        self.feature::<Locks>().tenures.note_read(id);
+    }
+
+    /// Records whether a waiter has stopped reading, so that it is passed over meanwhile.
+    pub(crate) fn set_waiter_stalled(&self, id: LockId, is_stalled: bool) {
+        self.change(|node| node.set_waiter_stalled(id, is_stalled));
+        self.change_soon(Node::report_waiters);
+    }
+
+    /// Records that a local holder has stopped for lack of a renewal, unless its end is known.
+    pub(crate) fn record_lost_lock(&self, name: &Name, token: Token) {
+        self.feature::<Locks>().tenures.lose(name, token, self);
     }
 
     /// Records that a local holder has failed. The coordinator may not be there to learn of it.

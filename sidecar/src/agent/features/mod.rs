@@ -7,6 +7,7 @@
 mod apps;
 mod calls;
 mod downgrade;
+mod held_leases;
 mod history;
 mod latency;
 mod ledgers;
@@ -25,9 +26,9 @@ use super::handle::Handle;
 
 pub(crate) use apps::AppSnapshot;
 pub(crate) use calls::Delivery;
-pub(crate) use history::DismissError;
+pub(crate) use history::{DismissError, RunOf};
 pub(crate) use latency::Selection;
-pub(crate) use services::{Drain, FOREIGN_ADDRESS, ServiceFailure, Serving, local_or_loopback};
+pub(crate) use services::{Drain, ServiceFailure, Serving, local_or_loopback};
 pub(crate) use shards::{ShardFailure, Worker};
 pub(crate) use tags::{TagState, TagStore};
 

@@ -65,13 +65,17 @@ struct Client {
     owned: BTreeMap<u32, Token>,
     group: String,
     name: String,
-    /// `None` once it has ended.
     deadlines: Option<Deadlines>,
+    /// Whether its end is recorded. Renewals may still arrive.
+    has_ended: bool,
 }
 
 impl Client {
     fn lease(&self, clock: &Clock) -> Option<Lease> {
-        let deadline = self.deadlines.filter(|_| !self.owned.is_empty())?.known;
+        let deadline = self
+            .deadlines
+            .filter(|_| !self.has_ended && !self.owned.is_empty())?
+            .known;
         let tokens: BTreeSet<u64> = self.owned.values().map(|token| token.0).collect();
         let tokens = tokens.into_iter().take(TOKENS).collect();
         Some(Lease {
@@ -94,7 +98,7 @@ impl Client {
                 recorder.add_loss(lease, cause.as_str().into());
             }
         }
-        self.deadlines = None;
+        self.has_ended = true;
     }
 }
 
@@ -206,6 +210,7 @@ impl Handle {
         let client = Client {
             updates: sender,
             sent: 0,
+            has_ended: false,
             owned: owned.into_iter().collect(),
             group,
             name: name.clone(),
@@ -216,7 +221,7 @@ impl Handle {
             _trigger: self.on_drop(move |handle, now| {
                 let client = handle.feature::<Shards>().clients.remove(&id);
                 if let Some(mut client) = client {
-                    let cause = match client.deadlines.as_mut().is_some_and(|of| of.close(now)) {
+                    let cause = match client.deadlines.is_some_and(|of| of.has_run_out(now)) {
                         true => ShardCause::NotRenewed,
                         false if handle.check_running().is_err() => ShardCause::Leaving,
                         false => ShardCause::Closed,
@@ -238,7 +243,7 @@ impl Handle {
             let mut shards = handle.feature::<Shards>();
             if let Some(client) = shards.clients.get_mut(&id).filter(|of| of.sent == count) {
                 if let Some(deadlines) = &mut client.deadlines {
-                    deadlines.note_read(now);
+                    deadlines.note_read();
                 }
                 handle.change(|node| node.note_worker_read(id, now));
             }
@@ -288,6 +293,15 @@ impl Handle {
             Ok(())
         })
         .await
+    }
+
+    /// Records that a worker has stopped for lack of a renewal, unless its end is known.
+    pub(crate) fn record_lost_shards(&self, group: &Name, id: WorkerId) -> Result<()> {
+        self.check_group(group, id)?;
+        if let Some(client) = self.feature::<Shards>().clients.get_mut(&id) {
+            client.end(ShardCause::NotRenewed, self);
+        }
+        Ok(())
     }
 
     fn note_released(&self, id: WorkerId, released: &[(u32, Token)]) {

@@ -10,18 +10,10 @@ use muster_swim::{
     ShardChange, State, Time, Token,
 };
 
-use super::locks::Locks;
-use super::shards::Shards;
 use crate::agent::handle::Handle;
 use crate::agent::recorder::{own_record, own_report};
 use crate::clock::Clock;
 use crate::history::{Cause, Kind, Lease, Millis, Record};
-
-/// How long after the end of its lease a wrapper has closed its request.
-const EXIT: Duration = Duration::from_millis(500);
-
-/// How long a wrapper may take to pass a renewal on to its guard.
-const RELAY: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
 pub(super) struct Tenures {
@@ -46,8 +38,6 @@ pub(super) struct Deadlines {
     pub(super) known: Deadline,
     /// The deadline in a line that it has not read yet.
     pub(super) offered: Option<Deadline>,
-    /// A deadline whose renewal was read too late. A wrapper has begun to stop its command by then.
-    missed: Option<Deadline>,
 }
 
 impl Deadlines {
@@ -55,24 +45,16 @@ impl Deadlines {
         Deadlines {
             known,
             offered: None,
-            missed: None,
         }
     }
 
     /// The program has read its last line.
-    pub(super) fn note_read(&mut self, now: Time) {
-        if let Some(offered) = self.offered.take() {
-            let earlier = std::mem::replace(&mut self.known, offered);
-            if earlier.due < now + RELAY {
-                self.missed = Some(earlier);
-            }
-        }
+    pub(super) fn note_read(&mut self) {
+        self.known = self.offered.take().unwrap_or(self.known);
     }
 
-    /// The program has closed its request. Returns whether its lease had run out.
-    pub(super) fn close(&mut self, now: Time) -> bool {
-        let missed = self.missed.filter(|missed| now <= missed.until + EXIT);
-        self.known = missed.unwrap_or(self.known);
+    /// Whether the program must have stopped its work.
+    pub(super) fn has_run_out(self, now: Time) -> bool {
         now >= self.known.due
     }
 }
@@ -136,17 +118,6 @@ impl Handle {
         self.recorder().add(&record);
         self.change(|node| node.retire(now));
     }
-
-    /// Call this after the features have delivered.
-    pub(in crate::agent) fn review_leases(&self) {
-        if self.recorder().review_leases() {
-            let workers = self.feature::<Shards>().leases(self.clock());
-            let locks = self.feature::<Locks>();
-            let local = locks.tenures.local.values();
-            let held = local.filter_map(|of| of.lease(self.clock()));
-            self.recorder().write_leases(held.chain(workers));
-        }
-    }
 }
 
 struct Holder {
@@ -188,22 +159,35 @@ impl Tenures {
 
     /// An agent that was paused learns of the loss only from the program's exit.
     pub(super) fn close(&mut self, id: LockId, handle: &Handle, now: Time) {
-        let Some(mut local) = self.remove(id, handle) else {
-            return;
-        };
-        if let Some((_, deadlines)) = &mut local.hold
-            && deadlines.close(now)
+        if let Some(local) = self.remove(id, handle)
+            && local.hold.is_some_and(|(_, of)| of.has_run_out(now))
         {
             local.record_loss(LostCause::NotRenewed, handle);
         }
     }
 
+    /// The holder has stopped its work, because a renewal has not reached it in time.
+    pub(super) fn lose(&mut self, name: &Name, token: Token, handle: &Handle) {
+        let is_it = |of: &Local| of.name == *name && of.hold.is_some_and(|(own, _)| own == token);
+        let id = self
+            .local
+            .iter()
+            .find_map(|(id, of)| is_it(of).then_some(*id));
+        if let Some(local) = id.and_then(|id| self.remove(id, handle)) {
+            local.record_loss(LostCause::NotRenewed, handle);
+        }
+    }
+
+    pub(super) fn leases(&self, clock: &Clock) -> impl Iterator<Item = Lease> {
+        self.local.values().filter_map(move |of| of.lease(clock))
+    }
+
     /// The program has read its last line.
-    pub(super) fn note_read(&mut self, id: LockId, now: Time) {
+    pub(super) fn note_read(&mut self, id: LockId) {
         if let Some(local) = self.local.get_mut(&id)
             && let Some((_, deadlines)) = &mut local.hold
         {
-            deadlines.note_read(now);
+            deadlines.note_read();
         }
     }
 

@@ -52,16 +52,14 @@ impl LockBody {
                 Step::Update(news) => return Poll::Ready(self.handle_update(&news)),
                 Step::Read => self.handle.note_lock_read(self.locking.id()),
                 Step::KeepAlive if self.is_waiting && self.stream.has_unread() => {
-                    let id = self.locking.id();
-                    self.handle.change(|node| node.set_waiter_stalled(id, true));
-                    self.is_stalled = true;
+                    if !std::mem::replace(&mut self.is_stalled, true) {
+                        self.handle.set_waiter_stalled(self.locking.id(), true);
+                    }
                     self.stream.keep_alive_within(WAITER_CHECK);
                 }
                 Step::KeepAlive => {
                     if std::mem::take(&mut self.is_stalled) {
-                        let id = self.locking.id();
-                        self.handle
-                            .change(|node| node.set_waiter_stalled(id, false));
+                        self.handle.set_waiter_stalled(self.locking.id(), false);
                     }
                     if self.is_waiting {
                         self.stream.keep_alive_within(WAITER_CHECK);

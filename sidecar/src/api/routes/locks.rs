@@ -68,6 +68,12 @@ impl Handler {
                 }
             }
         }
+        // Other requests keep the code that they had in release 0.5.
+        let drained = if options.is_cron {
+            Kind::Drained
+        } else {
+            Kind::LockHeld
+        };
         let is_ineligible = options.ineligible.is_some();
         let resumption = self.resumption(&resume, &head.headers, client.clock)?;
         let locking = self
@@ -79,7 +85,7 @@ impl Handler {
                 error: LockError::Unsure(_),
                 ..
             }) if self.handle.read(Node::is_draining_locks) => {
-                return Err(Problem::new(Kind::LockHeld, shapes::DRAINED));
+                return Err(Problem::new(drained, shapes::DRAINED));
             }
             Ok(LockUpdate::Refused {
                 error: LockError::Unsure(_),
@@ -180,6 +186,17 @@ impl Handler {
             .map_err(|_| Problem::invalid("a lock's value must be valid UTF-8"))?;
         let command = LockCommand::Publish { name, token, value };
         self.command(Command::Locks(command)).await?;
+        Ok(empty(StatusCode::NO_CONTENT))
+    }
+
+    /// Records that the holder has stopped because its lease ran out.
+    pub(super) fn record_lost_lock(
+        &self,
+        of: &str,
+        query: &[(String, String)],
+    ) -> Result<Response<ResponseBody>> {
+        let (name, token) = (name("lock name", of)?, required_token(query)?);
+        self.handle.record_lost_lock(&name, token);
         Ok(empty(StatusCode::NO_CONTENT))
     }
 

@@ -45,7 +45,7 @@ use super::problem::Problem;
 use super::request::client_clock::ClientClock;
 use super::request::query::parameters;
 use crate::access::Class;
-use crate::agent::{Command, CommandError, Outcome};
+use crate::agent::{Command, CommandError, Outcome, RunOf};
 
 pub(super) use self::handler::Handler;
 #[cfg(test)]
@@ -184,6 +184,8 @@ impl Handler {
             | Endpoint::LockValue
             | Endpoint::LockLedger
             | Endpoint::LockFailure
+            | Endpoint::LostLock
+            | Endpoint::LostShards
             | Endpoint::Failover
             | Endpoint::MoveLock
             | Endpoint::Run
@@ -206,6 +208,7 @@ impl Handler {
             | Endpoint::Locks
             | Endpoint::LockWaiters
             | Endpoint::MissedRun
+            | Endpoint::MissedWorker
             | Endpoint::ShardGroups
             | Endpoint::Tags
             | Endpoint::Tag
@@ -295,9 +298,17 @@ impl Handler {
             }
             Endpoint::Run => self.end_run(&argument, &query).await,
             Endpoint::MissedRun => {
-                self.record_missed_run(caller, &argument, &head.headers, body)
+                let lock = RunOf::Lock(crate::api::request::query::name("lock name", &argument)?);
+                self.record_missed_run(caller, lock, &head.headers, body)
                     .await
             }
+            Endpoint::MissedWorker => {
+                let group = RunOf::Group(shards::group_name(&argument)?);
+                self.record_missed_run(caller, group, &head.headers, body)
+                    .await
+            }
+            Endpoint::LostLock => self.record_lost_lock(&argument, &query),
+            Endpoint::LostShards => self.record_lost_shards(&argument, &query),
             Endpoint::FailShards => {
                 self.fail_shards(&argument, &query, &head.headers, body)
                     .await

@@ -49,7 +49,7 @@ impl Handler {
                 self.require_own_lock(peer, first, failover_parameters(query)?.0)
                     .await
             }
-            (Endpoint::LockValue | Endpoint::LockFailure, _) => {
+            (Endpoint::LockValue | Endpoint::LockFailure | Endpoint::LostLock, _) => {
                 self.require_own_lock(peer, first, required_token(query)?)
                     .await
             }

@@ -8,7 +8,7 @@ use muster_swim::{LockError, Node, RunOutcome, Token};
 
 use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter};
 use super::leases::required_token;
-use crate::agent::CommandError;
+use crate::agent::{CommandError, RunOf};
 use crate::api::body::ResponseBody;
 use crate::api::listener::Caller;
 use crate::api::problem::{Kind, Problem};
@@ -65,16 +65,15 @@ impl Handler {
     pub(super) async fn record_missed_run<B: RequestBody>(
         &self,
         caller: &Caller,
-        of: &str,
+        of: RunOf,
         headers: &HeaderMap,
         body: B,
     ) -> Result<Response<ResponseBody>> {
-        let lock = name("lock name", of)?;
         let missed: MissedRun = self
             .document(headers, body, MISSED_BYTES, MISSED_EXAMPLE)
             .await?;
         let user = self.user_of(caller).await;
-        self.handle.record_missed_run(lock, missed, user).await?;
+        self.handle.record_missed_run(of, missed, user).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 }

@@ -91,6 +91,17 @@ impl Handler {
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
+    /// Records that a worker has stopped because its lease ran out.
+    pub(super) fn record_lost_shards(
+        &self,
+        group: &str,
+        query: &[(String, String)],
+    ) -> Result<Response<ResponseBody>> {
+        let (group, worker) = (group_name(group)?, required_session(query)?);
+        self.handle.record_lost_shards(&group, worker)?;
+        Ok(empty(StatusCode::NO_CONTENT))
+    }
+
     /// Revokes all shards of a worker.
     pub(super) async fn leave_group(
         &self,

@@ -50,6 +50,9 @@ pub(crate) enum Endpoint {
     PauseLock,
     Run,
     MissedRun,
+    MissedWorker,
+    LostLock,
+    LostShards,
     ShardGroups,
     ShardGroup,
     ReleaseShards,
@@ -77,7 +80,7 @@ type Methods = &'static [(&'static str, Class)];
 /// A route of the class `App` that names an app, a lock or a ledger also checks who holds it; see
 /// [`super::ownership`].
 #[rustfmt::skip]
-pub(crate) const ROUTES: [(&str, Endpoint, Methods); 58] = [
+pub(crate) const ROUTES: [(&str, Endpoint, Methods); 61] = [
     ("/v1/status", Endpoint::Status, &[("GET", Read)]),
     ("/v1/members", Endpoint::Members, &[("GET", Read)]),
     ("/v1/members/{name}", Endpoint::Member, &[("GET", Read), ("DELETE", Admin)]),
@@ -117,6 +120,7 @@ pub(crate) const ROUTES: [(&str, Endpoint, Methods); 58] = [
         &[("GET", App), ("PUT", App), ("DELETE", App)]),
     ("/v1/locks/{name}/waiters", Endpoint::LockWaiters, &[("GET", Read)]),
     ("/v1/locks/{name}/failure", Endpoint::LockFailure, &[("PUT", App)]),
+    ("/v1/locks/{name}/lost", Endpoint::LostLock, &[("POST", App)]),
     ("/v1/locks/{name}/failover", Endpoint::Failover, &[("POST", App)]),
     ("/v1/locks/{name}/run", Endpoint::Run, &[("POST", App), ("PUT", App)]),
     ("/v1/locks/{name}/run/missed", Endpoint::MissedRun, &[("POST", App)]),
@@ -127,6 +131,8 @@ pub(crate) const ROUTES: [(&str, Endpoint, Methods); 58] = [
     ("/v1/shards/{group}/release", Endpoint::ReleaseShards, &[("POST", App)]),
     ("/v1/shards/{group}/fail", Endpoint::FailShards, &[("POST", App)]),
     ("/v1/shards/{group}/leave", Endpoint::LeaveGroup, &[("POST", App)]),
+    ("/v1/shards/{group}/lost", Endpoint::LostShards, &[("POST", App)]),
+    ("/v1/shards/{group}/run/missed", Endpoint::MissedWorker, &[("POST", App)]),
     ("/v1/join", Endpoint::Join, &[("POST", Admin)]),
     ("/v1/leave", Endpoint::Leave, &[("POST", Admin)]),
     ("/v1/recover", Endpoint::Recover, &[("POST", Admin)]),

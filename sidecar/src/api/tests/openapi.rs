@@ -144,6 +144,9 @@ fn try_locks() {
             br#"{"detail":"late"}"#,
         )
         .await;
+        ask(path, "POST", "/v1/locks/broker/lost?token=0", "", b"").await;
+        let missed = br#"{"detail":"not found"}"#;
+        ask(path, "POST", "/v1/shards/g/run/missed", JSON, missed).await;
         let mut standby = Connection::open(path).await;
         standby.ask("POST", "/v1/locks/broker", "", b"").await;
         standby.read_head().await;
@@ -182,6 +185,7 @@ fn try_shards() {
         ask(&world.path, "POST", &fail, JSON, br#"{"shards":[]}"#).await;
         get(&world.path, "/v1/shards").await;
         get(&world.path, "/v1/shards/orders").await;
+        ask(&world.path, "POST", &fail.replace("fail", "lost"), "", b"").await;
         worker.leave().await;
         worker.release(&shards).await;
     });

@@ -2,6 +2,7 @@
 
 pub(super) mod health;
 pub(super) mod http_check;
+pub(super) mod reports;
 pub(super) mod shutdown;
 pub(super) mod stop;
 pub(super) mod supervisor;

@@ -81,6 +81,13 @@ pub(super) fn group<'a>(records: &'a [Timed], down: &BTreeSet<String>) -> Vec<Dr
     for record in records.iter().filter(|record| !record.is_taken.get()) {
         grouping.add(record);
     }
+    for loss in grouping
+        .all
+        .iter_mut()
+        .filter(|of| of.what == Type::ShardLost)
+    {
+        end_shard_loss(loss, records);
+    }
     for mut run in runs::find(records) {
         let holder = holder(run.first()).filter(|_| run.is_failure());
         run.cause = holder.and_then(|holder| grouping.failed.get(&holder).copied());
@@ -91,6 +98,30 @@ pub(super) fn group<'a>(records: &'a [Timed], down: &BTreeSet<String>) -> Vec<Dr
         grouping.all[at].is_merged = count == 0;
     }
     grouping.all
+}
+
+/// A loss of shards ends when the last of them has its next owner.
+fn end_shard_loss<'a>(loss: &mut Draft<'a>, records: &'a [Timed]) {
+    let (first, last) = (loss.first(), loss.last().at);
+    let mut unowned: BTreeSet<_> = loss.own.iter().flat_map(|of| &of.record.shards).collect();
+    let lost = loss.own.iter().flat_map(|of| &of.tokens).max().copied();
+    // Tokens give the order, because the records come from several members.
+    let is_next =
+        |of: &&Timed| of.kind == Kind::ShardOwned && of.group == first.group && of.token > lost;
+    let later = records[records.partition_point(|of| of.at + PAUSE < first.at)..].iter();
+    for grant in later
+        .take_while(|of| of.at <= last + TAKEOVER)
+        .filter(is_next)
+    {
+        for shard in &grant.shards {
+            unowned.remove(shard);
+        }
+        if unowned.is_empty() {
+            loss.end = Some(grant.at.max(first.at));
+            loss.related.push(grant);
+            return;
+        }
+    }
 }
 
 fn subject(record: &Timed) -> Option<&str> {

@@ -128,6 +128,7 @@ impl<'a> Draft<'a> {
         match self.what {
             Type::Absence(Absence::Left) | Type::Joined | Type::AgentStarted => Area::Members,
             Type::Coordinator => Area::Coordinator,
+            Type::RunMissed if self.first().group.is_some() => Area::Shards,
             Type::CrashLoop if self.first().lock.is_some() => Area::Locks,
             Type::Tags | Type::AppUp | Type::AppDown | Type::AppHealth | Type::CrashLoop => {
                 Area::Apps

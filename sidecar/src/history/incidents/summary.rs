@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use muster_client::shapes::SummaryPart;
+use muster_swim::EndpointState;
 
 use super::episodes::Episode;
 use super::spells::{Outcome, Spell};
@@ -49,7 +50,10 @@ impl Sentence {
     }
 
     fn run(&mut self, record: &Timed) -> &mut Sentence {
-        self.text("the job of ").lock(record);
+        match record.group.as_deref() {
+            Some(group) => self.text("a worker of ").name("group", Some(group)),
+            None => self.text("the job of ").lock(record),
+        };
         if let Kind::Run(run) = record.kind {
             match run {
                 Run::Started => self.text(" started"),
@@ -309,10 +313,10 @@ fn describe_into(line: &mut Sentence, draft: &Draft<'_>) {
         Type::AppUp => line.app(first).text(" started on ").members(&members),
         Type::AppDown => line.app(first).ending(last).text(" on ").members(&members),
         Type::AppHealth => {
-            let health = match (&first.cause, first.note.as_deref()) {
-                (Some(Cause::Starting), _) => "starting",
-                (_, Some(word @ ("starting" | "draining"))) => word,
-                (_, Some(note)) if crate::history::is_standby_note(note) => "without its lock",
+            let health = match first.note.as_deref().and_then(EndpointState::from_note) {
+                _ if first.cause == Some(Cause::Starting) => "starting",
+                Some(EndpointState::NotHolder) => "without its lock",
+                Some(state) => state.as_str(),
                 _ if first.is_excused => "starting or stopping",
                 _ => first.health.as_ref().map_or("", Health::as_str),
             };
@@ -364,7 +368,8 @@ fn describe_into(line: &mut Sentence, draft: &Draft<'_>) {
             .shards(draft)
             .text(" lost on ")
             .members(&members)
-            .loss(first),
+            .loss(first)
+            .text(after("owned again")),
         Type::ShardFailed => (line.text("the work on ").shards(draft).failure(last))
             .text(if count > 1 { &often } else { "" })
             .text(" on ")

@@ -104,13 +104,19 @@ impl Node {
         self.features.get_mut::<Locks>().holder.note_read(lock);
     }
 
-    /// Records whether a waiting program has stopped reading. No lock is moved to it meanwhile. See
+    /// Records whether a waiting program has stopped reading. It is passed over meanwhile. See
     /// the example of [`Node::lock`].
     pub fn set_waiter_stalled(&mut self, lock: LockId, is_stalled: bool) {
         self.features
             .get_mut::<Locks>()
             .holder
             .set_stalled(lock, is_stalled);
+    }
+
+    /// Sends the changes of [`Node::set_waiter_stalled`] to the coordinator, which otherwise learns
+    /// of them within five seconds.
+    pub fn report_waiters(&mut self, now: Time) {
+        self.on_leases(now, |locks: &mut Locks, cx| locks.holder.send_requests(cx));
     }
 
     /// Releases a lock, or withdraws the request for it. See the example of [`Node::lock`].

@@ -76,13 +76,14 @@ impl LocalEndpoint {
             .check
             .as_ref()
             .filter(|_| *reported != AppHealth::Failing);
+        let with_note = |state: EndpointState| (state, state.note().unwrap_or_default());
         match check.map(|check| (check.health, &*check.note)) {
-            _ if self.is_draining => (EndpointState::Draining, "draining"),
-            _ if apps.is_draining => (EndpointState::MemberDraining, "draining"),
+            _ if self.is_draining => with_note(EndpointState::Draining),
+            _ if apps.is_draining => with_note(EndpointState::MemberDraining),
             _ if lock.is_some_and(|(_, token)| !apps.held.contains(&token)) => {
-                (EndpointState::NotHolder, "its lock is not held")
+                with_note(EndpointState::NotHolder)
             }
-            Some((None, _)) => (EndpointState::Starting, "starting"),
+            Some((None, _)) => with_note(EndpointState::Starting),
             Some((Some(AppHealth::Failing), note)) => (EndpointState::CheckFailed, note),
             Some((Some(AppHealth::Warning), note)) => (EndpointState::Warning, note),
             Some((Some(AppHealth::Passing), _)) | None => {

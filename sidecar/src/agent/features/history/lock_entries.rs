@@ -82,11 +82,17 @@ fn of_action(kind: Kind, action: LockAction, entry: &LockEntry) -> Option<Record
     Some(record)
 }
 
+/// What a command was to run for.
+pub(crate) enum RunOf {
+    Lock(Name),
+    Group(Name),
+}
+
 impl Handle {
-    /// Records that a local cron job gave up before any run was committed.
+    /// Records that a local wrapper gave up before it started its command.
     pub(crate) async fn record_missed_run(
         &self,
-        lock: Name,
+        of: RunOf,
         missed: MissedRun,
         user: Option<String>,
     ) -> Result<(), CommandError> {
@@ -94,7 +100,11 @@ impl Handle {
             Kind::Run(Run::Missed),
             &self.read(|node| node.identity().name),
         );
-        (record.lock, record.user) = (Some(lock.to_string()), user);
+        match of {
+            RunOf::Lock(name) => record.lock = Some(name.to_string()),
+            RunOf::Group(name) => record.group = Some(name.to_string()),
+        }
+        record.user = user;
         record.cause = missed.passed_over.then_some(Cause::PassedOver);
         let shortened = Failure::new(FailureKind::Error, &missed.detail).detail;
         record.note = Some(shortened).filter(|note| !note.is_empty());

@@ -18,6 +18,7 @@ use self::absentees::Absentees;
 pub(crate) use self::conditions::DismissError;
 use self::exchange::{Exchange, Need};
 use self::lock_entries::LockEntries;
+pub(crate) use self::lock_entries::RunOf;
 use crate::agent::handle::Handle;
 use crate::agent::recorder::own_report;
 use crate::history::{self, Kind, Millis, Query, format_time};

@@ -31,9 +31,6 @@ use crate::probe::Finding;
 use crate::service::{Host, Origin, Probe, ServiceSpec};
 use crate::settings::Settings;
 
-/// The phrase by which a wrapper recognizes the refusal of a check.
-pub(crate) const FOREIGN_ADDRESS: &str = "which is not an address of this host";
-
 /// How many reported results may wait for their checker.
 const QUEUED_REPORTS: usize = 16;
 
@@ -44,9 +41,11 @@ pub(crate) enum ServiceFailure {
     Command(#[from] CommandError),
     #[error(transparent)]
     Service(#[from] ServiceError),
+    // The wrappers of release 0.5 recognize it by the words after the address.
     #[error(
-        "the check would connect to {0}, {FOREIGN_ADDRESS}; let `muster attach` run it, report its \
-         results with `check.reported`, or define the service in the agent's configuration"
+        "the check would connect to {0}, which is not an address of this host; let `muster attach` \
+         run it, report its results with `check.reported`, or define the service in the agent's \
+         configuration"
     )]
     ForeignAddress(IpAddr),
     #[error("{0:?} has no check that its client runs; attach it with `check.reported`")]

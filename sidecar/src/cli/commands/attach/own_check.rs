@@ -10,7 +10,7 @@ use muster_client::{AsyncAttached, AsyncClient, Error};
 use muster_swim::AppHealth;
 use smol::Timer;
 
-use crate::agent::{FOREIGN_ADDRESS, local_or_loopback};
+use crate::agent::local_or_loopback;
 use crate::probe::{self, FIRST_PAUSE, Finding};
 use crate::service::{Check, Host, Origin, ServiceSpec};
 
@@ -33,10 +33,12 @@ pub(crate) struct OwnCheck {
 
 impl Wanted {
     pub(crate) async fn attach(&self, client: &AsyncClient, app: &str) -> Result<Held, Error> {
-        let by_agent = async || Ok((client.attach_service(app, &self.registration).await?, None));
+        let by_agent =
+            async || Ok::<_, Error>((client.attach_service(app, &self.registration).await?, None));
         if self.ca_file.is_none() {
             match by_agent().await {
-                Err(error) if mentions(&error, FOREIGN_ADDRESS) => {}
+                // The address may be foreign. Any other mistake is refused again below.
+                Err(error) if error.is_problem("invalid-request") => {}
                 other => return other,
             }
         }
@@ -66,8 +68,8 @@ impl Wanted {
         reported.reported = Some(true);
         registration.check = Some(reported);
         match client.attach_service(app, &registration).await {
-            // An agent of release 0.4.
-            Err(error) if mentions(&error, "check.reported is unknown") => by_agent().await,
+            // The definition is wrong, or the agent is of release 0.4.
+            Err(error) if error.is_problem("invalid-request") => by_agent().await,
             result => Ok((result?, Some(OwnCheck { check, hosts }))),
         }
     }
@@ -125,8 +127,4 @@ fn hosts_of_member(member: IpAddr) -> Vec<Host> {
     let mut addresses = vec![local_or_loopback(member), member];
     addresses.dedup();
     addresses.into_iter().map(Host::Ip).collect()
-}
-
-fn mentions(error: &Error, text: &str) -> bool {
-    matches!(error, Error::Refused(problem) if problem.detail.contains(text))
 }

@@ -49,9 +49,9 @@ pub(super) fn check(report: &StatusReport, all: &Result<Services, Error>) -> Vec
                 "if it should serve, run `muster drain --off --app {}`",
                 messages::shell_quote(&endpoint.app)
             ),
-            _ if endpoint.note.starts_with("connection refused") => {
+            "check-failed" => {
                 format!(
-                    "check that it runs, and that it listens on {}",
+                    "check that it runs, and that it listens on {}; then see its log",
                     endpoint.addr()
                 )
             }

@@ -4,12 +4,13 @@ use std::ffi::OsStr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use muster_client::{AsyncClient, AsyncLockLines, Error, WantedLock};
+use muster_client::{AsyncClient, Error, WantedLock};
 use muster_swim::limits::FAILURE_BYTES;
 use smol::Timer;
 use smol::future::{or, pending};
 
 use super::cron::UNDECIDED;
+use super::outcome::{Acquired, NotAcquired};
 use super::{Job, LockArgs, previous_release};
 use crate::cli::output::messages;
 use crate::cli::output::notice;
@@ -25,46 +26,6 @@ const DRAIN_CHECK: Duration = Duration::from_millis(500);
 const EARLIER_AGENT: &str = "--priority and a --stop-timeout near or above 30s need an agent of \
     release 0.5: upgrade the agent, or restart it after its upgrade";
 
-/// A lock that is held.
-pub(super) struct Acquired {
-    pub(super) client: AsyncClient,
-    pub(super) lines: AsyncLockLines,
-    pub(super) held: LockLine,
-}
-
-impl Acquired {
-    /// Reads the renewals, and returns `None` when the lock is lost.
-    pub(super) async fn until_lost<T>(&mut self) -> Option<T> {
-        loop {
-            let line = self.lines.next().await.ok()??;
-            self.held = Some(line).filter(|line| line.state == "held")?;
-        }
-    }
-}
-
-/// Why the lock was not acquired.
-pub(super) enum NotAcquired {
-    TimedOut(String),
-    Refused(String),
-    /// A cron job's candidate is drained or ineligible.
-    PassedOver(String),
-}
-
-impl NotAcquired {
-    pub(super) fn has_run_on(member: &str) -> NotAcquired {
-        NotAcquired::TimedOut(format!("it has run on {} meanwhile", printable(member)))
-    }
-
-    pub(super) fn undecided() -> NotAcquired {
-        let why = "the coordinator cannot determine whether the job has already run";
-        NotAcquired::Refused(why.to_owned())
-    }
-
-    pub(super) fn lost() -> NotAcquired {
-        NotAcquired::Refused("the lock was lost before the job could start".to_owned())
-    }
-}
-
 /// Why one attempt failed.
 enum Failed {
     /// This process was paused while its lease ran out.
@@ -77,21 +38,19 @@ enum Failed {
     PassedOver(String),
     /// The candidate's eligibility has changed, which takes a new request.
     Changed(Result<(), String>),
+    /// The agent is too old for an option of the request.
+    EarlierAgent,
     Final(NotAcquired),
 }
 
 impl From<Error> for Failed {
     fn from(error: Error) -> Failed {
         let text = messages::describe(&error);
-        let is_unknown_option = matches!(&error, Error::Refused(problem)
-            if problem.detail.contains("timeout, value, app, resume, until"));
-        if is_unknown_option {
-            Failed::Final(NotAcquired::Refused(EARLIER_AGENT.to_owned()))
-        } else if error.is_problem("no-coordinator") {
+        if error.is_problem("no-coordinator") {
             Failed::Undecided(text)
         } else if error.is_transient() {
             Failed::Restarting(text)
-        } else if matches!(&error, Error::Refused(problem) if problem.detail == DRAINED) {
+        } else if error.is_problem("drained") || previous_release::is_drained(&error) {
             Failed::PassedOver(text)
         } else if error.is_problem("lock-held") {
             Failed::Final(NotAcquired::TimedOut(text))
@@ -164,6 +123,7 @@ async fn request(
                 }
             }
             Err(Failed::Expired) => {}
+            Err(Failed::EarlierAgent) => return Err(NotAcquired::Refused(EARLIER_AGENT.into())),
             Err(Failed::Changed(eligibility)) => {
                 waiting.eligibility = Some(eligibility);
                 continue;
@@ -265,9 +225,7 @@ impl Waiting {
                 Err(Failed::PassedOver(not_eligible(why)))
             }
             // Such an agent cannot list an ineligible waiter, so this one waits without a request.
-            (Err(Failed::Final(NotAcquired::Refused(text))), Err(why)) if text == EARLIER_AGENT => {
-                Err(Failed::PassedOver(not_eligible(why)))
-            }
+            (Err(Failed::EarlierAgent), Err(why)) => Err(Failed::PassedOver(not_eligible(why))),
             (outcome, _) => outcome,
         }
     }
@@ -327,7 +285,18 @@ impl Waiting {
             wanted = wanted.with_answer_timeout(time);
             asking = asking.with_timeout(time + client.timeout());
         }
-        let mut lines = asking.lock_lines(&wanted).await?;
+        let has_terms =
+            args.priority != 0 || self.ineligible.is_some() || args.time_to_stop().is_some();
+        let mut lines = match asking.lock_lines(&wanted).await {
+            Err(error) if has_terms && error.is_problem("invalid-request") => {
+                // That field came with the same release as these options.
+                return Err(match client.status_report().await?.longest_lease_ms {
+                    Some(_) => error.into(),
+                    None => Failed::EarlierAgent,
+                });
+            }
+            lines => lines?,
+        };
         self.has_seen_agent = true;
         loop {
             let Some(line) = lines.next().await? else {

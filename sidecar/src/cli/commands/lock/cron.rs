@@ -10,7 +10,7 @@ use muster_client::{AsyncClient, Error};
 use smol::Timer;
 use smol::future::or;
 
-use super::acquire::{Acquired, NotAcquired};
+use super::outcome::{Acquired, NotAcquired};
 use super::{LockArgs, previous_release};
 use crate::cli::output::{messages, notice};
 use crate::cli::support::retry::RETRY_INTERVAL;

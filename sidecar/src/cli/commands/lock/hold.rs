@@ -4,16 +4,16 @@ use std::cell::Cell;
 use std::ffi::OsStr;
 use std::time::{Duration, Instant};
 
-use muster_client::{AsyncLockLines, shapes};
+use muster_client::{AsyncLockLines, operations, shapes};
 use muster_swim::FailureKind;
 use rustix::process::Signal;
 use smol::channel::{Receiver, bounded};
 use smol::future::{or, pending};
 
 use super::Job;
-use super::acquire::Acquired;
 use super::cron::{Cron, within};
 use super::failover::Failover;
+use super::outcome::Acquired;
 use crate::cli::Failure;
 use crate::cli::commands::attach::{LOCK_TOKEN, Link, drain, report_end};
 use crate::cli::output::messages;
@@ -21,6 +21,7 @@ use crate::cli::output::notice;
 use crate::cli::output::table::printable;
 use crate::cli::support::unit;
 use crate::cli::wrapper::health::Subject;
+use crate::cli::wrapper::reports::report_loss;
 use crate::cli::wrapper::supervisor::{
     End, Holder, Lease, Outcome, Problem, Process, REPORT_TIMEOUT, Role, SharedLease, Signals,
     Supervised,
@@ -196,6 +197,10 @@ pub(super) async fn hold(
         report_end(&link, outcome.reported_end()).await;
     }
     let failure = causes.failure.take();
+    if outcome.was_aborted && failure.is_none() {
+        let loss = operations::report_lost_lock(&args.name, token);
+        report_loss(&client, loss, lease.get()).await;
+    }
     let was_stopped = outcome.was_aborted || outcome.was_asked_to_stop || command.is_stopping();
     let crash = (!was_stopped && outcome.end.is_crash())
         .then(|| shapes::Failure::error(format!("the command {}", outcome.end)));

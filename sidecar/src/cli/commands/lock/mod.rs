@@ -5,6 +5,7 @@ mod cron;
 mod endpoint;
 mod failover;
 mod hold;
+mod outcome;
 mod previous_release;
 
 use std::ffi::OsString;
@@ -15,15 +16,15 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use humantime::parse_duration;
-use muster_client::AsyncClient;
+use muster_client::{AsyncClient, operations};
 use muster_swim::limits::LOCK_PRIORITY;
 use smol::Timer;
 use smol::future::or;
 
-use self::acquire::NotAcquired;
 use self::cron::Cron;
 use self::endpoint::Endpoint;
 use self::hold::Held;
+use self::outcome::NotAcquired;
 use super::attach::EndpointArgs;
 use crate::agent::local_or_loopback;
 use crate::cli::Failure;
@@ -32,6 +33,7 @@ use crate::cli::support::retry::RETRY_INTERVAL;
 use crate::cli::support::switchover::STOP_TIMEOUT;
 use crate::cli::support::unit;
 use crate::cli::wrapper::health::{Eligibility, Health, HealthArgs, check_fields};
+use crate::cli::wrapper::reports::report_miss;
 use crate::cli::wrapper::stop::{LONGEST_STOP, StopArgs};
 use crate::cli::wrapper::supervisor::{Problem, Program, Signals};
 
@@ -175,6 +177,9 @@ pub(crate) fn run(socket: Option<&Path>, args: &LockArgs) -> Result<(), Failure>
     let cannot_run = async |problem: Problem| {
         if let Some(cron) = cron {
             cron.report_miss(socket, &problem.to_string(), false).await;
+        } else {
+            let miss = operations::report_missed_run(&args.name, &problem.to_string(), false);
+            report_miss(socket, miss).await;
         }
         Failure::from(problem)
     };

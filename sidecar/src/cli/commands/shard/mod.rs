@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use muster_client::{AsyncClient, AsyncShardLines, Error, WantedShards};
+use muster_client::{AsyncClient, AsyncShardLines, Error, WantedShards, operations};
 use muster_swim::limits::{GROUP_SHARDS, RELEASE_TIMEOUT, SHARD_GRACE};
 use rustix::process::Signal;
 use smol::Timer;
@@ -29,6 +29,7 @@ use crate::cli::support::retry::{AGENT_START, RETRY_INTERVAL};
 use crate::cli::support::unit;
 use crate::cli::support::values::duration_within;
 use crate::cli::wrapper::health::{Health, HealthArgs};
+use crate::cli::wrapper::reports::report_miss;
 use crate::cli::wrapper::stop::StopArgs;
 use crate::cli::wrapper::supervisor::{Program, Signals, raise_file_limit};
 
@@ -136,8 +137,11 @@ struct Worker<'a> {
 
 pub(crate) fn run(socket: Option<&Path>, args: &ShardArgs) -> Result<(), Failure> {
     let health = args.health.parse(None)?;
-    let program =
-        Program::find(&args.command)?.stopped_by(args.stop.signal(), args.stop.stop_timeout);
+    let program = Program::find(&args.command).inspect_err(|problem| {
+        let miss = operations::report_missed_worker(&args.group, &problem.to_string());
+        smol::block_on(report_miss(socket, miss));
+    })?;
+    let program = program.stopped_by(args.stop.signal(), args.stop.stop_timeout);
     let signals =
         Signals::install(args.stop.signal()).map_err(|error| program.unsupervised(&error))?;
     raise_file_limit();

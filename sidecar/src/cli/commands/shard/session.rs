@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use muster_client::shapes::{self, ShardLine, ShardToken};
-use muster_client::{AsyncClient, AsyncShardLines, Error};
+use muster_client::{AsyncClient, AsyncShardLines, Error, operations};
 use smol::channel::{Receiver, Sender, unbounded};
 use smol::future::{or, pending, yield_now};
 use smol::{LocalExecutor, Timer};
@@ -15,6 +15,7 @@ use crate::cli::Failure;
 use crate::cli::output::messages;
 use crate::cli::output::table::printable;
 use crate::cli::output::{notice, shard_list};
+use crate::cli::wrapper::reports::report_loss;
 use crate::cli::wrapper::supervisor::{Lease, SharedLease};
 use crate::clock::since_boot;
 
@@ -72,6 +73,7 @@ pub(super) async fn run(
         is_leaving: false,
         give_up_at: None,
         ending: None,
+        late_renewal: None,
     };
     // One task at a time, so that the lines are read however many commands are busy.
     let tasks = async {
@@ -80,7 +82,7 @@ pub(super) async fn run(
             yield_now().await;
         }
     };
-    Ok(or(session.run(), tasks).await)
+    Ok(or(session.run(client), tasks).await)
 }
 
 struct Session<'a, 'e> {
@@ -99,11 +101,17 @@ struct Session<'a, 'e> {
     give_up_at: Option<Instant>,
     /// Set after the last line.
     ending: Option<Ending>,
+    /// A renewal that came too late, until that is reported.
+    late_renewal: Option<Lease>,
 }
 
 impl Session<'_, '_> {
-    async fn run(mut self) -> Ending {
+    async fn run(mut self, client: &AsyncClient) -> Ending {
         loop {
+            if let Some((lease, id)) = self.late_renewal.take().zip(self.id.as_ref()) {
+                let loss = operations::report_lost_shards(&self.worker.args.group, id);
+                report_loss(client, loss, lease).await;
+            }
             if self.commands.is_empty() {
                 if let Some(ending) = self.ending.take() {
                     self.lines.get_mut().close();
@@ -163,6 +171,7 @@ impl Session<'_, '_> {
             // The guards have begun to stop the commands, and the agent must learn of that.
             let is_renewal = !matches!(&*line.state, "lost" | "refused" | "left");
             if is_renewal && !self.commands.is_empty() && self.lease.get().is_nearly_over() {
+                self.late_renewal = Some(Lease::of_shards(line, self.lines.get_mut()));
                 return self.lose("the lease was renewed too late");
             }
             self.lease

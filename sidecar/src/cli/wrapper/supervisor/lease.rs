@@ -67,7 +67,7 @@ impl Lease {
     }
 
     /// When another process may hold the lock or the shards.
-    pub(super) fn until(&self) -> Duration {
+    pub(crate) fn until(&self) -> Duration {
         self.until
     }
 }

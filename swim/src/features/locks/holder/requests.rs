@@ -79,8 +79,11 @@ impl Holder {
     }
 
     pub(crate) fn set_stalled(&mut self, id: LockId, is_stalled: bool) {
-        if let Some(wanted) = self.wanted.get_mut(&id) {
-            wanted.is_stalled = is_stalled;
+        if let Some(wanted) = self.wanted.get_mut(&id)
+            && std::mem::replace(&mut wanted.is_stalled, is_stalled) != is_stalled
+            && matches!(wanted.stage, Stage::Waits { .. })
+        {
+            wanted.is_known = false;
         }
     }
 

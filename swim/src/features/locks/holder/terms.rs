@@ -70,11 +70,15 @@ impl Failures {
 impl Holder {
     pub(super) fn terms_of(&self, wanted: &LocalRequest, now: Time) -> Terms {
         let options = &wanted.options;
+        // It would hold the lock for a whole lease without using it.
+        let is_stalled = wanted.is_stalled && wanted.token().is_none();
+        let stalled = is_stalled.then_some("its program is suspended, or has stopped reading");
         let chosen = wanted.successor_of.filter(|(_, until)| now < *until);
         Terms {
             priority: options.priority,
             is_cron: options.is_cron,
-            ineligible: options.ineligible.as_ref().map(|why| Reason(one_line(why))),
+            ineligible: (options.ineligible.as_deref().or(stalled))
+                .map(|why| Reason(one_line(why))),
             stop_ms: options.stop_timeout.map(millis),
             failed_ms: self.failures.ago(&wanted.name, now).map(millis),
             successor_of: chosen.map(|(token, _)| token),

@@ -9,7 +9,7 @@ use muster_client::shapes::{Lock, PastLock, StatusReport};
 use muster_client::{AsyncClient, Error};
 use smol::Timer;
 
-use super::acquire::NotAcquired;
+use super::outcome::NotAcquired;
 use crate::cli::support::retry::RETRY_INTERVAL;
 
 /// A holder that does not run the job releases the lock sooner than this.
@@ -18,6 +18,11 @@ const SETTLED: Duration = Duration::from_millis(500);
 /// Whether the agent knows the requests of cron jobs.
 pub(super) fn has_runs(report: &StatusReport) -> bool {
     report.longest_lease_ms.is_some() && !report.status.version.starts_with("0.5.")
+}
+
+/// Whether the agent has refused a job because it is drained. It has no code for that.
+pub(super) fn is_drained(error: &Error) -> bool {
+    matches!(error, Error::Refused(problem) if problem.detail.starts_with("this member is drained"))
 }
 
 /// Whether the lock's holder keeps it. After a wait, the lock may first pass through requests that
