@@ -29,7 +29,9 @@ export function overviewView(route, status) {
     return incident.failure;
   });
   // The summary, the warnings and the members show the others.
-  const problems = currentProblems().filter(({ name, type }) => name || type === "cannot-join");
+  const problems = currentProblems().filter(({ name, type }) => {
+    return name || type === "cannot-join" || type === "list-truncated";
+  });
   const { error } = openProblems();
   const { shown, more } = limited("problems", problems, INITIAL_PROBLEMS);
   const aside = h("a", { href: href("timeline") }, "Open the timeline");

@@ -1147,7 +1147,7 @@ export interface OpenProblem {
   id: string;
   /** `critical` or `warning`. */
   severity: string;
-  /** The number of members, waiters or shards that it is about, or else 1. */
+  /** The number of members, waiters, endpoints or shards that it is about, or else 1. */
   count: number;
   /** The members that it is about, at most 64. */
   members: Array<string>;
@@ -1159,7 +1159,7 @@ export interface OpenProblem {
   advice: string;
   /** When the process that the summary names has ended, if it has. */
   ended?: string;
-  /** The service, app, lock or shard group, if it is about one. */
+  /** The service, app, lock, shard group or member, if it is about one. */
   name?: string;
   /** When it began, if that is known. */
   since?: string;
@@ -1172,7 +1172,10 @@ export interface OpenProblem {
 export interface OpenProblems {
   /** All problems in a few words, such as `1 member dead, 2 services down`. Empty without any. */
   headline: string;
-  /** False if no coordinator has answered, so that services, locks and shards are not covered. */
+  /**
+   * False if no coordinator has answered, so that services, locks and shards are not covered. Also
+   * false if the list has reached a limit; it then has a problem of type `list-truncated`.
+   */
   complete: boolean;
   /** The problems, sorted by type. */
   problems: Array<OpenProblem>;

@@ -144,6 +144,42 @@ groups:
           description: "Find its waiters on the web page, and run `muster doctor` on their hosts."
           manual: docs/operating.md#alerts
 
+      - alert: MusterStandbysIneligible
+        expr: max by (job, lock) (muster_lock_ineligible_standbys) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The lock {{ $labels.lock }} in {{ $labels.job }} cannot fail over, because no standby is eligible"
+          description: "`muster explain --lock NAME` shows why each standby is not eligible."
+          manual: docs/history.md#open-problems
+
+      - alert: MusterServiceMixed
+        expr: max by (job, service) (muster_service_mixed_endpoints) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The service {{ $labels.service }} in {{ $labels.job }} lists other endpoints besides its leader"
+          description: "`muster problems` shows where. Run them under `muster lock`, or give them another service name."
+          manual: docs/history.md#open-problems
+
+      - alert: MusterTimingRetained
+        expr: max by (job) (muster_problems{type="timing-retained"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The settings of an absent member slow every failover in {{ $labels.job }}"
+          description: "`muster problems` names the member. If it will not return, run `muster remove`."
+          manual: docs/history.md#open-problems
+
+      - alert: MusterListTruncated
+        expr: max by (job) (muster_problems{type="list-truncated"} and on (job, instance) muster_coordinator == 1) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} has too many open problems to record them all"
+          description: "Run `muster problems`, and dismiss the problems of retired services."
+          manual: docs/history.md#open-problems
+
       # In this rule and the next, the part after `or` is for a coordinator before release 0.5, which has no muster_problems.
       - alert: MusterShardsUnowned
         expr: >-

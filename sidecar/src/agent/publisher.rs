@@ -37,6 +37,7 @@ impl Publisher {
                 continue;
             }
             handle.read(|node| self.prune(node));
+            handle.catalog().note_late_crash(&event);
             let shown = shapes::event(&event, handle.clock());
             handle.read(|node| (handle.recorder()).observe((&event, &shown), node, handle.clock()));
             let mut log = handle.log().borrow_mut();

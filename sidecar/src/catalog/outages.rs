@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use muster_swim::{App, Ending, Endpoint, EndpointState, Node, State};
+use muster_swim::{
+    App, AppDownCause, Ending, Endpoint, EndpointState, Event, EventKind, Node, State,
+};
 
-use super::Snapshot;
+use super::{SharedCatalog, Snapshot};
 use crate::history::is_crash;
 use crate::shapes::status_and_signal;
 
@@ -14,6 +16,34 @@ pub(crate) struct Outage<'a> {
     /// The reason of an endpoint, the way in which an app has ended, or `holder-failed`.
     pub(crate) cause: &'static str,
     pub(crate) ending: Option<Ending>,
+}
+
+impl SharedCatalog {
+    /// Notes a crash that becomes known after its endpoint has vanished. That is the order for an
+    /// app that does not fit into the record of another member.
+    pub(crate) fn note_late_crash(&self, event: &Event) {
+        let EventKind::AppDown {
+            app,
+            cause: AppDownCause::Ended(ending),
+            ..
+        } = &event.kind
+        else {
+            return;
+        };
+        if event.member.is_self || !is_failure(*ending) {
+            return;
+        }
+        let is_it = |(of, known): &(Endpoint, Option<Ending>)| {
+            known.is_none() && of.member == event.member.name && *of.app == **app
+        };
+        if self.snapshot().ended.values().any(is_it) {
+            self.update(|snapshot| {
+                for (_, known) in snapshot.ended.values_mut().filter(|of| is_it(of)) {
+                    *known = Some(*ending);
+                }
+            });
+        }
+    }
 }
 
 impl Snapshot {

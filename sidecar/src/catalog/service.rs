@@ -14,6 +14,8 @@ pub(crate) struct ServiceEntry {
     pub(crate) ids: Vec<u64>,
     /// The number of listed endpoints.
     pub(crate) listed: usize,
+    /// The number of endpoints that belong to a lock.
+    under_lock: usize,
     pub(crate) index: u64,
 }
 
@@ -25,8 +27,22 @@ impl ServiceEntry {
             listing,
             ids: Vec::new(),
             listed: 0,
+            under_lock: 0,
             index: 0,
         }
+    }
+
+    /// If the service has an endpoint under a lock and listed ones without: that lock, and the
+    /// members of the latter.
+    pub(crate) fn endpoints_outside_lock(&self) -> Option<(&str, Vec<Name>)> {
+        if self.under_lock == 0 {
+            return None;
+        }
+        let running = || self.listing.endpoints.iter().filter(|of| !of.is_retained);
+        let (lock, _) = running().find_map(|of| of.service.lock())?;
+        let plain = running().filter(|of| of.is_listed && of.service.lock().is_none());
+        let members: Vec<Name> = plain.map(|of| of.member.clone()).collect();
+        (!members.is_empty()).then_some((lock, members))
     }
 
     /// The ranges of endpoints that differ from the `new` ones of these members, in order, each
@@ -62,6 +78,9 @@ impl ServiceEntry {
         let endpoints = &mut self.listing.endpoints;
         let listed = |some: &[Endpoint]| some.iter().filter(|of| of.is_listed).count();
         self.listed = self.listed + listed(&new) - listed(&endpoints[range.clone()]);
+        let under_lock = |some: &[Endpoint]| some.iter().filter_map(|of| of.service.lock()).count();
+        self.under_lock =
+            self.under_lock + under_lock(&new) - under_lock(&endpoints[range.clone()]);
         // Doubling would waste megabytes in a large cluster.
         let growth = new.len().saturating_sub(range.len());
         if endpoints.len() + growth > endpoints.capacity() {

@@ -96,9 +96,7 @@ impl Troubles {
             && record.lock.is_some()
             && is_failure_of_work(record)
         {
-            if self.failed_holders.len() >= MOST {
-                self.failed_holders.pop_first();
-            }
+            make_room(&mut self.failed_holders, |token| *token);
             let last = self.failed_holders.entry(subject).or_default();
             *last = token.max(*last);
         }
@@ -140,7 +138,8 @@ impl Troubles {
     fn note_resolution(&mut self, record: &Record, time: Millis) {
         let is_dismissal = record.cause == Some(Cause::Dismissed);
         let name = subject_of_condition(record);
-        if record.service.is_none() && is_dismissal && self.dismissed.len() < MOST {
+        if record.service.is_none() && is_dismissal {
+            make_room(&mut self.dismissed, |time| *time);
             let last = self.dismissed.entry(name.to_owned()).or_default();
             *last = time.max(*last);
         }
@@ -149,23 +148,20 @@ impl Troubles {
         };
         if let Some(known) = self.dormant.get_mut(&subject) {
             *known = (time, is_dismissal).max(*known);
-        } else if is_dismissal && self.dormant.len() < MOST {
+        } else if is_dismissal {
+            make_room(&mut self.dormant, |(time, is_still)| (*is_still, *time));
             self.dormant.insert(subject, (time, true));
         }
     }
 
     fn count(&mut self, subject: u64, record: &Record, time: Millis) {
-        if self.streaks.len() >= MOST {
-            self.streaks
-                .retain(|_, streak| streak.last_at + REPEAT >= time);
-        }
+        make_room(&mut self.streaks, |streak| streak.last_at);
         let new = Streak {
             count: 1,
             first_at: time,
             last_at: time,
             last: record.clone(),
         };
-        let has_room = self.streaks.len() < MOST;
         match self.streaks.get_mut(&subject) {
             // Its holder and the coordinator both report the failure of a lock.
             Some(known)
@@ -179,8 +175,7 @@ impl Troubles {
                 };
             }
             Some(known) => *known = new,
-            None if has_room => drop(self.streaks.insert(subject, new)),
-            None => {}
+            None => drop(self.streaks.insert(subject, new)),
         }
     }
 
@@ -250,9 +245,35 @@ fn subject_of_member(name: &str) -> u64 {
     record::hash(("member", name))
 }
 
+/// Drops the lower half of a full table, so that old entries never keep a new one out.
+fn make_room<K: Ord, V, R: Ord>(table: &mut BTreeMap<K, V>, rank: impl Fn(&V) -> R) {
+    if table.len() >= MOST {
+        let mut entries = Vec::from_iter(std::mem::take(table));
+        entries.sort_by_key(|(_, value)| rank(value));
+        table.extend(entries.split_off(MOST / 2));
+    }
+}
+
 fn insert_within(set: &mut BTreeSet<u64>, value: u64) {
     if set.len() >= MOST {
         set.pop_first();
     }
     set.insert(value);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_crash_loop_is_found_among_any_number_of_single_failures() {
+        let line = r#"{"time":"1970-01-01T00:00:00.000Z","type":"app-down","member":"n1"}"#;
+        let (mut troubles, record) = (Troubles::default(), serde_json::from_str(line).unwrap());
+        let subjects = (1..=MOST as u64).chain([0; 3]);
+        for (subject, time) in subjects.zip(0..) {
+            troubles.count(subject, &record, time);
+        }
+        assert_eq!(troubles.loops(0).count(), 1);
+        assert!(troubles.streaks.len() <= MOST);
+    }
 }

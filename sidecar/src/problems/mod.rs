@@ -1,9 +1,11 @@
 //! The one list of what is wrong now. The web page, `muster doctor` and the metrics all show it.
 //!
 //! `agent` has the problems that this agent sees by itself, and `work` describes those of services,
-//! locks and shards, which the coordinator finds.
+//! locks and shards, which the coordinator finds, as it does the `risks`. It sends them in `pages`.
 
 mod agent;
+mod pages;
+mod risks;
 mod work;
 
 use std::collections::BTreeSet;
@@ -14,8 +16,13 @@ pub(crate) use self::agent::{
     SLOW_DISK_ADVICE, describe_membership, describe_slow_disk, of_agent, of_client_limit,
     of_members, of_unpublished_services, of_unsupported, unsupported_advice,
 };
+pub(crate) use self::pages::{Pages, ProblemPage, Rank, encoded_size};
+pub(crate) use self::risks::{of_ineligible_standbys, of_mixed_service, of_retained_timing};
 pub(crate) use self::work::{of_condition, of_crash_loop, of_failing_app};
 use crate::history::Sentence;
+
+/// The type of the entry that stands for the problems that a limit has kept out of a list.
+pub(crate) const TRUNCATED: &str = "list-truncated";
 
 /// The most members that a problem lists.
 const MEMBERS: usize = 64;
@@ -36,7 +43,7 @@ enum Headline {
 
 /// Each type, whether it is critical, and its headline, in the order of the list.
 #[rustfmt::skip]
-const TYPES: [(&str, bool, Headline); 20] = {
+const TYPES: [(&str, bool, Headline); 24] = {
     use Headline::{Count, Instead, Otherwise};
     [
         ("quorum-lost", true, Instead("Quorum lost")),
@@ -54,11 +61,15 @@ const TYPES: [(&str, bool, Headline); 20] = {
         ("conflict", true, Otherwise("Cluster needs attention")),
         ("storage-failed", true, Otherwise("Cluster needs attention")),
         ("services-unpublished", true, Otherwise("Services are not published")),
+        ("standbys-ineligible", false, Otherwise("A lock cannot fail over")),
+        ("service-mixed", false, Otherwise("A leader's service has other endpoints")),
+        ("timing-retained", false, Otherwise("An absent member slows failovers")),
         ("storage-slow", false, Otherwise("This agent's disk is slow")),
         ("unsupported-release", false, Otherwise("A peer runs an unsupported release")),
         ("client-limit", false, Otherwise("A client is near a connection limit")),
         ("fault-tolerance", false, Otherwise("Fault tolerance is reduced")),
         ("app-failing", false, Otherwise("An app is failing")),
+        (TRUNCATED, false, Otherwise("Too many problems to list")),
     ]
 };
 
@@ -85,9 +96,23 @@ fn problem(
     problem
 }
 
+pub(crate) fn of_truncation() -> OpenProblem {
+    let mut line = Sentence::default();
+    line.text("There are too many problems, so this list may lack some");
+    let advice = "fix the listed problems, or close those of retired services with `muster \
+                  problems --dismiss ID`; `muster services`, `muster locks` and `muster shards` \
+                  show the current state";
+    problem(TRUNCATED, None, line, advice)
+}
+
+pub(crate) fn is_truncated(problems: &[OpenProblem]) -> bool {
+    problems.iter().any(|problem| problem.what == TRUNCATED)
+}
+
 /// `is_complete` says whether the coordinator's problems are among them.
 pub(crate) fn list(mut problems: Vec<OpenProblem>, is_complete: bool) -> OpenProblems {
-    problems.sort_by_key(|problem| types().position(|what| problem.what == what));
+    problems.sort_by_cached_key(|of| (types().position(|what| of.what == what), of.id.clone()));
+    let is_complete = is_complete && !is_truncated(&problems);
     let mut list = OpenProblems::default();
     (list.headline, list.complete, list.problems) = (headline(&problems), is_complete, problems);
     list
@@ -141,7 +166,12 @@ fn headline(problems: &[OpenProblem]) -> String {
     if counts.len() > COUNTS {
         counts.splice(COUNTS.., ["…".to_owned()]);
     }
-    counts.join(", ")
+    let prefix = if is_truncated(problems) {
+        "At least "
+    } else {
+        ""
+    };
+    format!("{prefix}{}", counts.join(", "))
 }
 
 /// `5,000`.

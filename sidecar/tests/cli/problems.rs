@@ -300,3 +300,103 @@ fn a_service_that_fails_while_the_catalog_settles_is_down_since_its_failure() {
     let delay = start("service-down").duration_since(start("app-down"));
     assert!(delay.unwrap_or_default().as_secs() < 5, "{history}");
 }
+
+/// Registers a service whose only process then exits with status 1.
+fn crash_service(agent: &Agent, name: &str) {
+    let _attached = agent.register(name, name, &[]);
+    crash(agent, name);
+}
+
+fn crash(agent: &Agent, app: &str) {
+    let ended = muster_client::shapes::Ended {
+        status: Some(1),
+        ..Default::default()
+    };
+    agent.client().end_app(app, &ended).unwrap();
+}
+
+#[test]
+fn old_problems_hide_no_new_one_and_a_full_list_is_incomplete() {
+    let dir = TestDir::new();
+    let voter = Agent::start_with(&dir, "n1", &["--restart-grace=0s"]);
+    (0..1024).for_each(|number| crash_service(&voter, &format!("job-{number}")));
+    let other = Agent::start_with(
+        &dir,
+        "n2",
+        &["--non-voting", "--join", &voter.status_field("addr")],
+    );
+    let lists = |expected: &str| {
+        let open = || other.client().problems().ok();
+        wait_for(
+            expected,
+            || format!("{:?}", open().map(|of| of.headline)),
+            || open().filter(|of| !of.complete && of.headline == expected),
+        );
+    };
+    lists("At least 1,024 services down");
+    crash_service(&voter, "shop");
+    lists("At least 1,025 services down");
+    for agent in [&voter, &other] {
+        wait_for_metrics(&agent.socket, &[r#"muster_service_down{service="shop"} 1"#]);
+    }
+    for id in ["service-down/shop", "service-down/job-0"] {
+        stdout(&mut voter.ask(&["problems", "--dismiss", id]));
+    }
+    headline_is(&other, "1,023 services down");
+}
+
+#[test]
+fn what_would_spoil_a_failover_is_a_problem_until_it_is_fixed() {
+    let pair = Pair::new();
+    let seed = pair.agents[0].status_field("addr");
+    let mut laptop = Agent::start_with(
+        &pair.dir,
+        "laptop",
+        &["--non-voting", "--termination-grace=40s", "--join", &seed],
+    );
+    pair.shows("status", "as on laptop");
+    laptop.running.signal(Signal::TERM);
+    laptop.running.wait();
+    let _leader = pair.leader(0, " --port=80 --check=none");
+    let _standby = pair.wrap(1, "lock db --eligible=exec:test_-e_fit", "cat");
+    let mut replica = pair.wrap(1, "attach --name=db --port=81 --check=none", "read line");
+    for text in [
+        "also lists endpoints without a lock, on n2",
+        "no standby is eligible. Its standbys are on n2",
+        "laptop still slow every failover: termination_grace is 40s",
+    ] {
+        pair.shows("problems", text);
+    }
+    headline_is(&pair.agents[1], "A lock cannot fail over");
+    wait_for_metrics(
+        &pair.agents[0].socket,
+        &[
+            r#"muster_lock_ineligible_standbys{lock="db"} 1"#,
+            r#"muster_service_mixed_endpoints{service="db"} 1"#,
+        ],
+    );
+    pair.touch("fit");
+    replica.type_line("");
+    stdout(&mut pair.muster(0, "remove laptop"));
+    headline_is(&pair.agents[1], "");
+}
+
+#[test]
+fn the_crash_of_an_app_that_does_not_fit_into_its_members_record_counts() {
+    let Pair {
+        agents: [voter, other],
+        dir: _dir,
+    } = Pair::new();
+    let names: Vec<String> = (0..12).map(|number| format!("web-{number}")).collect();
+    let _apps: Vec<_> = names.iter().map(|of| other.register(of, of, &[])).collect();
+    let last = || voter.client().service("web-11", &[]).ok();
+    wait_for(
+        "the last endpoint",
+        || format!("{:?}", last()),
+        || last().filter(|of| !of.endpoints.is_empty()),
+    );
+    for name in &names {
+        crash(&other, name);
+    }
+    headline_is(&voter, "12 services down");
+}

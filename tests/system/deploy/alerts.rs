@@ -78,7 +78,7 @@ type Series = (&'static str, &'static str, &'static str);
 
 /// For each alert, the series of a lasting fault.
 #[rustfmt::skip]
-const FAULTS: [(&str, &[Series]); 17] = [
+const FAULTS: [(&str, &[Series]); 21] = [
     ("QuorumLost", &[("quorum", r#"state="lost""#, "1")]),
     ("FaultToleranceReduced", &[
         ("fault_tolerance", "", "0"), ("voters", "", "3"), ("quorum", r#"state="held""#, "1"),
@@ -96,6 +96,10 @@ const FAULTS: [(&str, &[Series]); 17] = [
     ("ServiceDown", &[("service_down", r#"service="web""#, "1")]),
     ("CrashLoop", &[("crash_loop", r#"program="web""#, "1")]),
     ("LockVacant", &[("lock_vacant_waiters", r#"lock="db""#, "1")]),
+    ("StandbysIneligible", &[("lock_ineligible_standbys", r#"lock="db""#, "2")]),
+    ("ServiceMixed", &[("service_mixed_endpoints", r#"service="db""#, "1")]),
+    ("TimingRetained", &[("problems", r#"type="timing-retained""#, "1")]),
+    ("ListTruncated", &[("problems", r#"type="list-truncated""#, "1"), ("coordinator", "", "1")]),
     ("ShardsUnowned", &[("shards_unowned", r#"group="g""#, "1")]),
     ("ShardsFailing", &[("shards_failing", r#"group="g""#, "1")]),
 ];

@@ -155,6 +155,25 @@ tests:
           - { labels: '{alertname="MusterServiceDown", service="loop"}', value: 1 }
           - { labels: '{alertname="MusterLockVacant", lock="stuck"}', value: 1 }
 
+  - name: a risk raises an alert if it lasts, and a truncated list only on the coordinator
+    interval: 1m
+    input_series:
+      - { series: 'muster_lock_ineligible_standbys{job="lasting", instance="a", lock="db"}', values: "2x7" }
+      - { series: 'muster_service_mixed_endpoints{job="lasting", instance="a", service="db"}', values: "1x7" }
+      - { series: 'muster_problems{job="lasting", instance="a", type="timing-retained"}', values: "1x7" }
+      - { series: 'muster_problems{job="lasting", instance="a", type="list-truncated"}', values: "1x7" }
+      - { series: 'muster_coordinator{job="lasting", instance="a"}', values: "1x7" }
+      - { series: 'muster_lock_ineligible_standbys{job="deploy", instance="a", lock="db"}', values: "2 2 2 stale" }
+      - { series: 'muster_service_mixed_endpoints{job="deploy", instance="a", service="db"}', values: "1 1 1 stale" }
+      - { series: 'muster_problems{job="deploy", instance="a", type="timing-retained"}', values: "1 1 1 0x4" }
+      - { series: 'muster_problems{job="deploy", instance="b", type="list-truncated"}', values: "1x7" }
+      - { series: 'muster_coordinator{job="deploy", instance="a"}', values: "1x7" }
+    promql_expr_test:
+      - expr: count by (job) (max_over_time(ALERTS{alertstate="firing"}[7m]))
+        eval_time: 7m
+        exp_samples:
+          - { labels: '{job="lasting"}', value: 4 }
+
   - name: removing the last dead member ends the alert about its death
     interval: 15s
     input_series:

@@ -22,6 +22,7 @@ pub struct OpenProblems {
     /// All problems in a few words, such as `1 member dead, 2 services down`. Empty without any.
     pub headline: String,
     /// False if no coordinator has answered, so that services, locks and shards are not covered.
+    /// Also false if the list has reached a limit; it then has a problem of type `list-truncated`.
     pub complete: bool,
     /// The problems, sorted by type.
     pub problems: Vec<OpenProblem>,
@@ -37,14 +38,14 @@ pub struct OpenProblem {
     /// What is wrong, such as `quorum-lost`, `members-dead`, `service-down` or `crash-loop`.
     #[serde(rename = "type")]
     pub what: Word,
-    /// The service, app, lock or shard group, if it is about one.
+    /// The service, app, lock, shard group or member, if it is about one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The type, and the name after a slash.
     pub id: String,
     /// `critical` or `warning`.
     pub severity: Word,
-    /// The number of members, waiters or shards that it is about, or else 1.
+    /// The number of members, waiters, endpoints or shards that it is about, or else 1.
     pub count: u64,
     /// The members that it is about, at most 64.
     pub members: Vec<String>,

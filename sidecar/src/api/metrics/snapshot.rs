@@ -183,6 +183,27 @@ impl Snapshot {
         own.map(|problem| (problem.name.as_deref().unwrap_or_default(), problem.count))
     }
 
+    /// The same for the first `most` by name, whose alerts thus stay, and for as many of the
+    /// newest, so that a new failure raises one.
+    pub(super) fn named_problems(
+        &self,
+        what: &str,
+        most: usize,
+    ) -> impl Iterator<Item = (&str, u64)> {
+        let own: Vec<_> = self.problems.iter().filter(|of| of.what == what).collect();
+        let mut newest = own.clone();
+        newest.sort_by(|one, other| other.since.cmp(&one.since));
+        let mut named = BTreeMap::new();
+        for order in [own, newest] {
+            let mut seen = std::collections::BTreeSet::new();
+            let all = order
+                .into_iter()
+                .map(|of| (of.name.as_deref().unwrap_or_default(), of.count));
+            named.extend(all.filter(|(name, _)| seen.insert(*name)).take(most));
+        }
+        named.into_iter()
+    }
+
     /// The given quantile, from 0 to 1, of the round-trip times.
     pub(super) fn round_trip(&self, part: f64) -> Option<Duration> {
         let last = self.round_trips.len().checked_sub(1)?;

@@ -193,18 +193,18 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Gauge "muster_crash_loop"
-        "1 for each lock, service or app in a crash loop (label `program`), for 32 of them; only the coordinator reports it",
-        |s| each("program", s.problems_of("crash-loop").collect::<std::collections::BTreeMap<_, _>>().into_iter().take(MAX_NAMED))
+        "1 for each lock, service or app in a crash loop (label `program`), for the first 32 by name and the 32 newest; only the coordinator reports it",
+        |s| each("program", s.named_problems("crash-loop", MAX_NAMED))
     ),
     metric!(
         Gauge "muster_shards_unowned"
-        "Shards without an owner of each group that has this problem, for the first 32 by name; only the coordinator reports it",
-        |s| each("group", s.problems_of("shards-unowned").take(MAX_NAMED))
+        "Shards without an owner of each group that has this problem, for the first 32 by name and the 32 newest; only the coordinator reports it",
+        |s| each("group", s.named_problems("shards-unowned", MAX_NAMED))
     ),
     metric!(
         Gauge "muster_shards_failing"
-        "Shards whose work keeps failing of each group that has this problem, for the first 32 by name; only the coordinator reports it",
-        |s| each("group", s.problems_of("shards-failing").take(MAX_NAMED))
+        "Shards whose work keeps failing of each group that has this problem, for the first 32 by name and the 32 newest; only the coordinator reports it",
+        |s| each("group", s.named_problems("shards-failing", MAX_NAMED))
     ),
     metric!(
         Gauge "muster_locks_vacant"
@@ -213,8 +213,13 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Gauge "muster_lock_vacant_waiters"
-        "Waiters of each vacant lock (label `lock`), for the first 32 by name; only the coordinator reports it",
-        |s| each("lock", s.problems_of("lock-vacant").take(MAX_NAMED))
+        "Waiters of each vacant lock (label `lock`), for the first 32 by name and the 32 newest; only the coordinator reports it",
+        |s| each("lock", s.named_problems("lock-vacant", MAX_NAMED))
+    ),
+    metric!(
+        Gauge "muster_lock_ineligible_standbys"
+        "Standbys of each held lock that has no eligible one (label `lock`), for the first 32 by name and the 32 newest; only the coordinator reports it",
+        |s| each("lock", s.named_problems("standbys-ineligible", MAX_NAMED))
     ),
     metric!(
         Gauge "muster_shard_workers"
@@ -263,8 +268,13 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Gauge "muster_service_down"
-        "1 for each service that is down (label `service`), for the first 32 by name; absent for other services",
-        |s| each("service", s.problems_of("service-down").take(MAX_NAMED))
+        "1 for each service that is down (label `service`), for the first 32 by name and the 32 newest; absent for other services",
+        |s| each("service", s.named_problems("service-down", MAX_NAMED))
+    ),
+    metric!(
+        Gauge "muster_service_mixed_endpoints"
+        "Listed endpoints without a lock in each service of a leader (label `service`), for the first 32 by name and the 32 newest; only the coordinator reports it",
+        |s| each("service", s.named_problems("service-mixed", MAX_NAMED))
     ),
     metric!(
         Gauge "muster_endpoints"

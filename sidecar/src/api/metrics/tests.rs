@@ -210,7 +210,7 @@ fn metrics_agree_with_the_status() {
 }
 
 #[test]
-fn only_the_first_services_and_locks_are_named_and_all_are_counted() {
+fn only_the_first_and_the_newest_services_and_locks_are_named_and_all_are_counted() {
     let world = World::new(100);
     let shared = Shared::new(world.handle.clone(), world.access.clone());
     let mut snapshot = Snapshot::take(&shared);
@@ -220,6 +220,7 @@ fn only_the_first_services_and_locks_are_named_and_all_are_counted() {
         let mut problem = muster_client::shapes::OpenProblem::default();
         (problem.what, problem.name, problem.count) =
             (what.into(), Some(format!("n{number}")), count);
+        problem.since = Some(crate::history::format_time(number));
         snapshot.problems.push(problem);
     }
     let mut registry = Registry::default();
@@ -229,9 +230,10 @@ fn only_the_first_services_and_locks_are_named_and_all_are_counted() {
     let found = samples(&page);
     assert_eq!(found["muster_services_down"], 100.0);
     assert_eq!(found["muster_locks_vacant"], 100.0);
+    assert_eq!(found["muster_service_down{service=\"n99\"}"], 1.0);
     assert_eq!(found["muster_service_down{service=\"n0\"}"], 1.0);
     assert_eq!(found["muster_lock_vacant_waiters{lock=\"n0\"}"], 2.0);
     for family in ["muster_service_down{", "muster_lock_vacant_waiters{"] {
-        assert_eq!(page.matches(family).count(), 32, "{family}");
+        assert_eq!(page.matches(family).count(), 64, "{family}");
     }
 }

@@ -58,10 +58,15 @@ pub(crate) async fn run(client: &AsyncClient, args: &ProblemsArgs) -> Result<(),
         lines.push(format!("  -> {}", printable(&problem.advice)));
     }
     if lines.is_empty() {
-        lines.push("No problems.".to_owned());
+        let text = if open.complete {
+            "No problems."
+        } else {
+            "No problems are known, but the list is incomplete."
+        };
+        lines.push(text.to_owned());
     }
     print_lines(&lines)?;
-    if !open.complete {
+    if !open.complete && !crate::problems::is_truncated(&open.problems) {
         notice!(
             "services, locks and shards were not checked: no coordinator answers, or it is older than release 0.5"
         );

@@ -2,13 +2,14 @@
 //! records, so they outlast its term and any restart. Other agents ask it.
 
 use std::cell::LazyCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime};
 
 use muster_client::shapes::OpenProblem;
 use muster_swim::{AppHealth, AppState, CatalogState, Endpoint, Node, State, Time};
 
-use super::exchange::{Answer, Need};
+use super::exchange::{Answer, Need, ROOM};
+use super::risks::Risks;
 use crate::agent::handle::{Feature, Handle};
 use crate::agent::recorder::{own_record, own_report};
 use crate::catalog::Outage;
@@ -16,6 +17,7 @@ use crate::history::{
     self, Cause, Condition, Dormant, Kind, Millis, Record, format_time, parse_time,
     subject_of_condition,
 };
+use crate::problems::{Pages, ProblemPage, Rank, encoded_size};
 use crate::{problems, shapes};
 
 /// How often the coordinator looks.
@@ -34,11 +36,8 @@ const CRASH_LOOP: Millis = 60_000;
 /// How long the shards of a group that the coordinator does not know stay a problem.
 const GROUP_KEPT: Millis = 3_600_000;
 
-/// The most open conditions.
+/// The most open conditions that are recorded.
 const MOST: usize = 1024;
-
-/// How old the copy of the conditions for the metrics may be, and that if it lacks a service.
-const COPY_AGE: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(1));
 
 /// The type and the subject of a condition.
 type Key = (Kind, String);
@@ -46,7 +45,7 @@ type Key = (Kind, String);
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DismissError {
     #[error(
-        "there is no problem {0:?} that can be dismissed; `muster problems` lists the IDs, and only those of services, locks and shards can"
+        "there is no problem {0:?} that can be dismissed; `muster problems` lists the IDs, and only service-down, lock-vacant, shards-unowned and shards-failing can"
     )]
     Unknown(String),
     #[error(
@@ -61,9 +60,11 @@ struct Conditions {
     leads_since: Option<Instant>,
     /// What holds now, with the time at which it began.
     holding: BTreeMap<Key, (Instant, Record)>,
-    /// On other members, the coordinator's last answer.
-    copy: Vec<OpenProblem>,
-    copied: Option<Instant>,
+    /// The open conditions beyond [`MOST`]. They are listed only while they hold.
+    unrecorded: BTreeMap<Key, Record>,
+    risks: Risks,
+    /// The list whose first page was sent last, until the next review.
+    pages: Option<Pages>,
 }
 
 impl Feature for Conditions {
@@ -90,10 +91,13 @@ impl Handle {
             return;
         }
         let (now, instant) = (self.clock().now(), Instant::now());
-        state.reviewed = Some(instant);
+        (state.reviewed, state.pages) = (Some(instant), None);
         let served = std::mem::take(&mut self.recorder().served);
         if self.read(|node| !node.decides(now)) {
-            (state.leads_since, state.holding) = (None, BTreeMap::new());
+            *state = Conditions {
+                reviewed: Some(instant),
+                ..Conditions::default()
+            };
             return;
         }
         if state.leads_since.is_none() {
@@ -114,6 +118,7 @@ impl Handle {
                 (known.map_or(instant, |(since, _)| *since), record),
             );
         }
+        self.read(|node| state.risks.review(node, &self.catalog().snapshot(), now));
         let holding = state.holding.clone();
         drop(state);
         let open: Vec<Record> = self
@@ -132,27 +137,43 @@ impl Handle {
                 self.resolve(record, cause);
             }
         }
-        let open: Vec<Key> = open.iter().map(key).collect();
+        self.open_conditions(holding);
+        self.end_dismissals();
+        self.end_deaths();
+    }
+
+    /// Opens those of the conditions that are new, and have lasted long enough.
+    fn open_conditions(&self, holding: BTreeMap<Key, (Instant, Record)>) {
+        let (mut state, mut recorder) = (self.feature::<Conditions>(), self.recorder());
+        let open: BTreeSet<Key> = recorder.store.troubles.conditions().map(key).collect();
+        let mut room = MOST.saturating_sub(open.len());
+        let mut earlier = std::mem::take(&mut state.unrecorded);
         // While the catalog settles, an endpoint may still register. If none does, the service has
         // been down all the time.
         let is_complete = self.catalog().snapshot().state == CatalogState::Complete;
         let new = (holding.into_iter())
             .filter(|(key, (_, of))| !open.contains(key) && (is_complete || of.service.is_none()));
-        for ((what, _), (since, mut record)) in new.take(MOST.saturating_sub(open.len())) {
-            let (lasted, mut recorder) = (millis(since.elapsed()), self.recorder());
+        for (key, (since, mut record)) in new {
+            let lasted = millis(since.elapsed());
             let began = wall().saturating_sub(lasted);
-            let least = if what == Kind::Condition(Condition::ServiceDown) {
+            let least = if record.kind == Kind::Condition(Condition::ServiceDown) {
                 DOWN
             } else {
                 HANDOVER
             };
-            if lasted >= least && !recorder.store.troubles.is_dismissed(&record, began) {
-                record.time = format_time(began);
+            if lasted < least || recorder.store.troubles.is_dismissed(&record, began) {
+                continue;
+            }
+            record.time = earlier
+                .remove(&key)
+                .map_or_else(|| format_time(began), |of| of.time);
+            if room > 0 {
+                room -= 1;
                 recorder.add(&record);
+            } else {
+                state.unrecorded.insert(key, record);
             }
         }
-        self.end_dismissals();
-        self.end_deaths();
     }
 
     /// Records that a dismissed service or group is in use again, so that its next outage counts.
@@ -250,7 +271,7 @@ impl Handle {
     }
 
     /// Empty until this agent has a copy of the catalog.
-    fn services_down(&self, node: &Node, now: Time) -> Vec<Record> {
+    pub(super) fn services_down(&self, node: &Node, now: Time) -> Vec<Record> {
         let (snapshot, recorder) = (self.catalog().snapshot(), self.recorder());
         if snapshot.state == CatalogState::Synchronizing {
             return Vec::new();
@@ -336,16 +357,38 @@ impl Handle {
         let is_leading = self.read(|node| node.decides(self.clock().now()));
         match need {
             Need::Records | Need::Receipt => Answer::Done,
-            Need::Conditions | Need::Dismissal(_) if !is_leading => Answer::NotLeading,
-            Need::Conditions => Answer::Conditions(self.own_conditions()),
+            Need::Page(_) | Need::Conditions | Need::Dismissal(_) if !is_leading => {
+                Answer::NotLeading
+            }
+            Need::Page(from) => Answer::Page(self.page(from.as_ref(), ROOM)),
+            Need::Conditions => {
+                let truncation = problems::of_truncation();
+                let mut page = self.page(None, ROOM - encoded_size(&truncation));
+                page.problems.extend(page.next.map(|_| truncation));
+                Answer::Conditions(page.problems)
+            }
             Need::Dismissal(id) => self.dismiss_here(id),
         }
     }
 
-    fn own_conditions(&self) -> Vec<OpenProblem> {
+    fn page(&self, from: Option<&Rank>, room: usize) -> ProblemPage {
+        let known = self
+            .feature::<Conditions>()
+            .pages
+            .take()
+            .filter(|_| from.is_some());
+        let pages = known.unwrap_or_else(|| Pages::new(self.own_conditions()));
+        self.feature::<Conditions>()
+            .pages
+            .insert(pages)
+            .page(from, room)
+    }
+
+    pub(super) fn own_conditions(&self) -> Vec<OpenProblem> {
         let (state, recorder) = (self.feature::<Conditions>(), self.recorder());
         let troubles = &recorder.store.troubles;
-        let open: BTreeMap<Key, &Record> = troubles.conditions().map(|of| (key(of), of)).collect();
+        let open = state.unrecorded.values().chain(troubles.conditions());
+        let open: BTreeMap<Key, &Record> = open.map(|of| (key(of), of)).collect();
         let conditions = open.iter().filter_map(|(key, opened)| {
             problems::of_condition(
                 state.holding.get(key).map_or(opened, |(_, latest)| latest),
@@ -355,9 +398,15 @@ impl Handle {
         let loops = troubles.loops(wall().saturating_sub(CRASH_LOOP));
         let loops = loops
             .filter(|of| of.last.group.is_none())
-            .take(MOST)
             .map(problems::of_crash_loop);
-        conditions.chain(loops).collect()
+        // An unrecorded condition is lost with its signs, although it has not ended.
+        let truncation = (open.len() >= MOST).then(problems::of_truncation);
+        let risks = state.risks.problems().cloned();
+        conditions
+            .chain(loops)
+            .chain(risks)
+            .chain(truncation)
+            .collect()
     }
 
     fn dismiss_here(&self, id: &str) -> Answer {
@@ -372,6 +421,11 @@ impl Handle {
             .filter(is_it)
             .cloned()
             .collect();
+        found.extend(
+            self.feature::<Conditions>()
+                .unrecorded
+                .remove(&(what.clone(), name.to_owned())),
+        );
         // That also ends the incidents of endpoints which have not returned.
         if found.is_empty()
             && what == Kind::Condition(Condition::ServiceDown)
@@ -393,57 +447,11 @@ impl Handle {
         }
     }
 
-    /// Asks the coordinator. `None` if it does not answer.
-    pub(crate) async fn conditions(&self) -> Option<Vec<OpenProblem>> {
-        let Some(Answer::Conditions(list)) = self.exchange(Need::Conditions).await else {
-            return None;
-        };
-        self.feature::<Conditions>().copy.clone_from(&list);
-        Some(list)
-    }
-
-    /// The conditions, without waiting. While this agent sees no sign of any, it asks nobody, so
-    /// scraping a healthy cluster costs the coordinator nothing.
-    pub(crate) fn known_conditions(&self) -> Vec<OpenProblem> {
-        let now = self.clock().now();
-        if !self.has_quorum() {
-            return Vec::new();
-        }
-        if self.read(|node| node.decides(now)) {
-            return self.own_conditions();
-        }
-        let (down, snapshot) = (
-            self.read(|node| self.services_down(node, now)),
-            self.catalog().snapshot(),
-        );
-        let mut state = self.feature::<Conditions>();
-        state.copy.retain(|of| {
-            of.what == Condition::ServiceDown.as_str()
-                && !snapshot.serves(of.name.as_deref().unwrap_or_default())
-        });
-        let is_new = |record: &Record| !state.copy.iter().any(|of| of.name == record.service);
-        let age = if down.iter().any(is_new) {
-            COPY_AGE.1
-        } else {
-            COPY_AGE.0
-        };
-        if !(down.is_empty() && state.copy.is_empty())
-            && state.copied.is_none_or(|at| at.elapsed() >= age)
-        {
-            state.copied = Some(Instant::now());
-            let handle = self.clone();
-            if let Some(task) = self.spawn(async move { drop(handle.conditions().await) }) {
-                task.detach();
-            }
-        }
-        state.copy.clone()
-    }
-
     pub(crate) async fn dismiss(&self, id: &str) -> Result<(), DismissError> {
         match self.exchange(Need::Dismissal(id.to_owned())).await {
             Some(Answer::Done) => Ok(()),
             Some(Answer::Unknown) => Err(DismissError::Unknown(id.to_owned())),
-            Some(Answer::NotLeading | Answer::Conditions(_)) | None => {
+            Some(Answer::NotLeading | Answer::Conditions(_) | Answer::Page(_)) | None => {
                 Err(DismissError::NoCoordinator)
             }
         }

@@ -14,6 +14,7 @@ use smol::channel::{Sender, bounded};
 use crate::agent::command::CommandError;
 use crate::agent::handle::{Feature, Handle};
 use crate::history::{self, Coverage, Millis, Page};
+use crate::problems::{ProblemPage, Rank};
 
 /// How long a query waits for the voters.
 const FETCH: Duration = Duration::from_secs(1);
@@ -25,7 +26,7 @@ const REPORT: (Duration, Duration) = (Duration::from_millis(250), Duration::from
 const LOOKUP: Duration = Duration::from_secs(5);
 
 /// The room for records in a response. The rest is for its header.
-const ROOM: usize = limits::CALL_BYTES - 4096;
+pub(super) const ROOM: usize = limits::CALL_BYTES - 4096;
 
 /// The room for records in a request, where their quotes are escaped.
 const REPORT_ROOM: usize = ROOM / 2;
@@ -41,6 +42,9 @@ struct Request {
     /// What the sender wants instead of records.
     #[serde(default)]
     instead: Option<Need>,
+    /// Replaces `instead` with a need that release 0.5 could not parse.
+    #[serde(default)]
+    preferred: Option<Need>,
     /// The records that only the sender has.
     #[serde(default)]
     reports: Vec<String>,
@@ -75,7 +79,9 @@ pub(super) enum Need {
     Records,
     /// Only the receipt of the reports.
     Receipt,
-    /// From the coordinator, like the next.
+    /// From the coordinator, like the following: one page of its problems.
+    Page(Option<Rank>),
+    /// The form of that in release 0.5, which has only one page.
     Conditions,
     Dismissal(String),
 }
@@ -83,6 +89,7 @@ pub(super) enum Need {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Answer {
     Done,
+    Page(ProblemPage),
     Conditions(Vec<OpenProblem>),
     Unknown,
     NotLeading,
@@ -271,11 +278,17 @@ impl Voter {
         let recorder = handle.recorder();
         let reports = recorder.store.reports(self.reported, REPORT_ROOM);
         self.reporting = reports.until;
+        let (instead, preferred) = match need {
+            Need::Records => (None, None),
+            Need::Page(_) => (Some(Need::Conditions), Some(need.clone())),
+            Need::Receipt | Need::Conditions | Need::Dismissal(_) => (Some(need.clone()), None),
+        };
         let body = to_json(&Request {
             name: handle.read(|node| node.identity().name.to_string()),
             after: self.fetched,
             coverage: recorder.witnessed(),
-            instead: Some(need.clone()).filter(|need| *need != Need::Records),
+            instead,
+            preferred,
             clock: SenderClock::of(&reports),
             reports: reports.lines.into_iter().map(str::to_owned).collect(),
         });
@@ -318,12 +331,8 @@ fn respond(handle: &Handle, request: &[u8]) -> Option<String> {
         ..Page::default()
     };
     handle.recorder().import(&reports, request.clock.now);
-    let mut instead = request.instead.map(|need| handle.answer(&need));
-    while let Some(Answer::Conditions(list)) = &mut instead
-        && to_json(list).len() > ROOM
-    {
-        list.truncate(list.len() * 3 / 4);
-    }
+    let need = request.preferred.or(request.instead);
+    let instead = need.map(|need| handle.answer(&need));
     let (recorder, run) = (handle.recorder(), handle.log().borrow().cursor().origin);
     let after = if request.after.0 == run {
         request.after.1

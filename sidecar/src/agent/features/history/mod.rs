@@ -1,11 +1,14 @@
 //! Answers queries of the history. `exchange` fetches what this agent has not seen,
 //! `conditions` decides on the coordinator what is wrong with services, locks and shards,
+//! `risks` what would spoil a failover, and `problem_list` fetches both from there.
 //! `absentees` records the deaths that cause no event, and `lock_entries` the committed entries.
 
 mod absentees;
 mod conditions;
 mod exchange;
 mod lock_entries;
+mod problem_list;
+mod risks;
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -85,7 +85,7 @@ pub(super) fn check(open: &OpenProblems, report: &StatusReport) -> Vec<Finding> 
 /// `None` if a check of this host says more about it.
 fn check_of(problem: &OpenProblem, me: &str) -> Option<&'static str> {
     match &*problem.what {
-        "storage-failed" => None,
+        "storage-failed" | "timing-retained" => None,
         "app-failing" if problem.members == [me] => None,
         "quorum-lost"
         | "cannot-join"

@@ -203,11 +203,19 @@ def unlisted(period: Period) -> Iterator[str]:
                 yield f"the leader has no endpoint, but {host} lists {list(problems)}"
 
 
+def false_alarms(period: Period) -> Iterator[str]:
+    """No step gives the leader's service a plain endpoint, leaves it without an eligible standby, or fills the list."""
+    for answer in having("problems", period.history):
+        for problem in answer["problems"]:
+            if problem.partition("/")[0] in ("service-mixed", "standbys-ineligible", "list-truncated"):
+                yield f"{answer['host']} lists {problem} without a cause"
+
+
 def mistakes(period: Period) -> list[str]:
     # A history lasts only as long as some voter's disk.
     if any(one.kind in ("reinstall", "recovery") for one in period.faults):
         return list(invented(period))
-    return [*invented(period), *omitted(period), *unlisted(period)]
+    return [*invented(period), *omitted(period), *unlisted(period), *false_alarms(period)]
 
 
 def check_accounts(history: list[Entry]) -> Iterator[Violation]:

@@ -1,0 +1,162 @@
+//! Fetches the coordinator's problems, and keeps a copy of them for the metrics.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use muster_client::shapes::OpenProblem;
+
+use super::exchange::{Answer, Need, ROOM};
+use crate::agent::handle::{Feature, Handle};
+use crate::history::Condition;
+use crate::problems::{self, TRUNCATED, encoded_size};
+
+/// The most pages that are fetched for a client. One has about 80 problems.
+const PAGES: usize = 16;
+
+/// The same for the metrics, for which every member asks.
+const COPY_PAGES: usize = 4;
+
+/// How old the copy may be, and that if it lacks a service.
+const COPY_AGE: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(1));
+
+/// The coordinator's last answer.
+#[derive(Default)]
+struct LocalCopy {
+    problems: Vec<OpenProblem>,
+    requested: Option<Instant>,
+}
+
+impl Feature for LocalCopy {
+    fn deliver(&mut self, _: &Handle) {}
+}
+
+impl Handle {
+    /// Asks the coordinator. `None` if it does not answer.
+    pub(crate) async fn conditions(&self) -> Option<Vec<OpenProblem>> {
+        self.fetch_conditions(PAGES).await
+    }
+
+    async fn fetch_conditions(&self, pages: usize) -> Option<Vec<OpenProblem>> {
+        let list = collect(pages, |need| self.exchange(need)).await?;
+        self.feature::<LocalCopy>().problems.clone_from(&list);
+        Some(list)
+    }
+
+    /// The conditions, without waiting. While this agent sees no sign of any, it asks nobody, so
+    /// scraping a healthy cluster costs the coordinator nothing.
+    pub(crate) fn known_conditions(&self) -> Vec<OpenProblem> {
+        let now = self.clock().now();
+        if !self.has_quorum() {
+            return Vec::new();
+        }
+        if self.read(|node| node.decides(now)) {
+            return self.own_conditions();
+        }
+        let down = self.read(|node| self.services_down(node, now));
+        let (snapshot, mut copy) = (self.catalog().snapshot(), self.feature::<LocalCopy>());
+        copy.problems.retain(|of| {
+            let is_down = of.what == Condition::ServiceDown.as_str()
+                && !snapshot.serves(of.name.as_deref().unwrap_or_default());
+            is_down || of.what == TRUNCATED
+        });
+        let known: BTreeSet<_> = copy.problems.iter().map(|of| &of.name).collect();
+        let has_news = !problems::is_truncated(&copy.problems)
+            && down.iter().any(|record| !known.contains(&record.service));
+        let age = if has_news { COPY_AGE.1 } else { COPY_AGE.0 };
+        if !(down.is_empty() && copy.problems.is_empty())
+            && copy.requested.is_none_or(|at| at.elapsed() >= age)
+        {
+            copy.requested = Some(Instant::now());
+            let handle = self.clone();
+            let fetch = async move { drop(handle.fetch_conditions(COPY_PAGES).await) };
+            if let Some(task) = self.spawn(fetch) {
+                task.detach();
+            }
+        }
+        copy.problems.clone()
+    }
+}
+
+/// Joins at most this many pages, and marks the list if there may be more.
+async fn collect<F: Future<Output = Option<Answer>>>(
+    pages: usize,
+    ask: impl Fn(Need) -> F,
+) -> Option<Vec<OpenProblem>> {
+    let (mut list, mut from) = (Vec::new(), None);
+    for _ in 0..pages {
+        match ask(Need::Page(from.take())).await {
+            Some(Answer::Page(page)) => {
+                list.extend(page.problems);
+                from = page.next;
+                if from.is_none() {
+                    return Some(list);
+                }
+            }
+            // Release 0.5 silently drops a quarter of its list until the rest fits.
+            Some(Answer::Conditions(only)) => {
+                list = only;
+                if list.iter().map(encoded_size).sum::<usize>() <= ROOM / 2 {
+                    return Some(list);
+                }
+                break;
+            }
+            Some(Answer::Done | Answer::Unknown | Answer::NotLeading) | None => break,
+        }
+    }
+    if list.is_empty() {
+        return None;
+    }
+    list.push(problems::of_truncation());
+    Some(list)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use super::*;
+    use crate::history::format_time;
+    use crate::problems::Pages;
+
+    /// Oldest first, with about 1 KB each.
+    fn outages(count: u64) -> Vec<OpenProblem> {
+        let outage = |number: u64| {
+            let mut problem = OpenProblem::default();
+            (problem.what, problem.id) = ("service-down".into(), format!("{number:03}"));
+            (problem.since, problem.summary) = (Some(format_time(number / 7)), "x".repeat(900));
+            problem
+        };
+        (0..count).map(outage).collect()
+    }
+
+    #[test]
+    fn a_list_is_whole_or_says_that_it_is_not_and_has_the_newest() {
+        let (all, pages) = (outages(200), Pages::new(outages(200)));
+        for (most, fails, is_whole) in [
+            (PAGES, false, true),
+            (2, false, false),
+            (PAGES, true, false),
+        ] {
+            let ask = |need| {
+                let Need::Page(from) = need else {
+                    panic!("{need:?}")
+                };
+                let page = Answer::Page(pages.page(from.as_ref(), ROOM));
+                ready((!fails || from.is_none()).then_some(page))
+            };
+            let list = problems::list(smol::block_on(collect(most, ask)).unwrap(), true);
+            assert_eq!((list.complete, list.problems == all), (is_whole, is_whole));
+            assert_eq!(list.headline.starts_with("At least"), !is_whole);
+            assert!(list.problems.contains(&all[199]));
+        }
+    }
+
+    #[test]
+    fn a_long_list_from_the_previous_release_may_be_truncated() {
+        for (count, is_truncated) in [(0, false), (20, false), (45, true)] {
+            let ask = |_| ready(Some(Answer::Conditions(outages(count))));
+            let list = smol::block_on(collect(PAGES, ask)).unwrap();
+            assert_eq!(problems::is_truncated(&list), is_truncated);
+        }
+    }
+}
