@@ -114,6 +114,7 @@ pub(super) async fn run(
     let (handle, stopping) = (shared.handle.clone(), shared.stopping.clone());
     let shared = Rc::new(shared);
     let executor = LocalExecutor::new();
+    let _receipts = executor.spawn(shared.receipts.collect());
     // The first channel closes when the server stops, and the second when the last connection ends.
     let (stop_sender, stopped) = bounded(1);
     let (alive, ended) = bounded::<Infallible>(1);
@@ -311,7 +312,8 @@ pub(super) async fn serve<D: Acceptor>(
             request.extensions_mut().insert(read_check);
         }
         let answer = answer(&handler, &caller, &slot, bounds.head_timeout, request);
-        async move { Ok::<_, Infallible>(answer.await) }
+        // hyper keeps room for this future until the connection closes.
+        Box::pin(async move { Ok::<_, Infallible>(answer.await) })
     });
     let connection = http1::Builder::new()
         .timer(HeadTimer::default())

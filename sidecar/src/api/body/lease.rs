@@ -2,6 +2,7 @@
 //! client reads, and the wait for a lost lease to expire.
 
 use std::pin::Pin;
+use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -13,11 +14,8 @@ use smol::stream::Stream;
 use crate::api::listener::ReadCheck;
 use crate::api::request::client_clock::ClientClock;
 use crate::api::state::Stopping;
+use crate::api::state::receipts::{Receipt, Receipts};
 use crate::clock::Clock;
-
-/// The first and the longest delay between checks whether the client has read the last line.
-const FIRST_READ_CHECK: Duration = Duration::from_millis(1);
-const MAX_READ_CHECK_DELAY: Duration = Duration::from_millis(50);
 
 /// The connection of a client that holds a lease, or waits for one.
 pub(crate) struct LeaseClient {
@@ -25,14 +23,13 @@ pub(crate) struct LeaseClient {
     pub(crate) clock: ClientClock,
     pub(crate) keep_alive_interval: Duration,
     pub(crate) stopping: Stopping,
+    pub(crate) receipts: Rc<Receipts>,
 }
 
 /// What a response must do next.
 pub(crate) enum Step<U> {
     /// Send a line for this update.
     Update(U),
-    /// Report to the node that the client has read all lines.
-    Read,
     /// Send an empty line.
     KeepAlive,
     /// End the response.
@@ -44,8 +41,8 @@ pub(crate) struct LeaseStream<U> {
     client: LeaseClient,
     first: Option<U>,
     updates: Pin<Box<Receiver<U>>>,
-    /// The timer for the next check whether the last line was read, and the delay after that.
-    next_check: Option<(Timer, Duration)>,
+    /// Waits until the last line is read.
+    receipt: Option<Receipt>,
     /// When the lease expires unless it is renewed.
     until: Time,
     /// Set once the lease is lost. It ends the response when the lease expires.
@@ -54,7 +51,7 @@ pub(crate) struct LeaseStream<U> {
     is_finished: bool,
 }
 
-impl<U> LeaseStream<U> {
+impl<U: 'static> LeaseStream<U> {
     /// `first` is the update that the route has already received.
     pub(crate) fn new(client: LeaseClient, first: U, updates: Receiver<U>) -> LeaseStream<U> {
         LeaseStream {
@@ -62,7 +59,7 @@ impl<U> LeaseStream<U> {
             client,
             first: Some(first),
             updates: Box::pin(updates),
-            next_check: None,
+            receipt: None,
             until: Time::ZERO,
             expiry: None,
             is_finished: false,
@@ -78,10 +75,21 @@ impl<U> LeaseStream<U> {
         self.until = until;
     }
 
-    /// Yields [`Step::Read`] once the client has read the line for the last update, unless another
-    /// update comes first.
-    pub(crate) fn await_read(&mut self) {
-        self.next_check = Some((Timer::after(FIRST_READ_CHECK), FIRST_READ_CHECK * 2));
+    /// Calls `on_read` once the client has read the line for the last update, unless another update
+    /// comes first.
+    pub(crate) fn await_read(&mut self, on_read: impl Fn() + 'static) {
+        let (updates, read_check) = (
+            Receiver::clone(&self.updates),
+            self.client.read_check.clone(),
+        );
+        let receipt: Receipt = Rc::new(move || {
+            let is_read = updates.is_empty() && read_check.as_ref().is_none_or(ReadCheck::is_read);
+            if is_read {
+                on_read();
+            }
+            is_read
+        });
+        self.client.receipts.add(self.receipt.insert(receipt));
     }
 
     /// Yields the next [`Step::KeepAlive`] after at most this time.
@@ -118,7 +126,7 @@ impl<U> LeaseStream<U> {
         };
         self.is_finished = match next {
             Poll::Ready(Some(update)) => {
-                self.next_check = None;
+                self.receipt = None;
                 return Poll::Ready(Step::Update(update));
             }
             Poll::Ready(None) => true,
@@ -130,25 +138,8 @@ impl<U> LeaseStream<U> {
         if self.is_finished {
             return Poll::Ready(Step::End);
         }
-        if self.poll_read(context).is_ready() {
-            return Poll::Ready(Step::Read);
-        }
         ready!(Pin::new(&mut self.keep_alive).poll(context));
         self.keep_alive.set_after(self.client.keep_alive_interval);
         Poll::Ready(Step::KeepAlive)
-    }
-
-    fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        while let Some((timer, pause)) = &mut self.next_check {
-            ready!(Pin::new(&mut *timer).poll(context));
-            let read_check = self.client.read_check.as_ref();
-            if read_check.is_none_or(ReadCheck::is_read) {
-                self.next_check = None;
-                return Poll::Ready(());
-            }
-            timer.set_after(*pause);
-            *pause = (*pause * 2).min(MAX_READ_CHECK_DELAY);
-        }
-        Poll::Pending
     }
 }

@@ -50,7 +50,7 @@ impl LockBody {
         loop {
             match ready!(self.stream.poll_step(context)) {
                 Step::Update(news) => return Poll::Ready(self.handle_update(&news)),
-                Step::Read => self.handle.note_lock_read(self.locking.id()),
+
                 Step::KeepAlive if self.is_waiting && self.stream.has_unread() => {
                     if !std::mem::replace(&mut self.is_stalled, true) {
                         self.handle.set_waiter_stalled(self.locking.id(), true);
@@ -82,7 +82,8 @@ impl LockBody {
                     session.hold(Holding::Lock(*token));
                 }
                 self.stream.set_until(*until);
-                self.stream.await_read();
+                let (handle, id) = (self.handle.clone(), self.locking.id());
+                self.stream.await_read(move || handle.note_lock_read(id));
             }
             LockUpdate::Lost { .. } => self.stream.end_at_expiry(self.handle.clock()),
             LockUpdate::Waits { .. } | LockUpdate::Changed(_) => {}

@@ -48,25 +48,26 @@ impl WorkerBody {
             let joined = shapes::joined_line(self.worker.id, &self.worker.name);
             return Poll::Ready(Some(line(&joined)));
         }
-        loop {
-            match ready!(self.stream.poll_step(context)) {
-                Step::Update(update) => return Poll::Ready(Some(self.handle_update(&update))),
-                Step::Read => self.handle.note_worker_read(self.worker.id, self.sent),
-                Step::KeepAlive => return Poll::Ready(Some(b"\n".to_vec())),
-                Step::End => return Poll::Ready(None),
-            }
-        }
+        Poll::Ready(match ready!(self.stream.poll_step(context)) {
+            Step::Update(update) => Some(self.handle_update(&update)),
+            Step::KeepAlive => Some(b"\n".to_vec()),
+            Step::End => None,
+        })
     }
 
     fn handle_update(&mut self, update: &WorkerUpdate) -> Vec<u8> {
         self.sent += 1;
+        let (handle, id, sent) = (self.handle.clone(), self.worker.id, self.sent);
+        let on_read = move || handle.note_worker_read(id, sent);
         match update {
             WorkerUpdate::Held { until, .. } => {
                 self.stream.set_until(*until);
-                self.stream.await_read();
+                self.stream.await_read(on_read);
             }
             // The renewal before this line may not have been read yet.
-            WorkerUpdate::Waiting(_) | WorkerUpdate::Revoked { .. } => self.stream.await_read(),
+            WorkerUpdate::Waiting(_) | WorkerUpdate::Revoked { .. } => {
+                self.stream.await_read(on_read)
+            }
             WorkerUpdate::Lost(_) => self.stream.end_at_expiry(self.handle.clock()),
             WorkerUpdate::Refused(_) | WorkerUpdate::Left => self.stream.end(),
         }

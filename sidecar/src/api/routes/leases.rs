@@ -47,6 +47,7 @@ impl Handler {
             clock: ClientClock::of(&head.headers)?,
             keep_alive_interval: self.keep_alive,
             stopping: self.stopping.clone(),
+            receipts: self.receipts.clone(),
         })
     }
 

@@ -4,6 +4,7 @@ pub(super) mod client_limits;
 pub(super) mod ledger_owners;
 pub(super) mod member_table;
 pub(super) mod readiness;
+pub(super) mod receipts;
 pub(super) mod sessions;
 
 use std::cell::Cell;
@@ -13,6 +14,7 @@ use hyper::body::Bytes;
 
 use self::ledger_owners::LedgerOwners;
 use self::member_table::MemberTable;
+use self::receipts::Receipts;
 use self::sessions::Sessions;
 use super::listener::ListenerTraffic;
 use super::shared_answers::SharedAnswers;
@@ -28,6 +30,7 @@ pub(crate) struct Shared {
     pub(crate) rules: Rules,
     pub(crate) sessions: Rc<Sessions>,
     pub(crate) ledger_owners: LedgerOwners,
+    pub(crate) receipts: Rc<Receipts>,
     pub(crate) user_names: UserNames,
     pub(crate) member_table: Rc<MemberTable>,
     pub(crate) started: muster_swim::Time,
@@ -45,6 +48,7 @@ impl Shared {
             rules: rules.into(),
             sessions: Rc::default(),
             ledger_owners: LedgerOwners::default(),
+            receipts: Rc::default(),
             user_names: UserNames::default(),
             member_table: Rc::default(),
             stopping: Rc::default(),
