@@ -1,0 +1,1 @@
+"""What many locks and many names cost one agent."""
