@@ -1,5 +1,7 @@
 //! Decides which events enter the history, and keeps the history's file current.
 
+mod app_services;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -8,6 +10,8 @@ use muster_swim::{
     AppHealth, AppState, EventKind, Instance, Listing, Name, Node, Time, UnreachableCause,
 };
 
+use self::app_services::AppServices;
+use crate::catalog::Snapshot;
 use crate::clock::{Clock, since_boot};
 use crate::history::{
     self, Cause, Coverage, HeldLeases, HistoryFile, Kind, Lease, Limits, Line, Millis, Page,
@@ -21,7 +25,7 @@ const CATCH_UP: Duration = Duration::from_secs(1);
 /// A lease from before an agent's restart has expired after this time.
 const RESTARTED: Duration = Duration::from_secs(30);
 
-/// The most apps whose services are remembered.
+/// The most apps that count as starting.
 const APPS: usize = 65_536;
 
 /// A smaller change of the clock moves no record.
@@ -56,8 +60,7 @@ pub(crate) struct Recorder {
     troubled: BTreeSet<Name>,
     /// The members whose instance has ended lately, with that time.
     ended: VecDeque<(Name, Time)>,
-    /// The service and the lock of each app name. Events do not have them.
-    services: BTreeMap<String, (String, Option<String>)>,
+    services: AppServices,
     /// The apps that have not passed their first check, with the time of their start.
     starting: BTreeMap<(Name, String), Time>,
     /// The IDs of the open conditions whose service has served since they were last reviewed.
@@ -87,7 +90,7 @@ impl Recorder {
             admitted: None,
             troubled: BTreeSet::new(),
             ended: VecDeque::new(),
-            services: BTreeMap::new(),
+            services: AppServices::default(),
             starting: BTreeMap::new(),
             served: BTreeSet::new(),
             me: String::new(),
@@ -186,21 +189,15 @@ impl Recorder {
             self.served.extend(own.map(|of| of.id));
         }
         for endpoint in &listing.endpoints {
-            let (name, lock) = (
-                &endpoint.service.name,
-                endpoint.service.lock().map(|(lock, _)| lock),
-            );
-            let known = self.services.get(&*endpoint.app);
-            if known.is_none_or(|known| (&known.0, known.1.as_deref()) != (name, lock)) {
-                if self.services.len() >= APPS {
-                    self.services.pop_first();
-                }
-                self.services.insert(
-                    endpoint.app.to_string(),
-                    (name.clone(), lock.map(str::to_owned)),
-                );
-            }
+            self.services.note(&endpoint.app, &endpoint.service);
         }
+    }
+
+    /// Call this before the services that have changed since `catalog` are noted.
+    pub(super) fn forget_ended_apps(&mut self, catalog: &Snapshot) {
+        let endpoints = catalog.services().flat_map(|of| &of.listing.endpoints);
+        self.services
+            .sweep(endpoints.chain(catalog.lost()).map(|of| &*of.app));
     }
 
     /// Whether an app is within the time that it may take to pass its first check. One that has

@@ -82,6 +82,9 @@ impl Feature for Services {
         let (updates, state): (Vec<_>, _) = (updates.collect(), handle.read(Node::catalog_state));
         if !updates.is_empty() || state != self.state {
             self.state = state;
+            handle
+                .recorder()
+                .forget_ended_apps(&handle.catalog().snapshot());
             for listing in updates.iter().filter_map(|update| update.listing.as_ref()) {
                 handle.recorder().note_service(listing);
             }
