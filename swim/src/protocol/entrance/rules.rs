@@ -89,7 +89,7 @@ pub(super) enum StreamRuling {
     /// In this and the following cases, the peer is met. The stream's owner gets a refusal.
     Refuse,
     /// The answer to a probe shows whether its target has merged, or has been replaced. The
-    /// holder of a name also refuses the greeting if it has yet to learn that its cluster has formed.
+    /// holder of a name also refuses the greeting if it has yet to learn of its cluster.
     AwaitAck,
     Drop,
 }
