@@ -318,7 +318,7 @@ impl EventLoop {
             }
             Input::Stream(id, input) => self.on_stream(id, input, now),
             Input::Resolved(seed, addresses) => {
-                self.resolver.finish(&seed);
+                self.resolver.finish(&seed, addresses.len());
                 let (ipv4, ipv6) = sockets::routable_families(self.at_start.bind.ip());
                 self.handle.change(|node| {
                     node.set_ways(ipv4, ipv6);

@@ -88,6 +88,7 @@ pub(super) struct Resolver {
     executor: Rc<LocalExecutor<'static>>,
     inputs: Sender<Input>,
     in_progress: BTreeSet<String>,
+    has_logged_limit: bool,
 }
 
 impl Resolver {
@@ -96,6 +97,7 @@ impl Resolver {
             executor,
             inputs,
             in_progress: BTreeSet::new(),
+            has_logged_limit: false,
         }
     }
 
@@ -122,8 +124,12 @@ impl Resolver {
     }
 
     /// Marks the lookup of `seed` as finished.
-    pub(super) fn finish(&mut self, seed: &str) {
+    pub(super) fn finish(&mut self, seed: &str, addresses: usize) {
         self.in_progress.remove(seed);
+        let used = muster_swim::limits::SEED_ADDRESSES;
+        if addresses > used && !std::mem::replace(&mut self.has_logged_limit, true) {
+            tracing::info!(seed, addresses, used, "seed-addresses-limited");
+        }
     }
 }
 
