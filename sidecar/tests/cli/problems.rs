@@ -312,7 +312,7 @@ fn crash(agent: &Agent, app: &str) {
         status: Some(1),
         ..Default::default()
     };
-    agent.client().end_app(app, &ended).unwrap();
+    agent.client().end_app(app, &ended).expect("it is attached");
 }
 
 #[test]
