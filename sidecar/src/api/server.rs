@@ -15,7 +15,7 @@ use hyper::body::{Body, Incoming};
 use hyper::header::HeaderValue;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper::{Request, Response};
+use hyper::{Request, Response, Version};
 use rustix::process::{Resource, getrlimit};
 use smol::channel::{Receiver, Sender, bounded};
 use smol::future::{or, yield_now};
@@ -28,7 +28,7 @@ use super::listener::slots::{PerUsage, Permit, Slot, Slots, Usage};
 use super::listener::tcp::HttpListener;
 use super::listener::timer::HeadTimer;
 use super::listener::unix::Listener;
-use super::listener::{Acceptor, Caller, ListenerName};
+use super::listener::{Acceptor, Caller, ListenerName, last_response};
 use super::problem::{Kind, Problem};
 use super::routes::Handler;
 use super::state::Shared;
@@ -288,7 +288,7 @@ fn is_client_error(error: &io::Error) -> bool {
 
 /// Serves one connection until it closes.
 pub(super) async fn serve<D: Acceptor>(
-    stream: D::Stream,
+    mut stream: D::Stream,
     permit: Permit,
     handler: Rc<Handler>,
     bounds: Bounds,
@@ -304,16 +304,55 @@ pub(super) async fn serve<D: Acceptor>(
     };
     let _open = OpenConnection::new(&handler);
     let slot = Rc::new(permit.assign(caller.client()));
-    let read_check = D::read_check(&stream);
-    let has_request = Cell::new(false);
+    let exchange = Box::pin(serve_requests::<D>(
+        &mut stream,
+        (&handler, &caller, &slot),
+        bounds,
+        &stopped,
+    ));
+    let result = match exchange.await {
+        Ok(None) => Ok(()),
+        Ok(Some(lock)) => {
+            // The response ends when it is next polled.
+            let wake_at_stop = async {
+                let _closed = stopped.recv().await;
+                std::future::pending().await
+            };
+            or(last_response::send(stream, lock), when_woken(wake_at_stop)).await
+        }
+        Err(error) => Err(io::Error::other(error)),
+    };
+    if let Err(error) = result {
+        let pid = caller.peer().map(|peer| peer.pid);
+        let from = caller.from().map(tracing::field::display);
+        tracing::debug!(%error, pid, from, "a connection failed");
+    }
+}
+
+/// Answers a connection's requests. If the first is for a lock, its response is returned unsent.
+async fn serve_requests<D: Acceptor>(
+    stream: &mut D::Stream,
+    (handler, caller, slot): (&Handler, &Caller, &Rc<Slot>),
+    bounds: Bounds,
+    stopped: &Receiver<Infallible>,
+) -> hyper::Result<Option<Response<SlotBody<ResponseBody>>>> {
+    let read_check = D::read_check(stream);
+    let (has_request, lock) = (Cell::new(false), &Cell::new(None));
     let service = service_fn(|mut request: Request<Incoming>| {
-        has_request.set(true);
+        // hyper may still have a part of an earlier response.
+        let may_take_over = !has_request.replace(true) && request.version() == Version::HTTP_11;
         if let Some(read_check) = read_check.clone() {
             request.extensions_mut().insert(read_check);
         }
-        let answer = answer(&handler, &caller, &slot, bounds.head_timeout, request);
         // hyper keeps room for this future until the connection closes.
-        Box::pin(async move { Ok::<_, Infallible>(answer.await) })
+        Box::pin(async move {
+            let response = answer(handler, caller, slot, bounds.head_timeout, request).await;
+            if may_take_over && matches!(response.body().inner(), ResponseBody::Lock(_)) {
+                lock.set(Some(response));
+                return std::future::pending().await;
+            }
+            Ok::<_, Infallible>(response)
+        })
     });
     let connection = http1::Builder::new()
         .timer(HeadTimer::default())
@@ -322,7 +361,11 @@ pub(super) async fn serve<D: Acceptor>(
         .max_headers(HEADERS)
         .serve_connection(HyperIo(stream), service);
     let mut connection = pin!(connection);
-    let until_end = async { Some(connection.as_mut().await) };
+    let outcome = |polled: Poll<hyper::Result<()>>| match lock.take() {
+        Some(response) if polled.is_pending() => Poll::Ready(Ok(Some(response))),
+        Some(_) | None => polled.map_ok(|()| None),
+    };
+    let until_end = poll_fn(|context| outcome(connection.as_mut().poll(context)).map(Some));
     let until_stop = async {
         let _closed = stopped.recv().await;
         None
@@ -334,23 +377,19 @@ pub(super) async fn serve<D: Acceptor>(
         if !slot.is_overflow() {
             std::future::pending::<()>().await;
         }
-        Some(Ok(()))
+        Some(Ok(None))
     };
     let result = match or(until_end, when_woken(or(until_stop, until_evicted))).await {
         Some(result) => result,
         None => {
             connection.as_mut().graceful_shutdown();
-            connection.await
+            poll_fn(|context| outcome(connection.as_mut().poll(context))).await
         }
     };
     if slot.is_overflow() && !has_request.get() {
-        count_refusal(&handler);
+        count_refusal(handler);
     }
-    if let Err(error) = result {
-        let pid = caller.peer().map(|peer| peer.pid);
-        let from = caller.from().map(tracing::field::display);
-        tracing::debug!(%error, pid, from, "a connection failed");
-    }
+    result
 }
 
 /// Counts a connection as open until it is dropped.

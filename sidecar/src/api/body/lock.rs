@@ -23,6 +23,7 @@ pub(crate) struct LockBody {
     stream: LeaseStream<LockUpdate>,
     /// The last secret that was sent to the client.
     secret: Option<LockSecret>,
+    was_held: bool,
     is_waiting: bool,
     is_stalled: bool,
     pub(crate) session: Option<Session>,
@@ -40,6 +41,7 @@ impl LockBody {
             stream: LeaseStream::new(client, first, locking.news()),
             locking,
             secret: None,
+            was_held: false,
             is_waiting: false,
             is_stalled: false,
             session: None,
@@ -78,7 +80,9 @@ impl LockBody {
         }
         match news {
             LockUpdate::Held { until, token, .. } => {
-                if let Some(session) = &self.session {
+                if let Some(session) = &self.session
+                    && !std::mem::replace(&mut self.was_held, true)
+                {
                     session.hold(Holding::Lock(*token));
                 }
                 self.stream.set_until(*until);

@@ -2,6 +2,7 @@
 //! may do, and the traffic counters.
 
 pub(super) mod hyper_io;
+pub(super) mod last_response;
 pub(super) mod slot_body;
 pub(super) mod slots;
 pub(super) mod tcp;

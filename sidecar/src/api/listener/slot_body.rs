@@ -17,6 +17,10 @@ pub(crate) struct SlotBody<B> {
 }
 
 impl<B> SlotBody<B> {
+    pub(crate) fn inner(&self) -> &B {
+        &self.body
+    }
+
     pub(crate) fn then_idle(response: Response<B>, slot: &Rc<Slot>) -> Response<Self> {
         let slot = Some(Rc::clone(slot));
         response.map(|body| SlotBody { body, slot })
