@@ -4,6 +4,7 @@ mod exec;
 mod http;
 mod tcp;
 mod tls;
+mod tls_faults;
 mod trust;
 
 use std::ffi::OsStr;

@@ -13,8 +13,9 @@ use futures_rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use futures_rustls::rustls::RootCertStore;
 use futures_rustls::rustls::client::WebPkiServerVerifier;
 use futures_rustls::rustls::client::danger::ServerCertVerifier;
+use futures_rustls::rustls::crypto::{CryptoProvider, ring};
 
-use super::tls::{explain, provider};
+use super::tls_faults::explain;
 use crate::service::Trust;
 
 /// The most that is read of a file of certificates.
@@ -160,6 +161,14 @@ fn certificates(pem: &[u8]) -> Vec<Certificate> {
     Certificate::pem_slice_iter(pem)
         .map_while(Result::ok)
         .collect()
+}
+
+#[allow(
+    deprecated,
+    reason = "a check needs no post-quantum algorithms, whose provider builds slowly"
+)]
+pub(super) fn provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
 }
 
 #[cfg(test)]
