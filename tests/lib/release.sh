@@ -187,6 +187,7 @@ step_peers() {
     tests/bench/peers --quick && tests/bench/failover --smoke &&
         tests/bench/outages --members 3 --outages 1 --failures 1 --repetitions 1 --systems muster &&
         MUSTER_EARLIER=$MUSTER_BUILT/muster tests/bench/run --only "slow links" --smoke &&
+        MUSTER_EARLIER=$MUSTER_BUILT/muster tests/bench/footprint --smoke &&
         MUSTER_EARLIER='' tests/bench/fleet --smoke && tests/bench/thousand --members 10 --failures 1 --settle 3
 }
 

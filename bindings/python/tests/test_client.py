@@ -7,6 +7,7 @@ import contextlib
 import gc
 import itertools
 import os
+import resource
 import select
 import signal
 import socket
@@ -369,26 +370,17 @@ def test_invalid_numbers_strings_and_paths(sidecar: Any) -> None:
 
 @pytest.mark.parametrize("form", ["blocking", "asyncio"])
 def test_the_connection_limit_is_reported(sidecar: Any, form: str) -> None:
-    # A connection of the fixture that closes later would free a slot. Only the listener may be left.
-    gc.collect()
-    eventually(lambda: unix_sockets(sidecar.process.pid) == 1)
-    with contextlib.ExitStack() as idle:
-        for _ in range(256):
-            idle.enter_context(socket.socket(socket.AF_UNIX)).connect(sidecar.socket)
-        with pytest.raises(muster.Refused, match="connections"):
-            sidecar.client().members(timeout=3) if form == "blocking" else asyncio.run(members(sidecar, 3))
-
-
-def unix_sockets(pid: int) -> int:
-    """The number of a process's UNIX listeners, and of the connections that they have accepted."""
-    rows = [line.split() for line in Path("/proc/net/unix").read_text().splitlines()[1:]]
-    names = {f"socket:[{row[6]}]" for row in rows if len(row) > 7}
-    count = 0
-    for entry in Path(f"/proc/{pid}/fd").iterdir():
-        with contextlib.suppress(FileNotFoundError):
-            count += os.readlink(entry) in names
-    return count
-
-
-async def members(sidecar: Any, timeout: float) -> Any:
-    return await muster.aio.Client(sidecar.socket).members(timeout=timeout)
+    files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with contextlib.ExitStack() as streams:
+        streams.callback(resource.setrlimit, resource.RLIMIT_NOFILE, files)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (files[1], files[1]))
+        for _ in range(1024):
+            stream = streams.enter_context(socket.socket(socket.AF_UNIX))
+            stream.connect(sidecar.socket)
+            stream.sendall(b"GET /v1/events HTTP/1.1\r\nhost: muster\r\n\r\n")
+            stream.recv(1)
+        with pytest.raises(muster.Refused, match="event streams"):
+            if form == "blocking":
+                sidecar.client().request("GET", "/v1/events", timeout=3)
+            else:
+                asyncio.run(muster.aio.Client(sidecar.socket).request("GET", "/v1/events", timeout=3))

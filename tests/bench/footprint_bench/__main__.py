@@ -7,6 +7,8 @@ import statistics
 import time
 from contextlib import ExitStack
 
+from testbed.schedule import pause
+
 from .agent import Agent, Usage, accepted, running
 
 # The apps that are attached at one time.
@@ -72,8 +74,8 @@ def names(is_smoke: bool) -> None:
     with running(os.environ["MUSTER_BIN"]) as agent:
         for first, end in zip([0, *counts], counts):
             use_names(agent, first, end)
-            time.sleep(seconds)
-            usage = agent.usage(seconds, time.sleep)
+            pause(seconds)
+            usage = agent.usage(seconds, pause)
             print(f"| {end:,} | {usage.mebibytes:.1f} MiB | {usage.cores * 1000:.2f} ms/s |", flush=True)
 
 

@@ -68,8 +68,6 @@ def measurements(smoke: bool) -> list[Measurement]:
         Measurement("slow-links", 430, [["tests/bench/slow-links --parts slow" + " --smoke" * smoke]]),
         Measurement("slow-disks", 260, [["tests/bench/busy-hosts --parts disks" + " --smoke" * smoke]]),
         Measurement("cron", 720, [["tests/bench/busy-hosts --parts cron" + " --smoke" * smoke]]),
-        Measurement("many-locks", 120, [["tests/bench/footprint --parts locks" + " --smoke" * smoke]]),
-        Measurement("many-names", 800, [["tests/bench/footprint --parts names" + " --smoke" * smoke]]),
         Measurement("stalls", 150, [["tests/bench/busy-hosts --parts stalls" + " --smoke" * smoke]]),
         Measurement(
             "failover",

@@ -242,8 +242,6 @@ TABLES: dict[str, tuple[Callable[[Results], str], str]] = {
     "slow-disks": (lambda results: first_table("tests/bench/busy-hosts", results), "slow-disks"),
     "cron": (lambda results: first_table("tests/bench/busy-hosts", results), "cron"),
     "stalls": (lambda results: first_table("tests/bench/busy-hosts", results), "stalls"),
-    "many-locks": (lambda results: first_table("tests/bench/footprint", results), "many-locks"),
-    "many-names": (lambda results: first_table("tests/bench/footprint", results), "many-names"),
     "idle": (idle, "idle"),
     "faults": (faults, "faults"),
     "coordinator": (lambda results: failover_table("coordinator", results), "failover"),

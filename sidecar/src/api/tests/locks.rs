@@ -178,3 +178,24 @@ fn a_job_is_due_by_the_clock_of_its_client() {
         assert_eq!(begin(forever, "").await["decision"], "start");
     });
 }
+
+#[test]
+fn a_lock_works_on_a_new_connection_and_on_a_used_one() {
+    let mut config = Config::local();
+    config.lease = Duration::from_secs(20);
+    let world = World::deciding_with(10, config);
+    world.run(async |_| {
+        let mut holder = Program::request(&world, "db").await;
+        assert_eq!(holder.next_line().await["state"], "held");
+        holder.0.send(&[b'x'; 1000]).await;
+        let mut used = Connection::open(&world.path).await;
+        used.ask("GET", "/healthz", "", b"").await;
+        used.read_reply("GET").await;
+        used.ask("POST", "/v1/locks/db", "", b"").await;
+        assert_eq!(used.read_head().await.status, 200);
+        let mut waiter = Program(used);
+        assert_eq!(waiter.next_line().await["state"], "waiting");
+        drop(holder);
+        assert_eq!(waiter.next_line().await["state"], "held");
+    });
+}
