@@ -1,5 +1,6 @@
 //! An accepted connection that the forked children of an embedding program do not inherit.
 
+mod hosts;
 mod readiness;
 
 use std::io::{self, Read, Write};
@@ -16,6 +17,7 @@ use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
 use smol::Async;
 use smol::io::{AsyncRead, AsyncWrite};
 
+pub(crate) use self::hosts::ConnectedHosts;
 pub(crate) use self::readiness::{Readable, Sources, check_sockets};
 
 /// A non-blocking connection. Clones share the socket.

@@ -13,7 +13,7 @@ use smol::channel::{Sender, bounded};
 use smol::future::or;
 use smol::{Async, LocalExecutor, Task, Timer};
 
-use crate::connection::Connection;
+use crate::connection::{ConnectedHosts, Connection};
 
 /// The pause after `accept` fails, usually for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -56,12 +56,14 @@ impl Drop for ListenerThread {
 pub(crate) async fn serve_connections(
     listener: &Async<ProcessLocal<TcpListener>>,
     most: usize,
+    hosts: &ConnectedHosts,
     serve: impl AsyncFn(Connection<std::net::TcpStream>),
 ) {
     let share = getrlimit(Resource::Nofile)
         .current
         .and_then(|files| usize::try_from(files / 8).ok());
     let most = share.map_or(most, |share| share.clamp(1, most));
+    hosts.limit.get_or_init(|| most);
     let executor = LocalExecutor::new();
     let accept = async {
         let mut open: VecDeque<Task<()>> = VecDeque::new();
@@ -89,7 +91,13 @@ pub(crate) async fn serve_connections(
                     tracing::warn!(addr, limit = most, advice, "connection-evicted");
                 }
             }
-            open.push_back(executor.spawn(serve(stream)));
+            let from = stream.socket().peer_addr().ok();
+            let counted = from.map(|from| hosts.add(from.ip().to_canonical()));
+            let serve = &serve;
+            open.push_back(executor.spawn(async move {
+                serve(stream).await;
+                drop(counted);
+            }));
             smol::future::yield_now().await;
         }
     };

@@ -73,9 +73,6 @@ const REUSE: &str = "muster-reuse";
 /// In the request of a call: send the response headers only with the first outcome.
 const BUFFER: &str = "muster-buffer";
 
-/// How long a new connection over the idle limit may take to send its request.
-const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
-
 /// The most connections that are accepted before the open ones are served. A flood then waits in
 /// the listen backlog. In the queue of tasks, it would delay the renewals of leases.
 const ACCEPT_BATCH: usize = 8;
@@ -372,11 +369,12 @@ async fn serve_requests<D: Acceptor>(
     };
     let until_evicted = async {
         if slot.is_overflow() {
-            wait(REFUSAL_TIMEOUT).await;
+            wait(slot.timeout()).await;
         }
         if !slot.is_overflow() {
             std::future::pending::<()>().await;
         }
+        slot.note_timeout();
         Some(Ok(None))
     };
     let result = match or(until_end, when_woken(or(until_stop, until_evicted))).await {

@@ -21,6 +21,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 pub(crate) use self::outages::Outage;
 pub(crate) use self::service::ServiceEntry;
+use crate::connection::ConnectedHosts;
 
 /// The latest snapshot, and the counters of the work on services.
 #[derive(Debug)]
@@ -89,6 +90,8 @@ pub(crate) struct Counters {
     pub(crate) dns: [Counter; 6],
     pub(crate) dns_truncated: Counter,
     pub(crate) dns_subsets: Counter,
+    pub(crate) dns_hosts: ConnectedHosts,
+    pub(crate) consul_hosts: ConnectedHosts,
     /// By the class of their status: 2xx, 4xx and 5xx.
     pub(crate) consul: [Counter; 3],
     /// By the health that they found.

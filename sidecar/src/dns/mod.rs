@@ -65,7 +65,8 @@ impl Listener {
     ) -> io::Result<ListenerThread> {
         ListenerThread::start("muster-dns", async move || {
             let responder = Responder { zone, catalog };
-            let tcp = serve_connections(&self.tcp, CONNECTIONS, async |stream| {
+            let hosts = &responder.catalog.counters.dns_hosts;
+            let tcp = serve_connections(&self.tcp, CONNECTIONS, hosts, async |stream| {
                 // An error ends only this connection.
                 let _ = serve_tcp(stream, &responder).await;
             });

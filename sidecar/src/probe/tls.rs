@@ -23,7 +23,7 @@ use super::trust::{self, provider};
 use crate::service::Trust;
 
 pub(super) const NO_CLIENT_CERTIFICATE: &str =
-    "the server asks for a client certificate; use an exec: check that sends one, or a tcp check";
+    "the server asks for a client certificate; use a tcp check, or an exec check in a service file";
 
 /// Notes whether the server has asked for a client certificate, which a check does not have.
 #[derive(Debug, Default)]

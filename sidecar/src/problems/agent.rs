@@ -118,7 +118,7 @@ pub(crate) fn of_unsupported(peers: &[UnsupportedPeer]) -> Option<OpenProblem> {
 /// `limit` names a connection limit that is nearly reached.
 pub(crate) fn of_client_limit(limit: &str, text: String) -> OpenProblem {
     let advice = "check that client for a connection leak, and restart it, or spread the clients \
-                  over more agents. An open file limit below 8,192 lowers the agent's limits";
+                  over more agents. The limits also depend on the agent's open file limit";
     let mut sentence = Sentence::default();
     sentence.text(text);
     problem("client-limit", Some(limit), sentence, advice)

@@ -201,6 +201,8 @@ fn a_command_of_an_earlier_holder_cannot_write_the_ledger_of_the_endpoint() {
         echo new | "$0" ledger put web
         ! echo old | MUSTER_APP= {former} "$0" ledger put web 2>&1"#
     );
+    let unattached = format!(r#"! echo old | {former} "$0" ledger put web 2>&1"#);
+    assert!(wrapped(&agent, &["lock", "web"], &unattached).contains("that has ended"));
     for successor in [lock, ["attach", "--name=web", "--port=80", "--check=none"]] {
         let printed = wrapped(&agent, &successor, &script);
         assert!(printed.contains("that has ended"), "{printed}");

@@ -400,3 +400,19 @@ fn the_crash_of_an_app_that_does_not_fit_into_its_members_record_counts() {
     }
     headline_is(&voter, "12 services down");
 }
+
+#[test]
+fn a_host_near_the_limit_of_the_dns_listener_is_a_problem() {
+    let dir = TestDir::new();
+    let agent = Agent::start_with(&dir, "n1", &["--dns=127.0.0.1:0"]);
+    let addr = agent.status_field("dns");
+    let connect = || std::net::TcpStream::connect(&addr).unwrap();
+    let printed =
+        || String::from_utf8_lossy(&output(&mut agent.ask(&["problems"])).stdout).into_owned();
+    let is_reported = || printed().contains("the host 127.0.0.1 has");
+    muster_tests::wait_for("the problem", printed, || {
+        let _open = Vec::from_iter((0..110).map(|_| connect()));
+        is_reported().then_some(())
+    });
+    muster_tests::wait_for("its end", printed, || (!is_reported()).then_some(()));
+}

@@ -67,7 +67,8 @@ impl Consul {
     /// Serves until the result is dropped.
     pub(crate) fn start(self, listener: HttpListener) -> io::Result<ListenerThread> {
         ListenerThread::start("muster-consul", async move || {
-            serve_connections(&listener.inner, CONNECTIONS, async |stream| {
+            let hosts = &self.catalog.counters.consul_hosts;
+            serve_connections(&listener.inner, CONNECTIONS, hosts, async |stream| {
                 self.serve(stream).await
             })
             .await;

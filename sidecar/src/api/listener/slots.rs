@@ -3,7 +3,7 @@
 //! no client can starve another.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 use std::ops::{Index, IndexMut};
 use std::rc::Rc;
@@ -13,17 +13,26 @@ use std::time::{Duration, Instant};
 use muster_swim::limits::LOCKS_WANTED;
 use smol::lock::{Semaphore, SemaphoreGuardArc};
 
-/// The reserve is this fraction of a limit, and comes on top of it.
+/// The reserve is this fraction of a limit, and comes on top of it. Half of it is only for users
+/// with few connections, because one user may have many processes.
 const RESERVE_DIVISOR: usize = 4;
 
 /// The connections of one usage that a client may have by using the reserve.
 const FEW: usize = 8;
 
 /// The share of a limit from which it is reported.
-const NEAR_PERCENT: usize = 80;
+pub(crate) const NEAR_PERCENT: usize = 80;
 
 /// The minimum interval between the warnings about one limit.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
+
+/// How long a new connection over the idle limit may take to send its request, and the same when
+/// such connections use half of their room.
+const OVERFLOW_TIMEOUT: Duration = Duration::from_secs(2);
+const CROWDED_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// How many clients are remembered for having missed that time.
+const SILENT_CLIENTS: usize = 16;
 
 /// What a connection is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +74,8 @@ pub(crate) struct Pressure {
     pub(crate) open: usize,
     pub(crate) client: Client,
     pub(crate) of_client: usize,
+    /// Those of all processes of the client's user.
+    pub(crate) of_user: usize,
 }
 
 /// The connections of one listener.
@@ -73,9 +84,13 @@ pub(crate) struct Slots {
     limits: PerUsage<usize>,
     open: PerUsage<Cell<usize>>,
     clients: RefCell<BTreeMap<Client, PerUsage<usize>>>,
+    users: RefCell<BTreeMap<Client, PerUsage<usize>>>,
     logged: PerUsage<Cell<Option<Instant>>>,
     /// For new connections beyond the idle limit, until their request shows what they are for.
     overflow: Arc<Semaphore>,
+    overflowing: Cell<usize>,
+    /// The clients that have sent no request in time, since the overflow was last empty.
+    silent: RefCell<VecDeque<Client>>,
 }
 
 /// The right to accept one connection.
@@ -88,6 +103,16 @@ pub(crate) struct Slot {
     usage: Cell<Option<Usage>>,
     /// Held until the connection has a usage.
     overflow: Cell<Option<SemaphoreGuardArc>>,
+}
+
+impl Client {
+    /// The same for all processes of a user.
+    fn user(self) -> Client {
+        match self {
+            Client::Process { uid, .. } => Client::Process { uid, pid: 0 },
+            Client::Host(_) => self,
+        }
+    }
 }
 
 impl Usage {
@@ -165,7 +190,10 @@ impl Slots {
             limits,
             open: PerUsage::default(),
             clients: RefCell::default(),
+            users: RefCell::default(),
             logged: PerUsage::default(),
+            overflowing: Cell::new(0),
+            silent: RefCell::default(),
             overflow: Arc::new(Semaphore::new(limits[Usage::Idle])),
         })
     }
@@ -187,9 +215,10 @@ impl Slots {
             return None;
         }
         let clients = self.clients.borrow();
-        let (of_client, client) = clients
+        let users = self.users.borrow();
+        let (of_user, of_client, client) = clients
             .iter()
-            .map(|(client, own)| (own[usage], *client))
+            .map(|(client, own)| (users[&client.user()][usage], own[usage], *client))
             .max()?;
         // The connection pools of many healthy clients may fill the idle limit, which is harmless.
         let is_harmless = usage == Usage::Idle && of_client * 2 < limit;
@@ -199,6 +228,7 @@ impl Slots {
             open,
             client,
             of_client,
+            of_user,
         })
     }
 
@@ -227,6 +257,7 @@ impl Slots {
 
 impl Permit {
     pub(crate) fn assign(self, client: Client) -> Slot {
+        self.0.overflowing.update(|count| count + 1);
         let slot = Slot {
             slots: self.0,
             client,
@@ -272,30 +303,64 @@ impl Slot {
         self.usage.get().is_none()
     }
 
+    /// How long a connection in the overflow may take to send its request. While the overflow is
+    /// full, all new connections wait, so a client that leaks them must not keep it full.
+    pub(crate) fn timeout(&self) -> Duration {
+        if self.slots.overflowing.get() <= self.slots.limits[Usage::Idle].div_ceil(2) {
+            OVERFLOW_TIMEOUT
+        } else if self.slots.silent.borrow().contains(&self.client) {
+            Duration::ZERO
+        } else {
+            CROWDED_TIMEOUT
+        }
+    }
+
+    pub(crate) fn note_timeout(&self) {
+        let mut silent = self.slots.silent.borrow_mut();
+        silent.retain(|client| *client != self.client);
+        silent.truncate(SILENT_CLIENTS - 1);
+        silent.push_front(self.client);
+        self.slots.warn(Usage::Idle);
+    }
+
     fn has_room(&self, usage: Usage) -> bool {
-        let (limit, open) = (self.slots.limits[usage], self.slots.open[usage].get());
-        let clients = self.slots.clients.borrow();
-        let has_few = || {
-            clients
-                .get(&self.client)
-                .is_none_or(|own| own[usage] < FEW.min(limit))
-        };
-        open < limit || (open < limit + limit / RESERVE_DIVISOR && has_few())
+        let slots = &self.slots;
+        let (limit, open) = (slots.limits[usage], slots.open[usage].get());
+        let is_few = |own: &PerUsage<usize>| own[usage] < FEW.min(limit);
+        let reserve = limit / RESERVE_DIVISOR;
+        open < limit
+            || open < limit + reserve / 2
+                && slots.clients.borrow().get(&self.client).is_none_or(is_few)
+            || open < limit + reserve
+                && slots
+                    .users
+                    .borrow()
+                    .get(&self.client.user())
+                    .is_none_or(is_few)
     }
 
     fn set(&self, usage: Option<Usage>) {
-        self.overflow.set(None);
-        let mut clients = self.slots.clients.borrow_mut();
-        let (open, own) = (&self.slots.open, clients.entry(self.client).or_default());
-        if let Some(old) = self.usage.replace(usage) {
-            own[old] -= 1;
-            open[old].set(open[old].get() - 1);
+        let (slots, old) = (&self.slots, self.usage.replace(usage));
+        if self.overflow.take().is_some() {
+            slots.overflowing.update(|count| count - 1);
+            if slots.overflowing.get() == 0 {
+                slots.silent.borrow_mut().clear();
+            }
         }
-        if let Some(new) = usage {
-            own[new] += 1;
-            open[new].set(open[new].get() + 1);
-        } else if *own == PerUsage::default() {
-            clients.remove(&self.client);
+        for (usage, change) in [(usage, 1), (old, -1)] {
+            let Some(usage) = usage else { continue };
+            slots.open[usage].update(|count| count.saturating_add_signed(change));
+            for (counts, key) in [
+                (&slots.clients, self.client),
+                (&slots.users, self.client.user()),
+            ] {
+                let mut counts = counts.borrow_mut();
+                let own = counts.entry(key).or_default();
+                own[usage] = own[usage].saturating_add_signed(change);
+                if *own == PerUsage::default() {
+                    counts.remove(&key);
+                }
+            }
         }
     }
 }
@@ -313,24 +378,41 @@ mod tests {
     /// Opens connections until one is refused.
     fn fill(slots: &Rc<Slots>, pid: i32, usage: Usage) -> Vec<Slot> {
         let open = || {
-            let slot = smol::block_on(slots.permit()).assign(Client::Process { uid: 1, pid });
+            let slot = smol::block_on(slots.permit()).assign(Client::Process {
+                uid: 1 + pid.unsigned_abs() / 10,
+                pid,
+            });
             slot.claim(usage).ok().map(|()| slot)
         };
         std::iter::from_fn(open).collect()
     }
 
     #[test]
+    fn a_client_that_sends_nothing_keeps_only_half_of_the_overflow() {
+        let slots = Slots::new(PerUsage::limits(1024));
+        let open = |pid| smol::block_on(slots.permit()).assign(Client::Process { uid: 1, pid });
+        let mut leaked = Vec::from_iter((0..64 + 32).map(|_| open(1)));
+        assert_eq!(leaked[95].timeout(), OVERFLOW_TIMEOUT);
+        assert_eq!(open(1).timeout(), CROWDED_TIMEOUT);
+        open(1).note_timeout();
+        assert_eq!(open(1).timeout(), Duration::ZERO);
+        assert!(!open(2).is_overflow());
+        leaked.truncate(64);
+        assert!(slots.silent.borrow().is_empty());
+    }
+
+    #[test]
     fn a_client_at_the_limit_leaves_a_bounded_reserve_and_is_named() {
         let slots = Slots::new(PerUsage::limits(1024));
-        let open = [1, 2, 3, 4].map(|pid| fill(&slots, pid, Usage::Read));
-        assert_eq!(open.each_ref().map(Vec::len), [64, 8, 8, 0]);
+        let open = [1, 2, 3, 11, 21].map(|pid| fill(&slots, pid, Usage::Read));
+        assert_eq!(open.each_ref().map(Vec::len), [64, 8, 0, 8, 0]);
         assert_eq!(fill(&slots, 1, Usage::App).len(), 64);
         let named = slots
             .pressures()
-            .map(|of| (of.client, of.of_client, of.open));
+            .map(|of| (of.client, of.of_client, of.of_user, of.open));
         assert_eq!(
             Vec::from_iter(named),
-            [(Client::Process { uid: 1, pid: 1 }, 64, 80)]
+            [(Client::Process { uid: 1, pid: 1 }, 64, 72, 80)]
         );
         drop(open);
         assert_eq!(slots.pressures().count(), 0);

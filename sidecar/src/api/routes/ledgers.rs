@@ -50,6 +50,7 @@ impl Handler {
         ledger.body = self.read(body, limits::LEDGER_BYTES).await?.into();
         // A program that has closed its app may write the member's ledger of that name.
         if app_id::of(headers)?.is_some() && !is_owned_by_app(headers)? && !self.is_attached(of) {
+            self.require_held_lock(of, headers).await?;
             ledger.attachment.get_or_insert(Attachment(0));
         }
         let may_be_of_app = ledger.attachment != Some(Attachment(0));

@@ -49,6 +49,9 @@ pub(in crate::api) fn open_problems(
     let (clock, is_complete) = (handle.clock(), conditions.is_some());
     let mut all = conditions.unwrap_or_default();
     all.extend(of_clients);
+    all.extend(client_limits::of_other_listeners(
+        &handle.catalog().counters,
+    ));
     let has_quorum = handle.read(|node| {
         let report = status(
             node,

@@ -12,6 +12,7 @@ use crate::api::body::ResponseBody;
 use crate::api::problem::{Kind, Problem};
 use crate::api::request::app_id::{self, OwnApp};
 use crate::api::state::readiness::why_not_ready;
+use crate::api::state::sessions::Holding;
 
 /// How long a request waits for its app or lock to be resumed after a restart.
 pub(super) const REATTACH: Duration = Duration::from_secs(2);
@@ -72,6 +73,16 @@ impl Handler {
             None => self.wait(REATTACH, self.until(known), detached).await?,
         };
         is_up.then_some(attachment).ok_or_else(detached)
+    }
+
+    /// Fails for the command of a lock's former holder.
+    pub(super) async fn require_held_lock(&self, app: &str, headers: &HeaderMap) -> Result<()> {
+        let Some(OwnApp::OfHolder(token)) = app_id::of(headers)? else {
+            return Ok(());
+        };
+        self.await_resumed_holder(token).await?;
+        let is_held = self.sessions.is_held(&Holding::Lock(token));
+        is_held.then_some(()).ok_or_else(|| ended(app))
     }
 
     /// Fails for a lock's holder if the attached app is not its endpoint.

@@ -4,7 +4,8 @@ use muster_client::shapes::OpenProblem;
 
 use crate::agent::UserNames;
 use crate::api::listener::ListenerName;
-use crate::api::listener::slots::{Client, Pressure};
+use crate::api::listener::slots::{Client, NEAR_PERCENT, Pressure};
+use crate::catalog::Counters;
 use crate::problems;
 use crate::proc_status::StatusFile;
 
@@ -30,6 +31,7 @@ pub(crate) fn problem(pressure: &Pressure, client: &str) -> OpenProblem {
         limit,
         open,
         of_client,
+        of_user,
         ..
     } = pressure;
     let listener = match pressure.client {
@@ -37,8 +39,30 @@ pub(crate) fn problem(pressure: &Pressure, client: &str) -> OpenProblem {
         Client::Host(_) => ListenerName::Http,
     };
     let noun = usage.noun();
+    let others = match of_user - of_client {
+        0 => String::new(),
+        count => format!(". Other processes of that user have {count}"),
+    };
+    let share = format!("{client} has {of_client} of this agent's {open} {noun}");
     problems::of_client_limit(
         &format!("{}-{}", listener.as_str(), usage.as_str()),
-        format!("{client} has {of_client} of this agent's {open} {noun}; the limit is {limit}"),
+        format!("{share}; the limit is {limit}{others}"),
     )
+}
+
+/// Those of the Consul and DNS listeners.
+pub(crate) fn of_other_listeners(counters: &Counters) -> impl Iterator<Item = OpenProblem> {
+    let listeners = [
+        ("Consul", &counters.consul_hosts),
+        ("DNS", &counters.dns_hosts),
+    ];
+    listeners.into_iter().filter_map(|(name, hosts)| {
+        let (limit, (host, own, open)) = hosts.limit.get().zip(hosts.largest())?;
+        let text = format!(
+            "the host {host} has {own} of the {open} connections to this agent's {name} listener; \
+             the limit is {limit}"
+        );
+        (open * 100 >= limit * NEAR_PERCENT)
+            .then(|| problems::of_client_limit(&name.to_lowercase(), text))
+    })
 }

@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use muster_swim::{AppHealth, Attachment, CatalogState, CheckResult, Node};
+use muster_swim::{AppHealth, AppState, Attachment, CatalogState, CheckResult, Node};
 use rustix::process::Pid;
 use smol::channel::{Receiver, Sender, bounded};
 use smol::future::{or, pending};
@@ -52,6 +52,8 @@ struct Checker {
     starting_since: Option<Instant>,
     passes: u32,
     has_passed: bool,
+    /// The cause of the failure that was last logged, because its note is not published.
+    logged_cause: String,
 }
 
 /// What ended a wait of the checker.
@@ -82,6 +84,7 @@ impl Checks {
             starting_since: Some(Instant::now()),
             passes: 0,
             has_passed: false,
+            logged_cause: String::new(),
         };
         let _task = handle.spawn(checker.run(changed))?;
         Some(Checks {
@@ -123,6 +126,7 @@ impl Checker {
                     let Some(result) = self.judge(health, result) else {
                         continue;
                     };
+                    self.log_omitted_note(&result);
                     let (app, attachment) = (self.app.clone(), self.attachment);
                     let report = move |node: &mut Node, now| {
                         node.report_check(&app, attachment, &result, now)
@@ -188,6 +192,28 @@ impl Checker {
             self.last = None;
         }
         self.plan = plan;
+    }
+
+    /// The member's record has room for only a few notes.
+    fn log_omitted_note(&mut self, result: &CheckResult) {
+        let (CheckResult::Failed(note) | CheckResult::Exited(note)) = result else {
+            return self.logged_cause.clear();
+        };
+        let bare = AppState::Up {
+            health: AppHealth::Failing,
+            note: Default::default(),
+        };
+        let is_bare = |node: &Node| {
+            node.apps()
+                .get(&self.app)
+                .is_some_and(|of| of.state == bare)
+        };
+        // A server that is starting refuses connections, which is not the lasting cause.
+        let cause = note.split(':').next().unwrap_or_default();
+        if self.logged_cause != cause && self.handle.read(is_bare) {
+            cause.clone_into(&mut self.logged_cause);
+            tracing::info!(app = self.app, note, "check-note-omitted");
+        }
     }
 
     /// The result to report. A warning counts as a failure until the process has passed once.
