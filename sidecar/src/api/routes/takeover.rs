@@ -80,7 +80,7 @@ impl Handler {
         let Some(OwnApp::OfHolder(token)) = app_id::of(headers)? else {
             return Ok(());
         };
-        self.await_resumed_holder(token).await?;
+        self.await_resumed_holder(token).await;
         let is_held = self.sessions.is_held(&Holding::Lock(token));
         is_held.then_some(()).ok_or_else(|| ended(app))
     }
