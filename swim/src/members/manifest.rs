@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::apps::{App, AppHealth, AppState, Apps, Attachment, Ending, check_name};
-use super::service::Service;
+use super::service::{Service, ServiceDetails};
 use crate::base::bounded::at_most;
 use crate::base::limits;
 
@@ -212,9 +212,56 @@ impl Summary {
     }
 }
 
+/// Follows the contents, where release 0.5 ignores and relays it. It is omitted if it is empty.
+#[derive(Default, Serialize, Deserialize)]
+struct Appendix(
+    #[serde(deserialize_with = "at_most::<{ limits::MEMBER_APPS }, _, _>")] Vec<Addition>,
+);
+
+#[derive(Serialize, Deserialize)]
+struct Addition {
+    slot: usize,
+    /// Release 0.5 would refuse the whole manifest if this were in its slot.
+    portless: Option<Arc<Service>>,
+    details: ServiceDetails,
+}
+
 impl Contents {
     fn encoded(&self) -> Vec<u8> {
-        postcard::to_allocvec(self).expect("a manifest serializes into memory")
+        let (mut slots, mut appendix) = (self.slots.clone(), Appendix::default());
+        for (at, slot) in slots.iter_mut().enumerate() {
+            let Some(Slot { service, .. }) = slot else {
+                continue;
+            };
+            let details = service
+                .as_ref()
+                .map(|of| of.details.clone())
+                .unwrap_or_default();
+            let portless = service.take_if(|of| of.port == 0);
+            if portless.is_some() || details != ServiceDetails::default() {
+                appendix.0.push(Addition {
+                    slot: at,
+                    portless,
+                    details,
+                });
+            }
+        }
+        let contents = Contents { slots, ..*self };
+        let encoded = match appendix.0.is_empty() {
+            true => postcard::to_allocvec(&contents),
+            false => postcard::to_allocvec(&(contents, appendix)),
+        };
+        encoded.expect("a manifest serializes into memory")
+    }
+
+    fn decode(encoded: &[u8]) -> Option<Contents> {
+        let (mut contents, rest) = postcard::take_from_bytes::<Contents>(encoded).ok()?;
+        for addition in postcard::from_bytes::<Appendix>(rest).unwrap_or_default().0 {
+            let slot = contents.slots.get_mut(addition.slot)?.as_mut()?;
+            let service = addition.portless.or(slot.service.take())?;
+            Arc::make_mut(slot.service.insert(service)).details = addition.details;
+        }
+        Some(contents)
     }
 }
 
@@ -235,7 +282,7 @@ impl Manifest {
 
     /// `None` if the manifest is malformed or exceeds a limit.
     pub(crate) fn decode(encoded: Vec<u8>) -> Option<Manifest> {
-        let contents: Contents = postcard::from_bytes(&encoded).ok()?;
+        let contents = Contents::decode(&encoded)?;
         let slots = || contents.slots.iter().flatten();
         let services = || slots().filter_map(|slot| slot.service.as_deref());
         let mut apps: Vec<&str> = slots().map(|slot| &*slot.app).collect();
@@ -272,5 +319,39 @@ impl Manifest {
             apps.push((Arc::clone(&slot.app), App { attachment, state }));
         }
         Some(Apps::unrecorded(apps))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(services: [Option<Service>; 2]) -> Contents {
+        let slot = |(app, service): (&str, Option<Service>)| {
+            Some(Slot {
+                app: app.into(),
+                service: service.map(Arc::new),
+                unrecorded: None,
+            })
+        };
+        Contents {
+            grace_ms: 1,
+            slots: ["a", "b"].into_iter().zip(services).map(slot).collect(),
+        }
+    }
+
+    #[test]
+    fn what_release_0_5_cannot_read_follows_what_it_can() {
+        let mut named = Service::new("w", 80);
+        let earlier = of([Some(named.clone()), None]);
+        assert_eq!(earlier.encoded(), postcard::to_allocvec(&earlier).unwrap());
+        (named.details.host, named.details.weights) = (Some("h".into()), Some((5, 2)));
+        let manifest = Manifest::new(of([Some(named), Some(Service::new("p", 0))]));
+        let appendix = b"\x02\0\0\x01\x01h\x01\x05\x02\0\x01\x01\x01p\0\0\0\0\0\0\0";
+        assert_eq!(
+            manifest.encoded(),
+            [&earlier.encoded()[..], appendix].concat()
+        );
+        assert_eq!(Manifest::decode(manifest.encoded()), Some(manifest));
     }
 }

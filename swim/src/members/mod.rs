@@ -34,7 +34,7 @@ pub(crate) use name::{NameHash, NameRef, check as check_name};
 pub(crate) use profile::{Intent, Profile};
 pub(crate) use records::Records;
 pub(crate) use round_trip::RoundTrip;
-pub use service::{Service, ServiceError};
+pub use service::{Service, ServiceDetails, ServiceError};
 pub(crate) use statement::RecordRef;
 pub use statement::{Incarnation, Instance, Rank, Record, Statement, Status, precedence};
 pub(crate) use suspicion::Suspicion;

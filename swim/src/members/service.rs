@@ -15,7 +15,7 @@ use crate::base::{Token, limits};
 pub struct Service {
     /// The name of the service, which follows the rules for app names.
     pub name: String,
-    /// The port, which is not 0.
+    /// The port, or 0 if it has none.
     pub port: u16,
     /// The address. `None` means that of the member.
     pub address: Option<IpAddr>,
@@ -23,6 +23,21 @@ pub struct Service {
     pub tags: Vec<String>,
     /// Key-value pairs for clients.
     pub meta: BTreeMap<String, String>,
+    /// What few services have. It is serialized separately, because release 0.5 cannot read it.
+    #[serde(skip)]
+    pub details: ServiceDetails,
+}
+
+/// The optional parts of a [`Service`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ServiceDetails {
+    /// The host name that the endpoint's member resolves to the service's address.
+    pub host: Option<String>,
+    /// Its share of the traffic while it passes, and while it warns. `None` stands for 1 and 1.
+    pub weights: Option<(u16, u16)>,
+    /// Its addresses or host names in other networks, each with a port, by a label such as `wan`.
+    pub tagged_addresses: BTreeMap<String, (String, u16)>,
 }
 
 /// Why a change to a service was refused. Nothing was changed.
@@ -35,7 +50,7 @@ pub enum ServiceError {
     /// The name is empty, too long or contains a forbidden character.
     #[error("a service name must be 1 to {max} bytes of printable characters, without '='", max = limits::TAG_KEY_BYTES)]
     Name,
-    /// The port is 0.
+    /// No longer returned: a service may have no port.
     #[error("a service's port must be from 1 to 65535")]
     Port,
     /// Nobody could connect to the address.
@@ -81,6 +96,7 @@ impl Service {
             address: None,
             tags: Vec::new(),
             meta: BTreeMap::new(),
+            details: ServiceDetails::default(),
         }
     }
 
@@ -94,9 +110,7 @@ impl Service {
     /// Checks the fields and their limits.
     pub fn check(&self) -> Result<(), ServiceError> {
         check_name(&self.name).map_err(|_| ServiceError::Name)?;
-        if self.port == 0 {
-            return Err(ServiceError::Port);
-        }
+
         if let Some(ip) = self
             .address
             .filter(|ip| ip.is_unspecified() || ip.is_multicast())
@@ -106,13 +120,16 @@ impl Service {
         if self.size() > limits::SERVICE_BYTES {
             return Err(ServiceError::TooLarge(self.size()));
         }
-        if self.tags.len().max(self.meta.len()) > limits::SERVICE_TAGS {
+        let entries = self.meta.len() + self.details.tagged_addresses.len();
+        if self.tags.len().max(entries) > limits::SERVICE_TAGS {
             return Err(ServiceError::TooManyTags);
         }
         let has_empty = self
             .tags
             .iter()
             .chain(self.meta.keys())
+            .chain(self.details.tagged_addresses.keys())
+            .chain(&self.details.host)
             .any(String::is_empty);
         if has_empty || self.texts().any(|text| text.chars().any(char::is_control)) {
             return Err(ServiceError::Text);
@@ -120,13 +137,25 @@ impl Service {
         Ok(())
     }
 
-    /// The bytes of the tags and metadata, as the limits count them.
+    /// The bytes of the tags, metadata and details, as the limits count them.
     pub fn size(&self) -> usize {
         self.texts().map(String::len).sum()
     }
 
     fn texts(&self) -> impl Iterator<Item = &String> {
         let meta = self.meta.iter().flat_map(|(key, value)| [key, value]);
-        self.tags.iter().chain(meta)
+        let tagged = self.details.tagged_addresses.iter();
+        let tagged = tagged.flat_map(|(label, (address, _))| [label, address]);
+        self.tags
+            .iter()
+            .chain(meta)
+            .chain(tagged)
+            .chain(&self.details.host)
+    }
+
+    /// Whether both are the same server. One with a host name stays so when that resolves anew.
+    pub(crate) fn is_at_place_of(&self, other: &Service) -> bool {
+        (self.port, &self.details.host) == (other.port, &other.details.host)
+            && (self.details.host.is_some() || self.address == other.address)
     }
 }

@@ -21,6 +21,20 @@ pub(crate) fn checked(service: &str, port: u16) -> Registration {
     registration
 }
 
+/// A service with all details, and a second check.
+pub(crate) fn detailed(service: &str, port: u16) -> Registration {
+    let mut registration = checked(service, port);
+    registration
+        .named_checks
+        .extend(registration.check.map(|of| ("ttl".to_owned(), of)));
+    let details = &mut registration.service.details;
+    (details.host, details.weights) = (Some("web.example".to_owned()), Some((10, 2)));
+    details
+        .tagged_addresses
+        .insert("wan".to_owned(), ("192.0.2.1".to_owned(), 443));
+    registration
+}
+
 fn all_at(cluster: &Cluster, at: Pid) -> Vec<Endpoint> {
     let node = cluster.node(at);
     let listings = node.service_names().filter_map(|name| node.service(name));
@@ -31,8 +45,8 @@ fn described(endpoints: impl Iterator<Item = Endpoint>) -> Vec<String> {
     let describe = |one: Endpoint| {
         let (address, service) = (one.address(), &one.service.name);
         format!(
-            "{service} {} {} {address} {:?}",
-            one.member, one.app, one.state
+            "{service} {} {} {address} {:?} {:?}",
+            one.member, one.app, one.state, one.service.details
         )
     };
     let mut lines: Vec<String> = endpoints.map(describe).collect();
@@ -552,4 +566,39 @@ fn ten_services_per_member_cost_no_quiet_packets() {
         with <= without * 1.01,
         "{with} packets a second instead of {without}"
     );
+}
+
+#[test]
+fn all_checks_must_pass_and_details_outlast_a_new_address_and_a_restart() {
+    let (mut cluster, pids) = serving(1, 5);
+    let (owner, mut web) = (pids[3], detailed("web", 0));
+    let becomes = |cluster: &mut Cluster, list: &str| {
+        must(cluster, ms(300), list, |cluster| all_list(cluster, list));
+    };
+    serve(&mut cluster, owner, "web", &web);
+    stays(&mut cluster, ms(300), "n1 n2");
+    for (result, list) in [
+        (CheckResult::Passed, "n1 n2 n3"),
+        (CheckResult::Failed("late".into()), "n1 n2"),
+        (CheckResult::Passed, "n1 n2 n3"),
+    ] {
+        cluster
+            .report_named_check(owner, ("web", "ttl"), &result)
+            .unwrap();
+        becomes(&mut cluster, list);
+    }
+    for (is_on, list) in [(true, "n1 n2"), (false, "n1 n2 n3")] {
+        cluster.set_maintenance(owner, is_on);
+        becomes(&mut cluster, list);
+        assert!(!cluster.node(owner).is_draining());
+    }
+    web.service.address = Some([192, 0, 2, 7].into());
+    cluster.update_service(owner, "web", &web).unwrap();
+    stays(&mut cluster, ms(300), "n1 n2 n3");
+    cluster.crash(owner);
+    restart(&mut cluster, owner);
+    stays(&mut cluster, secs(3), "n1 n2 n3");
+    for at in cluster.up() {
+        assert_eq!(*all_at(&cluster, at)[2].service, web.service, "at {at:?}");
+    }
 }

@@ -149,7 +149,7 @@ impl Fetches {
         };
         let (has_failed, mut returned) = match response {
             Some(Response::Manifests(manifests)) => (false, manifests.into_iter()),
-            Some(Response::Unsupported | Response::Retained(_)) | None => {
+            Some(Response::Unsupported | Response::Retained(_) | Response::Detailed(..)) | None => {
                 (true, Vec::new().into_iter())
             }
         };

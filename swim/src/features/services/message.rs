@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::endpoint::Endpoint;
 use crate::base::bounded::at_most;
 use crate::base::limits;
-use crate::members::{App, Instance, Name, Service, SlotState, Tags, check_note};
+use crate::members::{App, Instance, Name, Service, ServiceDetails, SlotState, Tags, check_note};
 
 /// The most manifests in one request.
 pub(super) const BATCH: usize = 256;
@@ -43,6 +43,8 @@ pub(super) enum Response {
     /// The first of the requested manifests, as many as fit. One that is unknown is empty.
     Manifests(#[serde(deserialize_with = "at_most::<BATCH, _, _>")] Vec<Vec<u8>>),
     Retained(RetainedPage),
+    /// The same with the details of each endpoint's service, which release 0.5 cannot read.
+    Detailed(RetainedPage, Vec<ServiceDetails>),
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -66,6 +68,24 @@ pub(super) struct RetainedEndpoint {
     state: u8,
     note: Arc<str>,
     left_ms: u32,
+}
+
+impl RetainedPage {
+    pub(super) fn into_response(self, may_have_details: bool) -> Response {
+        let details = || self.endpoints.iter().map(|of| &of.service.details);
+        if !may_have_details || details().all(|of| *of == ServiceDetails::default()) {
+            return Response::Retained(self);
+        }
+        let details = details().cloned().collect();
+        Response::Detailed(self, details)
+    }
+
+    pub(super) fn with_details(mut self, all: Vec<ServiceDetails>) -> RetainedPage {
+        for (endpoint, details) in self.endpoints.iter_mut().zip(all) {
+            Arc::make_mut(&mut endpoint.service).details = details;
+        }
+        self
+    }
 }
 
 impl RetainedEndpoint {

@@ -153,6 +153,7 @@ impl Startup {
         };
         let page = match response {
             Some(Response::Retained(page)) => page,
+            Some(Response::Detailed(page, details)) => page.with_details(details),
             Some(Response::Unsupported | Response::Manifests(_)) | None => RetainedPage::default(),
         };
         let last = page
@@ -199,8 +200,9 @@ impl Startup {
         let after = request.after.as_ref().map(|(member, app)| (member, app));
         for (endpoint, until) in catalog.retained() {
             if after < Some((&endpoint.member, &endpoint.app)) {
+                let details = &endpoint.service.details;
                 let endpoint = RetainedEndpoint::new(endpoint, until.since(cx.now));
-                page.has_more = !fits(encode(&endpoint).len());
+                page.has_more = !fits(encode(&(&endpoint, details)).len());
                 if page.has_more {
                     break;
                 }
@@ -220,7 +222,7 @@ impl Startup {
         if knows_sender && matches!(self.stage, Stage::Synchronized) {
             page.settles_in_ms = Some(self.settles_at.map_or(0, |at| millis(at.since(cx.now))));
         }
-        Response::Retained(page)
+        page.into_response(cx.agreed.version().has_fields())
     }
 
     /// Whether this node knows all members that it can know.

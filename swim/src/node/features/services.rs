@@ -49,7 +49,7 @@ impl Node {
     }
 
     /// Replaces the definition and the thresholds of a service. It keeps its health, unless its
-    /// address or port changes.
+    /// port changes, or its host name, or its address if it has no host name.
     pub fn update_service(
         &mut self,
         app: &str,
@@ -79,8 +79,27 @@ impl Node {
         result: &CheckResult,
         now: Time,
     ) -> Result<(), ServiceError> {
+        self.report_named_check((app, ""), attachment, result, now)
+    }
+
+    /// The same for one of the [named checks](Registration::named_checks) of an app.
+    pub fn report_named_check(
+        &mut self,
+        (app, check): (&str, &str),
+        attachment: Attachment,
+        result: &CheckResult,
+        now: Time,
+    ) -> Result<(), ServiceError> {
         self.enter(now);
-        step!(self.membership.report_check(app, attachment, result))
+        step!(
+            self.membership
+                .report_check((app, check), attachment, result)
+        )
+    }
+
+    /// The health and note of a named check. `None` until it has reached one of its thresholds.
+    pub fn check_state(&self, app: &str, check: &str) -> Option<(AppHealth, &str)> {
+        self.membership.check_state(app, check)
     }
 
     /// Unlists one of this member's endpoints, or lists it again.
@@ -107,6 +126,12 @@ impl Node {
                 of.holder.set_drained(false, &mut LeaseContext::new(cx))
             });
         }
+    }
+
+    /// Unlists all endpoints of this member as a drain does, but moves no shard and no lock.
+    pub fn set_maintenance(&mut self, is_on: bool, now: Time) {
+        self.enter(now);
+        step!(self.membership.set_maintenance(is_on));
     }
 
     /// Whether this member is being drained.

@@ -87,15 +87,19 @@ impl Membership {
         self.change_apps(|apps| apps.report(app, health, note), cx)
     }
 
+    pub(crate) fn check_state(&self, app: &str, check: &str) -> Option<(AppHealth, &str)> {
+        self.local_apps.check_state(app, check)
+    }
+
     pub(crate) fn report_check(
         &mut self,
-        app: &str,
+        (app, check): (&str, &str),
         attachment: Attachment,
         result: &CheckResult,
         cx: &mut Context<'_>,
     ) -> Result<(), ServiceError> {
         self.local_apps.attachment_of(app, Some(attachment))?;
-        match self.local_apps.record_check(app, result, cx.now)? {
+        match self.local_apps.record_check((app, check), result, cx.now)? {
             true => self.change_apps(|_| Ok(()), cx),
             false => Ok(()),
         }
@@ -116,6 +120,11 @@ impl Membership {
 
     pub(crate) fn set_draining(&mut self, is_draining: bool, cx: &mut Context<'_>) {
         self.local_apps.is_draining = is_draining;
+        self.republish_apps(self.local_apps.clone(), cx);
+    }
+
+    pub(crate) fn set_maintenance(&mut self, is_on: bool, cx: &mut Context<'_>) {
+        self.local_apps.is_in_maintenance = is_on;
         self.republish_apps(self.local_apps.clone(), cx);
     }
 

@@ -80,6 +80,14 @@ impl CheckState {
         }
     }
 
+    /// Orders the checks of an endpoint. Only a failure is worse than no result.
+    pub(super) fn severity(&self) -> (AppHealth, bool) {
+        (
+            self.health.unwrap_or(AppHealth::Failing),
+            self.health.is_some(),
+        )
+    }
+
     /// Returns whether the health or the note changed.
     pub(super) fn record(&mut self, result: &CheckResult, now: Time) -> bool {
         let (health, needed) = match result {

@@ -1,6 +1,6 @@
 //! This member's apps and services, and how they are divided between its record and its manifest.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +20,8 @@ pub struct Registration {
     pub service: Service,
     /// Set if the endpoint has a health check. It is then not ready until that passes.
     pub check: Option<Thresholds>,
+    /// Further checks, by name. The worst of all counts. The empty name stands for `check`.
+    pub named_checks: BTreeMap<String, Thresholds>,
     /// The health that the app itself reports.
     pub health: AppHealth,
     /// The note of that report.
@@ -39,6 +41,7 @@ pub(super) struct LocalApps {
     /// slot until the manifest changes anyway, so that its restart needs no new manifest.
     slots: Vec<Option<(Arc<str>, Option<LocalEndpoint>)>>,
     pub(super) is_draining: bool,
+    pub(super) is_in_maintenance: bool,
     pub(super) is_leaving: bool,
     pub(super) grace: Duration,
     /// The tokens of the locks that local programs hold.
@@ -48,7 +51,7 @@ pub(super) struct LocalApps {
 #[derive(Clone, Debug)]
 struct LocalEndpoint {
     service: Arc<Service>,
-    check: Option<CheckState>,
+    checks: BTreeMap<String, CheckState>,
     reported: (AppHealth, Arc<str>),
     is_draining: bool,
 }
@@ -59,27 +62,46 @@ impl Registration {
         Registration {
             service,
             check: None,
+            named_checks: BTreeMap::new(),
             health: AppHealth::Passing,
             note: String::new(),
             is_draining: false,
         }
     }
+
+    /// The states of its checks. One that is among the `earlier` ones keeps its results.
+    fn checks(&self, mut earlier: BTreeMap<String, CheckState>) -> BTreeMap<String, CheckState> {
+        let unnamed = self.check.map(|thresholds| (String::new(), thresholds));
+        let with_state = |(name, thresholds)| {
+            let mut check = earlier
+                .remove(&name)
+                .unwrap_or_else(|| CheckState::new(thresholds));
+            check.thresholds = thresholds;
+            (name, check)
+        };
+        self.named_checks
+            .clone()
+            .into_iter()
+            .chain(unnamed)
+            .map(with_state)
+            .collect()
+    }
 }
 
 impl LocalEndpoint {
-    /// The worse of the check's result and the app's own report, unless it is drained or has lost
+    /// The worst of the checks' results and the app's own report, unless it is drained or has lost
     /// its lock.
     fn state(&self, apps: &LocalApps) -> (EndpointState, &str) {
         let lock = self.service.lock();
         let (reported, note) = &self.reported;
-        let check = self
-            .check
-            .as_ref()
-            .filter(|_| *reported != AppHealth::Failing);
+        let worst = self.checks.values().max_by_key(|check| check.severity());
+        let check = worst.filter(|_| *reported != AppHealth::Failing);
         let with_note = |state: EndpointState| (state, state.note().unwrap_or_default());
         match check.map(|check| (check.health, &*check.note)) {
             _ if self.is_draining => with_note(EndpointState::Draining),
-            _ if apps.is_draining => with_note(EndpointState::MemberDraining),
+            _ if apps.is_draining || apps.is_in_maintenance => {
+                with_note(EndpointState::MemberDraining)
+            }
             _ if lock.is_some_and(|(_, token)| !apps.held.contains(&token)) => {
                 with_note(EndpointState::NotHolder)
             }
@@ -118,7 +140,7 @@ impl LocalApps {
         let attachment = self.add(name, (AppHealth::Failing, ""))?;
         let endpoint = LocalEndpoint {
             service: Arc::new(registration.service.clone()),
-            check: registration.check.map(CheckState::new),
+            checks: registration.checks(BTreeMap::new()),
             reported: (registration.health, registration.note.as_str().into()),
             is_draining: registration.is_draining,
         };
@@ -144,14 +166,10 @@ impl LocalApps {
         let service = &registration.service;
         service.check()?;
         let endpoint = self.running_endpoint(name)?;
-        let stays =
-            (endpoint.service.address, endpoint.service.port) == (service.address, service.port);
-        let earlier = endpoint.check.take().filter(|_| stays);
-        endpoint.check = registration.check.map(|thresholds| {
-            let mut check = earlier.unwrap_or_else(|| CheckState::new(thresholds));
-            check.thresholds = thresholds;
-            check
-        });
+        if !endpoint.service.is_at_place_of(service) {
+            endpoint.checks.clear();
+        }
+        endpoint.checks = registration.checks(std::mem::take(&mut endpoint.checks));
         endpoint.service = Arc::new(service.clone());
         self.free_ended_slots();
         self.check_size()
@@ -176,12 +194,12 @@ impl LocalApps {
     /// Returns whether anything must be published. An error changes nothing.
     pub(super) fn record_check(
         &mut self,
-        name: &str,
+        (name, check): (&str, &str),
         result: &CheckResult,
         now: Time,
     ) -> Result<bool, ServiceError> {
         check_note(result.note())?;
-        let check = self.running_endpoint(name)?.check.as_mut();
+        let check = self.running_endpoint(name)?.checks.get_mut(check);
         Ok(check.is_some_and(|check| check.record(result, now)))
     }
 
@@ -216,13 +234,24 @@ impl LocalApps {
     /// The registration of a running service, with what its app has reported since.
     pub(super) fn registration(&self, name: &str) -> Option<Registration> {
         let (_, endpoint) = self.running_endpoints().find(|(app, _)| &***app == name)?;
+        let checks = endpoint.checks.iter();
+        let mut named_checks: BTreeMap<_, _> = checks
+            .map(|(name, of)| (name.clone(), of.thresholds))
+            .collect();
         Some(Registration {
             service: Service::clone(&endpoint.service),
-            check: endpoint.check.as_ref().map(|check| check.thresholds),
+            check: named_checks.remove(""),
+            named_checks,
             health: endpoint.reported.0,
             note: endpoint.reported.1.to_string(),
             is_draining: endpoint.is_draining,
         })
+    }
+
+    pub(super) fn check_state(&self, name: &str, check: &str) -> Option<(AppHealth, &str)> {
+        let (_, endpoint) = self.running_endpoints().find(|(app, _)| &***app == name)?;
+        let check = endpoint.checks.get(check)?;
+        Some((check.health?, &check.note))
     }
 
     pub(super) fn own_report(&self, name: &str) -> Option<(AppHealth, &str, bool)> {

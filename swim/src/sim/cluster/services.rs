@@ -48,10 +48,20 @@ impl Cluster {
         app: &str,
         result: &CheckResult,
     ) -> Result<(), ServiceError> {
+        self.report_named_check(pid, (app, ""), result)
+    }
+
+    /// The same for a named check.
+    pub fn report_named_check(
+        &mut self,
+        pid: Pid,
+        (app, check): (&str, &str),
+        result: &CheckResult,
+    ) -> Result<(), ServiceError> {
         let held = self.node(pid).apps().get(app);
         let attachment = held.map(|held| held.attachment).unwrap_or_default();
         self.command(pid, |node, now| {
-            node.report_check(app, attachment, result, now)
+            node.report_named_check((app, check), attachment, result, now)
         })
     }
 
@@ -63,6 +73,11 @@ impl Cluster {
         is_draining: bool,
     ) -> Result<(), ServiceError> {
         self.command(pid, |node, now| node.drain_app(app, is_draining, now))
+    }
+
+    /// Begins or ends the maintenance of a node.
+    pub fn set_maintenance(&mut self, pid: Pid, is_on: bool) {
+        self.command(pid, |node, now| node.set_maintenance(is_on, now));
     }
 
     /// Drains all endpoints of a node, or stops that.

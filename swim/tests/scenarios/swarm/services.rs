@@ -8,7 +8,7 @@ use muster_swim::{AppHealth, CatalogState, CheckResult, Ending, Listing};
 use super::Swarm;
 use super::actions::running;
 use super::regressions::REGRESSIONS;
-use crate::services::{GRACE, checked, endpoints, published};
+use crate::services::{GRACE, checked, detailed, endpoints, published};
 use crate::support::*;
 
 /// More than fit into a record.
@@ -27,16 +27,22 @@ pub(super) fn register(swarm: &mut Swarm, dice: &mut Dice) {
         swarm.cluster.open_catalog(pid, GRACE);
         for _ in 0..*dice.pick(&[0, 0, 1, 2, 2 * APPS]) {
             let (app, service) = (app(dice), *dice.pick(&["web", "db"]));
+            let registration = dice.pick(&[checked, detailed])(service, *dice.pick(&[0, 80, 80]));
             // These fail if the app is attached, or if the member is leaving or of release 0.1.
             let _ = match dice.chance(0.8) {
                 true => swarm
                     .cluster
-                    .attach_service(pid, &app, &checked(service, 80))
+                    .attach_service(pid, &app, &registration)
                     .is_ok(),
                 false => swarm.cluster.attach(pid, &app).is_ok(),
             };
             if dice.chance(0.7) {
-                let _ = swarm.cluster.report_check(pid, &app, &CheckResult::Passed);
+                for check in ["", "ttl"] {
+                    let _ =
+                        swarm
+                            .cluster
+                            .report_named_check(pid, (&app, check), &CheckResult::Passed);
+                }
             }
         }
     }
@@ -60,6 +66,14 @@ pub(super) fn change(swarm: &mut Swarm, dice: &mut Dice) {
                 4 => cluster
                     .update_service(pid, &app, &checked("web", 81))
                     .is_ok(),
+                5 if cluster.node(pid).registration(&app).is_some() => {
+                    cluster.set_maintenance(pid, dice.chance(0.2));
+                    let _ = cluster.update_service(pid, &app, &detailed("web", 80));
+                    let result = dice.pick(&[CheckResult::Passed, failed]).clone();
+                    cluster
+                        .report_named_check(pid, (&app, "ttl"), &result)
+                        .is_ok()
+                }
                 _ => cluster
                     .end_app(pid, &app, Ending::Exited { status: 1 })
                     .is_ok(),
