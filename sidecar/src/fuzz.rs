@@ -34,9 +34,27 @@ pub fn discovery(input: &[u8]) {
     match input {
         [0, query @ ..] => dns_query(query, Transport::Udp, &CATALOG),
         [1, query @ ..] => dns_query(query, Transport::Tcp, &CATALOG),
-        [2, target @ ..] => consul_request(target, &CATALOG),
+        [2, target @ ..] => drop(consul_request(target, &CATALOG)),
         [3, body @ ..] => registration(body),
         _ => {}
+    }
+}
+
+/// Applies a filter of Consul's API, and its negation.
+pub fn filter(input: &[u8]) {
+    static CATALOG: LazyLock<Arc<SharedCatalog>> = LazyLock::new(|| sample::catalog(&[("web", 2)]));
+    let count = |filter: &[u8]| {
+        let mut target = "/v1/health/service/web?filter=".to_owned();
+        target.extend(filter.iter().map(|byte| format!("%{byte:02x}")));
+        Some(
+            consul_request(target.as_bytes(), &CATALOG)?
+                .as_array()?
+                .len(),
+        )
+    };
+    let negation = [b"not (", input, b")"].concat();
+    if let (Some(selected), Some(others)) = (count(input), count(&negation)) {
+        assert_eq!(Some(selected + others), count(b""));
     }
 }
 
@@ -61,13 +79,12 @@ fn dns_query(query: &[u8], transport: Transport, catalog: &Arc<SharedCatalog>) {
     assert!(message.iter().all(|record| record.is_ok()));
 }
 
-fn consul_request(target: &[u8], catalog: &Arc<SharedCatalog>) {
-    let Ok(request) = hyper::Request::get(target)
+/// Returns the document of a successful response.
+fn consul_request(target: &[u8], catalog: &Arc<SharedCatalog>) -> Option<serde_json::Value> {
+    let request = hyper::Request::get(target)
         .header("host", "localhost")
         .body(())
-    else {
-        return;
-    };
+        .ok()?;
     let consul = Consul {
         identity: sample::identity(),
         confirmations: smol::channel::bounded(1).0,
@@ -77,12 +94,11 @@ fn consul_request(target: &[u8], catalog: &Arc<SharedCatalog>) {
     };
     // A blocking query has no response yet.
     let response = block_on(poll_once(consul.respond(&request.into_parts().0)));
-    if let Some(response) = response.filter(|response| {
+    let response = response.filter(|response| {
         response.status().is_success() && response.headers()["content-type"] == "application/json"
-    }) {
-        let Ok(body) = block_on(response.into_body().collect());
-        serde_json::from_slice::<serde_json::Value>(&body.to_bytes()).expect("valid JSON");
-    }
+    })?;
+    let Ok(body) = block_on(response.into_body().collect());
+    Some(serde_json::from_slice(&body.to_bytes()).expect("valid JSON"))
 }
 
 fn registration(body: &[u8]) {

@@ -60,6 +60,7 @@ targets! {
     settings: muster_sidecar::fuzz::settings,
     key_file: muster_sidecar::fuzz::key_file,
     discovery: muster_sidecar::fuzz::discovery,
+    filter: muster_sidecar::fuzz::filter,
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod checks;
 mod client;
 mod commands;
 mod consul;
+mod consul_filters;
 mod cron;
 mod data_dir;
 mod dev;

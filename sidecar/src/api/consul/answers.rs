@@ -69,17 +69,21 @@ impl<'a> Answers<'a> {
             Route::Datacenters => encode(&[self.me.cluster.as_str()]),
             Route::Nodes => self
                 .trust(false)
-                .map(|()| array(self.nodes().iter().map(Node::document)))?,
+                .map(|()| self.list(self.nodes().iter().map(Node::document)))?,
             Route::Services => self.services()?,
             Route::Node(name) | Route::NodeServices(name) | Route::HealthNode(name) => {
                 self.about_node(route, name)?
             }
             Route::CatalogService(name) => {
-                array(self.of_service(name)?.iter().map(Instance::catalog_entry))
+                let instances = self.of_service(name, Instance::catalog_entry)?;
+                array(instances.iter().map(Instance::catalog_entry))
             }
-            Route::HealthChecks(name) => array(self.of_service(name)?.iter().map(Instance::check)),
+            Route::HealthChecks(name) => {
+                let instances = self.of_service(name, Instance::check)?;
+                array(instances.iter().map(Instance::check))
+            }
             Route::HealthService(name) => {
-                let mut instances = self.of_service(name)?;
+                let mut instances = self.of_service(name, Instance::health_entry)?;
                 if self.query.is_passing {
                     // A check that has no result yet may be about to pass.
                     self.trust(
@@ -107,6 +111,7 @@ impl<'a> Answers<'a> {
             encode(
                 &own()
                     .map(|one| (key(&one), value(&one)))
+                    .filter(|(_, document)| self.query.keeps(document))
                     .collect::<BTreeMap<_, _>>(),
             )
         };
@@ -114,7 +119,7 @@ impl<'a> Answers<'a> {
             AgentRoute::Itself => encode(&documents::agent(self.me, self.snapshot)),
             AgentRoute::Members => {
                 let members = self.snapshot.members.iter();
-                array(members.map(|(name, entry)| documents::member(name, entry, self.me)))
+                self.list(members.map(|(name, entry)| documents::member(name, entry, self.me)))
             }
             AgentRoute::Services => {
                 by_key(|one| one.endpoint.app.to_string(), Instance::local_service)
@@ -184,14 +189,14 @@ impl<'a> Answers<'a> {
             .as_ref()
             .map(|node| self.of_member(node.name))
             .unwrap_or_default();
+        if matches!(route, Route::HealthNode(_)) {
+            self.trust(own.is_empty())?;
+            let checks = own.iter().map(Instance::check);
+            return Ok(self.list(node.iter().map(Node::check).chain(checks)));
+        }
+        let own = self.query.filtered(own, Instance::service);
         self.trust(own.is_empty())?;
-        Ok(if matches!(route, Route::HealthNode(_)) {
-            array(
-                node.iter()
-                    .map(Node::check)
-                    .chain(own.iter().map(Instance::check)),
-            )
-        } else if matches!(route, Route::NodeServices(_)) {
+        Ok(if matches!(route, Route::NodeServices(_)) {
             let services = node
                 .as_ref()
                 .map(|_| Vec::from_iter(own.iter().map(Instance::service)));
@@ -207,7 +212,8 @@ impl<'a> Answers<'a> {
 
     fn services(&self) -> Result<Vec<u8>, Refusal> {
         let mut services: BTreeMap<&str, BTreeSet<&String>> = BTreeMap::new();
-        for Instance { endpoint, .. } in self.instances(None) {
+        let all = self.instances(None);
+        for Instance { endpoint, .. } in self.query.filtered(all, Instance::catalog_entry) {
             services
                 .entry(&endpoint.service.name)
                 .or_default()
@@ -228,7 +234,7 @@ impl<'a> Answers<'a> {
         {
             by_member.entry(&one.endpoint.member).or_default().push(one);
         }
-        Ok(array(self.nodes().into_iter().flat_map(|node| {
+        Ok(self.list(self.nodes().into_iter().flat_map(|node| {
             let own = by_member.remove(node.name).unwrap_or_default();
             let first = is_wanted(node.status()).then(|| node.check());
             first
@@ -237,8 +243,18 @@ impl<'a> Answers<'a> {
         })))
     }
 
-    fn of_service(&self, name: &str) -> Result<Vec<Instance<'a>>, Refusal> {
-        let mut instances = self.instances(Some(name));
+    /// Encodes the documents that the filter selects.
+    fn list(&self, documents: impl Iterator<Item = Value>) -> Vec<u8> {
+        array(documents.filter(|document| self.query.keeps(document)))
+    }
+
+    /// The filter applies to each endpoint's `document`.
+    fn of_service(
+        &self,
+        name: &str,
+        document: fn(&Instance<'a>) -> Value,
+    ) -> Result<Vec<Instance<'a>>, Refusal> {
+        let mut instances = self.query.filtered(self.instances(Some(name)), document);
         self.trust(instances.is_empty())?;
         if let Some(origin) = self.origin() {
             instances.sort_by_cached_key(|one| {

@@ -3,6 +3,7 @@
 
 mod answers;
 mod documents;
+mod filter;
 mod near;
 mod query;
 mod routes;
@@ -121,6 +122,7 @@ impl Consul {
         let query = Query::parse(
             head.uri.query().unwrap_or_default(),
             self.identity.cluster.as_str(),
+            &route,
         )?;
         let shared = self
             .answers

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use muster_swim::{Endpoint, Tags};
+use serde_json::Value;
 
+use super::filter::Filter;
+use super::routes::Route;
 use crate::api::request::query::parameters;
 use crate::catalog::has_tags;
 
@@ -30,6 +33,7 @@ pub(super) struct Query {
     pub(super) near: Option<String>,
     tags: Vec<String>,
     node_meta: Vec<(String, String)>,
+    filter: Option<Filter>,
 }
 
 impl Refusal {
@@ -40,7 +44,7 @@ impl Refusal {
 
 impl Query {
     /// Like Consul, it ignores unknown parameters. It refuses those that select other results.
-    pub(super) fn parse(text: &str, cluster: &str) -> Result<Query, Refusal> {
+    pub(super) fn parse(text: &str, cluster: &str, route: &Route) -> Result<Query, Refusal> {
         let mut query = Query {
             wait: WAIT,
             ..Query::default()
@@ -80,10 +84,9 @@ impl Query {
                         "the only datacenter is the cluster {cluster:?}"
                     )));
                 }
-                ("filter", _) => {
-                    return Err(invalid(
-                        "Muster has no filter expressions; use tag, passing or node-meta",
-                    ));
+                // As in Consul, only the first one counts.
+                ("filter", text) if query.filter.is_none() => {
+                    query.filter = Filter::parse(text, route).map_err(Refusal::invalid)?;
                 }
                 ("ns" | "partition" | "peer" | "sameness-group", _) => {
                     return Err(invalid(
@@ -110,6 +113,21 @@ impl Query {
             is_consistent: false,
             ..self.clone()
         }
+    }
+
+    /// Whether `filter` selects a document.
+    pub(super) fn keeps(&self, document: &Value) -> bool {
+        self.filter
+            .as_ref()
+            .is_none_or(|filter| filter.selects(document))
+    }
+
+    /// The items whose documents `filter` selects. Without a filter, no document is built.
+    pub(super) fn filtered<T>(&self, mut items: Vec<T>, document: fn(&T) -> Value) -> Vec<T> {
+        if let Some(filter) = &self.filter {
+            items.retain(|item| filter.selects(&document(item)));
+        }
+        items
     }
 
     pub(super) fn selects_node(&self, tags: &Tags) -> bool {
