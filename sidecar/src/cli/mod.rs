@@ -6,6 +6,7 @@ pub mod client;
 #[deprecated(since = "0.2.0", note = "use `muster_client::Events`")]
 pub mod sse;
 
+mod advice;
 mod commands;
 mod output;
 mod support;
@@ -44,7 +45,7 @@ Examples:
   muster call n3 kill 4711               send a request to `muster answer kill` on n3
   muster lock scheduler -- ./scheduler   run the scheduler on only one host at a time
   muster shard jobs --count 8 -- ./work  split eight shards among all hosts that run this
-  muster watch --exec 'notify-send \"$MUSTER_EVENT_TYPE $MUSTER_MEMBER_NAME\"'
+  muster watch --catch-up --exec 'notify-send \"$MUSTER_EVENT_TYPE $MUSTER_MEMBER_NAME\"'
   curl --unix-socket /run/muster/muster.sock http://muster/v1/members
 
 Exit status: 0 on success, 1 on failure, 2 for a usage error or invalid settings. `attach` and
@@ -271,7 +272,16 @@ pub fn main() -> ExitCode {
         let failed = |error| Failure::Message(format!("cannot supervise the command: {error}"));
         return exit_code(result.map_err(failed));
     }
-    let cli = Cli::try_parse().unwrap_or_else(|error| without_hidden_suggestions(error).exit());
+    let cli = Cli::try_parse().unwrap_or_else(|error| {
+        let arguments = std::env::args_os().skip(1);
+        let arguments = Vec::from_iter(arguments.map(|word| word.to_string_lossy().into_owned()));
+        advice::improve(
+            without_hidden_suggestions(error),
+            Cli::command(),
+            &arguments,
+        )
+        .exit()
+    });
     supervisor::run_as_init(cli.command.termination(), || exit_code(run(cli)))
 }
 

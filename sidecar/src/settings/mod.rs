@@ -19,6 +19,7 @@ mod protocol;
 mod services;
 mod socket;
 mod state;
+mod synonyms;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -58,6 +59,7 @@ pub(crate) use layer::Layer;
 pub(crate) use misplaced::setting_named_by_tag;
 pub(crate) use protocol::{merge_protocol, protocol_of_file, protocol_of_flags};
 pub(crate) use socket::temporary_root;
+pub(crate) use synonyms::equivalent;
 pub(crate) use tolerance::undercut;
 pub(crate) use values::{human, is_secret, key_grace, nearest, seed, tidy_range};
 

@@ -2,6 +2,7 @@
 
 use muster_swim::{App, Name, ProtocolSettings, limits};
 
+use super::synonyms::{SYNONYMS, equivalent};
 use super::{AnyPreset, LogFormat, Settings, values};
 
 const NAME: &str = "1 to 128 bytes of printable characters, without leading or trailing space";
@@ -727,19 +728,13 @@ pub(super) fn find(name: &str) -> Option<&'static Setting> {
 /// The `known` setting whose name is most similar to `key`, if any is close.
 pub(super) fn nearest(key: &str, known: impl Fn(&Setting) -> bool) -> Option<&'static str> {
     let settings = TABLE.iter().filter(|setting| known(setting));
+    let key = equivalent(key).unwrap_or(key);
     nearest_of(key, settings.map(|setting| setting.name))
 }
 
 /// The one of `names` that is most similar to `key`. The names that other programs use for a
 /// setting, such as `seeds` for `join`, also match.
 pub(super) fn nearest_of<'a>(key: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    const SYNONYMS: [(&str, &str); 5] = [
-        ("seeds", "join"),
-        ("peers", "join"),
-        ("retry_join", "join"),
-        ("bootstrap_expect", "expect"),
-        ("node_name", "name"),
-    ];
     let names: Vec<&str> = names.collect();
     let meant = SYNONYMS.iter().filter(|(_, name)| names.contains(name));
     let words = names
