@@ -2,6 +2,7 @@
 //!
 //! They need only `cc`, `sh` and coreutils. Tests that need more belong in `../system`.
 
+mod advice;
 mod attach;
 mod calls;
 mod check_cases;
@@ -17,6 +18,7 @@ mod dev_json;
 mod downgrade;
 mod embedded;
 mod failover_example;
+mod handlers;
 mod handles;
 mod health;
 mod history;

@@ -1,18 +1,28 @@
 //! `muster services`.
 
+use std::time::Duration;
+
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use muster_client::AsyncClient;
 use muster_client::shapes::{Endpoint, Service};
+use muster_client::{AsyncClient, Client};
 
 use crate::cli::output::table::{Cell, Style, Table, Tone, printable};
 use crate::cli::output::{notice, print_json, print_line, print_lines};
+use crate::cli::support::handler;
 use crate::cli::{Failure, Format, OutputArgs};
+
+/// How long after a failure the command of `--exec` runs again.
+const RETRY: Duration = Duration::from_secs(5);
 
 const EXAMPLES: &str = "\
 A failing endpoint is not listed in DNS or by the API. This command shows it, with the reason.
 
+--exec runs its command with `sh -c`, with `name` and the listed `endpoints` as JSON on standard
+input. A command that fails is repeated after 5 s. A restart of the agent does not empty the list.
+
 Examples:
+  muster services web --exec ./update       keep a load balancer's configuration current
   muster services                           count the endpoints of each service
   muster services web                       show where it runs
   muster services cache --key user:17       order the endpoints for a key; the first is its home
@@ -41,6 +51,10 @@ pub(crate) struct ServicesArgs {
     #[arg(long, requires = "name")]
     near: bool,
 
+    /// Run this shell command now, and whenever the listed endpoints change
+    #[arg(long, value_name = "CMD", requires = "name", conflicts_with = "output")]
+    exec: Option<String>,
+
     #[command(flatten)]
     output: OutputArgs,
 }
@@ -49,7 +63,8 @@ pub(crate) async fn run(client: &AsyncClient, args: &ServicesArgs) -> Result<(),
     let mut parameters: Vec<(&str, &str)> =
         args.tag.iter().map(|tag| ("tag", tag.as_str())).collect();
     parameters.extend(args.key.as_deref().map(|key| ("key", key)));
-    parameters.extend((!args.listed && args.key.is_none()).then_some(("all", "true")));
+    let shows_all = !args.listed && args.key.is_none() && args.exec.is_none();
+    parameters.extend(shows_all.then_some(("all", "true")));
     parameters.extend(args.near.then_some(("near", "true")));
     let Some(name) = &args.name else {
         let all = client.services(&parameters).await?;
@@ -61,6 +76,9 @@ pub(crate) async fn run(client: &AsyncClient, args: &ServicesArgs) -> Result<(),
             Format::Table => print_lines(&overview(&all.services).lines(Style::of_stdout())),
         };
     };
+    if let Some(command) = &args.exec {
+        return follow(&Client::at(client.socket()), name, &parameters, command);
+    }
     let service = client.service(name, &parameters).await?;
     if service.stale {
         notice!(
@@ -75,6 +93,42 @@ pub(crate) async fn run(client: &AsyncClient, args: &ServicesArgs) -> Result<(),
         )),
         Format::Table => print_lines(&endpoints(&service).lines(Style::of_stdout())),
     }
+}
+
+/// Runs the command for each new list of endpoints, until it has succeeded.
+fn follow(
+    client: &Client,
+    name: &str,
+    parameters: &[(&str, &str)],
+    command: &str,
+) -> Result<(), Failure> {
+    let list = client.start_live_service(name, parameters)?;
+    let (mut applied, mut wait) = (None, Duration::MAX);
+    loop {
+        let endpoints = list
+            .wait_for_change(wait)?
+            .unwrap_or_else(|| list.current());
+        let routing = Some(Vec::from_iter(
+            endpoints.iter().cloned().map(without_remarks),
+        ));
+        if routing == applied {
+            continue;
+        }
+        let input = serde_json::json!({"name": name, "endpoints": &*endpoints}).to_string();
+        let status = handler::run(command, &input, client.socket(), &[])?;
+        (applied, wait) = if status.success() {
+            (routing, Duration::MAX)
+        } else {
+            notice!("the command failed ({status}); it runs again in {RETRY:?}");
+            (None, RETRY)
+        };
+    }
+}
+
+/// Clears the fields that are no reason to reload a load balancer.
+fn without_remarks(mut endpoint: Endpoint) -> Endpoint {
+    (endpoint.note, endpoint.retained) = (String::new(), false);
+    endpoint
 }
 
 fn overview(services: &[Service]) -> Table {

@@ -1,21 +1,28 @@
 //! `muster watch`: prints events, or runs a command for each.
 
+mod catch_up;
+
 use std::io::{self, Write};
 use std::path::Path;
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use muster_client::shapes::{SHARD_EVENT_TYPES, ShardEvent};
 use muster_client::{AsyncClient, AsyncEvents, Error, Message, News};
+use smol::Timer;
 
+use self::catch_up::{CatchUp, is_derivable};
 use crate::cli::Failure;
 use crate::cli::output::messages;
 use crate::cli::output::table::{Style, Tone, printable};
 use crate::cli::output::{Format, notice, ranges, reader_gone, tone_of};
+use crate::cli::support::handler;
 use crate::cli::support::retry::wait_for_agent;
 use crate::shapes::{Details, EVENT_TYPES, Event, RESET, Reset, Word};
+
+/// A cursor that no agent has issued, so that the stream begins with a `reset`.
+const FROM_LIST: &str = "0.0";
 
 const EXAMPLES: &str = "\
 The command reconnects if the agent restarts, and resumes after the last cursor. If events were
@@ -27,13 +34,17 @@ JSON on standard input. The environment has MUSTER_EVENT_TYPE, MUSTER_CURSOR and
 except for `reset`, MUSTER_MEMBER_NAME, MUSTER_MEMBER_ADDR, MUSTER_VIEW and MUSTER_EPOCH. Events
 about an app also set MUSTER_APP.
 
+Give handlers --catch-up. It replaces a `reset` by the member-* and app-* events that were missed.
+Other types cannot be derived, so --types may then name them only together with `reset`.
+
 Examples:
   muster watch
   muster watch --types member-dead,member-left --output json
   muster watch --types member-dead --count 1       wait until a member dies
   muster watch --types shard-owned,shard-free      follow the moves of shards
   muster watch --since 1767323045678901.42
-  muster watch --exec 'echo \"$MUSTER_MEMBER_NAME: $MUSTER_EVENT_TYPE\" >> /var/log/members'";
+  muster watch --types member-dead --catch-up --exec ./take-over
+  muster watch --initial --exec 'echo \"$MUSTER_MEMBER_NAME: $MUSTER_EVENT_TYPE\" >> members.log'";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -42,9 +53,17 @@ pub(crate) struct WatchArgs {
     #[arg(long, value_name = "CURSOR")]
     since: Option<String>,
 
-    /// Show only these event types, separated by commas; `reset` is always shown
+    /// Show only these event types, separated by commas; without --catch-up, also `reset`
     #[arg(long, value_delimiter = ',', value_parser = event_types())]
     types: Vec<String>,
+
+    /// Replace a `reset` by the events of members and apps that were missed
+    #[arg(long, conflicts_with = "since")]
+    catch_up: bool,
+
+    /// Begin with member-up and app-up for the present members and apps; implies --catch-up
+    #[arg(long, conflicts_with = "since")]
+    initial: bool,
 
     /// Exit after N events, not counting `reset`
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
@@ -63,11 +82,60 @@ pub(crate) struct WatchArgs {
     output: Format,
 }
 
+impl WatchArgs {
+    fn catches_up(&self) -> bool {
+        self.catch_up || self.initial
+    }
+
+    fn names(&self, kind: &str) -> bool {
+        self.types.iter().any(|named| named == kind)
+    }
+
+    fn shows(&self, kind: &str) -> bool {
+        !self.catches_up() || self.names(kind) || (self.types.is_empty() && kind != RESET)
+    }
+
+    /// The types to request. Catching up must know of every change that it could derive.
+    fn requested_types(&self) -> Vec<&str> {
+        let mut types: Vec<&str> = self.types.iter().map(String::as_str).collect();
+        if self.catches_up() && !types.is_empty() {
+            types.retain(|kind| !is_derivable(kind));
+            types.extend(EVENT_TYPES.into_iter().filter(|kind| is_derivable(kind)));
+        }
+        types
+    }
+
+    /// Refuses flags with which events would be lost silently, and warns of an unexpected `reset`.
+    fn check(&self) -> Result<(), Failure> {
+        if self.types.is_empty() || self.names(RESET) {
+            return Ok(());
+        }
+        let other = self.types.iter().find(|kind| !is_derivable(kind));
+        match (self.catches_up(), other) {
+            (true, Some(kind)) => {
+                notice!(
+                    "--catch-up cannot derive missed {kind} events; add `reset` to --types, and \
+                     read the current state when it arrives"
+                );
+                return Err(Failure::Ended(2));
+            }
+            (false, _) if self.exec.is_some() => notice!(
+                "if events are missed, as when the agent restarts, the command runs for `reset`, \
+                 without a member; use --catch-up to run it for the missed events of members and \
+                 apps, or add `reset` to --types if it handles that"
+            ),
+            (true, None) | (false, _) => {}
+        }
+        Ok(())
+    }
+}
+
 fn event_types() -> PossibleValuesParser {
     PossibleValuesParser::new(EVENT_TYPES.into_iter().chain(SHARD_EVENT_TYPES))
 }
 
 pub(crate) fn run(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> {
+    args.check()?;
     let unread = async {
         match args.exec {
             // With --exec, the commands matter even if nobody reads their output.
@@ -89,12 +157,23 @@ async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> 
         opened => opened?,
     };
     let mut left = args.count;
+    let mut catch_up = args.catches_up().then(|| CatchUp::new(args.initial));
     loop {
-        match events.news().await {
+        let news = match &mut catch_up {
+            Some(catch_up) => news_or_list(&client, &mut events, catch_up, args).await,
+            None => events.news().await,
+        };
+        match news {
             Ok(News::Event(message)) => {
-                deliver(&message, client.socket(), args)?;
-                if was_last(&message, &mut left) {
-                    return Ok(());
+                let messages = match &mut catch_up {
+                    Some(catch_up) => catch_up.translate(message, &client).await?,
+                    None => vec![message],
+                };
+                for message in messages.iter().filter(|message| args.shows(&message.event)) {
+                    deliver(message, client.socket(), args)?;
+                    if was_last(message, &mut left) {
+                        return Ok(());
+                    }
                 }
             }
             Ok(News::Lost(None)) => {
@@ -112,6 +191,33 @@ async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> 
     }
 }
 
+/// Waits for the next item. When another list is due and no event is waiting, it restarts the
+/// stream, so that the list has its place in the order of the events.
+async fn news_or_list(
+    client: &AsyncClient,
+    events: &mut AsyncEvents,
+    catch_up: &mut CatchUp,
+    args: &WatchArgs,
+) -> Result<News, Error> {
+    while let Some(at) = catch_up.recheck_at {
+        let due = async {
+            Timer::at(at).await;
+            None
+        };
+        if let Some(news) = smol::future::or(async { Some(events.news().await) }, due).await {
+            return news;
+        }
+        catch_up.plan_recheck();
+        if events.is_connected() {
+            *events = client
+                .events(Some(FROM_LIST), &args.requested_types())
+                .await?;
+            catch_up.recheck_at = None;
+        }
+    }
+    events.news().await
+}
+
 fn report_disconnect(why: &str) {
     notice!("{}; waiting to reconnect", why.trim_end_matches('.'));
 }
@@ -126,10 +232,12 @@ async fn open(
     // events until the reconnect would be lost silently.
     let cursor = match &args.since {
         Some(since) => since.clone(),
+        None if args.catches_up() => FROM_LIST.to_owned(),
         None => cursor_of(&client).await?,
     };
-    let types: Vec<&str> = args.types.iter().map(String::as_str).collect();
-    let events = client.events(Some(&cursor), &types).await?;
+    let events = client
+        .events(Some(&cursor), &args.requested_types())
+        .await?;
     Ok((client, events))
 }
 
@@ -269,24 +377,7 @@ pub(crate) fn details(details: &Details) -> String {
 }
 
 fn execute(command: &str, message: &Message, socket: &Path) -> Result<(), Failure> {
-    let cannot_run = |error: io::Error| Failure::Message(format!("cannot run `sh -c`: {error}"));
-    let mut shell = Command::new("sh");
-    shell.arg("-c").arg(command).stdin(Stdio::piped());
-    for (name, value) in variables(message) {
-        match value {
-            Some(value) => shell.env(name, value),
-            None => shell.env_remove(name),
-        };
-    }
-    let mut child = shell
-        .env("MUSTER_SOCKET", socket)
-        .spawn()
-        .map_err(cannot_run)?;
-    if let Some(mut input) = child.stdin.take() {
-        // The command need not read its input, so a closed pipe is not an error.
-        let _ = writeln!(input, "{}", message.data);
-    }
-    let status = child.wait().map_err(cannot_run)?;
+    let status = handler::run(command, &message.data, socket, &variables(message))?;
     if !status.success() {
         let cursor = message.id.as_deref().unwrap_or("-");
         notice!("the command failed ({status}) for the event at cursor {cursor}");
