@@ -88,6 +88,7 @@ fn consul_request(target: &[u8], catalog: &Arc<SharedCatalog>) -> Option<serde_j
     let consul = Consul {
         identity: sample::identity(),
         confirmations: smol::channel::bounded(1).0,
+        writes: crate::api::ConsulWrites::new(&[], smol::channel::bounded(1).0),
         hosts: Vec::new(),
         catalog: Arc::clone(catalog),
         answers: crate::api::ConsulAnswers::default(),
@@ -103,15 +104,25 @@ fn consul_request(target: &[u8], catalog: &Arc<SharedCatalog>) -> Option<serde_j
 
 fn registration(body: &[u8]) {
     let fields = serde_json::from_slice(body).unwrap_or_default();
-    match ServiceSpec::parse("web", &fields, Origin::Api) {
-        Ok(Some(spec)) => {
-            assert!(spec.pid_file.is_none() && !matches!(spec.check.probe, Some(Probe::Exec(_))));
-            if let Some(Probe::Http(HttpProbe { path, .. })) = &spec.check.probe {
+    let own = ServiceSpec::parse("web", &fields, Origin::Api);
+    let translated =
+        crate::service::consul::service(&fields.into(), Origin::Consul(None)).map(Some);
+    for result in [own, translated] {
+        let Ok(Some(spec)) = result.inspect_err(|error| assert!(!error.text.is_empty())) else {
+            continue;
+        };
+        assert_eq!(spec.pid_file, None);
+        for check in &spec.checks {
+            assert!(!matches!(check.probe, Some(Probe::Exec(_))));
+            if let Some(Probe::Http(HttpProbe { path, .. })) = &check.probe {
                 assert!(path.bytes().all(|byte| byte.is_ascii_graphic()), "{path:?}");
             }
         }
-        Ok(None) => {}
-        Err(error) => assert!(!error.text.is_empty()),
+        let again = ServiceSpec::parse(&spec.app, &spec.written(), Origin::Consul(None));
+        assert_eq!(
+            again.map(|of| of.map(|of| of.written())),
+            Ok(Some(spec.written()))
+        );
     }
 }
 

@@ -21,7 +21,7 @@ pub(crate) mod testing;
 mod tests;
 mod ui;
 
-pub(crate) use consul::{Consul, ConsulAnswers};
+pub(crate) use consul::{Consul, ConsulAnswers, ConsulWrites};
 pub use listener::tcp::{HttpError, HttpListener, bind_http};
 pub use listener::unix::{Listener, SocketError, bind};
 pub use server::in_turns;

@@ -483,7 +483,11 @@ paths:
     path: { app: *app_name }
     put:
       operationId: report_check
-      summary: Report one result of a check that the client runs, for an app with `check.reported`.
+      summary: Report one result of a check that the client runs, or a heartbeat for a TTL check.
+      query:
+        id:
+          description: The check's ID. The default is all of the app's checks that have `reported` or `ttl`.
+          schema: { type: string }
       requestBody:
         description: *form_is_json
         required: true

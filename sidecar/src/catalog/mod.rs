@@ -4,6 +4,7 @@
 //! node, and a flood of them cannot delay the protocol.
 
 mod outages;
+mod own;
 #[cfg(any(test, feature = "fuzz"))]
 pub(crate) mod sample;
 mod service;
@@ -20,6 +21,7 @@ use smol::channel::{Receiver, Sender, bounded};
 use xxhash_rust::xxh3::Xxh3;
 
 pub(crate) use self::outages::Outage;
+pub(crate) use self::own::{OwnChecks, OwnService};
 pub(crate) use self::service::ServiceEntry;
 use crate::connection::ConnectedHosts;
 
@@ -30,6 +32,8 @@ pub(crate) struct SharedCatalog {
     current: Mutex<(Arc<Snapshot>, Sender<Infallible>)>,
     /// Apart from the snapshot, because a change must not wake the blocking queries.
     round_trips: Mutex<Arc<RoundTrips>>,
+    /// Apart for the same reason.
+    own_checks: Mutex<Arc<OwnChecks>>,
     pub(crate) counters: Counters,
 }
 
@@ -133,6 +137,7 @@ impl SharedCatalog {
         SharedCatalog {
             current: Mutex::new((Arc::new(snapshot), sender)),
             round_trips: Mutex::default(),
+            own_checks: Mutex::default(),
             counters: Counters::default(),
         }
     }
@@ -145,6 +150,23 @@ impl SharedCatalog {
         self.round_trips
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn own_checks(&self) -> Arc<OwnChecks> {
+        Arc::clone(
+            &self
+                .own_checks
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner),
+        )
+    }
+
+    pub(crate) fn change_own_checks<T>(&self, change: impl FnOnce(&mut OwnChecks) -> T) -> T {
+        let mut own = self
+            .own_checks
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        change(Arc::make_mut(&mut own))
     }
 
     /// Waits for a snapshot that `accepts` is true of.

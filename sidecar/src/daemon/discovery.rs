@@ -1,4 +1,4 @@
-//! Starts the listeners for service discovery: DNS and Consul's read API.
+//! Starts the listeners for service discovery: DNS and Consul's API.
 
 use std::io;
 use std::net::SocketAddr;
@@ -62,6 +62,7 @@ impl Sockets {
             let consul = Consul {
                 identity: handle.read(|node| node.identity()),
                 confirmations: handle.confirm_views(),
+                writes: api::ConsulWrites::new(&settings.consul_write_from, handle.accept_writes()),
                 hosts: settings.http_hosts.clone(),
                 catalog: Arc::clone(handle.catalog()),
                 answers: crate::api::ConsulAnswers::default(),

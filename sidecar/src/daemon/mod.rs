@@ -199,8 +199,8 @@ async fn run_instance(
     if let Some(http) = &http {
         announce_http(http);
     }
-    let drain_file = state_file::path("draining", data_dir, &socket);
-    serving(socket);
+    let state_file = |name: &str| state_file::path(name, data_dir, &socket);
+    serving(socket.clone());
 
     let events = EventLog::new(origin, settings.event_buffer);
     let (handle, requests) = Handle::new(node, Rc::new(events.into()), clock);
@@ -208,7 +208,7 @@ async fn run_instance(
     handle.set_executor(&executor);
     handle.start_tags(tag_store).await;
     handle.start_history(&settings, data_dir);
-    handle.start_services(&settings, drain_file, log.is_none());
+    handle.start_services(&settings, state_file, log.is_none());
     handle.set_listeners(Listeners {
         http: http.as_ref().map(HttpListener::addr),
         ..Listeners::default()

@@ -128,8 +128,10 @@ impl Responder {
             }
             Found::Service(endpoints) if kind == Rtype::SRV => self.locate(endpoints, &mut reply),
             Found::Service(endpoints) => {
-                reply.answers =
-                    addresses(endpoints.iter().map(|(_, addr)| addr.ip()).collect(), kind);
+                reply.answers = addresses(
+                    endpoints.iter().map(|(_, addr, _)| addr.ip()).collect(),
+                    kind,
+                );
             }
             // This zone's SOA does not belong into an answer about another.
             Found::Reverse(prefix) => {
@@ -143,13 +145,13 @@ impl Responder {
         (rcode, reply)
     }
 
-    fn locate(&self, mut endpoints: Vec<(u64, SocketAddr)>, reply: &mut Reply) {
+    fn locate(&self, mut endpoints: Vec<(u64, SocketAddr, u16)>, reply: &mut Reply) {
         fastrand::shuffle(&mut endpoints);
-        for (id, addr) in endpoints {
+        for (id, addr, weight) in endpoints {
             let target = self.name(&format!("{id:0ID_DIGITS$x}.endpoint."));
             reply
                 .answers
-                .push(Srv::new(1, 1, addr.port(), target.clone()).into());
+                .push(Srv::new(1, weight, addr.port(), target.clone()).into());
             reply.additional.push((target, address(addr.ip())));
         }
     }

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Instant;
 
-use muster_swim::Tags;
+use muster_swim::{Endpoint, EndpointState, Tags};
 
 use crate::catalog::{Snapshot, has_tags};
 
@@ -41,8 +41,8 @@ pub(super) enum Found {
     /// An address that does not depend on the shared catalog.
     Fixed(IpAddr),
     Host(IpAddr, Tags),
-    /// The ID and address of each listed endpoint.
-    Service(Vec<(u64, SocketAddr)>),
+    /// The ID, address and weight of each listed endpoint.
+    Service(Vec<(u64, SocketAddr, u16)>),
     /// The name of an address, without the domain but with a final dot.
     Reverse(String),
 }
@@ -117,9 +117,18 @@ fn service(labels: &[&str], snapshot: &Snapshot) -> Found {
         all.filter(|(_, endpoint)| endpoint.is_listed && has_tags(endpoint, tag.as_slice()));
     Found::Service(
         listed
-            .map(|(id, endpoint)| (*id, endpoint.address()))
+            .map(|(id, endpoint)| (*id, endpoint.address(), weight(endpoint)))
             .collect(),
     )
+}
+
+fn weight(endpoint: &Endpoint) -> u16 {
+    let (passing, warning) = endpoint.service.details.weights.unwrap_or((1, 1));
+    if endpoint.state == EndpointState::Warning {
+        warning
+    } else {
+        passing
+    }
 }
 
 fn member(name: &str, snapshot: &Snapshot) -> Found {

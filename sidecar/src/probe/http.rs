@@ -6,13 +6,14 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
-use http_body_util::{BodyExt, Empty};
+use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1;
 use hyper::header::{
     ACCEPT, CONNECTION, CONTENT_LENGTH, HOST, HeaderName, HeaderValue, TRANSFER_ENCODING,
     USER_AGENT,
 };
+use hyper::http::response::Parts;
 use hyper::http::uri::Authority;
 use hyper::{Request, Response};
 use muster_swim::AppHealth;
@@ -37,23 +38,41 @@ pub(super) async fn run(
     stream: Async<TcpStream>,
     probe: &HttpProbe,
     target: (&Host, u16),
-) -> Finding {
-    let path = &probe.path;
+) -> (Finding, Option<Parts>) {
     let request = match request(probe, target) {
         Ok(request) => request,
-        Err(error) => return (AppHealth::Failing, format!("invalid request: {error}")),
+        Err(error) => {
+            return (
+                (AppHealth::Failing, format!("invalid request: {error}")),
+                None,
+            );
+        }
     };
     let asked = Arc::<CertificateRequest>::default();
-    let status = match &probe.tls {
-        None => exchange(stream, request).await,
-        Some(trust) => match tls::connect(stream, &server_name(&request), trust, &asked).await {
+    let response = if probe.is_https {
+        let name = probe
+            .server_name
+            .clone()
+            .unwrap_or_else(|| server_name(&request));
+        match tls::connect(stream, &name, &probe.trust, &asked).await {
             Ok(stream) => exchange(stream, request).await,
-            Err(note) => return (AppHealth::Failing, note),
-        },
+            Err(note) => return ((AppHealth::Failing, note), None),
+        }
+    } else {
+        exchange(stream, request).await
     };
+    let status = response
+        .as_ref()
+        .map(|head| head.status.as_u16())
+        .map_err(|cause| *cause);
+    (judge(status, probe, &asked), response.ok())
+}
+
+fn judge(status: Result<u16, &str>, probe: &HttpProbe, asked: &CertificateRequest) -> Finding {
+    let HttpProbe { method, path, .. } = probe;
     match status {
         Ok(200..=299) => (AppHealth::Passing, String::new()),
-        Ok(429) => (AppHealth::Warning, format!("HTTP 429: GET {path}")),
+        Ok(429) => (AppHealth::Warning, format!("HTTP 429: {method} {path}")),
         // With TLS 1.3, a server rejects a client after the handshake. nginx does it with a status.
         Err(NO_RESPONSE) if asked.was_received() => (
             AppHealth::Failing,
@@ -63,25 +82,30 @@ pub(super) async fn run(
             AppHealth::Failing,
             format!("HTTP 400: {NO_CLIENT_CERTIFICATE}"),
         ),
-        Ok(status) => (AppHealth::Failing, format!("HTTP {status}: GET {path}")),
-        Err(cause) => (AppHealth::Failing, format!("{cause}: GET {path}")),
+        Ok(status) => (
+            AppHealth::Failing,
+            format!("HTTP {status}: {method} {path}"),
+        ),
+        Err(cause) => (AppHealth::Failing, format!("{cause}: {method} {path}")),
     }
 }
 
 fn request(
     probe: &HttpProbe,
     (host, port): (&Host, u16),
-) -> hyper::http::Result<Request<Empty<Bytes>>> {
-    let authority = match (&probe.tls, port) {
-        (None, 80) | (Some(_), 443) => host.to_string(),
+) -> hyper::http::Result<Request<Full<Bytes>>> {
+    let authority = match (probe.is_https, port) {
+        (false, 80) | (true, 443) => host.to_string(),
         _ => format!("{host}:{port}"),
     };
-    let mut request = Request::get(&probe.path)
+    let mut request = Request::builder()
+        .method(&probe.method)
+        .uri(&probe.path)
         .header(HOST, authority)
         .header(USER_AGENT, "muster-check")
         .header(ACCEPT, "*/*")
         .header(CONNECTION, "close")
-        .body(Empty::new())?;
+        .body(Full::from(probe.body.clone()))?;
     for (name, value) in &probe.headers {
         let (name, value) = (HeaderName::try_from(name)?, HeaderValue::try_from(value)?);
         request.headers_mut().insert(name, value);
@@ -90,17 +114,17 @@ fn request(
 }
 
 /// The `Host` header without its port. It is empty if that is invalid.
-fn server_name(request: &Request<Empty<Bytes>>) -> String {
+fn server_name(request: &Request<Full<Bytes>>) -> String {
     let authority = Authority::try_from(request.headers()[HOST].as_bytes());
     let name = authority.as_ref().map_or("", Authority::host);
     name.trim_matches(['[', ']']).to_owned()
 }
 
-/// Returns the status of the response.
+/// Returns the head of the response.
 async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin,
-    request: Request<Empty<Bytes>>,
-) -> Result<u16, &'static str> {
+    request: Request<Full<Bytes>>,
+) -> Result<Parts, &'static str> {
     let no_response = |_| NO_RESPONSE;
     let (mut sender, connection) = http1::Builder::new()
         .title_case_headers(true)
@@ -113,10 +137,10 @@ async fn exchange(
         .await
         .map_err(no_response)?;
     let response = async {
-        let response = sender.send_request(request).await.map_err(no_response)?;
+        let mut response = sender.send_request(request).await.map_err(no_response)?;
         let status = response.status();
-        match is_complete(response).await || !status.is_success() {
-            true => Ok(status.as_u16()),
+        match is_complete(&mut response).await || !status.is_success() {
+            true => Ok(response.into_parts().0),
             false => Err("incomplete HTTP response"),
         }
     };
@@ -129,7 +153,7 @@ async fn exchange(
 }
 
 /// Reads the body, also because closing earlier would make the server log a reset.
-async fn is_complete(mut response: Response<Incoming>) -> bool {
+async fn is_complete(response: &mut Response<Incoming>) -> bool {
     let headers = response.headers();
     let has_length =
         headers.contains_key(CONTENT_LENGTH) || headers.contains_key(TRANSFER_ENCODING);

@@ -2,6 +2,8 @@
 
 mod exec;
 mod http;
+mod redirect;
+pub(crate) mod resolver;
 mod tcp;
 mod tls;
 mod tls_faults;
@@ -18,7 +20,7 @@ use smol::future::or;
 
 use self::tcp::Handshake;
 pub(crate) use self::trust::CA_BYTES;
-use crate::service::{Check, Host, Probe};
+use crate::service::{Check, Host, HttpProbe, Probe};
 
 /// Until an endpoint first passes, the pause between checks is a tenth of its age, at least this.
 pub(crate) const FIRST_PAUSE: Duration = Duration::from_millis(25);
@@ -31,22 +33,36 @@ pub(crate) type Finding = (AppHealth, String);
 
 /// Runs a check once. A command also gets these variables.
 pub(crate) async fn run(check: &Check, host: &Host, variables: &[(&str, &OsStr)]) -> Finding {
+    run_within(check, host, variables, &|_| true).await
+}
+
+/// The same for a check that may connect only to some addresses.
+pub(crate) async fn run_within(
+    check: &Check,
+    host: &Host,
+    variables: &[(&str, &OsStr)],
+    permits: &impl Fn(IpAddr) -> bool,
+) -> Finding {
     let request = match &check.probe {
         None => return (AppHealth::Passing, String::new()),
-        Some(Probe::Reported) => return (AppHealth::Failing, NOT_REPORTED.to_owned()),
+        Some(Probe::Reported | Probe::Ttl(_)) => {
+            return (AppHealth::Failing, NOT_REPORTED.to_owned());
+        }
         Some(Probe::Exec(command)) => return exec::run(command, variables, check.timeout).await,
         Some(Probe::Http(request)) => Some(request),
         Some(Probe::Tcp) => None,
     };
-    let addr = |address: IpAddr| SocketAddr::new(address, check.port);
-    let addrs: Vec<SocketAddr> = host.addresses().into_iter().map(addr).collect();
+    // The resolver's time does not count against the server.
+    let addrs = match locate(host, check.port, permits).await {
+        Ok(addrs) => addrs,
+        Err(note) => return (AppHealth::Failing, note),
+    };
     let probe = async {
         let Some(request) = request else {
             tcp::connect(&addrs, Handshake::HalfOpen).await?;
             return Ok((AppHealth::Passing, String::new()));
         };
-        let stream = tcp::connect(&addrs, Handshake::Complete).await?;
-        Ok(http::run(stream, request, (host, check.port)).await)
+        follow(request.clone(), (host.clone(), check.port), addrs, permits).await
     };
     let late = async {
         Timer::after(check.timeout).await;
@@ -58,4 +74,48 @@ pub(crate) async fn run(check: &Check, host: &Host, variables: &[(&str, &OsStr)]
             format!("{}: {host}:{}", error.kind(), check.port),
         )
     })
+}
+
+async fn locate(
+    host: &Host,
+    port: u16,
+    permits: &impl Fn(IpAddr) -> bool,
+) -> Result<Vec<SocketAddr>, String> {
+    let all = resolver::addresses(host).await?;
+    let permitted = all.iter().filter(|address| permits(**address));
+    let addrs: Vec<_> = permitted
+        .map(|address| SocketAddr::new(*address, port))
+        .collect();
+    match addrs.is_empty() {
+        true => Err(format!(
+            "not the host that registered the check: {}",
+            all[0]
+        )),
+        false => Ok(addrs),
+    }
+}
+
+/// Sends a request, and those that it is redirected to.
+async fn follow(
+    mut request: HttpProbe,
+    mut target: (Host, u16),
+    mut addrs: Vec<SocketAddr>,
+    permits: &impl Fn(IpAddr) -> bool,
+) -> io::Result<Finding> {
+    for _ in 0..redirect::REQUESTS {
+        let stream = tcp::connect(&addrs, Handshake::Complete).await?;
+        let (finding, response) = http::run(stream, &request, (&target.0, target.1)).await;
+        let Some(next) = response.and_then(|of| redirect::next(&request, &target, &of)) else {
+            return Ok(finding);
+        };
+        (request, target) = next;
+        addrs = match locate(&target.0, target.1, permits).await {
+            Ok(addrs) => addrs,
+            Err(note) => return Ok((AppHealth::Failing, note)),
+        };
+    }
+    Ok((
+        AppHealth::Failing,
+        format!("too many redirects: {}", request.path),
+    ))
 }

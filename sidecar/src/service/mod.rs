@@ -2,21 +2,42 @@
 //! configuration files have the same fields.
 
 mod check;
+pub(crate) mod consul;
+mod details;
+mod fields;
+mod host;
+mod http;
+mod written;
 
 use std::net::IpAddr;
-use std::ops::RangeInclusive;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use muster_client::shapes;
-use muster_swim::{App, Registration, Service, ServiceError};
+use muster_swim::{App, Service, ServiceError};
 use serde_json::{Map, Value};
 
-pub(crate) use self::check::{Check, Host, HttpProbe, Probe, Trust};
+pub(crate) use self::check::{Check, Probe};
+pub(crate) use self::fields::FieldError;
+use self::fields::{Fields, scalar};
+pub(crate) use self::host::Host;
+pub(crate) use self::http::{HttpProbe, Trust, Url};
+
+/// The most checks of one service.
+const CHECKS: usize = 16;
 
 /// The fields that make an app a service.
-pub(crate) const FIELDS: [&str; 7] = [
-    "port", "service", "address", "tags", "meta", "check", "pid_file",
+pub(crate) const FIELDS: [&str; 11] = [
+    "port",
+    "service",
+    "address",
+    "tags",
+    "meta",
+    "check",
+    "checks",
+    "pid_file",
+    "host",
+    "weights",
+    "tagged_addresses",
 ];
 
 /// Where a definition comes from.
@@ -25,6 +46,9 @@ pub(crate) enum Origin {
     /// A client, which must not make the agent run commands or connect to other hosts.
     Api,
     File,
+    /// A client of Consul's API, with its address if it is on another host. Its checks connect only
+    /// to its own host.
+    Consul(Option<IpAddr>),
 }
 
 /// A validated service.
@@ -32,83 +56,8 @@ pub(crate) enum Origin {
 pub(crate) struct ServiceSpec {
     pub(crate) app: String,
     pub(crate) service: Service,
-    pub(crate) check: Check,
+    pub(crate) checks: Vec<Check>,
     pub(crate) pid_file: Option<PathBuf>,
-}
-
-/// An invalid field.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{text}")]
-pub(crate) struct FieldError {
-    /// Such as `port` or `check.interval`.
-    pub(crate) field: String,
-    pub(crate) text: String,
-}
-
-/// The fields of a service or of its check.
-struct Fields<'a> {
-    map: &'a Map<String, Value>,
-    prefix: &'static str,
-}
-
-impl Fields<'_> {
-    fn get(&self, field: &str) -> Option<&Value> {
-        self.map.get(field).filter(|value| !value.is_null())
-    }
-
-    fn error(&self, field: &str, text: impl std::fmt::Display) -> FieldError {
-        let field = format!("{}{field}", self.prefix);
-        FieldError {
-            text: format!("{field} {text}"),
-            field,
-        }
-    }
-
-    /// Parses a field if it is present. `expected` describes the valid values.
-    fn read<T>(
-        &self,
-        field: &str,
-        expected: &str,
-        parse: impl FnOnce(&Value) -> Option<T>,
-    ) -> Result<Option<T>, FieldError> {
-        let parsed = self.get(field).map(|value| {
-            parse(value).ok_or_else(|| {
-                let given: String = value.to_string().chars().take(60).collect();
-                self.error(field, format_args!("is {given}, but must be {expected}"))
-            })
-        });
-        parsed.transpose()
-    }
-
-    fn count(&self, field: &str, range: RangeInclusive<u16>) -> Result<Option<u16>, FieldError> {
-        let expected = format!("a number from {} to {}", range.start(), range.end());
-        self.read(field, &expected, |value| {
-            let number = scalar(value)?;
-            let number = number
-                .strip_suffix(".0")
-                .unwrap_or(&number)
-                .trim()
-                .parse()
-                .ok();
-            number.filter(|number| range.contains(number))
-        })
-    }
-
-    fn duration(
-        &self,
-        field: &str,
-        [least, most]: [&str; 2],
-    ) -> Result<Option<Duration>, FieldError> {
-        let parse = |text: &str| humantime::parse_duration(text).ok();
-        self.read(
-            field,
-            &format!("a duration from \"{least}\" to \"{most}\""),
-            |value| {
-                parse(value.as_str()?)
-                    .filter(|given| (parse(least)..=parse(most)).contains(&Some(*given)))
-            },
-        )
-    }
 }
 
 impl ServiceSpec {
@@ -119,11 +68,12 @@ impl ServiceSpec {
         origin: Origin,
     ) -> Result<Option<ServiceSpec>, FieldError> {
         let fields = Fields { map, prefix: "" };
-        let Some(port) = fields.count("port", 1..=u16::MAX)? else {
+        let Some(port) = fields.count("port", 0..=u16::MAX)? else {
             return match FIELDS.into_iter().find(|field| fields.get(field).is_some()) {
-                Some(field) => {
-                    Err(fields.error(field, "is set, but port is missing; a service needs one"))
-                }
+                Some(field) => Err(fields.error(
+                    field,
+                    "is set, but port is missing; a service needs one, or 0",
+                )),
                 None => Ok(None),
             };
         };
@@ -131,9 +81,7 @@ impl ServiceSpec {
             .map_err(|error| fields.error("name", format_args!("is invalid: {error}")))?;
         let name = fields.read("service", "a string", scalar)?;
         let mut service = Service::new(name.unwrap_or_else(|| app.to_owned()), port);
-        service.address = fields.read("address", "an IP address without a port", |value| {
-            ip(value.as_str()?)
-        })?;
+        details::read(&fields, &mut service)?;
         let tags = fields.read(
             "tags",
             "a list of strings, such as [\"a\", \"b\"]",
@@ -165,34 +113,114 @@ impl ServiceSpec {
             ))
         };
         let pid_file = fields.read("pid_file", "a path", path)?;
-        if pid_file.is_some() && origin == Origin::Api {
+        if pid_file.is_some() && origin != Origin::File {
             return Err(fields.error(
                 "pid_file",
                 "is allowed only in configuration files; use pid",
             ));
         }
-        let expected =
-            "a table such as { http = \"/healthz\" }, or \"http:/PATH\", \"tcp\" or \"none\"";
-        let check = fields.read("check", expected, |value| match value.as_str() {
-            Some(short) => serde_json::to_value(short.parse::<shapes::Check>().ok()?)
-                .ok()?
-                .as_object()
-                .cloned(),
-            None => value.as_object().cloned(),
-        })?;
-        Ok(Some(ServiceSpec {
+        let mut spec = ServiceSpec {
             app: app.to_owned(),
-            check: Check::parse(&check.unwrap_or_default(), port, origin)?,
+            checks: Vec::new(),
             service,
             pid_file,
-        }))
+        };
+        spec.read_checks(&fields, origin)?;
+        Ok(Some(spec))
     }
 
-    pub(crate) fn registration(&self) -> Registration {
-        let mut registration = Registration::new(self.service.clone());
-        let is_checked = self.check.probe.is_some() || self.pid_file.is_some();
-        registration.check = is_checked.then_some(self.check.thresholds);
-        registration
+    fn read_checks(&mut self, fields: &Fields<'_>, origin: Origin) -> Result<(), FieldError> {
+        let expected =
+            "a table such as { http = \"/healthz\" }, or \"http:/PATH\", \"tcp\" or \"none\"";
+        let one = fields.read("check", expected, check_table)?;
+        let list: Option<Vec<_>> = fields.read("checks", "a list of checks", |value| {
+            value.as_array()?.iter().map(check_table).collect()
+        })?;
+        let default = || {
+            check_table(
+                &if self.service.port == 0 {
+                    "none"
+                } else {
+                    "tcp"
+                }
+                .into(),
+            )
+        };
+        let one = one.or_else(|| default().filter(|_| list.is_none()));
+        let others = list
+            .into_iter()
+            .flatten()
+            .enumerate()
+            .map(|(at, map)| (format!("checks.{at}."), map));
+        let mut checks = Vec::new();
+        for (prefix, map) in one
+            .map(|map| ("check.".to_owned(), map))
+            .into_iter()
+            .chain(others)
+        {
+            let fields = Fields {
+                map: &map,
+                prefix: &prefix,
+            };
+            let check = Check::read(&fields, self.service.port, origin)?;
+            if check.connects() && check.port == 0 {
+                return Err(fields.error("port", "is missing, and the service has no port"));
+            }
+            checks.push(check);
+        }
+        // A check watches the process, but one with a TTL only waits for heartbeats.
+        if self.pid_file.is_some() && checks.iter().all(|check| check.ttl().is_some()) {
+            checks.push(Check {
+                probe: None,
+                ..Check::parse(&Map::new(), 0, origin)?
+            });
+        }
+        self.add_checks(checks)
+    }
+
+    /// Those without an ID are numbered as in Consul.
+    fn add_checks(&mut self, checks: Vec<Check>) -> Result<(), FieldError> {
+        let is_single = checks.len() == 1;
+        for (number, mut check) in (1..).zip(checks) {
+            match (check.id.is_empty(), is_single) {
+                (true, true) => check.id = format!("service:{}", self.app),
+                (true, false) => check.id = format!("service:{}:{number}", self.app),
+                (false, _) => {}
+            }
+            if self.check(&check.id).is_some() {
+                return Err(FieldError::new(
+                    "checks",
+                    format_args!("have the ID {:?} twice; give each its own", check.id),
+                ));
+            }
+            self.set_check(check)?;
+        }
+        Ok(())
+    }
+
+    /// Adds a check, or replaces the one with its ID.
+    pub(crate) fn set_check(&mut self, check: Check) -> Result<(), FieldError> {
+        match self.checks.iter().position(|known| known.id == check.id) {
+            Some(at) => self.checks[at] = check,
+            None if self.checks.len() < CHECKS => self.checks.push(check),
+            None => {
+                return Err(FieldError::new(
+                    "checks",
+                    format_args!("are limited to {CHECKS} for a service; remove some"),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn check(&self, id: &str) -> Option<&Check> {
+        self.checks.iter().find(|check| check.id == id)
+    }
+
+    /// Where clients connect, unless that is the member's address.
+    pub(crate) fn host(&self) -> Option<Host> {
+        let name = self.service.details.host.as_deref().and_then(Host::parse);
+        name.or(self.service.address.map(Host::Ip))
     }
 
     pub(crate) fn dns_warning(&self) -> Option<String> {
@@ -216,21 +244,15 @@ pub(crate) fn is_dns_label(text: &str) -> bool {
     (1..=63).contains(&text.len()) && text.bytes().all(is_allowed)
 }
 
-/// A string, or a number or boolean that was written without quotes.
-fn scalar(value: &Value) -> Option<String> {
-    match value {
-        Value::String(text) => Some(text.clone()),
-        Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
-        Value::Null | Value::Array(_) | Value::Object(_) => None,
+/// The fields of a check, which may be in its short form.
+fn check_table(value: &Value) -> Option<Map<String, Value>> {
+    match value.as_str() {
+        Some(short) => serde_json::to_value(short.parse::<shapes::Check>().ok()?)
+            .ok()?
+            .as_object()
+            .cloned(),
+        None => value.as_object().cloned(),
     }
-}
-
-fn ip(text: &str) -> Option<IpAddr> {
-    let bare = text
-        .strip_prefix('[')
-        .and_then(|rest| rest.strip_suffix(']'));
-    let ip: IpAddr = bare.unwrap_or(text).parse().ok()?;
-    Some(ip.to_canonical())
 }
 
 fn field_of(error: &ServiceError) -> &'static str {

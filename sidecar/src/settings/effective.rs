@@ -1,6 +1,5 @@
 //! The effective value of each setting, and its source.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -9,7 +8,6 @@ use toml::Value;
 use super::layer::Given;
 use super::table::Form;
 use super::{Place, Setting, Settings, TABLE};
-use crate::service::{HttpProbe, Probe, ServiceSpec, Trust};
 
 /// One setting, or one tag.
 pub(crate) struct Effective {
@@ -48,7 +46,12 @@ impl Settings {
     pub(crate) fn effective_services(&self) -> Vec<(toml::Table, String)> {
         let defined = self.given.file.services.iter();
         defined
-            .map(|(spec, place)| (service_table(spec), place.to_string()))
+            .map(|(spec, place)| {
+                (
+                    toml::Table::try_from(spec.written()).expect("no field is null"),
+                    place.to_string(),
+                )
+            })
             .collect()
     }
 
@@ -111,75 +114,4 @@ impl Settings {
         };
         Some(typed.unwrap_or(Value::String(text)))
     }
-}
-
-fn http_fields(probe: &HttpProbe, target: Option<String>) -> Vec<(&'static str, Value)> {
-    let start = match (&probe.tls, target) {
-        (None, None) => String::new(),
-        (Some(_), None) => "https:".to_owned(),
-        (None, Some(target)) => format!("http://{target}"),
-        (Some(_), Some(target)) => format!("https://{target}"),
-    };
-    let mut fields = vec![("http", (start + &probe.path).into())];
-    if !probe.headers.is_empty() {
-        fields.push(("headers", probe.headers.clone().into()));
-    }
-    fields.extend(match &probe.tls {
-        None | Some(Trust::System) => None,
-        Some(Trust::Pem(text)) => Some(("ca", text.as_str().into())),
-        Some(Trust::File(path)) => Some(("ca_file", path.display().to_string().into())),
-        Some(Trust::Any) => Some(("insecure", true.into())),
-    });
-    fields
-}
-
-/// A definition with all of its defaults filled in.
-fn service_table(spec: &ServiceSpec) -> toml::Table {
-    let ServiceSpec {
-        app,
-        service,
-        check,
-        pid_file,
-    } = spec;
-    let target = check
-        .host
-        .as_ref()
-        .map(|host| format!("{host}:{}", check.port));
-    let probe: Vec<(&str, Value)> = match (&check.probe, target) {
-        (None, _) => vec![("tcp", false.into())],
-        (Some(Probe::Tcp), target) => vec![("tcp", target.map_or(true.into(), Value::from))],
-        (Some(Probe::Http(probe)), target) => http_fields(probe, target),
-        (Some(Probe::Reported), _) => vec![("reported", true.into())],
-        (Some(Probe::Exec(command)), _) => vec![("exec", command.clone().into())],
-    };
-    let duration = |time| humantime::format_duration(time).to_string().into();
-    let check = [
-        ("port", u32::from(check.port).into()),
-        ("interval", duration(check.interval)),
-        ("timeout", duration(check.timeout)),
-        ("failures", check.thresholds.failures.into()),
-        ("successes", check.thresholds.successes.into()),
-    ];
-    let fields: [(&str, Option<Value>); 8] = [
-        ("name", Some(app.as_str().into())),
-        ("service", Some(service.name.as_str().into())),
-        ("port", Some(u32::from(service.port).into())),
-        ("address", service.address.map(|ip| ip.to_string().into())),
-        ("tags", Some(service.tags.clone().into())),
-        ("meta", Some(service.meta.clone().into())),
-        (
-            "pid_file",
-            pid_file
-                .as_ref()
-                .map(|path| path.display().to_string().into()),
-        ),
-        (
-            "check",
-            Some(BTreeMap::from_iter(probe.into_iter().chain(check)).into()),
-        ),
-    ];
-    fields
-        .into_iter()
-        .filter_map(|(key, value)| Some((key.to_owned(), value?)))
-        .collect()
 }

@@ -128,6 +128,8 @@ pub struct Settings {
     pub dns_ttl: Duration,
     /// The address of the listener for Consul's read API, if it is enabled.
     pub consul_http: Option<SocketAddr>,
+    /// The subnets whose hosts may write through Consul's API.
+    pub(crate) consul_write_from: Vec<String>,
     /// The number of events kept for clients that reconnect.
     pub event_buffer: usize,
     pub(crate) history: Limits,
@@ -385,6 +387,9 @@ impl Settings {
                  and later; remove the setting, so that the cluster version can rise"
             ));
         }
+        if self.consul_http.is_none() && !self.consul_write_from.is_empty() {
+            doubts.push("consul_write_from has no effect without consul_http".to_owned());
+        }
         doubts.extend(self.services.iter().filter_map(ServiceSpec::dns_warning));
         doubts
     }
@@ -425,6 +430,7 @@ impl Settings {
             dns_domain: "muster".to_owned(),
             dns_ttl: Duration::ZERO,
             consul_http: None,
+            consul_write_from: Vec::new(),
             event_buffer: 65_536,
             history: Limits::DEFAULT,
             log_level: LevelFilter::INFO,

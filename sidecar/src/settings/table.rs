@@ -10,7 +10,7 @@ const NAME: &str = "1 to 128 bytes of printable characters, without leading or t
 /// The maximum length of a list of users or groups.
 const MAX_ACCOUNTS: usize = 1024;
 
-/// The maximum length of `http_hosts`.
+/// The maximum length of `http_hosts` and of `consul_write_from`.
 const MAX_HOSTS: usize = 64;
 
 /// One setting: the flag `--name`, the variable `MUSTER_NAME` and the key `name` in the file.
@@ -388,13 +388,23 @@ pub static TABLE: &[Setting] = &[
     },
     Setting {
         name: "consul_http",
-        doc: "TCP address that serves the services through Consul's read API, without authentication",
+        doc: "TCP address that serves the services through Consul's API, without authentication",
         value_name: "IP:PORT",
         form: Form::Text,
         allowed: Allowed::Words(
             "an IP address with an optional port, such as 127.0.0.1:8500 or 127.0.0.1",
         ),
         take: |s, text| put(&mut s.consul_http, values::listener(text, 8500).map(Some)),
+        show: |_| "none".to_owned(),
+    },
+    Setting {
+        name: "consul_write_from",
+        doc: "Subnets whose hosts may register services through Consul's API, without \
+              authentication",
+        value_name: "SUBNET",
+        form: Form::List(|s| &mut s.consul_write_from),
+        allowed: Allowed::Words("up to 64 subnets or IP addresses, such as 127.0.0.0/8"),
+        take: |s, text| push(&mut s.consul_write_from, MAX_HOSTS, values::subnet(text)),
         show: |_| "none".to_owned(),
     },
     Setting {

@@ -64,6 +64,18 @@ pub(super) fn host(text: &str) -> Option<String> {
     (fits && text.chars().all(is_name)).then(|| text.to_ascii_lowercase())
 }
 
+/// A subnet in CIDR notation. An address stands for itself alone.
+pub(super) fn subnet(text: &str) -> Option<String> {
+    let single = || Some(text.parse::<IpAddr>().ok()?.to_canonical().into());
+    Some(
+        text.parse::<ipnet::IpNet>()
+            .ok()
+            .or_else(single)?
+            .trunc()
+            .to_string(),
+    )
+}
+
 /// Parses `IP:PORT`, `[IP]:PORT`, `[IP]` or `IP`.
 fn address(text: &str) -> Option<(IpAddr, Option<u16>)> {
     if let Ok(address) = text.parse::<SocketAddr>() {

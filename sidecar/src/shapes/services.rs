@@ -19,6 +19,7 @@ pub(crate) fn endpoint(endpoint: &Endpoint) -> shapes::Endpoint {
         shapes::Endpoint::new(endpoint.member.as_str(), &endpoint.app, endpoint.address());
     shape.tags.clone_from(&endpoint.service.tags);
     shape.meta.clone_from(&endpoint.service.meta);
+    shape.host.clone_from(&endpoint.service.details.host);
     shape.zone = endpoint.member_tags.value("zone").map(str::to_owned);
     (shape.health, shape.reason) = (health.as_str().into(), reason.into());
     (shape.note, shape.retained) = (endpoint.note.to_string(), endpoint.is_retained);

@@ -31,9 +31,8 @@ pub struct Registration {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = i32::MAX)))]
     pub pid: Option<i32>,
-    /// The port that clients connect to. All other fields except `pid` require it.
+    /// The port that clients connect to, or 0 for none. All other fields except `pid` require it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "schema", schemars(range(min = 1)))]
     pub port: Option<u16>,
     /// The name of the service. The default is the app's name.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -41,6 +40,9 @@ pub struct Registration {
     /// The IP address that clients connect to. The default is the member's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<IpAddr>,
+    /// A host name in place of `address`. The agent resolves it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
     /// Labels by which clients select endpoints. Together with `meta`, up to 2 KiB.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<String>,
@@ -50,6 +52,9 @@ pub struct Registration {
     /// The health check. The default is a TCP check of the port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub check: Option<Check>,
+    /// Several checks, in place of the default one. The worst result counts.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<Check>,
 }
 
 /// A health check, which the local agent runs. It connects only to addresses of its own host.
@@ -61,8 +66,8 @@ pub struct Registration {
 #[serde(default)]
 #[non_exhaustive]
 pub struct Check {
-    /// What to request: `/PATH`, `https:/PATH`, or a URL with an IP address or `localhost`. Status
-    /// 2xx passes, 429 warns, and any other fails.
+    /// What to request: `/PATH`, `https:/PATH`, or a URL. Status 2xx passes, 429 warns, and any
+    /// other fails.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<String>,
     /// Headers of the request. `Host` is also the name that the server's certificate must have.
@@ -83,13 +88,19 @@ pub struct Check {
     /// result for twice the sum of the interval, the timeout and 1 s counts as a failure.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reported: Option<bool>,
+    /// How long a heartbeat holds, such as `30s`. The app sends each to `PUT /v1/apps/{app}/check`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<String>,
+    /// Identifies the check among those of its app.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
     /// The port to check, if it is not the service's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
-    /// The time between checks, from `100ms` to `1h`. The default is `1s`.
+    /// The time between checks, from `100ms` to `7days`. The default is `1s`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub interval: Option<String>,
-    /// How long one check may take, from `10ms` to `5m`. The default is `2s`.
+    /// How long one check may take, from `10ms` to `1h`. The default is `2s`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<String>,
     /// How many failures in a row make the endpoint fail. The default is 1.
@@ -119,7 +130,10 @@ pub struct Endpoint {
     pub app: String,
     /// The IP address that clients connect to.
     pub address: IpAddr,
-    /// The port.
+    /// The host name that its member has resolved to `address`, if it was registered with one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
+    /// The port, or 0 if it has none.
     pub port: u16,
     /// Its tags.
     pub tags: Vec<String>,
@@ -211,6 +225,7 @@ impl Endpoint {
             member: member.to_owned(),
             app: app.to_owned(),
             address: addr.ip(),
+            host: None,
             port: addr.port(),
             tags: Vec::new(),
             meta: BTreeMap::new(),

@@ -11,9 +11,10 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::documents::{self, Instance, Node};
 use super::near::Origin;
+use super::own_checks;
 use super::query::{Query, Refusal};
 use super::routes::{AgentRoute, Route};
-use crate::catalog::{Presence, RoundTrips, Snapshot};
+use crate::catalog::{OwnChecks, Presence, RoundTrips, Snapshot};
 
 #[derive(Clone)]
 pub(super) struct Answer {
@@ -41,6 +42,7 @@ pub(super) struct Answers<'a> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) me: &'a Identity,
     pub(super) round_trips: &'a RoundTrips,
+    pub(super) own_checks: &'a OwnChecks,
 }
 
 impl<'a> Answers<'a> {
@@ -124,7 +126,12 @@ impl<'a> Answers<'a> {
             AgentRoute::Services => {
                 by_key(|one| one.endpoint.app.to_string(), Instance::local_service)
             }
-            AgentRoute::Checks => by_key(|one| one.check_id(), Instance::check),
+            AgentRoute::Checks => {
+                let checks = own().flat_map(|one| own_checks::of_service(&one, self.own_checks));
+                let checks = checks.chain(own_checks::of_member(&self.me.name, self.own_checks));
+                let with_id = |check: Value| Some((check["CheckID"].as_str()?.to_owned(), check));
+                encode(&checks.filter_map(with_id).collect::<BTreeMap<_, _>>())
+            }
             AgentRoute::Service(id) => {
                 let mut service = with_id(id).ok_or_else(|| unknown(id))?.local_service();
                 let hash = format!("{:x}", xxh3_64(&encode(&service)));
@@ -139,7 +146,11 @@ impl<'a> Answers<'a> {
                 let found = with_id(id);
                 let none =
                     json!({ "AggregatedStatus": "critical", "Service": null, "Checks": null });
-                let document = encode(&found.as_ref().map_or(none, Instance::local_health));
+                let document = encode(
+                    &found
+                        .as_ref()
+                        .map_or(none, |one| own_checks::health(one, self.own_checks)),
+                );
                 return Ok(self.health(
                     found.as_slice(),
                     document,
@@ -150,7 +161,11 @@ impl<'a> Answers<'a> {
                 let named: Vec<_> = own()
                     .filter(|one| one.endpoint.service.name == *name)
                     .collect();
-                let document = array(named.iter().map(Instance::local_health));
+                let document = array(
+                    named
+                        .iter()
+                        .map(|one| own_checks::health(one, self.own_checks)),
+                );
                 return Ok(self.health(&named, document, format!("ServiceName {name} Not Found")));
             }
         };

@@ -82,17 +82,13 @@ impl Node<'_> {
 
 impl<'a> Instance<'a> {
     pub(super) fn status(&self) -> &'static str {
-        match shapes::endpoint_health(self.endpoint).0 {
-            AppHealth::Passing => "passing",
-            AppHealth::Warning => "warning",
-            AppHealth::Failing => "critical",
-        }
+        status(shapes::endpoint_health(self.endpoint).0)
     }
 
     /// An element of `catalog/service/NAME`.
     pub(super) fn catalog_entry(&self) -> Value {
         let (node, service) = (self.node(), &self.endpoint.service);
-        json!({
+        let entry = json!({
             "ID": node_id(node.name),
             "Node": node.name.as_str(),
             "Address": node.address,
@@ -104,7 +100,7 @@ impl<'a> Instance<'a> {
             "ServiceName": service.name,
             "ServiceTags": service.tags,
             "ServiceAddress": self.own_address(),
-            "ServiceWeights": { "Passing": 1, "Warning": 1 },
+            "ServiceWeights": self.weights(),
             "ServiceMeta": service.meta,
             "ServicePort": service.port,
             "ServiceEnableTagOverride": false,
@@ -112,18 +108,14 @@ impl<'a> Instance<'a> {
             "ServiceConnect": {},
             "CreateIndex": self.index,
             "ModifyIndex": self.index,
-        })
+        });
+        self.with_tagged_addresses(entry, "ServiceTaggedAddresses")
     }
 
     /// An element of `health/service/NAME`.
     pub(super) fn health_entry(&self) -> Value {
         let node = self.node();
         json!({ "Node": node.document(), "Service": self.service(), "Checks": [node.check(), self.check()] })
-    }
-
-    /// An element of `agent/health/service/name/NAME`.
-    pub(super) fn local_health(&self) -> Value {
-        json!({ "AggregatedStatus": self.status(), "Service": self.local_service(), "Checks": [self.check()] })
     }
 
     /// An element of `agent/services`.
@@ -143,20 +135,21 @@ impl<'a> Instance<'a> {
 
     pub(super) fn service(&self) -> Value {
         let service = &self.endpoint.service;
-        json!({
+        let entry = json!({
             "ID": &*self.endpoint.app,
             "Service": service.name,
             "Tags": service.tags,
             "Address": self.own_address(),
             "Meta": service.meta,
             "Port": service.port,
-            "Weights": { "Passing": 1, "Warning": 1 },
+            "Weights": self.weights(),
             "EnableTagOverride": false,
             "Proxy": { "MeshGateway": {}, "Expose": {} },
             "Connect": {},
             "CreateIndex": self.index,
             "ModifyIndex": self.index,
-        })
+        });
+        self.with_tagged_addresses(entry, "TaggedAddresses")
     }
 
     /// The output has the address, because Traefik notices a move only if this document changes.
@@ -204,11 +197,29 @@ impl<'a> Instance<'a> {
 
     /// Empty if the endpoint has its member's address.
     fn own_address(&self) -> String {
-        self.endpoint
-            .service
-            .address
-            .map(|address| address.to_string())
-            .unwrap_or_default()
+        let service = &self.endpoint.service;
+        let address = service.address.map(|address| address.to_string());
+        service.details.host.clone().or(address).unwrap_or_default()
+    }
+
+    fn weights(&self) -> Value {
+        let (passing, warning) = self.endpoint.service.details.weights.unwrap_or((1, 1));
+        json!({ "Passing": passing, "Warning": warning })
+    }
+
+    fn with_tagged_addresses(&self, mut entry: Value, key: &str) -> Value {
+        for (label, (address, port)) in &self.endpoint.service.details.tagged_addresses {
+            entry[key][label] = json!({ "Address": address, "Port": port });
+        }
+        entry
+    }
+}
+
+pub(super) fn status(health: AppHealth) -> &'static str {
+    match health {
+        AppHealth::Passing => "passing",
+        AppHealth::Warning => "warning",
+        AppHealth::Failing => "critical",
     }
 }
 

@@ -1,16 +1,18 @@
-//! Consul's read API, for programs that discover services through it. It has a listener and a
-//! thread of its own.
+//! Consul's API, for programs that discover and register services through it. It has a listener and
+//! a thread of its own.
 
 mod answers;
 mod documents;
 mod filter;
 mod near;
+mod own_checks;
 mod query;
 mod routes;
+mod writes;
 
 use std::convert::Infallible;
 use std::io;
-use std::net::TcpStream;
+use std::net::{IpAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +31,7 @@ use smol::future::or;
 use self::answers::{Answer, Answers};
 use self::query::{Query, Refusal};
 use self::routes::{AgentRoute, Route};
+pub(crate) use self::writes::ConsulWrites;
 use super::listener::hyper_io::HyperIo;
 use super::listener::tcp::{self, HttpListener};
 use super::listener::timer::HeadTimer;
@@ -52,6 +55,7 @@ pub(crate) struct Consul {
     pub(crate) identity: Identity,
     /// Takes a channel for the answer: whether the coordinator has confirmed the latest view.
     pub(crate) confirmations: Sender<Sender<bool>>,
+    pub(crate) writes: ConsulWrites,
     pub(crate) hosts: Vec<String>,
     pub(crate) catalog: Arc<SharedCatalog>,
     pub(crate) answers: ConsulAnswers,
@@ -77,8 +81,17 @@ impl Consul {
     }
 
     async fn serve(&self, stream: Connection<TcpStream>) {
+        let Ok(caller) = stream.socket().peer_addr() else {
+            return;
+        };
         let service = service_fn(async |request: Request<Incoming>| {
-            Ok::<_, Infallible>(self.respond(&request.into_parts().0).await)
+            let (head, body) = request.into_parts();
+            let is_read = matches!(head.method, Method::GET | Method::HEAD)
+                && writes::route(head.uri.path()).is_none();
+            Ok::<_, Infallible>(match is_read {
+                true => self.respond(&head).await,
+                false => self.finish(self.write(&head, body, caller.ip().to_canonical()).await),
+            })
         });
         let connection = http1::Builder::new()
             // Some clients compare the names of headers with Go's spelling.
@@ -92,16 +105,25 @@ impl Consul {
     }
 
     pub(crate) async fn respond(&self, head: &Parts) -> Response<Full<Bytes>> {
-        let mut response = self
-            .answer(head)
-            .await
-            .unwrap_or_else(|Refusal(status, text)| {
-                with_body(
-                    status,
-                    Some("text/plain; charset=utf-8"),
-                    format!("{text}\n").into(),
-                )
-            });
+        self.finish(self.answer(head).await)
+    }
+
+    async fn write(
+        &self,
+        head: &Parts,
+        body: Incoming,
+        caller: IpAddr,
+    ) -> Result<Response<Full<Bytes>>, Refusal> {
+        self.check_headers(head)?;
+        self.writes.serve(head, body, caller).await?;
+        Ok(with_body(StatusCode::OK, None, Bytes::new()))
+    }
+
+    /// Clients compare the texts of some refusals with Consul's, which have no line end.
+    fn finish(&self, result: Result<Response<Full<Bytes>>, Refusal>) -> Response<Full<Bytes>> {
+        let mut response = result.unwrap_or_else(|Refusal(status, text)| {
+            with_body(status, Some("text/plain; charset=utf-8"), text.into())
+        });
         add_browser_protections(response.headers_mut());
         let status = response.status();
         let class =
@@ -110,14 +132,13 @@ impl Consul {
         response
     }
 
-    async fn answer(&self, head: &Parts) -> Result<Response<Full<Bytes>>, Refusal> {
+    fn check_headers(&self, head: &Parts) -> Result<(), Refusal> {
         tcp::check(head, &self.hosts)
-            .map_err(|problem| Refusal(problem.status(), problem.into_detail()))?;
-        if head.method != Method::GET && head.method != Method::HEAD {
-            let text = "this is Muster, which serves Consul's API read-only; register a service with \
-                        `muster attach --port` or in the agent's configuration";
-            return Err(Refusal(StatusCode::METHOD_NOT_ALLOWED, text.to_owned()));
-        }
+            .map_err(|problem| Refusal(problem.status(), problem.into_detail()))
+    }
+
+    async fn answer(&self, head: &Parts) -> Result<Response<Full<Bytes>>, Refusal> {
+        self.check_headers(head)?;
         let route = Route::parse(head.uri.path())?;
         let query = Query::parse(
             head.uri.query().unwrap_or_default(),
@@ -150,7 +171,16 @@ impl Consul {
             .as_ref()
             .map(|_| Arc::clone(&self.catalog.round_trips()));
         let render = async { self.answer_from(&snapshot, &route, &query) };
-        let answer = shared.get((snapshot.revision, round_trips), render).await?;
+        // This member's checks change without a new revision.
+        let answer = match matches!(
+            route,
+            Route::Agent(
+                AgentRoute::Checks | AgentRoute::HealthById(_) | AgentRoute::HealthByName(_)
+            )
+        ) {
+            true => render.await?,
+            false => shared.get((snapshot.revision, round_trips), render).await?,
+        };
         let body = shared.keep_while_sending(answer.body);
         let mut response = with_body(answer.status, answer.media_type, body);
         if let Some((name, Ok(value))) = answer.header.map(|(name, value)| (name, value.try_into()))
@@ -198,6 +228,7 @@ impl Consul {
             snapshot,
             me: &self.identity,
             round_trips: &round_trips,
+            own_checks: &self.catalog.own_checks(),
         };
         answers.to(route)
     }
@@ -237,6 +268,7 @@ mod tests {
         let consul = Consul {
             identity: sample::identity(),
             confirmations: bounded(1).0,
+            writes: ConsulWrites::new(&[], bounded(1).0),
             hosts: Vec::new(),
             catalog: sample::catalog(&[("web", 3)]),
             answers: ConsulAnswers::default(),

@@ -93,7 +93,7 @@ impl Route {
     }
 }
 
-fn name(text: &str) -> Result<String, Refusal> {
+pub(super) fn name(text: &str) -> Result<String, Refusal> {
     match text {
         "" => Err(Refusal::invalid("the path lacks a name at its end")),
         _ => decode(text).map_err(Refusal::invalid),

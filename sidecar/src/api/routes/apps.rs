@@ -83,11 +83,7 @@ impl Handler {
             checks: None,
         };
         let serving = match (&spec, snapshot.transpose()?) {
-            (Some(spec), snapshot) => {
-                self.handle
-                    .attach_service(spec, Origin::Api, snapshot)
-                    .await?
-            }
+            (Some(spec), snapshot) => self.handle.attach_service(spec, snapshot).await?,
             (None, Some(snapshot)) => unchecked(self.handle.resume_app(app, snapshot).await?),
             (None, None) => {
                 let outcome = self
@@ -161,11 +157,16 @@ impl Handler {
     pub(super) async fn report_check<B: RequestBody>(
         &self,
         app: &str,
+        query: &[(String, String)],
         headers: &HeaderMap,
         body: B,
     ) -> Result<Response<ResponseBody>> {
+        if let Some((key, _)) = query.iter().find(|(key, _)| key != "id") {
+            return Err(unknown_parameter(key, "id"));
+        }
+        let id = query.last().map(|(_, id)| id.as_str());
         let finding = self.health_in(headers, body).await?;
-        self.handle.report_check(app, finding)?;
+        self.handle.report_check(app, id, finding).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 

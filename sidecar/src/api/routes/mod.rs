@@ -197,6 +197,7 @@ impl Handler {
             | Endpoint::Service
             | Endpoint::PrometheusTargets
             | Endpoint::Recover
+            | Endpoint::AppCheck
             | Endpoint::Apps => false,
             Endpoint::Downgrade | Endpoint::Drain | Endpoint::PauseLock => deletes,
             Endpoint::Key => !deletes,
@@ -214,7 +215,6 @@ impl Handler {
             | Endpoint::Tag
             | Endpoint::App
             | Endpoint::AppHealth
-            | Endpoint::AppCheck
             | Endpoint::AppQuorum
             | Endpoint::DrainApp
             | Endpoint::Begin
@@ -253,7 +253,10 @@ impl Handler {
             Endpoint::Apps => self.apps(&query),
             Endpoint::App if deletes => self.end_app(argument, &head.headers, body).await,
             Endpoint::App => self.attach(argument, &head.headers, body).await,
-            Endpoint::AppCheck => self.report_check(&argument, &head.headers, body).await,
+            Endpoint::AppCheck => {
+                self.report_check(&argument, &query, &head.headers, body)
+                    .await
+            }
             Endpoint::AppQuorum => self.check_quorum(&argument, &head.headers).await,
             Endpoint::AppHealth => self.report_app(argument, &head.headers, body).await,
             Endpoint::DrainApp => self.drain_app(argument, !deletes).await,

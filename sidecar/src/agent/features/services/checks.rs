@@ -1,309 +1,176 @@
-//! Runs the health check of one service, and reports each result to the node.
+//! Starts, changes and ends the tasks that check one service.
 
-use std::future::poll_fn;
-use std::io::Read;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use muster_swim::{AppHealth, AppState, Attachment, CatalogState, CheckResult, Node};
-use rustix::process::Pid;
+use muster_swim::{AppHealth, Attachment};
+use smol::Task;
 use smol::channel::{Receiver, Sender, bounded};
-use smol::future::{or, pending};
-use smol::{Task, Timer};
 
-use super::super::apps::fit_note;
-use crate::agent::blocking;
+use super::plan::Plan;
+use super::recent::Healths;
+use super::reporter::{Report, Reporter, result_of};
+use super::{ServiceFailure, Services, address, checker, heartbeats};
 use crate::agent::handle::Handle;
-use crate::agent::process_watch::ProcessWatch;
-use crate::probe::{self, FIRST_PAUSE, Finding};
-use crate::service::{Check, Host, Probe};
+use crate::catalog::{OwnService, SharedCatalog};
+use crate::probe::Finding;
+use crate::service::{Probe, ServiceSpec};
 
-/// The time for a client to deliver the result of a check.
-const REPORT_MARGIN: Duration = Duration::from_secs(1);
-
-/// What is checked, and how.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Plan {
-    pub(super) check: Check,
-    /// Where to connect.
-    pub(super) host: Host,
-    pub(super) pid_file: Option<PathBuf>,
-}
+/// How many reported results may wait for their checker.
+const QUEUED_REPORTS: usize = 16;
 
 /// The checks of an attachment, which run until this is dropped.
 #[derive(Debug)]
 pub(crate) struct Checks {
+    attachment: Attachment,
+    catalog: Arc<SharedCatalog>,
+    /// By ID.
+    running: BTreeMap<String, Running>,
+    resolving: Option<Task<Option<()>>>,
+}
+
+#[derive(Debug)]
+struct Running {
     plan: Plan,
     changes: Sender<Plan>,
     _task: Task<()>,
 }
 
-struct Checker {
-    handle: Handle,
-    app: String,
-    attachment: Attachment,
-    plan: Plan,
-    /// The results of a check that the app's client runs.
-    reports: Option<Receiver<Finding>>,
-    process: Option<ProcessWatch>,
-    /// When the last check began and ended. `None` if the next is due immediately.
-    last: Option<(Instant, Instant)>,
-    /// Set until the check has passed often enough to list the endpoint.
-    starting_since: Option<Instant>,
-    passes: u32,
-    has_passed: bool,
-    /// The cause of the failure that was last logged, because its note is not published.
-    logged_cause: String,
-}
-
-/// What ended a wait of the checker.
-enum Step {
-    Checked(Instant, AppHealth, CheckResult),
-    Watching(ProcessWatch),
-    Exited,
-    Changed(Plan),
-}
-
 impl Checks {
-    /// `None` if the agent runs no tasks.
-    pub(super) fn start(
-        handle: &Handle,
-        (app, attachment): (&str, Attachment),
-        plan: Plan,
-    ) -> Option<Checks> {
-        let (changes, changed) = bounded(1);
-        let checker = Checker {
-            handle: handle.clone(),
-            app: app.to_owned(),
+    pub(super) fn new(handle: &Handle, app: &str, attachment: Attachment) -> Checks {
+        let (catalog, service) = (
+            Arc::clone(handle.catalog()),
+            OwnService {
+                attachment,
+                ..OwnService::default()
+            },
+        );
+        catalog.change_own_checks(|own| own.services.insert(app.to_owned(), service));
+        Checks {
             attachment,
-            plan: plan.clone(),
-            reports: (plan.check.probe == Some(Probe::Reported))
-                .then(|| handle.expect_reports(app)),
-            process: None,
-            last: None,
-            starting_since: Some(Instant::now()),
-            passes: 0,
-            has_passed: false,
-            logged_cause: String::new(),
+            catalog,
+            running: BTreeMap::new(),
+            resolving: None,
+        }
+    }
+
+    /// A check that stays keeps its results, and also its schedule unless it checks something else.
+    pub(super) async fn apply(&mut self, handle: &Handle, spec: &ServiceSpec, earlier: &Healths) {
+        self.catalog.change_own_checks(|own| {
+            if let Some(own) = own.services.get_mut(&spec.app) {
+                own.checks.clone_from(&spec.checks);
+                own.results.retain(|id, _| spec.check(id).is_some());
+            }
+        });
+        let to = |id: &str| Reporter {
+            handle: handle.clone(),
+            app: spec.app.clone(),
+            attachment: self.attachment,
+            id: id.to_owned(),
         };
-        let _task = handle.spawn(checker.run(changed))?;
-        Some(Checks {
+        let name = spec.host().filter(|_| spec.service.details.host.is_some());
+        self.resolving =
+            name.and_then(|name| handle.spawn(address::run(to(address::CHECK.0), name)));
+        let mut before = std::mem::take(&mut self.running);
+        for plan in handle.plans(spec) {
+            let (id, has_ttl) = (plan.check.id.clone(), plan.check.ttl().is_some());
+            let running = match before
+                .remove(&id)
+                .filter(|of| of.plan.check.ttl().is_some() == has_ttl)
+            {
+                Some(running) => Some(running.following(plan)),
+                None => {
+                    Running::start(to(&id), plan, earlier.get(&id).copied().filter(|_| has_ttl))
+                        .await
+                }
+            };
+            self.running.extend(running.map(|running| (id, running)));
+        }
+        handle.save_recent();
+    }
+}
+
+impl Drop for Checks {
+    fn drop(&mut self) {
+        self.catalog.change_own_checks(|own| {
+            own.services
+                .retain(|_, of| of.attachment != self.attachment)
+        });
+    }
+}
+
+impl Running {
+    /// `None` if the attachment has ended, or the agent runs no tasks.
+    async fn start(to: Reporter, plan: Plan, earlier: Option<AppHealth>) -> Option<Running> {
+        let (handle, check) = (to.handle.clone(), &plan.check);
+        let is_reported = matches!(check.probe, Some(Probe::Reported | Probe::Ttl(_)));
+        let reports = is_reported.then(|| expect_reports(&to));
+        let first = earlier
+            .or(check.initial)
+            .map(|health| (health, String::new()));
+        if let Some(first) = &first {
+            for _ in 0..check.thresholds.successes {
+                to.report(result_of(first.clone()).1, None).await.ok()?;
+            }
+        }
+        let ((changes, changed), own) = (bounded(1), plan.clone());
+        let _task = handle.spawn(async move {
+            match (own.check.ttl(), reports) {
+                (Some(ttl), Some(reports)) => {
+                    _ = heartbeats::run(to, (ttl, changed), reports, first).await
+                }
+                (_, reports) => checker::run(to, (own, changed), reports, first.is_some()).await,
+            }
+        })?;
+        Some(Running {
             plan,
             changes,
             _task,
         })
     }
 
-    /// Keeps the results so far, and also the schedule unless something else is checked now.
-    pub(super) fn change(&mut self, plan: Plan) {
+    fn following(self, plan: Plan) -> Running {
         if plan != self.plan {
-            self.plan = plan.clone();
             // This fails if the attachment has ended.
-            let _ = self.changes.force_send(plan);
+            let _ = self.changes.force_send(plan.clone());
         }
+        Running { plan, ..self }
     }
 }
 
-impl Checker {
-    async fn run(mut self, changed: Receiver<Plan>) {
-        loop {
-            let change = async {
-                match changed.recv().await {
-                    Ok(plan) => Step::Changed(plan),
-                    Err(_) => pending().await,
-                }
-            };
-            match or(change, self.step()).await {
-                Step::Changed(plan) => self.follow(plan),
-                Step::Watching(watch) => (self.process, self.last) = (Some(watch), None),
-                // The file may already name a successor, as after an upgrade of nginx.
-                Step::Exited => {
-                    (self.process, self.last) = (None, None);
-                    self.starting_since = Some(Instant::now());
-                }
-                Step::Checked(began, health, result) => {
-                    self.last = Some((began, Instant::now()));
-                    let Some(result) = self.judge(health, result) else {
-                        continue;
-                    };
-                    self.log_omitted_note(&result);
-                    let (app, attachment) = (self.app.clone(), self.attachment);
-                    let report = move |node: &mut Node, now| {
-                        node.report_check(&app, attachment, &result, now)
-                    };
-                    if self.handle.change_service(report).await.is_err() {
-                        return;
-                    }
-                }
-            }
-        }
-    }
-
-    async fn step(&mut self) -> Step {
-        let (due, plan) = (Timer::at(self.due()), &self.plan);
-        let unwatched = plan.pid_file.as_ref().filter(|_| self.process.is_none());
-        let check = async {
-            let began = match &self.reports {
-                None => due.await,
-                Some(reports) => match next_report(reports, &plan.check).await {
-                    Some(finding) => {
-                        let (health, result) = result_of(finding);
-                        return Step::Checked(Instant::now(), health, result);
-                    }
-                    None => Instant::now(),
-                },
-            };
-            let (health, result) = match unwatched {
-                None => result_of(probe::run(&plan.check, &plan.host, &[]).await),
-                Some(path) => match watch_process(path).await {
-                    Ok(watch) => return Step::Watching(watch),
-                    Err(why) => (
-                        AppHealth::Failing,
-                        CheckResult::Exited(fit_note(&why).into_owned()),
-                    ),
-                },
-            };
-            Step::Checked(began, health, result)
-        };
-        let Some(watch) = &mut self.process else {
-            return check.await;
-        };
-        let exit = async {
-            poll_fn(|context| watch.poll_exit(context)).await;
-            Step::Exited
-        };
-        or(exit, check).await
-    }
-
-    fn due(&self) -> Instant {
-        let interval = self.plan.check.interval;
-        let hurried = |since: Instant| (since.elapsed() / 10).clamp(FIRST_PAUSE, interval);
-        let interval: Duration = self.starting_since.map_or(interval, hurried);
-        let after =
-            |(began, ended): (Instant, Instant)| (began + interval).max(ended + FIRST_PAUSE);
-        self.last.map_or_else(Instant::now, after)
-    }
-
-    fn follow(&mut self, plan: Plan) {
-        let subject = |plan: &Plan| (plan.check.probe.clone(), plan.host.clone(), plan.check.port);
-        if plan.pid_file != self.plan.pid_file {
-            (self.process, self.last) = (None, None);
-        } else if subject(&plan) != subject(&self.plan) {
-            self.last = None;
-        }
-        self.plan = plan;
-    }
-
-    /// The member's record has room for only a few notes.
-    fn log_omitted_note(&mut self, result: &CheckResult) {
-        let (CheckResult::Failed(note) | CheckResult::Exited(note)) = result else {
-            return self.logged_cause.clear();
-        };
-        let bare = AppState::Up {
-            health: AppHealth::Failing,
-            note: Default::default(),
-        };
-        let is_bare = |node: &Node| {
-            node.apps()
-                .get(&self.app)
-                .is_some_and(|of| of.state == bare)
-        };
-        // A server that is starting refuses connections, which is not the lasting cause.
-        let cause = note.split(':').next().unwrap_or_default();
-        if self.logged_cause != cause && self.handle.read(is_bare) {
-            cause.clone_into(&mut self.logged_cause);
-            tracing::info!(app = self.app, note, "check-note-omitted");
-        }
-    }
-
-    /// The result to report. A warning counts as a failure until the process has passed once.
-    fn judge(&mut self, health: AppHealth, mut result: CheckResult) -> Option<CheckResult> {
-        self.handle.catalog().counters.checks[health as usize].increment();
-        if let CheckResult::Warned(note) = &result
-            && !self.has_passed
-            && !self.was_listed()?
-        {
-            result = CheckResult::Failed(note.clone());
-        }
-        let passes = matches!(result, CheckResult::Passed | CheckResult::Warned(_));
-        self.has_passed = passes || self.has_passed && !matches!(result, CheckResult::Exited(_));
-        self.passes = if passes {
-            self.passes.saturating_add(1)
-        } else {
-            0
-        };
-        if self.passes >= self.plan.check.thresholds.successes {
-            self.starting_since = None;
-        }
-        Some(result)
-    }
-
-    /// Whether the endpoint is retained from before a restart of the agent. `None` until the
-    /// other members have said so.
-    fn was_listed(&self) -> Option<bool> {
-        self.handle.read(|node| {
-            if node.catalog_state() == CatalogState::Synchronizing {
-                return None;
-            }
-            let service = node.registration(&self.app)?.service.name.clone();
-            let (me, endpoints) = (node.identity().name, node.service(&service)?.endpoints);
-            let mut own = endpoints
-                .iter()
-                .filter(|one| one.member == me && *one.app == *self.app);
-            Some(own.any(|one| one.is_retained && one.state.is_ready()))
-        })
-    }
+fn expect_reports(to: &Reporter) -> Receiver<Report> {
+    let (sender, receiver) = bounded(QUEUED_REPORTS);
+    let reports = &mut to.handle.feature::<Services>().reports;
+    reports.retain(|_, to| !to.is_closed());
+    reports.insert((to.app.clone(), to.id.clone()), sender);
+    receiver
 }
 
-/// `None` if the client has not reported for twice the time that a check may take, and a margin.
-async fn next_report(reports: &Receiver<Finding>, check: &Check) -> Option<Finding> {
-    let silence = async {
-        // A pause of the agent uses up only one of these.
-        for _ in 0..2 {
-            Timer::after(check.interval + check.timeout + REPORT_MARGIN).await;
+impl Handle {
+    /// Passes a client's result to the check with this ID, or to all of the app's that take one.
+    pub(crate) async fn report_check(
+        &self,
+        app: &str,
+        id: Option<&str>,
+        finding: Finding,
+    ) -> Result<(), ServiceFailure> {
+        let is_meant = |of: &(String, String)| of.0 == app && id.is_none_or(|id| id == of.1);
+        let checks: Vec<_> = self
+            .feature::<Services>()
+            .reports
+            .iter()
+            .filter(|(of, to)| is_meant(of) && !to.is_closed())
+            .map(|(_, to)| to.clone())
+            .collect();
+        if checks.is_empty() {
+            return Err(ServiceFailure::NotReported(app.to_owned()));
         }
-        None
-    };
-    or(async { reports.recv().await.ok() }, silence).await
-}
-
-fn result_of((health, note): Finding) -> (AppHealth, CheckResult) {
-    let note = fit_note(&note).into_owned();
-    let result = match health {
-        AppHealth::Passing => CheckResult::Passed,
-        AppHealth::Warning => CheckResult::Warned(note),
-        AppHealth::Failing => CheckResult::Failed(note),
-    };
-    (health, result)
-}
-
-/// Starts to watch the running process that a PID file names in its first line.
-async fn watch_process(path: &Path) -> Result<ProcessWatch, String> {
-    let file = path.to_owned();
-    let read = blocking::run(move || {
-        let mut text = String::new();
-        std::fs::File::open(file)?
-            .take(32)
-            .read_to_string(&mut text)
-            .map(|_| text)
-    });
-    let path = path.display();
-    let text = read
-        .await
-        .map_err(|error| format!("cannot read the PID file: {path}: {error}"))?;
-    let number = text
-        .split_whitespace()
-        .next()
-        .and_then(|word| word.parse().ok());
-    let pid = number.filter(|number| *number > 0).and_then(Pid::from_raw);
-    let pid = pid.ok_or_else(|| format!("no process ID in the PID file: {path}"))?;
-    let watch = ProcessWatch::new(pid)
-        .ok()
-        .and_then(ProcessWatch::if_running);
-    watch.ok_or_else(|| {
-        format!(
-            "the process is not running: {} from {path}",
-            pid.as_raw_nonzero()
-        )
-    })
+        for to in checks {
+            let (taking, taken) = bounded(1);
+            // It may displace the oldest result, and fails if the check has just ended.
+            drop(to.force_send((finding.clone(), taking)));
+            smol::future::or(async { _ = taken.recv().await }, to.closed()).await;
+        }
+        Ok(())
+    }
 }

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
-use muster_swim::{AppError, Ending, Node, ServiceError, limits};
+use muster_swim::{AppError, Node, ServiceError, limits};
 use smol::Timer;
 use smol::channel::{Receiver, Sender, bounded};
 use smol::future::{or, pending};
 
-use super::{ServiceFailure, Serving};
+use super::{ServiceFailure, Serving, Start};
 use crate::agent::handle::Handle;
-use crate::service::{Origin, ServiceSpec};
+use crate::service::ServiceSpec;
 
 /// The pause before a service that could not be registered is tried again.
 const RETRY: Duration = Duration::from_secs(1);
@@ -24,7 +24,7 @@ pub(super) struct Configured {
     sender: Sender<List>,
     /// Closed once the latest list is applied.
     pub(super) applied: Receiver<Infallible>,
-    apps: BTreeSet<String>,
+    pub(super) apps: BTreeSet<String>,
 }
 
 impl Configured {
@@ -113,20 +113,10 @@ type Registered = BTreeMap<String, (ServiceSpec, Serving)>;
 /// Ends the services that are no longer wanted, and forgets those that a client has ended.
 async fn remove_others(handle: &Handle, wanted: &[ServiceSpec], registered: &mut Registered) {
     for (app, (spec, serving)) in std::mem::take(registered) {
-        let attachment = serving.attached.attachment();
-        let is_up = handle.read(|node| {
-            node.apps()
-                .running()
-                .any(|(_, app)| app.attachment == attachment)
-        });
-        if is_up && wanted.iter().any(|spec| spec.app == app) {
+        if serving.is_up(handle) && wanted.iter().any(|spec| spec.app == app) {
             registered.insert(app, (spec, serving));
         } else {
-            let end = move |node: &mut Node, now| {
-                Ok(node.end_app(&app, Some(attachment), Ending::Detached, now)?)
-            };
-            // This fails if it has ended already.
-            let _ = handle.change_service(end).await;
+            serving.end(handle).await;
         }
     }
 }
@@ -143,7 +133,9 @@ async fn register(
             known.clone_from(spec);
         }
         None => {
-            let serving = handle.attach_service(spec, Origin::File, None).await?;
+            let serving = handle
+                .start_service(spec, Start::Stored { is_draining: false })
+                .await?;
             registered.insert(spec.app.clone(), (spec.clone(), serving));
         }
     }

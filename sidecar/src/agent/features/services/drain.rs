@@ -80,8 +80,5 @@ fn write(path: &Path, drain: Drain) -> io::Result<()> {
         })?;
         file.sync_all()?;
     }
-    let directory = path
-        .parent()
-        .filter(|parent| !parent.as_os_str().is_empty());
-    fs::File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
+    state_file::sync_directory_of(path)
 }

@@ -1,38 +1,49 @@
 //! This member's services, and the shared catalog.
 //!
-//! `checks` runs the health checks, `configured` keeps the services of the settings registered,
-//! `drain` stores whether the member is drained, and `members` copies the members to the catalog.
+//! `checks` has a task for each health check, `configured` keeps the services of the settings
+//! registered, and `registry` those of Consul's API. `drain` stores whether the member is drained,
+//! and `members` copies the members to the catalog.
 
+mod address;
+mod checker;
 mod checks;
 mod configured;
 mod drain;
+mod heartbeats;
 mod members;
+mod plan;
+mod recent;
+mod registry;
+mod reporter;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use muster_swim::{AppError, CatalogState, Node, ServiceError, ServiceUpdate, Time};
+use muster_swim::{
+    AppError, CatalogState, Ending, Node, Registration, ServiceError, ServiceUpdate, Time,
+};
 use smol::Task;
-use smol::channel::{Receiver, Sender, bounded};
+use smol::channel::Sender;
 
-use self::checks::{Checks, Plan};
+use self::checks::Checks;
 use self::configured::Configured;
 pub(crate) use self::drain::Drain;
 use self::members::Members;
+pub(crate) use self::plan::{is_local, local_or_loopback};
+use self::recent::{Healths, Recent};
+use self::registry::Registry;
+pub(crate) use self::registry::{Write, WriteError, WriteRequest};
+use self::reporter::Report;
 use super::apps::{AppSnapshot, attached, fit_note};
 use crate::agent::command::{Attached, CommandError};
 use crate::agent::handle::{Feature, Handle};
-use crate::agent::sockets::own_addresses;
-use crate::probe::Finding;
-use crate::service::{Host, Origin, Probe, ServiceSpec};
+use crate::service::ServiceSpec;
 use crate::settings::Settings;
-
-/// How many reported results may wait for their checker.
-const QUEUED_REPORTS: usize = 16;
 
 /// Why a request about a service failed.
 #[derive(Debug, thiserror::Error)]
@@ -48,7 +59,7 @@ pub(crate) enum ServiceFailure {
          configuration"
     )]
     ForeignAddress(IpAddr),
-    #[error("{0:?} has no check that its client runs; attach it with `check.reported`")]
+    #[error("{0:?} has no such check; attach it with `check.reported` or `check.ttl`")]
     NotReported(String),
     #[error("cannot store the drain state in {}: {}; nothing was changed", .0.display(), .1)]
     Storage(PathBuf, io::Error),
@@ -61,6 +72,38 @@ pub(crate) struct Serving {
     pub(crate) checks: Option<Checks>,
 }
 
+impl Serving {
+    /// An administrator can end any app.
+    fn is_up(&self, handle: &Handle) -> bool {
+        let attachment = self.attached.attachment();
+        handle.read(|node| {
+            node.apps()
+                .running()
+                .any(|(_, app)| app.attachment == attachment)
+        })
+    }
+
+    async fn end(self, handle: &Handle) {
+        let (app, attachment) = (self.attached.app().to_owned(), self.attached.attachment());
+        let end = move |node: &mut Node, now| {
+            Ok(node.end_app(&app, Some(attachment), Ending::Detached, now)?)
+        };
+        // This fails if it has ended already.
+        let _ = handle.change_service(end).await;
+    }
+}
+
+/// What is known of a service from before a restart of the agent.
+enum Start {
+    New,
+    /// Its client has kept this.
+    Resumed(AppSnapshot),
+    /// Its definition is from a file.
+    Stored {
+        is_draining: bool,
+    },
+}
+
 /// The state of this feature.
 #[derive(Default)]
 struct Services {
@@ -71,8 +114,10 @@ struct Services {
     is_embedded: bool,
     drain_file: Option<Arc<drain::File>>,
     configured: Option<Configured>,
-    /// Where the results of the checks that clients run go, by app.
-    reports: BTreeMap<String, Sender<Finding>>,
+    registry: Option<Rc<Registry>>,
+    recent: Recent,
+    /// Where the results from clients go, by app and check.
+    reports: BTreeMap<(String, String), Sender<Report>>,
 }
 
 impl Feature for Services {
@@ -107,14 +152,14 @@ impl Feature for Services {
 
 impl Handle {
     /// Opens the catalog, and registers the services of the settings. Call it before any client can
-    /// attach. `drain_file` exists while the member is drained.
+    /// attach. `file` gives the path of a state file.
     pub(crate) fn start_services(
         &self,
         settings: &Settings,
-        drain_file: PathBuf,
+        file: impl Fn(&str) -> PathBuf,
         is_embedded: bool,
     ) {
-        let drain_file = drain::File::new(drain_file);
+        let drain_file = drain::File::new(file("draining"));
         let drain = drain_file.read();
         self.change_soon(move |node, now| drain.apply(node, now));
         self.change(|node| node.track_member_changes(settings.consul_http.is_some()));
@@ -123,6 +168,12 @@ impl Handle {
             is_embedded,
             drain_file: Some(Arc::new(drain_file)),
             configured: Some(Configured::start(self)),
+            registry: Some(Registry::start(
+                self,
+                file("registrations"),
+                !settings.consul_write_from.is_empty(),
+            )),
+            recent: Recent::start(self, file("checks")),
             ..Services::default()
         };
         self.configure_services(settings);
@@ -170,21 +221,30 @@ impl Handle {
     pub(crate) async fn attach_service(
         &self,
         spec: &ServiceSpec,
-        origin: Origin,
         snapshot: Option<AppSnapshot>,
     ) -> Result<Serving, ServiceFailure> {
-        let address = self.checked_host(spec).addresses()[0];
-        let connects = matches!(spec.check.probe, Some(Probe::Tcp | Probe::Http(_)));
-        if origin == Origin::Api && connects && !is_local(address) {
-            return Err(ServiceFailure::ForeignAddress(address));
+        self.admit(&spec.checks, spec.host()).await?;
+        self.start_service(spec, snapshot.map_or(Start::New, Start::Resumed))
+            .await
+    }
+
+    async fn start_service(
+        &self,
+        spec: &ServiceSpec,
+        start: Start,
+    ) -> Result<Serving, ServiceFailure> {
+        let (app, mut registration) = (spec.app.clone(), self.registration(spec));
+        let (is_new, mut ledger) = (matches!(start, Start::New), None);
+        match start {
+            Start::New => {}
+            Start::Stored { is_draining } => registration.is_draining = is_draining,
+            Start::Resumed(snapshot) => {
+                (registration.health, registration.is_draining) =
+                    (snapshot.health, snapshot.is_draining);
+                registration.note = fit_note(&snapshot.note).into_owned();
+                ledger = Some(snapshot.ledger);
+            }
         }
-        let (app, mut registration) = (spec.app.clone(), spec.registration());
-        let ledger = snapshot.map(|snapshot| {
-            (registration.health, registration.is_draining) =
-                (snapshot.health, snapshot.is_draining);
-            registration.note = fit_note(&snapshot.note).into_owned();
-            snapshot.ledger
-        });
         let attach = move |handle: &Handle, now| {
             let attachment =
                 handle.change(|node| node.attach_service(&app, &registration, ledger, now));
@@ -194,12 +254,28 @@ impl Handle {
         if let Some(warning) = spec.dns_warning() {
             tracing::warn!(app = spec.app, warning, "service-not-in-dns");
         }
-        let mut serving = Serving {
+        let earlier = self.feature::<Services>().recent.earlier.remove(&spec.app);
+        let mut checks = Checks::new(self, &spec.app, attached.attachment());
+        checks
+            .apply(self, spec, &earlier.filter(|_| !is_new).unwrap_or_default())
+            .await;
+        Ok(Serving {
             attached,
-            checks: None,
-        };
-        self.apply_checks(spec, &mut serving);
-        Ok(serving)
+            checks: Some(checks),
+        })
+    }
+
+    fn registration(&self, spec: &ServiceSpec) -> Registration {
+        let mut registration = Registration::new(spec.service.clone());
+        let checks = self
+            .plans(spec)
+            .into_iter()
+            .map(|of| (of.check.id, of.check.thresholds));
+        let (name, (id, thresholds)) = (spec.service.details.host.as_ref(), address::CHECK);
+        registration.named_checks = checks
+            .chain(name.map(|_| (id.to_owned(), thresholds)))
+            .collect();
+        registration
     }
 
     /// Replaces the definition and the checks of a service.
@@ -208,28 +284,24 @@ impl Handle {
         spec: &ServiceSpec,
         serving: &mut Serving,
     ) -> Result<(), ServiceFailure> {
-        let (app, registration) = (spec.app.clone(), spec.registration());
-        self.change_service(move |node, now| node.update_service(&app, &registration, now))
-            .await?;
-        self.apply_checks(spec, serving);
-        Ok(())
-    }
-
-    /// Passes the result of a check that a client has run to the app's checker.
-    pub(crate) fn report_check(&self, app: &str, finding: Finding) -> Result<(), ServiceFailure> {
-        let services = self.feature::<Services>();
-        match services.reports.get(app).map(|to| to.force_send(finding)) {
-            Some(Ok(_)) => Ok(()),
-            Some(Err(_)) | None => Err(ServiceFailure::NotReported(app.to_owned())),
+        let (app, mut registration) = (spec.app.clone(), self.registration(spec));
+        let update = move |node: &mut Node, now| {
+            let (service, known) = (
+                &mut registration.service,
+                node.registration(&app).map(|of| of.service),
+            );
+            if let Some(known) = known
+                .filter(|of| of.details.host.is_some() && of.details.host == service.details.host)
+            {
+                service.address = known.address;
+            }
+            node.update_service(&app, &registration, now)
+        };
+        self.change_service(update).await?;
+        if let Some(checks) = &mut serving.checks {
+            checks.apply(self, spec, &Healths::new()).await;
         }
-    }
-
-    fn expect_reports(&self, app: &str) -> Receiver<Finding> {
-        let (sender, receiver) = bounded(QUEUED_REPORTS);
-        let reports = &mut self.feature::<Services>().reports;
-        reports.retain(|_, to| !to.is_closed());
-        reports.insert(app.to_owned(), sender);
-        receiver
+        Ok(())
     }
 
     pub(crate) async fn drain_app(
@@ -244,9 +316,24 @@ impl Handle {
     /// Stores the state first, so that a restart cannot undo what was reported as done.
     pub(crate) async fn drain_member(&self, drain: Drain) -> Result<(), ServiceFailure> {
         let file = self.feature::<Services>().drain_file.clone();
+        let registry = self.feature::<Services>().registry.clone();
         let handle = self.clone();
         // A task of its own finishes even if the client disconnects.
         let task = self.spawn(async move {
+            // A member in maintenance is shown as draining, so the same command ends both.
+            if let Some(registry) = registry.filter(|_| drain == Drain::Off)
+                && let Err(WriteError::Storage(path, error)) = registry
+                    .write(
+                        &handle,
+                        Write::Maintenance {
+                            app: None,
+                            reason: None,
+                        },
+                    )
+                    .await
+            {
+                return Err(ServiceFailure::Storage(path, error));
+            }
             let _turn = match &file {
                 Some(file) => Some(file.store(drain).await?),
                 None => None,
@@ -263,32 +350,6 @@ impl Handle {
             Some(task) => task.await,
             None => Err(ServiceError::from(AppError::Leaving).into()),
         }
-    }
-
-    /// Starts, changes or ends the checks of a service.
-    fn apply_checks(&self, spec: &ServiceSpec, serving: &mut Serving) {
-        let plan = spec.registration().check.map(|_| Plan {
-            check: spec.check.clone(),
-            host: self.checked_host(spec),
-            pid_file: spec.pid_file.clone(),
-        });
-        let app = (spec.app.as_str(), serving.attached.attachment());
-        match (&mut serving.checks, plan) {
-            (Some(checks), Some(plan)) => checks.change(plan),
-            (checks, plan) => *checks = plan.and_then(|plan| Checks::start(self, app, plan)),
-        }
-    }
-
-    /// Where a check connects. The member's own address may belong to a NAT gateway.
-    fn checked_host(&self, spec: &ServiceSpec) -> Host {
-        let member = self.read(|node| node.identity().addr.ip());
-        let given = spec
-            .check
-            .host
-            .clone()
-            .or(spec.service.address.map(Host::Ip));
-        let given = given.filter(|given| *given != Host::Ip(member));
-        given.unwrap_or_else(|| Host::Ip(local_or_loopback(member)))
     }
 
     async fn change_service(
@@ -310,17 +371,4 @@ impl<T> Drop for Detached<T> {
             task.detach();
         }
     }
-}
-
-/// Where to reach a server of this host that is published at its member's address.
-pub(crate) fn local_or_loopback(member: IpAddr) -> IpAddr {
-    match member {
-        address if is_local(address) => address,
-        IpAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
-        IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
-    }
-}
-
-fn is_local(address: IpAddr) -> bool {
-    address.is_loopback() || own_addresses().contains(&address)
 }

@@ -35,7 +35,10 @@ impl Wanted {
     pub(crate) async fn attach(&self, client: &AsyncClient, app: &str) -> Result<Held, Error> {
         let by_agent =
             async || Ok::<_, Error>((client.attach_service(app, &self.registration).await?, None));
-        if self.ca_file.is_none() {
+        let checked = self.check(app);
+        // A name can resolve to another host at any time.
+        let is_named = matches!(&checked, Some((check, Some(Host::Name(_)))) if check.connects());
+        if self.ca_file.is_none() && !is_named {
             match by_agent().await {
                 // The address may be foreign. Any other mistake is refused again below.
                 Err(error) if error.is_problem("invalid-request") => {}
@@ -43,22 +46,17 @@ impl Wanted {
             }
         }
         // The agent names what is wrong with a definition.
-        let Some(mut spec) = self.spec(app) else {
+        let Some((mut check, host)) = checked else {
             return by_agent().await;
         };
         if let Some(path) = &self.ca_file {
-            spec.check.follow_ca_file(path);
+            check.follow_ca_file(path);
         }
-        let hosts = match spec
-            .check
-            .host
-            .clone()
-            .or(spec.service.address.map(Host::Ip))
-        {
+        let hosts = match host {
             Some(host) => vec![host],
             None => hosts_of_member(client.status().await?.addr.ip()),
         };
-        let (check, mut registration) = (spec.check, self.registration.clone());
+        let mut registration = self.registration.clone();
         let (given, mut reported) = (
             registration.check.unwrap_or_default(),
             shapes::Check::default(),
@@ -74,9 +72,13 @@ impl Wanted {
         }
     }
 
-    fn spec(&self, app: &str) -> Option<ServiceSpec> {
+    /// The check, and its host unless that is the member's.
+    fn check(&self, app: &str) -> Option<(Check, Option<Host>)> {
         let fields = serde_json::json!(self.registration);
-        ServiceSpec::parse(app, fields.as_object()?, Origin::Api).ok()?
+        let mut spec = ServiceSpec::parse(app, fields.as_object()?, Origin::Api).ok()??;
+        let check = spec.checks.pop()?;
+        let host = check.host.clone().or(spec.host());
+        Some((check, host))
     }
 }
 

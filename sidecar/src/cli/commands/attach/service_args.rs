@@ -14,8 +14,8 @@ use crate::cli::wrapper::http_check::HttpCheckArgs;
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Service")]
 pub(crate) struct EndpointArgs {
-    /// Publish the command as an endpoint of a service, on this port
-    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    /// Publish the command as an endpoint of a service, on this port; 0 stands for none
+    #[arg(long, value_name = "PORT")]
     pub(crate) port: Option<u16>,
 
     /// Name of the service [default: the name of the app or the lock]
@@ -25,6 +25,15 @@ pub(crate) struct EndpointArgs {
     /// IP address that clients connect to [default: the member's]
     #[arg(long, value_name = "IP", requires = "port")]
     pub(crate) address: Option<IpAddr>,
+
+    /// Host name that clients connect to, which the agent resolves
+    #[arg(
+        long,
+        value_name = "NAME",
+        requires = "port",
+        conflicts_with = "address"
+    )]
+    host: Option<String>,
 
     /// A tag of the endpoint; can be repeated
     #[arg(long, value_name = "TAG", requires = "port")]
@@ -74,6 +83,7 @@ impl EndpointArgs {
     pub(crate) fn registration(&self) -> Registration {
         let mut registration = self.port.map(Registration::new).unwrap_or_default();
         (registration.service, registration.address) = (self.service.clone(), self.address);
+        registration.host.clone_from(&self.host);
         (registration.tags, registration.meta) =
             (self.tag.clone(), self.meta.iter().cloned().collect());
         registration
@@ -91,6 +101,9 @@ impl ServiceArgs {
             (written(self.check_interval), written(self.check_timeout));
         (check.failures, check.successes) = (self.check_failures, self.check_successes);
         self.http.apply(&mut check);
+        if self.check.is_none() && registration.port == Some(0) {
+            check.tcp = Some(false);
+        }
         registration.check = registration.port.map(|_| check);
         let ca_file = self.http.ca_file().map(Path::to_owned);
         Wanted {

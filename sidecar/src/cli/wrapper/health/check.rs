@@ -66,7 +66,7 @@ pub(super) fn describe(check: &Check) -> &'static str {
     match check.probe {
         Some(Probe::Http(_)) => "the HTTP check",
         Some(Probe::Exec(_)) => "the check command",
-        Some(Probe::Tcp | Probe::Reported) | None => "the TCP check",
+        Some(Probe::Tcp | Probe::Reported | Probe::Ttl(_)) | None => "the TCP check",
     }
 }
 

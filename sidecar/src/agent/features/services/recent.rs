@@ -1,0 +1,98 @@
+//! What a restarted agent cannot find out again by itself: the health of the TTL checks, and the
+//! last addresses of host names. It is kept until the host reboots, and is never synced.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use muster_swim::AppHealth;
+use serde::{Deserialize, Serialize};
+use smol::channel::{Receiver, Sender, bounded};
+
+use super::Services;
+use crate::agent::blocking;
+use crate::agent::handle::Handle;
+use crate::agent::state_file::{self, Lasts, boot_id};
+use crate::probe::resolver;
+
+const MAX_BYTES: u64 = 4 << 20;
+
+/// The health of one app's TTL checks, by ID.
+pub(super) type Healths = BTreeMap<String, AppHealth>;
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+struct Contents {
+    heartbeats: BTreeMap<String, Healths>,
+    addresses: resolver::Known,
+}
+
+#[derive(Default)]
+pub(super) struct Recent {
+    /// Those of the apps that have not attached again.
+    pub(super) earlier: BTreeMap<String, Healths>,
+    changes: Option<Sender<()>>,
+}
+
+impl Recent {
+    pub(super) fn start(handle: &Handle, path: PathBuf) -> Recent {
+        let contents = read(&path).unwrap_or_default();
+        resolver::restore(contents.addresses.clone());
+        let (earlier, (changes, changed)) = (contents.heartbeats.clone(), bounded(1));
+        if let Some(task) = handle.spawn(keep(handle.clone(), path, contents, changed)) {
+            task.detach();
+        }
+        Recent {
+            earlier,
+            changes: Some(changes),
+        }
+    }
+}
+
+impl Handle {
+    /// Writes the file soon, if its contents have changed.
+    pub(super) fn save_recent(&self) {
+        if let Some(changes) = &self.feature::<Services>().recent.changes {
+            // If this fails, a write is due already.
+            let _ = changes.try_send(());
+        }
+    }
+}
+
+async fn keep(handle: Handle, path: PathBuf, mut stored: Contents, changed: Receiver<()>) {
+    while changed.recv().await.is_ok() {
+        let mut heartbeats = handle.feature::<Services>().recent.earlier.clone();
+        for (app, own) in &handle.catalog().own_checks().services {
+            for check in own.checks.iter().filter(|check| check.ttl().is_some()) {
+                let health = own
+                    .results
+                    .get(&check.id)
+                    .map(|(health, _)| (check.id.clone(), *health));
+                heartbeats.entry(app.clone()).or_default().extend(health);
+            }
+        }
+        let contents = Contents {
+            heartbeats,
+            addresses: resolver::known(),
+        };
+        if contents != stored {
+            stored = contents.clone();
+            let file = path.clone();
+            if let Err(error) = blocking::run(move || write(&file, &contents)).await {
+                tracing::warn!(path = %path.display(), %error, "services-not-stored");
+            }
+        }
+    }
+}
+
+fn read(path: &Path) -> Option<Contents> {
+    let (boot, contents): (String, _) =
+        serde_json::from_slice(&state_file::read(path, MAX_BYTES).ok()?).ok()?;
+    (boot == boot_id().ok()?).then_some(contents)
+}
+
+/// An outdated file could list an endpoint that has failed.
+fn write(path: &Path, contents: &Contents) -> io::Result<()> {
+    let bytes = serde_json::to_vec(&(boot_id()?, contents))?;
+    state_file::replace(path, &bytes, Lasts::UntilReboot)
+        .inspect_err(|_| drop(state_file::remove(path)))
+}

@@ -1,0 +1,283 @@
+//! The registered services, and the rules for changing them.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use muster_swim::{AppHealth, Node};
+
+use super::super::{Services, Serving, Start};
+use super::file::Contents;
+use super::write::{Write, WriteError};
+use crate::agent::handle::Handle;
+use crate::service::{Check, ServiceSpec};
+
+pub(super) struct Entries {
+    by_app: BTreeMap<String, Entry>,
+    maintenance: Option<String>,
+}
+
+struct Entry {
+    spec: ServiceSpec,
+    maintenance: Option<String>,
+    /// `None` until a stored service is attached again.
+    serving: Option<Serving>,
+    /// Whether a failure to do so was logged.
+    was_refused: bool,
+    /// When each failing check removes the service, by ID.
+    deadlines: BTreeMap<String, Instant>,
+}
+
+impl Entry {
+    fn new(spec: ServiceSpec, maintenance: Option<String>, serving: Option<Serving>) -> Entry {
+        Entry {
+            spec,
+            maintenance,
+            serving,
+            was_refused: false,
+            deadlines: BTreeMap::new(),
+        }
+    }
+
+    async fn restore(&mut self, handle: &Handle) {
+        let start = Start::Stored {
+            is_draining: self.maintenance.is_some(),
+        };
+        match handle.start_service(&self.spec, start).await {
+            Ok(serving) => {
+                self.serving = Some(serving);
+                self.show_maintenance(handle);
+            }
+            Err(_) if std::mem::replace(&mut self.was_refused, true) => {}
+            Err(error) => tracing::error!(app = self.spec.app, %error, "service-refused"),
+        }
+    }
+
+    fn show_maintenance(&self, handle: &Handle) {
+        handle.catalog().change_own_checks(|own| {
+            if let Some(own) = own.services.get_mut(&self.spec.app) {
+                own.maintenance.clone_from(&self.maintenance);
+            }
+        });
+    }
+
+    fn is_up(&self, handle: &Handle) -> bool {
+        self.serving.as_ref().is_some_and(|of| of.is_up(handle))
+    }
+
+    fn has_failed_too_long(&mut self, node: &Node, now: Instant) -> bool {
+        let deadline = |check: &Check| {
+            let first = now + check.deregister_after?;
+            let state = node.check_state(&self.spec.app, &check.id);
+            let fails = state.is_none_or(|(health, _)| health == AppHealth::Failing);
+            fails.then(|| {
+                (
+                    check.id.clone(),
+                    *self.deadlines.get(&check.id).unwrap_or(&first),
+                )
+            })
+        };
+        self.deadlines = self.spec.checks.iter().filter_map(deadline).collect();
+        self.deadlines.values().any(|deadline| *deadline <= now)
+    }
+}
+
+impl Entries {
+    pub(super) fn new(handle: &Handle, contents: Contents) -> Entries {
+        let entry = |(spec, maintenance): (ServiceSpec, _)| {
+            (spec.app.clone(), Entry::new(spec, maintenance, None))
+        };
+        let mut entries = Entries {
+            by_app: contents.services.into_iter().map(entry).collect(),
+            maintenance: None,
+        };
+        entries.set_maintenance(handle, contents.maintenance);
+        entries
+    }
+
+    pub(super) fn contents(&self) -> Contents {
+        let services = self
+            .by_app
+            .values()
+            .map(|of| (of.spec.clone(), of.maintenance.clone()));
+        Contents {
+            maintenance: self.maintenance.clone(),
+            services: services.collect(),
+        }
+    }
+
+    /// Attaches the stored services, and removes those that are over. Returns whether any was.
+    pub(super) async fn review(&mut self, handle: &Handle) -> bool {
+        let mut over = Vec::new();
+        for (app, entry) in &mut self.by_app {
+            if entry.serving.is_none() && is_configured(handle, app) {
+                over.push((app.clone(), "a service file defines it"));
+            } else if entry.serving.is_none() {
+                entry.restore(handle).await;
+            } else if handle.check_running().is_err() {
+                continue;
+            } else if !entry.is_up(handle) {
+                over.push((app.clone(), "it was ended through the socket"));
+            } else if handle.read(|node| entry.has_failed_too_long(node, Instant::now())) {
+                over.push((app.clone(), "DeregisterCriticalServiceAfter has passed"));
+            }
+        }
+        for (app, reason) in &over {
+            tracing::info!(app, reason, "service-deregistered");
+            self.remove(handle, app).await;
+        }
+        !over.is_empty()
+    }
+
+    pub(super) async fn apply(&mut self, handle: &Handle, write: Write) -> Result<(), WriteError> {
+        match write {
+            Write::Register {
+                spec,
+                replaces_checks,
+            } => {
+                let known = self.by_app.get(&spec.app).filter(|_| !replaces_checks);
+                let checks = known.map(|of| of.spec.checks.clone()).unwrap_or_default();
+                let mut merged = ServiceSpec {
+                    checks,
+                    ..*spec.clone()
+                };
+                spec.checks
+                    .into_iter()
+                    .try_for_each(|check| merged.set_check(check))?;
+                self.register(handle, merged).await?;
+            }
+            Write::Deregister { app } => {
+                self.entry(handle, &app)?;
+                self.remove(handle, &app).await;
+            }
+            Write::RegisterCheck { app, check } => {
+                let mut spec = self.entry(handle, &app)?.spec.clone();
+                let (id, heartbeat) = (check.id.clone(), check.ttl().and(check.initial));
+                spec.set_check(*check)?;
+                self.register(handle, spec).await?;
+                if let Some(health) = heartbeat {
+                    handle
+                        .report_check(&app, Some(&id), (health, String::new()))
+                        .await?;
+                }
+            }
+            Write::DeregisterCheck { id } => {
+                let spec = self.with_check(handle, &id)?.cloned();
+                let mut spec = spec.ok_or_else(|| WriteError::UnknownCheck(id.clone()))?;
+                spec.checks.retain(|check| check.id != id);
+                self.register(handle, spec).await?;
+            }
+            Write::Heartbeat { id, finding } => {
+                let no_ttl = || WriteError::NoTtl(id.clone());
+                let app = &self.with_check(handle, &id)?.ok_or_else(no_ttl)?.app;
+                handle
+                    .report_check(app, Some(&id), finding)
+                    .await
+                    .map_err(|_| no_ttl())?;
+            }
+            Write::Maintenance {
+                app: Some(app),
+                reason,
+            } => {
+                let entry = self.entry(handle, &app)?;
+                handle.drain_app(app, reason.is_some()).await?;
+                entry.maintenance = reason;
+                entry.show_maintenance(handle);
+            }
+            Write::Maintenance { app: None, reason } => self.set_maintenance(handle, reason),
+        }
+        Ok(())
+    }
+
+    fn set_maintenance(&mut self, handle: &Handle, reason: Option<String>) {
+        let is_on = reason.is_some();
+        handle.change_soon(move |node, now| node.set_maintenance(is_on, now));
+        handle
+            .catalog()
+            .change_own_checks(|own| own.maintenance.clone_from(&reason));
+        self.maintenance = reason;
+    }
+
+    async fn register(&mut self, handle: &Handle, spec: ServiceSpec) -> Result<(), WriteError> {
+        self.require_not_foreign(handle, &spec.app)?;
+        for check in &spec.checks {
+            if let Some(other) = self
+                .with_check(handle, &check.id)?
+                .filter(|of| of.app != spec.app)
+            {
+                return Err(WriteError::CheckTaken(check.id.clone(), other.app.clone()));
+            }
+        }
+        if let Some(Entry {
+            spec: known,
+            serving: Some(serving),
+            deadlines,
+            ..
+        }) = self.by_app.get_mut(&spec.app).filter(|of| of.is_up(handle))
+        {
+            if *known != spec {
+                handle.update_service(&spec, serving).await?;
+                *known = spec;
+            }
+            // A program that has just restarted gets the whole time again.
+            deadlines.clear();
+        } else {
+            let serving = handle.start_service(&spec, Start::New).await?;
+            self.by_app
+                .insert(spec.app.clone(), Entry::new(spec, None, Some(serving)));
+        }
+        Ok(())
+    }
+
+    async fn remove(&mut self, handle: &Handle, app: &str) {
+        if let Some(serving) = self.by_app.remove(app).and_then(|entry| entry.serving) {
+            serving.end(handle).await;
+        }
+    }
+
+    fn entry(&mut self, handle: &Handle, app: &str) -> Result<&mut Entry, WriteError> {
+        self.require_not_foreign(handle, app)?;
+        self.by_app
+            .get_mut(app)
+            .ok_or_else(|| WriteError::UnknownService(app.to_owned()))
+    }
+
+    /// The service that has this check.
+    fn with_check(&self, handle: &Handle, id: &str) -> Result<Option<&ServiceSpec>, WriteError> {
+        let spec = self
+            .by_app
+            .values()
+            .map(|of| &of.spec)
+            .find(|spec| spec.check(id).is_some());
+        let all = handle.catalog().own_checks();
+        let any = || {
+            all.services
+                .iter()
+                .find(|(_, of)| of.checks.iter().any(|check| check.id == id))
+                .map(|(app, _)| app)
+        };
+        if let Some(app) = spec.map(|spec| &spec.app).or_else(any) {
+            self.require_not_foreign(handle, app)?;
+        }
+        Ok(spec)
+    }
+
+    fn require_not_foreign(&self, handle: &Handle, app: &str) -> Result<(), WriteError> {
+        let is_up = handle.read(|node| node.apps().get(app).is_some_and(|of| of.is_up()));
+        let is_own = self
+            .by_app
+            .get(app)
+            .is_some_and(|entry| entry.is_up(handle));
+        match !is_own && (is_up || is_configured(handle, app)) {
+            true => Err(WriteError::NotOwned(app.to_owned())),
+            false => Ok(()),
+        }
+    }
+}
+
+fn is_configured(handle: &Handle, app: &str) -> bool {
+    handle
+        .feature::<Services>()
+        .configured
+        .as_ref()
+        .is_some_and(|of| of.apps.contains(app))
+}

@@ -1,0 +1,117 @@
+//! The services that are registered through Consul's API. No connection holds them, so they are
+//! stored. A change is published immediately, and acknowledged when it is on disk.
+
+mod entries;
+mod file;
+mod write;
+
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use smol::Timer;
+use smol::channel::{Sender, bounded};
+use smol::lock::{Mutex, Semaphore};
+
+use self::entries::Entries;
+use self::file::File;
+pub(crate) use self::write::{Write, WriteError};
+use super::Services;
+use crate::agent::handle::Handle;
+
+/// The interval of [`Entries::review`].
+const REVIEW: Duration = Duration::from_secs(1);
+
+/// The most changes that wait for the disk.
+const WAITING: usize = 256;
+
+/// A change from another thread, and a channel for its result.
+pub(crate) type WriteRequest = (Write, Sender<Result<(), WriteError>>);
+
+pub(super) struct Registry {
+    /// It is never held while the disk or the resolver works.
+    entries: Mutex<Entries>,
+    file: File,
+}
+
+impl Registry {
+    pub(super) fn start(handle: &Handle, path: PathBuf, takes_writes: bool) -> Rc<Registry> {
+        let (file, contents) = File::open(path);
+        let is_used = takes_writes || !contents.services.is_empty();
+        let registry = Rc::new(Registry {
+            entries: Mutex::new(Entries::new(handle, contents)),
+            file,
+        });
+        if is_used && let Some(task) = handle.spawn(Rc::clone(&registry).keep(handle.clone())) {
+            task.detach();
+        }
+        registry
+    }
+
+    async fn keep(self: Rc<Registry>, handle: Handle) {
+        loop {
+            let has_changed = self.entries.lock().await.review(&handle).await;
+            if has_changed && let Err(error) = self.store().await {
+                tracing::warn!(%error, "services-not-stored");
+            }
+            Timer::after(REVIEW).await;
+        }
+    }
+
+    pub(super) async fn write(&self, handle: &Handle, write: Write) -> Result<(), WriteError> {
+        if let Write::Register { spec, .. } = &write {
+            handle.admit(&spec.checks, None).await?;
+        } else if let Write::RegisterCheck { check, .. } = &write {
+            handle.admit(std::slice::from_ref(check), None).await?;
+        }
+        let is_heartbeat = matches!(write, Write::Heartbeat { .. });
+        let result = self.entries.lock().await.apply(handle, write).await;
+        // Even a refusal may confirm an earlier change that could not be stored.
+        if is_heartbeat {
+            result
+        } else {
+            self.store().await.and(result)
+        }
+    }
+
+    async fn store(&self) -> Result<(), WriteError> {
+        let stored = self
+            .file
+            .store(async { self.entries.lock().await.contents() })
+            .await;
+        stored.map_err(|error| WriteError::Storage(self.file.path.clone(), error))
+    }
+}
+
+impl Handle {
+    /// Lets another thread change the registry. A change finishes even if its client disconnects.
+    pub(crate) fn accept_writes(&self) -> Sender<WriteRequest> {
+        let (sender, requests) = bounded::<WriteRequest>(1);
+        let (handle, registry) = (self.clone(), self.feature::<Services>().registry.clone());
+        let serve = async move {
+            let (registry, turns) = (registry?, Arc::new(Semaphore::new(WAITING)));
+            while let Ok((write, answer)) = requests.recv().await {
+                let (own, registry, turn) = (
+                    handle.clone(),
+                    Rc::clone(&registry),
+                    turns.try_acquire_arc(),
+                );
+                let work = async move {
+                    let result = match turn.is_some() || matches!(write, Write::Heartbeat { .. }) {
+                        true => registry.write(&own, write).await,
+                        false => Err(WriteError::Busy),
+                    };
+                    let _ = answer.try_send(result);
+                };
+                handle.spawn(work)?.detach();
+                smol::future::yield_now().await;
+            }
+            Some(())
+        };
+        if let Some(task) = self.spawn(serve) {
+            task.detach();
+        }
+        sender
+    }
+}

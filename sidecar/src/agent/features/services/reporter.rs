@@ -1,0 +1,67 @@
+//! Passes the results of one check to the node, and to the list of this member's checks.
+
+use std::convert::Infallible;
+
+use muster_swim::{AppHealth, Attachment, CheckResult, Node};
+use smol::channel::Sender;
+
+use super::super::apps::fit_note;
+use super::ServiceFailure;
+use crate::agent::handle::Handle;
+use crate::probe::Finding;
+
+/// A result from a client, and a channel that is closed when it has been taken.
+pub(super) type Report = (Finding, Sender<Infallible>);
+
+#[derive(Clone)]
+pub(super) struct Reporter {
+    pub(super) handle: Handle,
+    pub(super) app: String,
+    pub(super) attachment: Attachment,
+    /// The ID of the check.
+    pub(super) id: String,
+}
+
+impl Reporter {
+    /// Returns the health that the check has afterwards. Only this member shows `output`, in place
+    /// of the note.
+    pub(super) async fn report(
+        &self,
+        result: CheckResult,
+        output: Option<&str>,
+    ) -> Result<Option<AppHealth>, ServiceFailure> {
+        let Reporter {
+            handle,
+            app,
+            attachment,
+            id,
+        } = self.clone();
+        let report = move |node: &mut Node, now| {
+            node.report_named_check((&app, &id), attachment, &result, now)
+        };
+        handle.change_service(report).await?;
+        let state = handle.read(|node| {
+            let (health, note) = node.check_state(&self.app, &self.id)?;
+            Some((health, fit_note(output.unwrap_or(note)).into_owned()))
+        });
+        let health = state.as_ref().map(|(health, _)| *health);
+        handle.catalog().change_own_checks(|own| {
+            let results = &mut own.services.get_mut(&self.app)?.results;
+            match state {
+                Some(state) => results.insert(self.id.clone(), state),
+                None => results.remove(&self.id),
+            }
+        });
+        Ok(health)
+    }
+}
+
+pub(super) fn result_of((health, note): Finding) -> (AppHealth, CheckResult) {
+    let note = fit_note(&note).into_owned();
+    let result = match health {
+        AppHealth::Passing => CheckResult::Passed,
+        AppHealth::Warning => CheckResult::Warned(note),
+        AppHealth::Failing => CheckResult::Failed(note),
+    };
+    (health, result)
+}
