@@ -68,7 +68,11 @@ impl ConsulWrites {
                 "this is Muster, which serves Consul's API read-only to {caller}; to allow writes, \
                  add its subnet to the setting consul_write_from, and restart the agent"
             );
-            return Err(Refusal(StatusCode::FORBIDDEN, text));
+            let status = match self.subnets.is_empty() {
+                true => StatusCode::METHOD_NOT_ALLOWED,
+                false => StatusCode::FORBIDDEN,
+            };
+            return Err(Refusal(status, text));
         }
         let origin = || Origin::Consul((!is_local(caller)).then_some(caller));
         let write = parse(&head.uri, &read(body).await?, origin)?;
@@ -229,7 +233,7 @@ fn refusal(error: &WriteError, caller: IpAddr) -> Refusal {
         WriteError::Service(_) | WriteError::Field(_) | WriteError::CheckTaken(..) => {
             StatusCode::BAD_REQUEST
         }
-        WriteError::UnknownService(_) | WriteError::UnknownCheck(_) => StatusCode::NOT_FOUND,
+        WriteError::UnknownService(_) => StatusCode::NOT_FOUND,
         // On this status, Consul's clients register again.
         WriteError::NoTtl(_) | WriteError::Storage(..) => StatusCode::INTERNAL_SERVER_ERROR,
     };

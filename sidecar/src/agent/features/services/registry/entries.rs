@@ -146,7 +146,7 @@ impl Entries {
                 self.register(handle, merged).await?;
             }
             Write::Deregister { app } => {
-                self.entry(handle, &app)?;
+                self.require_not_foreign(handle, &app)?;
                 self.remove(handle, &app).await;
             }
             Write::RegisterCheck { app, check } => {
@@ -161,10 +161,10 @@ impl Entries {
                 }
             }
             Write::DeregisterCheck { id } => {
-                let spec = self.with_check(handle, &id)?.cloned();
-                let mut spec = spec.ok_or_else(|| WriteError::UnknownCheck(id.clone()))?;
-                spec.checks.retain(|check| check.id != id);
-                self.register(handle, spec).await?;
+                if let Some(mut spec) = self.with_check(handle, &id)?.cloned() {
+                    spec.checks.retain(|check| check.id != id);
+                    self.register(handle, spec).await?;
+                }
             }
             Write::Heartbeat { id, finding } => {
                 let no_ttl = || WriteError::NoTtl(id.clone());

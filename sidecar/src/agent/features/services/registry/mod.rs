@@ -66,12 +66,11 @@ impl Registry {
             handle.admit(std::slice::from_ref(check), None).await?;
         }
         let is_heartbeat = matches!(write, Write::Heartbeat { .. });
-        let result = self.entries.lock().await.apply(handle, write).await;
-        // Even a refusal may confirm an earlier change that could not be stored.
+        self.entries.lock().await.apply(handle, write).await?;
         if is_heartbeat {
-            result
+            Ok(())
         } else {
-            self.store().await.and(result)
+            self.store().await
         }
     }
 

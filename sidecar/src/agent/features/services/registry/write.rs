@@ -40,11 +40,9 @@ pub(crate) enum WriteError {
     Service(#[from] ServiceFailure),
     #[error(transparent)]
     Field(#[from] FieldError),
-    // Clients recognize the next three by Consul's words.
-    #[error("Unknown service {0:?}")]
+    #[error("ServiceID {0:?} does not exist; register the service first")]
     UnknownService(String),
-    #[error("Unknown check {0:?}")]
-    UnknownCheck(String),
+    // Clients recognize it by exactly these words.
     #[error("CheckID {0:?} does not have associated TTL")]
     NoTtl(String),
     #[error("the check ID {0:?} belongs to the service {1:?}; choose another")]
