@@ -126,7 +126,7 @@ pub struct Settings {
     pub dns_domain: String,
     /// How long DNS answers may be cached, in whole seconds.
     pub dns_ttl: Duration,
-    /// The address of the listener for Consul's read API, if it is enabled.
+    /// The address of the listener for Consul's API, if it is enabled.
     pub consul_http: Option<SocketAddr>,
     /// The subnets whose hosts may write through Consul's API.
     pub(crate) consul_write_from: Vec<String>,

@@ -200,3 +200,39 @@ fn a_wrapper_runs_the_check_of_an_address_that_the_agent_refuses() {
     let refusal = agent.client().report_check("other", "passing", "");
     assert!(refusal.is_err_and(|error| error.to_string().contains("check.reported")));
 }
+
+#[test]
+fn a_check_follows_redirects_only_if_asked_to_and_keeps_its_headers_from_other_hosts() {
+    let (last, requests) = server("127.0.0.1", "HTTP/1.1 200 OK\r\n\r\n".to_owned());
+    let to = |location: &str| {
+        server(
+            "127.0.0.1",
+            format!("HTTP/1.1 302 Found\r\nLocation: {location}\r\n\r\n"),
+        )
+        .0
+    };
+    let away = format!("http://localhost:{last}/up");
+    let check =
+        |more: &str| format!("http = '/a/b', timeout = '1m', headers = {{ K = 'secret' }}{more}");
+    assert_judged(
+        &TestDir::new(),
+        &[
+            (
+                to(&away),
+                check(", redirects = true, method = 'HEAD'"),
+                None,
+            ),
+            (to(&away), check(""), Some("HTTP 302")),
+            (
+                to("c"),
+                check(", redirects = true"),
+                Some("too many redirects: /a/c"),
+            ),
+        ],
+    );
+    let request = requests.recv().unwrap();
+    assert!(
+        request.starts_with("HEAD /up ") && !request.contains("secret"),
+        "{request}"
+    );
+}

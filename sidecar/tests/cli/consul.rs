@@ -12,12 +12,17 @@ const LISTEN: [&str; 2] = ["--consul-http", "127.0.0.1:0"];
 
 /// Returns the status, `X-Consul-Index` and the body.
 pub(crate) fn consul(addr: &str, request: &str) -> (u16, u64, String) {
+    send(addr, request, "", "")
+}
+
+pub(crate) fn send(addr: &str, request: &str, headers: &str, body: &str) -> (u16, u64, String) {
     let mut stream = TcpStream::connect(addr).expect("it listens");
-    write!(
-        stream,
-        "{request} HTTP/1.1\r\nHost: {addr}\r\nConnection: close\r\n\r\n"
-    )
-    .expect("it reads");
+    let headers = format!(
+        "{headers}Connection: close\r\nContent-Length: {}",
+        body.len()
+    );
+    let request = format!("{request} HTTP/1.1\r\nHost: {addr}\r\n{headers}\r\n\r\n{body}");
+    stream.write_all(request.as_bytes()).expect("it reads");
     let mut response = String::new();
     stream.read_to_string(&mut response).expect("a response");
     let (head, body) = response.split_once("\r\n\r\n").expect("a head");

@@ -11,6 +11,7 @@ mod client;
 mod commands;
 mod consul;
 mod consul_filters;
+mod consul_writes;
 mod cron;
 mod data_dir;
 mod dev;

@@ -345,9 +345,14 @@ fn a_client_cannot_register_commands_files_remote_checks_or_too_much() {
             "one line",
         ),
         (
-            r#"{"port":80,"check":"http://localhost.example/"}"#,
-            "header Host",
+            r#"{"port":80,"check":{"http":"/","method":"POST"}}"#,
+            "may change the server",
         ),
+        (
+            r#"{"port":0,"checks":["none","tcp"]}"#,
+            "checks.1.port is missing",
+        ),
+        (r#"{"port":80,"address":"10.0.0.256"}"#, "a host name"),
         (r#"{"tags":["v1"]}"#, "port is missing"),
         (&large, "2048"),
     ];

@@ -109,11 +109,13 @@ impl<'a> Answers<'a> {
             let text = format!("this member has no service {what:?}; see /v1/agent/services");
             Refusal(StatusCode::NOT_FOUND, text)
         };
-        let by_key = |key: fn(&Instance<'_>) -> String, value: fn(&Instance<'a>) -> Value| {
+        let by_key = |key: &str, documents: Vec<Value>| {
+            let kept = documents
+                .iter()
+                .filter(|document| self.query.keeps(document));
             encode(
-                &own()
-                    .map(|one| (key(&one), value(&one)))
-                    .filter(|(_, document)| self.query.keeps(document))
+                &kept
+                    .filter_map(|of| Some((of[key].as_str()?, of)))
                     .collect::<BTreeMap<_, _>>(),
             )
         };
@@ -123,14 +125,11 @@ impl<'a> Answers<'a> {
                 let members = self.snapshot.members.iter();
                 self.list(members.map(|(name, entry)| documents::member(name, entry, self.me)))
             }
-            AgentRoute::Services => {
-                by_key(|one| one.endpoint.app.to_string(), Instance::local_service)
-            }
+            AgentRoute::Services => by_key("ID", own().map(|one| one.local_service()).collect()),
             AgentRoute::Checks => {
                 let checks = own().flat_map(|one| own_checks::of_service(&one, self.own_checks));
                 let checks = checks.chain(own_checks::of_member(&self.me.name, self.own_checks));
-                let with_id = |check: Value| Some((check["CheckID"].as_str()?.to_owned(), check));
-                encode(&checks.filter_map(with_id).collect::<BTreeMap<_, _>>())
+                by_key("CheckID", checks.collect())
             }
             AgentRoute::Service(id) => {
                 let mut service = with_id(id).ok_or_else(|| unknown(id))?.local_service();

@@ -1,7 +1,7 @@
 //! Validates responses against the OpenAPI description.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use jsonschema::Validator;
@@ -29,6 +29,9 @@ pub(crate) static DESCRIPTION: LazyLock<Value> = LazyLock::new(|| {
 thread_local! {
     /// Operations and statuses that this thread's tests have seen.
     static SEEN: RefCell<BTreeSet<(String, String, u16)>> = const { RefCell::new(BTreeSet::new()) };
+
+    /// By schema. Building one holds up the server, which runs on the same thread.
+    static VALIDATORS: RefCell<BTreeMap<String, Validator>> = RefCell::default();
 }
 
 /// The method, path and status of each response that was validated on this thread.
@@ -114,18 +117,26 @@ fn check_body(response: &Value, method: &str, reply: &Reply) {
     }
 }
 
-fn check(schema: &Value, value: &Value) {
+fn validator(schema: &Value) -> Validator {
     let mut root = DESCRIPTION.clone();
     root["allOf"] = json!([schema]);
-    let validator: Validator = jsonschema::options()
+    jsonschema::options()
         .with_draft(jsonschema::Draft::Draft202012)
         .should_validate_formats(true)
         .build(&root)
-        .expect("the description is a schema");
-    let errors: Vec<String> = validator
-        .iter_errors(value)
-        .map(|error| format!("{error} at {}", error.instance_path()))
-        .collect();
+        .expect("the description is a schema")
+}
+
+fn check(schema: &Value, value: &Value) {
+    let errors: Vec<String> = VALIDATORS.with_borrow_mut(|known| {
+        let validator = known
+            .entry(schema.to_string())
+            .or_insert_with(|| validator(schema));
+        validator
+            .iter_errors(value)
+            .map(|error| format!("{error} at {}", error.instance_path()))
+            .collect()
+    });
     assert!(
         errors.is_empty(),
         "does not match sidecar/src/api/openapi.json: {errors:#?} in {value:#}"

@@ -64,12 +64,10 @@ impl Entry {
         self.serving.as_ref().is_some_and(|of| of.is_up(handle))
     }
 
-    fn has_failed_too_long(&mut self, node: &Node, now: Instant) -> bool {
+    fn has_failed_too_long(&mut self, fails: impl Fn(&str) -> bool, now: Instant) -> bool {
         let deadline = |check: &Check| {
             let first = now + check.deregister_after?;
-            let state = node.check_state(&self.spec.app, &check.id);
-            let fails = state.is_none_or(|(health, _)| health == AppHealth::Failing);
-            fails.then(|| {
+            fails(&check.id).then(|| {
                 (
                     check.id.clone(),
                     *self.deadlines.get(&check.id).unwrap_or(&first),
@@ -117,7 +115,10 @@ impl Entries {
                 continue;
             } else if !entry.is_up(handle) {
                 over.push((app.clone(), "it was ended through the socket"));
-            } else if handle.read(|node| entry.has_failed_too_long(node, Instant::now())) {
+            } else if entry.has_failed_too_long(
+                |id| handle.read(|node| fails(node, app, id)),
+                Instant::now(),
+            ) {
                 over.push((app.clone(), "DeregisterCriticalServiceAfter has passed"));
             }
         }
@@ -280,4 +281,46 @@ fn is_configured(handle: &Handle, app: &str) -> bool {
         .configured
         .as_ref()
         .is_some_and(|of| of.apps.contains(app))
+}
+
+fn fails(node: &Node, app: &str, check: &str) -> bool {
+    node.check_state(app, check)
+        .is_none_or(|(health, _)| health == AppHealth::Failing)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::service::{Origin, consul};
+
+    #[test]
+    fn only_an_unbroken_failure_of_the_check_that_asks_for_it_removes_a_service() {
+        let timed = json!({ "ID": "timed", "TTL": "1s", "DeregisterCriticalServiceAfter": "1s" });
+        let sent = json!({ "Name": "a", "Checks": [timed, { "ID": "other", "TTL": "1s" }] });
+        let mut entry = Entry::new(
+            consul::service(&sent, Origin::Consul(None)).unwrap(),
+            None,
+            None,
+        );
+        let start = Instant::now();
+        for (second, failing) in [
+            (0, "timed"),
+            (59, "other"),
+            (200, "other"),
+            (201, "timed"),
+            (260, "timed"),
+            (261, "timed"),
+        ] {
+            let now = start + Duration::from_secs(second);
+            assert_eq!(
+                entry.has_failed_too_long(|id| id == failing, now),
+                second == 261,
+                "{second}"
+            );
+        }
+    }
 }
