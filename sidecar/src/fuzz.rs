@@ -18,7 +18,7 @@ use crate::catalog::{SharedCatalog, sample};
 use crate::clock::Clock;
 use crate::dns::{Responder, Transport, Zone};
 use crate::service::{HttpProbe, Origin, Probe, ServiceSpec};
-use crate::settings::{Flags, Problem, Settings, SettingsError};
+use crate::settings::{Flags, Problem, ServiceFiles, Settings, SettingsError};
 use crate::{api, cli};
 
 /// Feeds one connection to the API. The first byte selects the client, and the second selects how
@@ -150,6 +150,15 @@ pub fn settings(input: &[u8]) {
             assert_eq!(format!("{again:?}"), format!("{settings:?}"));
         }
         Err(SettingsError(problems)) => assert_valid_problems(&problems, input),
+    }
+}
+
+/// Reads a service file in Consul's HCL or JSON.
+pub fn consul_file(input: &[u8]) {
+    match ServiceFiles::of_hcl(&String::from_utf8_lossy(input)) {
+        Ok(files) if files.problems.is_empty() => {}
+        Ok(files) => assert_valid_problems(&files.problems, input),
+        Err(problem) => assert_valid_problems(&[problem], input),
     }
 }
 

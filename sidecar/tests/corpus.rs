@@ -61,6 +61,7 @@ targets! {
     key_file: muster_sidecar::fuzz::key_file,
     discovery: muster_sidecar::fuzz::discovery,
     filter: muster_sidecar::fuzz::filter,
+    consul_file: muster_sidecar::fuzz::consul_file,
 }
 
 #[test]

@@ -30,7 +30,7 @@ pub(crate) fn read_text(path: &Path) -> std::io::Result<String> {
     Ok(text)
 }
 
-/// The source text of a TOML file, for mapping offsets to lines and columns.
+/// The source text of a file, for mapping offsets to lines and columns.
 #[derive(Debug)]
 pub(crate) struct Document<'a> {
     path: &'a Path,
@@ -40,6 +40,12 @@ pub(crate) struct Document<'a> {
 }
 
 impl<'a> Document<'a> {
+    /// Does not parse the text, which may have any format.
+    pub(super) fn new(path: &'a Path, text: &'a str) -> Document<'a> {
+        let broken = BTreeSet::new();
+        Document { path, text, broken }
+    }
+
     /// Parses `text`, which came from `path`, and appends syntax errors to `problems`.
     pub(crate) fn parse(
         path: &'a Path,
@@ -47,11 +53,7 @@ impl<'a> Document<'a> {
         problems: &mut Vec<Problem>,
     ) -> (Document<'a>, Spanned<DeTable<'a>>) {
         let (table, errors) = DeTable::parse_recoverable(text);
-        let mut document = Document {
-            path,
-            text,
-            broken: BTreeSet::new(),
-        };
+        let mut document = Document::new(path, text);
         for error in errors {
             let start = error.span().map_or(0, |at| at.start);
             let is_first = document.broken.insert(document.position(start).0);

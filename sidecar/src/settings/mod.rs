@@ -58,6 +58,7 @@ pub(crate) use interface::Selector;
 pub(crate) use layer::Layer;
 pub(crate) use misplaced::setting_named_by_tag;
 pub(crate) use protocol::{merge_protocol, protocol_of_file, protocol_of_flags};
+pub(crate) use services::ServiceFiles;
 pub(crate) use socket::temporary_root;
 pub(crate) use synonyms::equivalent;
 pub(crate) use tolerance::undercut;
@@ -120,6 +121,8 @@ pub struct Settings {
     pub service_dir: Option<PathBuf>,
     /// The services of the settings file and of that directory.
     pub(crate) services: Vec<ServiceSpec>,
+    /// Warnings about the files of that directory.
+    service_warnings: Vec<Problem>,
     /// The address of the DNS listener, if it is enabled.
     pub dns: Option<SocketAddr>,
     /// The DNS zone, in lower case and without a final dot.
@@ -390,6 +393,7 @@ impl Settings {
         if self.consul_http.is_none() && !self.consul_write_from.is_empty() {
             doubts.push("consul_write_from has no effect without consul_http".to_owned());
         }
+        doubts.extend(self.service_warnings.iter().map(Problem::to_string));
         doubts.extend(self.services.iter().filter_map(ServiceSpec::dns_warning));
         doubts
     }
@@ -426,6 +430,7 @@ impl Settings {
             http_hosts: Vec::new(),
             service_dir: None,
             services: Vec::new(),
+            service_warnings: Vec::new(),
             dns: None,
             dns_domain: "muster".to_owned(),
             dns_ttl: Duration::ZERO,
@@ -485,12 +490,11 @@ fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
             text: "plaintext is accept, which needs a key; specify one with --key-file".to_owned(),
         });
     }
-    let mut defined = settings.given.file.services.clone();
-    if let Some(directory) = &settings.service_dir {
-        defined.extend(services::from_directory(directory, problems));
-    }
-    services::check(&defined, problems);
-    settings.services = defined.into_iter().map(|(spec, _)| spec).collect();
+    let defined = settings.given.file.services.clone();
+    let files = ServiceFiles::read(defined, settings.service_dir.as_deref());
+    problems.extend(files.problems);
+    settings.service_warnings = files.warnings;
+    settings.services = files.services.into_iter().map(|(spec, _)| spec).collect();
     if !problems.is_empty() {
         // A setting that became a tag, such as `key_file`, may be the cause.
         problems.extend(misplaced::in_layer(&settings.given.file));

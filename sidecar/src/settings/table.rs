@@ -349,7 +349,7 @@ pub static TABLE: &[Setting] = &[
     },
     Setting {
         name: "service_dir",
-        doc: "Directory with one TOML file for each service on this member",
+        doc: "Directory of this member's service files, in TOML or in Consul's JSON or HCL",
         value_name: "DIR",
         form: Form::Text,
         allowed: Allowed::Words("the path of a directory"),

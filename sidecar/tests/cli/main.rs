@@ -10,6 +10,7 @@ mod checks;
 mod client;
 mod commands;
 mod consul;
+mod consul_files;
 mod consul_filters;
 mod consul_writes;
 mod cron;

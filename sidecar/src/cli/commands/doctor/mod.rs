@@ -12,6 +12,7 @@ mod path;
 mod problems;
 mod reach;
 mod seeds;
+mod service_dir;
 mod services;
 mod zones;
 
@@ -49,6 +50,7 @@ Exit status: 0 if no check failed (there may be warnings), 1 if a check failed, 
 Examples:
   muster doctor
   muster doctor --config /etc/muster/muster.toml          check before the first start
+  muster doctor --service-dir /etc/consul.d               check only these service files
   muster doctor --output json | jq -r '.findings[] | select(.grade != \"ok\") | .advice'";
 
 #[derive(Debug, Args)]
@@ -57,6 +59,10 @@ pub(crate) struct DoctorArgs {
     /// The agent's settings file, which may also specify its socket [env: MUSTER_CONFIG]
     #[arg(long, value_name = "PATH", value_hint = ValueHint::FilePath)]
     config: Option<PathBuf>,
+
+    /// Check only the service files in this directory, which needs no agent
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, conflicts_with = "config")]
+    service_dir: Option<PathBuf>,
 
     /// Runs only the test write to a data directory, which may hang. For the child process.
     #[arg(long, value_name = "DIR", hide = true)]
@@ -87,6 +93,9 @@ pub(crate) fn run(socket: Option<&Path>, args: &DoctorArgs) -> Result<(), Failur
         disk::attempt(dir);
         return Ok(());
     }
+    if let Some(dir) = &args.service_dir {
+        return report(service_dir::check(dir), args);
+    }
     let began = ClockReading::now();
     let variable = std::env::var_os("MUSTER_CONFIG").filter(|path| !path.is_empty());
     let config = args.config.clone().or(variable.map(PathBuf::from));
@@ -106,6 +115,10 @@ pub(crate) fn run(socket: Option<&Path>, args: &DoctorArgs) -> Result<(), Failur
     };
     thread::sleep(began.left());
     findings.push(host::clock(began, ClockReading::now()));
+    report(findings, args)
+}
+
+fn report(findings: Vec<Finding>, args: &DoctorArgs) -> Result<(), Failure> {
     let report = Report::new(findings);
     match args.output.output {
         Format::Json => print_json(&report)?,

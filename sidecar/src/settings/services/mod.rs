@@ -1,22 +1,22 @@
 //! Reads services from `[[service]]` tables, and from the files in `service_dir`.
 
+mod consul;
+mod directory;
+
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::{fs, io};
 
 use muster_swim::limits;
 use serde_json::{Map, Value};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::document::{Document, read_text};
+use super::document::Document;
 use super::problem::{Place, Problem};
 use super::{table, values};
 use crate::service::{FIELDS, Origin, ServiceSpec};
 
-/// The extensions of formats that are easily mistaken for a supported one. Other files, such as
-/// backups, are ignored.
-const OTHER_FORMATS: [&str; 5] = ["json", "hcl", "yaml", "yml", "conf"];
+pub(crate) use directory::ServiceFiles;
 
 /// A service, and where it is defined.
 pub(super) type Defined = (ServiceSpec, Place);
@@ -44,72 +44,15 @@ pub(super) fn from_value(
     items.iter().filter_map(read).collect()
 }
 
-/// Reads the `.toml` files of a directory, in the order of their names.
-pub(super) fn from_directory(directory: &Path, problems: &mut Vec<Problem>) -> Vec<Defined> {
-    let unreadable = |path: &Path, error: &dyn std::fmt::Display| Problem::NoFile {
-        path: path.display().to_string(),
-        error: error.to_string(),
-    };
-    let paths = fs::read_dir(directory).and_then(|entries| {
-        entries
-            .map(|entry| Ok(entry?.path()))
-            .collect::<io::Result<Vec<_>>>()
-    });
-    let mut paths = paths.unwrap_or_else(|error| {
-        problems.push(unreadable(
-            directory,
-            &format_args!("{error}; check service_dir"),
-        ));
-        Vec::new()
-    });
-    paths.sort();
-    let mut services = Vec::new();
-    for path in paths {
-        let part = |part: Option<&std::ffi::OsStr>| {
-            part.unwrap_or_default().to_string_lossy().into_owned()
-        };
-        let (stem, extension) = (
-            part(path.file_stem()),
-            part(path.extension()).to_ascii_lowercase(),
-        );
-        match extension.as_str() {
-            _ if stem.starts_with('.') => {}
-            // Opening a FIFO would block.
-            "toml" if !path.is_file() => {
-                problems.push(unreadable(&path, &"it is not a regular file"))
-            }
-            "toml" => match read_text(&path) {
-                // A failed template leaves such a file, which must not remove the service.
-                Ok(text) if text.trim().is_empty() => {
-                    problems.push(unreadable(
-                        &path,
-                        &"it is empty; define a service in it, or delete it",
-                    ));
-                }
-                Ok(text) => services.extend(from_file(&path, &text, &stem, problems)),
-                Err(error) => problems.push(unreadable(&path, &error)),
-            },
-            other if OTHER_FORMATS.contains(&other) => {
-                problems.push(unreadable(
-                    &path,
-                    &"a service file must be TOML, with a name that ends in .toml",
-                ));
-            }
-            _ => {}
-        }
-    }
-    services
-}
-
 /// Checks the services of all files together.
-pub(super) fn check(services: &[Defined], problems: &mut Vec<Problem>) {
+fn check(services: &[Defined], problems: &mut Vec<Problem>) {
     let (mut places, mut bytes) = (BTreeMap::new(), 0);
     for (count, (spec, place)) in (1..).zip(services) {
         bytes += spec.service.size();
         let text = if let Some(first) = places.insert(&spec.app, place) {
             format!(
                 "the name {:?} is already used at {first}; for a second endpoint of one service, \
-                 choose another name and set service = {:?}",
+                 choose another name and set service = {:?}, or in Consul's format, another id",
                 spec.app, spec.service.name
             )
         } else if count > limits::MEMBER_APPS {
