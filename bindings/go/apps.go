@@ -28,17 +28,22 @@ type appKey struct{ socket, name string }
 
 // AttachOptions makes an app an endpoint of a service.
 type AttachOptions struct {
-	// Port is the endpoint's port. The other options require it.
+	// Port is the endpoint's port, or [NoPort]. The other options require it.
 	Port int
 	// Service is the service's name. The default is the app's.
 	Service string
-	// Address is an IP address. The default is the member's.
+	// Address is an IP address or a host name. The default is the member's.
 	Address string
 	Tags    []string
 	Meta    map[string]string
 	// Check decides whether the endpoint is listed. The default is a TCP check of Port.
 	Check Check
+	// Checks are several, in place of the default one. The worst result counts.
+	Checks []Check
 }
+
+// NoPort is the port of an endpoint that accepts no connections. Lists show it as 0.
+const NoPort = -1
 
 // Check is a health check, which the local agent runs. Zero values select the agent's defaults.
 type Check struct {
@@ -55,6 +60,8 @@ type Check struct {
 	Interval, Timeout time.Duration
 	// Failures and Successes are how many in a row change the endpoint's health.
 	Failures, Successes int
+	// TTL replaces the TCP check: it fails after this long without [App.Heartbeat].
+	TTL time.Duration
 }
 
 // App is an attached app. It is up until it is closed or the process exits. If the agent restarts,
@@ -107,22 +114,37 @@ func (c *Client) Attach(ctx context.Context, name string, options *AttachOptions
 	return a, nil
 }
 
-func (o AttachOptions) document() attach {
-	c := o.Check
+// document returns nil for the default check.
+func (c Check) document() *check {
 	wanted := &check{
 		HTTP: c.HTTP, Headers: c.Headers, CA: c.CA, Insecure: c.Insecure, Port: c.Port,
 		Interval: formatDuration(c.Interval), Timeout: formatDuration(c.Timeout),
-		Failures: c.Failures, Successes: c.Successes,
+		Failures: c.Failures, Successes: c.Successes, Ttl: formatDuration(c.TTL),
 	}
 	if c.None {
 		wanted = &check{TCP: new(bool)}
 	} else if string(encodeJSON(wanted)) == "{}" {
 		wanted = nil
 	}
-	return attach{
+	return wanted
+}
+
+func (o AttachOptions) document() any {
+	wanted := attach{
 		Port: o.Port, Service: o.Service, Address: o.Address, Tags: o.Tags, Meta: o.Meta,
-		Check: wanted,
+		Check: o.Check.document(),
 	}
+	for _, c := range o.Checks {
+		wanted.Checks = append(wanted.Checks, orZero(c.document()))
+	}
+	if o.Port != NoPort {
+		return wanted
+	}
+	// The outer field hides the inner one, and is sent although it is zero.
+	return struct {
+		attach
+		Port int `json:"port"`
+	}{attach: wanted}
 }
 
 // Attachment returns the number of the current attachment, which can change when the agent
@@ -206,6 +228,12 @@ func (a *App) Done() <-chan struct{} { return a.done }
 // SetHealth reports the app's health, "passing", "warning" or "failing", with an optional note.
 func (a *App) SetHealth(ctx context.Context, state, note string) error {
 	r := newRequest("PUT", "/v1/apps/%s/health", a.name)
+	return a.do(ctx, r.withJSON(health{Health: state, Note: note}))
+}
+
+// Heartbeat renews the app's TTL checks. It takes the same states as [App.SetHealth].
+func (a *App) Heartbeat(ctx context.Context, state, note string) error {
+	r := newRequest("PUT", "/v1/apps/%s/check", a.name)
 	return a.do(ctx, r.withJSON(health{Health: state, Note: note}))
 }
 

@@ -2,6 +2,7 @@ package muster_test
 
 import (
 	"testing"
+	"time"
 
 	"muster"
 )
@@ -37,4 +38,15 @@ func TestLiveListsStayReadableWhileTheAgentRestarts(t *testing.T) {
 	check(ctx.Err())
 	equal(t, before[0].Tags["role"], "")
 	equal(t, members.Stale(), true)
+}
+
+func TestAHeartbeatListsAnEndpointWithoutAPort(t *testing.T) {
+	ctx, client, _ := setUp(t)
+	options := &muster.AttachOptions{Port: muster.NoPort, Checks: []muster.Check{{TTL: time.Hour}}}
+	app := must(client.Attach(ctx, "job", options))
+	defer app.Close()
+	check(app.Heartbeat(ctx, "warning", "late"))
+	job := must(client.Service(ctx, "job", &muster.ServiceOptions{Wait: 20 * time.Second}))
+	equal(t, job.Endpoints[0].Port, 0)
+	equal(t, job.Endpoints[0].Note, "late")
 }

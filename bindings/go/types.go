@@ -80,12 +80,16 @@ type attach struct {
 	Address string `json:"address,omitempty"`
 	// The health check. The default is a TCP check of the port.
 	Check *check `json:"check,omitempty"`
+	// Several checks, in place of the default one. The worst result counts.
+	Checks []check `json:"checks,omitempty"`
+	// A host name in place of `address`. The agent resolves it.
+	Host string `json:"host,omitempty"`
 	// Key-value pairs for clients.
 	Meta map[string]string `json:"meta,omitempty"`
 	// A process to monitor, by its ID in the agent's PID namespace. The app ends when that process
 	// exits or the request ends.
 	PID int `json:"pid,omitempty"`
-	// The port that clients connect to. All other fields except `pid` require it.
+	// The port that clients connect to, or 0 for none. All other fields except `pid` require it.
 	Port int `json:"port,omitempty"`
 	// The name of the service. The default is the app's name.
 	Service string `json:"service,omitempty"`
@@ -195,12 +199,14 @@ type check struct {
 	Failures int `json:"failures,omitempty"`
 	// Headers of the request. `Host` is also the name that the server's certificate must have.
 	Headers map[string]string `json:"headers,omitempty"`
-	// What to request: `/PATH`, `https:/PATH`, or a URL with an IP address or `localhost`. Status
-	// 2xx passes, 429 warns, and any other fails.
+	// What to request: `/PATH`, `https:/PATH`, or a URL. Status 2xx passes, 429 warns, and any
+	// other fails.
 	HTTP string `json:"http,omitempty"`
+	// Identifies the check among those of its app.
+	ID string `json:"id,omitempty"`
 	// True to not verify the server's certificate.
 	Insecure bool `json:"insecure,omitempty"`
-	// The time between checks, from `100ms` to `1h`. The default is `1s`.
+	// The time between checks, from `100ms` to `7days`. The default is `1s`.
 	Interval string `json:"interval,omitempty"`
 	// The port to check, if it is not the service's.
 	Port int `json:"port,omitempty"`
@@ -212,8 +218,10 @@ type check struct {
 	// True to check that the port answers a TCP connection attempt. False, without `http`, for no
 	// check.
 	TCP *bool `json:"tcp,omitempty"`
-	// How long one check may take, from `10ms` to `5m`. The default is `2s`.
+	// How long one check may take, from `10ms` to `1h`. The default is `2s`.
 	Timeout string `json:"timeout,omitempty"`
+	// How long a heartbeat holds, such as `30s`. The app sends each to `PUT /v1/apps/{app}/check`.
+	Ttl string `json:"ttl,omitempty"`
 }
 
 // Contact: The state of UDP traffic between this member and a buddy.
@@ -307,13 +315,15 @@ type Endpoint struct {
 	App string `json:"app"`
 	// `passing`, `warning` or `failing`. A failing endpoint is not listed.
 	Health string `json:"health"`
+	// The host name that its member has resolved to `address`, if it was registered with one.
+	Host string `json:"host,omitempty"`
 	// The member on which it runs.
 	Member string `json:"member"`
 	// Its metadata.
 	Meta map[string]string `json:"meta"`
 	// The details from its check or from the app, which may be empty.
 	Note string `json:"note"`
-	// The port.
+	// The port, or 0 if it has none.
 	Port int `json:"port"`
 	// The reason for its health: `passing`, `warning`, `starting`, `check-failed`,
 	// `reported-failing`, `draining`, `member-draining`, `member-unreachable` or `not-holder`. More

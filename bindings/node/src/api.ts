@@ -63,6 +63,10 @@ export interface Attach {
   address?: string;
   /** The health check. The default is a TCP check of the port. */
   check?: Check;
+  /** Several checks, in place of the default one. The worst result counts. */
+  checks?: Array<Check>;
+  /** A host name in place of `address`. The agent resolves it. */
+  host?: string;
   /** Key-value pairs for clients. */
   meta?: Record<string, string>;
   /**
@@ -70,7 +74,7 @@ export interface Attach {
    * exits or the request ends.
    */
   pid?: number;
-  /** The port that clients connect to. All other fields except `pid` require it. */
+  /** The port that clients connect to, or 0 for none. All other fields except `pid` require it. */
   port?: number;
   /** The name of the service. The default is the app's name. */
   service?: string;
@@ -202,13 +206,15 @@ export interface Check {
   /** Headers of the request. `Host` is also the name that the server's certificate must have. */
   headers?: Record<string, string>;
   /**
-   * What to request: `/PATH`, `https:/PATH`, or a URL with an IP address or `localhost`. Status 2xx
-   * passes, 429 warns, and any other fails.
+   * What to request: `/PATH`, `https:/PATH`, or a URL. Status 2xx passes, 429 warns, and any other
+   * fails.
    */
   http?: string;
+  /** Identifies the check among those of its app. */
+  id?: string;
   /** True to not verify the server's certificate. */
   insecure?: boolean;
-  /** The time between checks, from `100ms` to `1h`. The default is `1s`. */
+  /** The time between checks, from `100ms` to `7days`. The default is `1s`. */
   interval?: string;
   /** The port to check, if it is not the service's. */
   port?: number;
@@ -224,8 +230,12 @@ export interface Check {
    * check.
    */
   tcp?: boolean;
-  /** How long one check may take, from `10ms` to `5m`. The default is `2s`. */
+  /** How long one check may take, from `10ms` to `1h`. The default is `2s`. */
   timeout?: string;
+  /**
+   * How long a heartbeat holds, such as `30s`. The app sends each to `PUT /v1/apps/{app}/check`.
+   */
+  ttl?: string;
 }
 
 /** The state of UDP traffic between this member and a buddy. */
@@ -360,7 +370,7 @@ export interface Endpoint {
   app: string;
   /** The IP address that clients connect to. */
   address: string;
-  /** The port. */
+  /** The port, or 0 if it has none. */
   port: number;
   /** Its tags. */
   tags: Array<string>;
@@ -380,6 +390,8 @@ export interface Endpoint {
   note: string;
   /** Whether this is its last state from before its agent stopped. */
   retained: boolean;
+  /** The host name that its member has resolved to `address`, if it was registered with one. */
+  host?: string;
 }
 
 /**

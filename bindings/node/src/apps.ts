@@ -23,12 +23,14 @@ export interface AttachOptions extends RequestOptions {
   port?: number | undefined;
   /** The default is the app's name. */
   service?: string | undefined;
-  /** An IP address. The default is the member's. */
+  /** An IP address or a host name. The default is the member's. */
   address?: string | undefined;
   tags?: readonly string[] | undefined;
   meta?: Record<string, string> | undefined;
   /** `"tcp"` (the default), `"tcp:PORT"`, `"http:/PATH"`, a URL, `"none"`, or the details. */
   check?: string | Check | undefined;
+  /** Several checks, in place of the default one. The worst result counts. */
+  checks?: readonly (string | Check)[] | undefined;
 }
 
 /** `ledger-closed`: it is attached again, but its ledger was offered for takeover meanwhile. */
@@ -189,12 +191,28 @@ export class App implements AsyncDisposable {
     health: Health["health"],
     options: RequestOptions & { note?: string } = {},
   ): Promise<void> {
+    await this.#report("health", health, options);
+  }
+
+  /** Renews the app's checks that have a `ttl`. */
+  async heartbeat(
+    health: Health["health"] = "passing",
+    options: RequestOptions & { note?: string } = {},
+  ): Promise<void> {
+    await this.#report("check", health, options);
+  }
+
+  async #report(
+    to: string,
+    health: Health["health"],
+    options: RequestOptions & { note?: string },
+  ): Promise<void> {
     schema.check(options, { ...schema.REQUEST, note: "a string" });
     if (!HEALTHS.includes(health)) {
       throw new UsageError(`the health is ${show(health)}: pass one of ${HEALTHS.join(", ")}`);
     }
     this.#checkAttached();
-    const [path, body] = [`${this.#path}/health`, stringify({ health, note: options.note })];
+    const [path, body] = [`${this.#path}/${to}`, stringify({ health, note: options.note })];
     await this.#agent.send({ method: "PUT", path, headers: JSON_BODY, body }, options);
   }
 
@@ -233,8 +251,8 @@ export class App implements AsyncDisposable {
   }
 
   #connect(): Exchange {
-    const { port, service, address, tags, meta, check } = this.#options;
-    const body = stringify({ port, service, address, tags, meta, check });
+    const { port, service, address, tags, meta, check, checks } = this.#options;
+    const body = stringify({ port, service, address, tags, meta, check, checks });
     const headers = `${JSON_BODY}muster-resume: ${this.#resume}\r\n`;
     this.#exchange = this.#agent.lines(
       { method: "POST", path: this.#path, headers, body },

@@ -11,6 +11,7 @@ const KINDS = {
   "a boolean": (value: unknown) => typeof value === "boolean",
   "a function": (value: unknown) => typeof value === "function",
   "an object": isObject,
+  "an array": (value: unknown) => Array.isArray(value),
   "a string or an object": (value: unknown) => typeof value === "string" || isObject(value),
   "an array of strings": (value: unknown) => [value].flat().every((it) => typeof it === "string"),
   // Not `instanceof`, which fails for the signals of other realms.
@@ -52,6 +53,7 @@ export const ATTACH = {
   tags: "an array of strings",
   meta: "an object",
   check: "a string or an object",
+  checks: "an array",
 } as const;
 
 export const LIVE_SERVICE = {

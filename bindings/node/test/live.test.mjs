@@ -55,3 +55,12 @@ test("a live service follows an app's health, and outlasts the agent", async (co
   await assert.rejects(client.liveService(""), { code: "usage" });
   await Promise.all([app.close(), app.wait()]);
 });
+
+test("a heartbeat lists an endpoint without a port", async (context) => {
+  const { client } = await startClient();
+  const app = await client.attach("job", { port: 0, checks: [{ ttl: "1h" }] });
+  context.after(() => app.close());
+  await app.heartbeat("warning", { note: "late" });
+  const [endpoint] = (await client.service("job", { waitMs: 20_000 })).endpoints;
+  assert.deepEqual([endpoint.port, endpoint.note], [0, "late"]);
+});

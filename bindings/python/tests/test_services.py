@@ -74,6 +74,14 @@ def test_a_typed_check_has_its_own_port_and_thresholds(client: muster.Client, we
         assert web.requests.count(("/up", 500)) >= 5
 
 
+def test_a_heartbeat_lists_an_endpoint_without_a_port(client: muster.Client) -> None:
+    with client.attach("web", port=0, address="localhost", checks=[muster.Check(ttl=3600), "none"]) as app:
+        await_reason(client, "starting")
+        app.heartbeat()
+        one = await_reason(client, "passing")
+        assert (one.addr, one.host) == ("127.0.0.1:0", "localhost")
+
+
 def test_an_endpoint_has_the_fields_that_were_registered(client: muster.Client) -> None:
     fields: dict[str, Any] = {"address": "::1", "tags": iter(["v2", "é&="]), "meta": {"a.b": "ü"}}
     with client.attach("web-1", port=8080, service="web", check="none", **fields), client.attach("plain"):
@@ -204,7 +212,7 @@ def test_an_invalid_registration_is_explained(client: muster.Client) -> None:
         ({"check": "/healthz"}, muster.Refused, "http:/PATH"),
         ({"check": muster.Check(interval=0.01)}, muster.Refused, "check.interval .*100ms"),
         ({"check": muster.Check(timeout=301)}, muster.Refused, "check.timeout .*5m"),
-        ({"port": 0}, muster.Refused, "from 1 to 65535"),
+        ({"port": 65536}, muster.Refused, "from 0 to 65535"),
         ({"port": None, "tags": ["v2"]}, muster.Refused, "port is missing"),
         ({"address": "127.0.0.1:80"}, muster.Refused, "without a port"),
         ({"tags": [f"{number:0100}" for number in range(30)]}, muster.Refused, "2048|2 KiB"),

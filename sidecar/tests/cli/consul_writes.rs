@@ -90,7 +90,8 @@ fn registrations_heartbeats_and_maintenance_survive_a_crash() {
         kept().contains("Passing").then_some(())
     });
 
-    agent.crash();
+    agent.running.signal(rustix::process::Signal::KILL);
+    agent.running.wait();
     agent.start_again();
     agent.wait_for_endpoints("a member-draining, b draining, file member-draining");
     assert_eq!(agent.status()["draining"], false);

@@ -460,17 +460,19 @@ class Client(Closing):
         tags: Optional[Iterable[str]] = None,
         meta: Optional[Mapping[str, str]] = None,
         check: "Optional[str | model.Check]" = None,
+        checks: "Optional[Iterable[str | model.Check]]" = None,
         timeout: Optional[float] = TIMEOUT,
     ) -> "App":
         """Attaches this process as an app, so that all members are notified when it starts and when
         it ends. Keep a reference to the result: the app ends without one.
 
         With a ``port``, the app is an endpoint of ``service``, which defaults to the app's name.
-        ``address`` is an IP address, and defaults to the member's. The endpoint is listed while its
+        Port 0 stands for none, and ``checks`` takes several checks.
+        ``address`` is an IP address or a host name, by default the member's. The endpoint is listed while its
         ``check`` passes: ``"tcp"`` (the default), ``"tcp:PORT"``, ``"http:/PATH"``,
         ``"http://IP:PORT/PATH"``, ``"none"``, or a ``Check``.
         """
-        body = _services.registration(port, service, address, tags, meta, check)
+        body = _services.registration(port, service, address, tags, meta, check, checks)
         return App(self._handle, app, timeout, self._waits, body)
 
     def service(
@@ -755,6 +757,13 @@ class App(Closing):
         """Reports the app's health to all members: ``passing``, ``warning`` or ``failing``, which
         unlists its endpoint. Raises ``Broken`` while the app is not attached."""
         operation = _operations.set_health(self._attached_name(), health, note)
+        ask(self._client, operation, timeout, self._waits.checker())
+
+    def heartbeat(
+        self, health: "str | model.Health" = "passing", note: str = "", *, timeout: Optional[float] = TIMEOUT
+    ) -> None:
+        """Renews the app's TTL checks. Raises ``Broken`` while the app is not attached."""
+        operation = _operations.set_health(self._attached_name(), health, note, "check")
         ask(self._client, operation, timeout, self._waits.checker())
 
     def drain(self, *, off: bool = False, timeout: Optional[float] = TIMEOUT) -> None:

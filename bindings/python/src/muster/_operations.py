@@ -209,9 +209,9 @@ def drain(app: Optional[str], off: bool) -> Operation[None]:
     return Operation("DELETE" if off else "PUT", path, _ignore_body)
 
 
-def set_health(app: str, health: "str | model.Health", note: str) -> Operation[None]:
+def set_health(app: str, health: "str | model.Health", note: str, route: str = "health") -> Operation[None]:
     document = {"health": str(health), **({"note": note} if note else {})}
-    return Operation("PUT", f"/v1/apps/{part(app)}/health", _ignore_body, json.dumps(document))
+    return Operation("PUT", f"/v1/apps/{part(app)}/{route}", _ignore_body, json.dumps(document))
 
 
 def check_quorum(app: str) -> Operation[None]:

@@ -23,6 +23,7 @@ def registration(
     tags: Optional[Iterable[str]],
     meta: Optional[Mapping[str, str]],
     check: "Optional[str | model.Check]",
+    checks: "Optional[Iterable[str | model.Check]]" = None,
 ) -> Optional[str]:
     """The JSON body that attaches an app, or None if the app is not a service.
 
@@ -32,6 +33,10 @@ def registration(
     fields = _present(
         port=port, service=service, address=address, tags=_tags(tags), meta=_meta(meta), check=_check(check)
     )
+    if isinstance(checks, (str, model.Check)):
+        raise UsageError(f"checks is {checks!r}: pass a list, or use check")
+    if checks is not None:
+        fields["checks"] = [_check(one) for one in checks]
     for name, value in fields.items():
         try:
             json.dumps(value, allow_nan=False)
@@ -123,6 +128,7 @@ def _check(check: object) -> object:
         headers=dict(check.headers) if check.headers else None,
         ca=check.ca,
         insecure=check.insecure,
+        ttl=_duration("check.ttl", check.ttl),
     )
 
 

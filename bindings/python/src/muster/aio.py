@@ -357,6 +357,7 @@ class Client:
         tags: Optional[Iterable[str]] = None,
         meta: Optional[Mapping[str, str]] = None,
         check: "Optional[str | model.Check]" = None,
+        checks: "Optional[Iterable[str | model.Check]]" = None,
         timeout: Optional[float] = TIMEOUT,
     ) -> App:
         """Attaches an app. See ``muster.Client.attach``. Uses a thread until the agent has
@@ -370,7 +371,7 @@ class Client:
         >>> asyncio.run(main())
         ['web']
         """
-        body = _services.registration(port, service, address, tags, meta, check)
+        body = _services.registration(port, service, address, tags, meta, check, checks)
         return await in_thread(lambda: App(self._handle, app, timeout, self._waits, body))
 
     async def service(
@@ -569,6 +570,13 @@ class App(BlockingApp):
     ) -> None:
         """Reports the app's health to all members. See ``muster.App.set_health``."""
         operation = _operations.set_health(self._attached_name(), health, note)
+        await ask(self._client, operation, timeout, self._waits.checker())
+
+    async def heartbeat(  # type: ignore[override]
+        self, health: "str | model.Health" = "passing", note: str = "", *, timeout: Optional[float] = TIMEOUT
+    ) -> None:
+        """Renews the app's TTL checks. See ``muster.App.heartbeat``."""
+        operation = _operations.set_health(self._attached_name(), health, note, "check")
         await ask(self._client, operation, timeout, self._waits.checker())
 
     async def drain(  # type: ignore[override]

@@ -542,16 +542,16 @@ def locks_of(raw: Json) -> List[LockInfo]:
 @dataclass(frozen=True)
 class Check:
     """A health check, which the local agent runs. It connects only to addresses of its own host.
-    Without ``http``, it checks that the port answers a TCP connection attempt."""
+    Without ``http`` or ``ttl``, it checks that the port answers a TCP connection attempt."""
 
-    #: What to request: ``/PATH``, ``https:/PATH``, or a URL with an IP address or ``localhost``.
+    #: What to request: ``/PATH``, ``https:/PATH``, or a URL.
     #: Status 2xx passes, 429 warns, and any other fails.
     http: Optional[str] = None
     #: The port to check, if it is not the service's.
     port: Optional[int] = None
-    #: The seconds between checks, from 0.1 to 3600. The default is 1.
+    #: The seconds between checks, from 0.1 to a week. The default is 1.
     interval: Optional[float] = None
-    #: The seconds that one check may take, from 0.01 to 300. The default is 2.
+    #: The seconds that one check may take, from 0.01 to 3600. The default is 2.
     timeout: Optional[float] = None
     #: How many failures in a row make the endpoint fail. The default is 1.
     failures: Optional[int] = None
@@ -564,6 +564,8 @@ class Check:
     ca: Optional[str] = None
     #: True to accept any certificate.
     insecure: Optional[bool] = None
+    #: The seconds after which the check fails without a call of ``App.heartbeat``.
+    ttl: Optional[float] = None
 
 
 @dataclass(frozen=True)
@@ -587,6 +589,8 @@ class Endpoint:
     note: str
     #: Whether this is the endpoint's last state from before its agent stopped.
     retained: bool
+    #: The host name that its member has resolved to ``address``, if it was registered with one.
+    host: Optional[str] = None
     raw: Json = field(repr=False, compare=False)
 
     @property
@@ -647,6 +651,7 @@ def endpoint_of(raw: Json) -> Endpoint:
         reason=raw["reason"],
         note=raw["note"],
         retained=raw["retained"],
+        host=raw.get("host"),
         raw=raw,
     )
 
