@@ -4,10 +4,12 @@
 //! allows repeated keys, and has no templates. So `a "b" { c = "${d}" }` becomes
 //! `{["a","b",0]={["c",1]="$${d}"}}`, in which the numbers make the keys unique.
 
+use xxhash_rust::xxh3::xxh3_64;
+
 use super::tree::{FILE_DEPTH, Invalid, too_deep};
 
-/// The most keys in a file. The parser compares each key with all others of its object.
-const HCL_KEYS: usize = 4096;
+/// The most tokens in a file, which bounds the parser's time and memory.
+const HCL_TOKENS: usize = 16_384;
 
 /// The most labels after the key of a block.
 const LABELS: usize = 2;
@@ -34,6 +36,12 @@ impl Rewritten {
             if is_scalar(token) && !is_in_list && !output.text.ends_with('=') {
                 rest = output.key(rest)?;
                 continue;
+            }
+            if is_in_list
+                && !matches!(*token, "," | "]" | "}")
+                && !output.text.ends_with(['[', ','])
+            {
+                return Err(Invalid(*at, "expected a comma or ] before this".to_owned()));
             }
             match (*token, open.last()) {
                 ("{" | "[", _) if open.len() == FILE_DEPTH => return Err(Invalid(*at, too_deep())),
@@ -70,11 +78,8 @@ impl Rewritten {
             value @ [(_, "{"), ..] if count <= 1 + LABELS => value,
             _ => return Err(Invalid(at, "expected = or { after this key".to_owned())),
         };
-        if self.keys == HCL_KEYS {
-            return Err(Invalid(
-                at,
-                format!("the file has more than {HCL_KEYS} keys; split it"),
-            ));
+        if let [] | [(_, "}" | ","), ..] = value {
+            return Err(Invalid(at, "this key has no value".to_owned()));
         }
         let is_separated = self.text.ends_with(['{', ',']);
         self.write(at, if is_separated { "[" } else { ",[" });
@@ -96,7 +101,9 @@ impl Rewritten {
 /// The form in HCL 2 of a token that is not a key.
 fn literal((at, token): Token<'_>) -> Result<String, Invalid> {
     let digits = token.strip_prefix('-').unwrap_or(token);
-    if !token.starts_with(is_of_word) {
+    if token.starts_with("<<") {
+        Ok(heredoc(&escape(token)))
+    } else if !token.starts_with(is_of_word) {
         Ok(escape(token))
     } else if matches!(token, "true" | "false") || token.parse::<u32>().is_ok() {
         Ok(format!("{token} "))
@@ -107,6 +114,20 @@ fn literal((at, token): Token<'_>) -> Result<String, Invalid> {
         let why = "expected a value; if this is a string, put it in double quotes";
         Err(Invalid(at, why.to_owned()))
     }
+}
+
+/// Replaces the marker, because the parser would end at any line that begins with it. It would also
+/// read past the end of an empty heredoc.
+fn heredoc(token: &str) -> String {
+    let Some((body, _)) = token
+        .split_once('\n')
+        .and_then(|(_, rest)| rest.rsplit_once('\n'))
+    else {
+        return "\"\"".to_owned();
+    };
+    let dash = if token.starts_with("<<-") { "-" } else { "" };
+    let marker = format!("END{:x}", xxh3_64(body.as_bytes()));
+    format!("<<{dash}{marker}\n{body}\n{marker} ")
 }
 
 fn escape(text: &str) -> String {
@@ -131,6 +152,10 @@ fn tokens(source: &str) -> Result<Vec<Token<'_>>, Invalid> {
             _ => return Err(unexpected((at, &rest[..first.len_utf8()]))),
         };
         if !matches!(first, '#' | '/') {
+            if tokens.len() == HCL_TOKENS {
+                let why = format!("the file has more than {HCL_TOKENS} tokens; split it");
+                return Err(Invalid(at, why));
+            }
             tokens.push((at, &rest[..length]));
         }
         rest = rest[length..].trim_start();

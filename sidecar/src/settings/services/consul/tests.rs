@@ -51,22 +51,29 @@ fn repeated_blocks_add_up_and_strings_are_not_templates() {
 }
 
 #[test]
+fn a_heredoc_ends_at_the_first_line_that_has_only_its_marker() {
+    let text = "service { a = <<E\nE\n b = <<E\r\nx\r\nE y\r\nE\r\n}";
+    assert_eq!(services(text), Ok(json!([{ "a": "", "b": "x\nE y\n" }])));
+}
+
+#[test]
 fn errors_name_the_line_and_the_cause() {
     for (text, place, cause) in [
         ("\nservice {\n check {}\n", "f:2:9", "never closed"),
         ("service {\n name = web }", "f:2:9", "double quotes"),
         ("service {\n name \"a\"\n port = 1 }", "f:2:2", "expected ="),
-        ("service {\n tags = [\"é\"\n \"b\"] }", "f:3:2", "expected"),
+        ("service {\n tags = [\"é\"\n \"b\"] }", "f:3:2", "a comma"),
         ("service { port = 1\n port = 2 }", "f:2:2", "repeated"),
         ("a = 1\nservce {}", "f:2:1", "did you mean \"service\""),
         ("{\n \"Name\": \"web\"}", "f:2:2", "outside a definition"),
         ("{\"check\": {},\n\"check\": {}}", "f:2:", "repeated"),
         ("{\n\"é\": 1,}\n\n", "f:2:8", "trailing comma"),
         ("{\n// a\n}", "f:2:1", "comments"),
-        (&"a {".repeat(9999), "f:1:51", "16 levels"),
+        (&"a {".repeat(999), "f:1:51", "16 levels"),
         (&"{\"a\":".repeat(9999), "f:1:", "16 levels"),
         (&("a ".repeat(9999) + "{}"), "f:1:1", "expected ="),
-        (&"a = 1\n".repeat(9999), "f:4097:1", "4096 keys"),
+        (&"a = 1\n".repeat(9999), "f:5462:3", "16384 tokens"),
+        ("service {\n port = }", "f:2:2", "no value"),
     ] {
         let error = services(text).unwrap_err();
         assert!(
