@@ -589,9 +589,9 @@ class Endpoint:
     note: str
     #: Whether this is the endpoint's last state from before its agent stopped.
     retained: bool
+    raw: Json = field(repr=False, compare=False)
     #: The host name that its member has resolved to ``address``, if it was registered with one.
     host: Optional[str] = None
-    raw: Json = field(repr=False, compare=False)
 
     @property
     def addr(self) -> str:
