@@ -337,6 +337,8 @@ fn the_agent_accepts_the_settings_of_the_chart() {
         "--set=replicas=8,outageTolerance=7s,dns.enabled=true,dns.domain=consul",
         r#"--set-json=settings={"event_buffer":1000000,"app_users":[7,8]}"#,
         r#"--set-json=settings.tags={"a":1,"b":"c","list":"d,e=f"}"#,
+        "--set=settings.consul_http=$(POD_IP)",
+        "--set=settings.consul_write_from={127.0.0.0/8,fd00::/8}",
     ]);
     for wanted in [
         r#"cluster = "test-muster""#,
@@ -349,6 +351,8 @@ fn the_agent_accepts_the_settings_of_the_chart() {
         r#"tags.b = "c""#,
         r#"tags.list = "d,e=f""#,
         "# MUSTER_APP_USERS",
+        "fd00::/8",
+        "# MUSTER_CONSUL_WRITE_FROM",
     ] {
         assert!(printed.contains(wanted), "no {wanted:?} in {printed}");
     }

@@ -49,6 +49,9 @@ outageTolerance: ""
 # Other settings of the agent, by their names in docs/settings.md. For example:
 #   log_level: debug
 #   tags: { role: db }
+# To let the containers next to a sidecar register services through Consul's API, which has no authentication:
+#   consul_http: 127.0.0.1
+#   consul_write_from: [127.0.0.0/8]
 # Reserved settings, which are rejected here:
 # - Set through other values: cluster, expect, join, outage_tolerance, dns, dns_domain, dns_ttl.
 # - Set by the chart: name, bind, http, key_file, data_dir, socket, socket_group, app_groups, leave_on_terminate.
