@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import itertools
 import os
 import subprocess
@@ -15,6 +16,12 @@ from .wait import eventually
 SUBNET = "10.77.0"
 #: The address of the test itself.
 GATEWAY = f"{SUBNET}.254"
+
+
+def enter_namespace(descriptor: int) -> None:
+    """`os.setns` needs Python 3.12."""
+    if ctypes.CDLL(None, use_errno=True).setns(descriptor, 0) != 0:
+        raise OSError(ctypes.get_errno(), "cannot enter a network namespace")
 
 
 class Host:
@@ -41,6 +48,16 @@ class Host:
 
     def run(self, *command: str | Path) -> str:
         return output_of(*self.enter, *command)
+
+    @contextlib.contextmanager
+    def entered(self) -> Iterator[None]:
+        """The sockets that this thread creates in the block belong to the host."""
+        with open("/proc/thread-self/ns/net") as own, open(f"/proc/{self.holder.pid}/ns/net") as other:
+            enter_namespace(other.fileno())
+            try:
+                yield
+            finally:
+                enter_namespace(own.fileno())
 
     def log(self, name: str) -> Path:
         return self.folder / f"{name}.log"

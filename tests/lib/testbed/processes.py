@@ -16,7 +16,7 @@ from .wait import TIMEOUT, eventually
 Process = subprocess.Popen[Any]
 
 # The caller's settings must not redirect an agent or a client.
-FOREIGN = ("MUSTER_", "CONSUL_", "TRAEFIK_", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY")
+FOREIGN = ("MUSTER_", "CONSUL_", "NOMAD_", "VAULT_", "SERF_", "TRAEFIK_", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY")
 ENVIRONMENT = {key: value for key, value in os.environ.items() if not key.upper().startswith(FOREIGN)}
 
 

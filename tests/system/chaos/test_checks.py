@@ -84,6 +84,10 @@ def terminated(t, host="h2", job="lock"):
     return daemon("terminated", t, host, job)
 
 
+def kept(**states: dict[str, str]) -> Entry:
+    return entry("registrations", 4, states=states)
+
+
 def vacant(first, last, resource="go lock"):
     """It passes from h2 to h3."""
     return holds("h2", 1, first, resource=resource) + holds("h3", 2, last, resource=resource)
@@ -138,6 +142,7 @@ SPLIT = entry("step", 3, name="reinstall-alone", hosts=["h2"], voids=["one clust
 # h2 has a cluster of its own, with higher tokens, until h1 admits it.
 MERGE = [SPLIT | {"t": 20}, *holds("h1", 2, 2), *holds("h2", 9, 3), up(10, "h2/2")]
 RAN_TWICE = [ran(12, "h2", 12), ran(15, "h3", 12)]
+REGISTERED = entry("registered", 1, app="a", states={"beat": "passing"})
 TAGGED = [entry("tagged", 1, key="a", value="1"), entry("tagged", 2, key="b", value=None)]
 KEPT = entry("write", 4, resource="register", token=1, holder=1)
 STORED = entry("stored", 1, job="j", step=2)
@@ -356,6 +361,11 @@ CASES = {
         (RAN_TWICE[:1], [], [RAN_TWICE[1], fault("pause-programs", 5, "h3")]),
         (RAN_TWICE[:1], [], [RAN_TWICE[1], fault("power-off", 9, "h1", began=13, is_mixed=True)]),
         (RAN_TWICE[:1], [], [RAN_TWICE[1], fault("outage", 1, "h2", began=12, is_mixed=True)]),
+    ],
+    "registrations survive": [
+        ([REGISTERED], [kept(a={"beat": "passing"})], [kept(a={"beat": "critical"})]),
+        ([REGISTERED, kept()], [entry("wiped", 3)], [entry("wiped", 3, "h2")]),
+        ([REGISTERED, entry("registered", 2, app="a", states=None)], [kept()], [kept(a={"beat": "passing"})]),
     ],
     "tags survive": [
         (TAGGED, [entry("tags", 4, tags={"a": "1"})], [entry("tags", 4, tags={"a": "1", "b": "1"})]),

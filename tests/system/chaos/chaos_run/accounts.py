@@ -9,6 +9,7 @@ from urllib.parse import quote
 from testbed.http import Server
 from testbed.wait import Unavailable
 
+from . import registrations
 from .cluster import Cluster
 from .history import host_of
 from .machine import Machine
@@ -73,7 +74,12 @@ def lasting_problem(cluster: Cluster) -> str | None:
     if any("absent member" in text for text in machine.status().get("timing_differences", [])):
         problems = [problem for problem in problems if problem["type"] != "timing-retained"]
     for problem in problems:
-        if problem["type"] == "shards-unowned" and problem["name"].startswith("own-") and problem["name"] not in in_use:
+        if problem["type"] == "app-failing" and registrations.is_failing(cluster, problem["name"], problem["members"]):
+            continue
+        is_own_group = problem["type"] == "shards-unowned" and problem["name"].startswith("own-")
+        # Nothing registers that service again after its hosts are retired or reinstalled.
+        is_lost = problem["id"] == f"service-down/{registrations.SERVICE}" and not registrations.listed(machine)
+        if is_lost or (is_own_group and problem["name"] not in in_use):
             machine.agent.api.request("DELETE", f"/v1/problems/{quote(problem['id'], safe='')}")
         elif problem["type"] not in FADING and not (lacks_spare and problem["type"] == "fault-tolerance"):
             return f"{machine.name} lists a problem: {problem['summary']}"

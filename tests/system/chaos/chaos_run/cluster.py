@@ -30,6 +30,8 @@ class Cluster:
         self.impaired: list[Machine] = []
         # Whether the cluster may run at the version of the previous release.
         self.is_mixed = deployment.is_earlier
+        # Whether a step has registered services through Consul's API.
+        self.has_registrations = False
         self.numbers = itertools.count(1)
         self.links: dict[Machine, contextlib.ExitStack] = {}
 

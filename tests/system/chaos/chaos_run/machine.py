@@ -29,6 +29,7 @@ PROGRAMS = Path(__file__).with_name("programs")
 LOCKS = ["muster lock", "library lock", *CANDIDATE_LOCKS]
 RESOURCES = LOCKS + [f"{kind} shard {number}" for kind in ("muster", "library") for number in range(3)]
 PORTS = itertools.count(10_000)
+CONSUL_PORT = 8500
 
 # All hosts share a few cores. An agent must not wait for the programs of other hosts, which it would not on its own.
 AGENT_NICENESS = -10
@@ -92,6 +93,8 @@ class Machine:
         flags += [f"--key-file={self.key_file}", f"--data-dir={self.disk}/muster", *self.deployment.flags]
         self.seeds = list(self.deployment.seeds) if has_seeds else []
         flags += [f"--join={seed}" for seed in self.seeds]
+        if self.binary == self.deployment.binary:
+            flags += [f"--consul-http=127.0.0.1:{CONSUL_PORT}", "--consul-write-from=127.0.0.0/8"]
         self.agent = Agent(self.name, self.host.folder, *flags, host=self.host, binary=self.binary)
         self.agent.niceness = AGENT_NICENESS
         self.agent.start()

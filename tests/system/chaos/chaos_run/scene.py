@@ -12,7 +12,7 @@ from testbed.report import Failure
 from testbed.schedule import pause
 from testbed.wait import eventually
 
-from . import accounts
+from . import accounts, registrations
 from .checks.disturbances import Kind
 from .checks.events import instances_gone
 from .cluster import Cluster, names
@@ -121,7 +121,8 @@ class Scene:
         quiet = max(QUIET, *(machine.first_lease for machine in machines))
 
         def defect() -> str | None:
-            return self.cluster.defect() or self.idle_workload() or accounts.lasting_problem(self.cluster)
+            found = self.cluster.defect() or self.idle_workload() or registrations.wrong_list(self.cluster)
+            return found or accounts.lasting_problem(self.cluster)
 
         def is_steady() -> bool:
             if defect():
@@ -133,6 +134,7 @@ class Scene:
 
         eventually(is_steady, lambda: f"a steady cluster ({defect()})", RECOVERY, 0.25)
         self.record("steady")
+        registrations.record_states(self.cluster)
         since, self.last_steady = self.last_steady, time.monotonic()
         for witness in accounts.witnesses(self.cluster):
             accounts.record_incidents(witness, since)

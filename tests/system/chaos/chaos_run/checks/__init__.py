@@ -1,7 +1,7 @@
 """Judges a history. It shares no code with Muster, and knows only what the programs and the steps recorded."""
 
 from ..history import Entry
-from . import accounts, apps, causes, deadlines, events, holders, isolation, lock_ledgers, tags, views
+from . import accounts, apps, causes, deadlines, events, holders, isolation, lock_ledgers, registrations, tags, views
 from .base import Violation
 
 CHECKS = [
@@ -16,6 +16,7 @@ CHECKS = [
     apps.check_services,
     apps.check_crashes,
     tags.check_tags,
+    registrations.check_registrations,
     views.check_admissions,
     views.check_members,
     views.check_coordinators,

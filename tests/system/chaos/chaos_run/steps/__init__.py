@@ -8,6 +8,7 @@ from . import (
     network,
     other_clusters,
     processes,
+    registrations,
     rollouts,
     scaling,
     slow_links,
@@ -17,7 +18,7 @@ from . import (
 )
 
 FAULTS = processes.STEPS | network.STEPS | slow_links.STEPS | disks.STEPS | other_clusters.STEPS | together.FAULTS
-FAULTS |= acknowledged.STEPS | tags.STEPS | neighbours.STEPS
+FAULTS |= acknowledged.STEPS | tags.STEPS | neighbours.STEPS | registrations.STEPS
 OPERATIONS = rollouts.STEPS | scaling.STEPS | moves.STEPS | steering.STEPS | together.OPERATIONS
 STEPS = FAULTS | OPERATIONS
 
