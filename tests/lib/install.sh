@@ -230,6 +230,43 @@ need_browser() {
     need_npm tests/ui
 }
 
+# `need_service_tools [PART...]`: installs what these parts of tests/system/services/run need, or all of them.
+need_service_tools() {
+    local part parts=()
+    for part in "$@"; do [[ $part != [a-z]* ]] || parts+=("$part"); done
+    [ ${#parts[@]} != 0 ] || parts=(clients records programs moving servers story speed)
+    need_packages python3:python3 ip:iproute2 nsenter:util-linux mount:mount && need_python consul py-consul==1.8.0 || return
+    export PYTHON_WITH_CONSUL=$MUSTER_PYTHON/python
+    for part in "${parts[@]}"; do
+        [[ $part =~ ^(py-consul|callers|names|servers)$ ]] || need_linked "$CONSUL_VERSION" consul consul || return
+        case $part in
+        clients) need_consul_readers ;;
+        programs) need_consul_writers ;;
+        records) need_packages dig:bind9-dnsutils ;;
+        moving) need_packages curl:curl jq:jq serf:serf ;;
+        story) need_packages haproxy:haproxy ;;
+        speed) need_packages dnsperf:dnsperf ;;
+        servers)
+            need_packages curl:curl mariadbd:mariadb-server-core mariadb:mariadb-client-core pg_ctlcluster:postgresql \
+                redis-server:redis-server nginx:nginx
+            ;;
+        esac || return
+    done
+}
+
+# Debian builds Prometheus without Consul discovery.
+need_consul_readers() {
+    export PROMETHEUS_WITH_CONSUL
+    need_packages dig:bind9-dnsutils unbound:unbound && need_linked 3.7.1 traefik traefik &&
+        PROMETHEUS_WITH_CONSUL=$(need_conda prometheus 2.34.0)/prometheus
+}
+
+# Ansible's module `consul` fails with the current py-consul.
+need_consul_writers() {
+    need_linked 2.0.1 vault vault && need_linked 1.11.3 nomad nomad && need_npm tests/system/services/programs &&
+        need_python ansible --no-compile ansible==12.3.0 py-consul==1.2.4 && export PLAYBOOK_COMMAND=$MUSTER_PYTHON/ansible-playbook
+}
+
 need_slow_links() { need_packages tc:iproute2 vde_switch:vde-switch wirefilter:vde-wirefilter; }
 
 need_chaos_tools() {

@@ -17,6 +17,7 @@ readonly RELEASE_STEPS=(
     "systemd:the Debian package and wrapped units under this machine's systemd, with reboots"
     "bench:run each benchmark once, and the experiments of the papers"
     "peers:short runs of the comparison with other programs and of the failover benchmark"
+    "consul:the comparison with Consul, its real clients, and the move from Consul and Serf"
     "upgrade:mixed clusters with each earlier release"
     "seeds:the scenarios with all their seeds"
     "all_models:every execution of the models, even if they have not changed"
@@ -191,7 +192,12 @@ step_peers() {
         MUSTER_EARLIER='' tests/bench/fleet --smoke && tests/bench/thousand --members 10 --failures 1 --settle 3
 }
 
-needs_upgrade() { needs_cluster; }
+readonly CONSUL_PARTS=(fields records writes filters programs spring names moving propagation)
+
+needs_consul() { need_root && need_service_tools "${CONSUL_PARTS[@]}"; }
+step_consul() { tests/system/services/run "${CONSUL_PARTS[@]}" --repetitions 1; }
+
+needs_upgrade() { needs_cluster && need_go && need_npm bindings/node && need_python cffi cffi==2.1.1; }
 step_upgrade() { tests/compat/upgrade; }
 
 step_seeds() { MUSTER_SIM_FULL=1 run_simulations seeds "binary(scenarios) - $EXPERIMENTS"; }

@@ -5,7 +5,7 @@
 readonly COMPUTING=(core lint scenarios doctests model)
 
 # These mostly wait for real processes, so two run at a time, the longest first.
-readonly WAITING=(agent go ui servers async slow conformance node python examples sanitizer ffi promises)
+readonly WAITING=(agent go ui servers async slow conformance node python examples sanitizer registration ffi promises)
 
 # These follow one at a time, because other real processes could delay theirs. All remaining steps run last, and alone.
 readonly SENSITIVE=(cluster chaos)

@@ -17,6 +17,7 @@ readonly SYSTEM_STEPS=(
     "model:every execution of the models of the leases, if they have changed"
     "promises:backward compatibility with earlier releases"
     "servers:the agent with nginx, HAProxy, Prometheus, Redis and Helm, with full disks, and with generated requests"
+    "registration:py-consul registers a service, and the checks of a caller on another host stay restricted"
     "cluster:clusters of up to thirty real agents in network namespaces"
     "chaos:a minute and a half of random faults, judged by what the clients saw"
     "sanitizer:C and C++ programs under AddressSanitizer, with pkg-config and CMake"
@@ -111,6 +112,9 @@ on_loopback_only() {
     unshare --net bash -c 'ip link set lo up && . tests/lib/install.sh && . tests/lib/build.sh && "$@"' "$0" "$@"
 }
 
+needs_registration() { need_root && need_service_tools py-consul callers; }
+step_registration() { tests/system/services/run py-consul callers; }
+
 # The quickstart creates a user for the systemd unit.
 needs_cluster() { need_root && need_packages "${CLUSTER_PACKAGES[@]}" systemd-sysusers:systemd; }
 step_cluster() { run_tests 'binary(cluster)' --test-threads "$WAITING_TESTS"; }
@@ -125,7 +129,8 @@ step_chaos() {
     MUSTER_EARLIER='' tests/chaos --once --seed 48 --conditions --steps reinstall-alone recover-twice mistaken-join &
     MUSTER_EARLIER='' tests/chaos --once --seed 42 --conditions --steps power-off reload-timing drain short-outages || status=1
     wait $! || status=1
-    MUSTER_EARLIER='' tests/chaos --once --seed 1 --conditions disks --steps restart-together acknowledge-restart-all change-tags && return "$status"
+    MUSTER_EARLIER='' tests/chaos --once --seed 1 --conditions disks --steps restart-together acknowledge-restart-all change-tags \
+        register-services && return "$status"
 }
 
 needs_sanitizer() { need_packages "${FFI_PACKAGES[@]}" && need_clang; }

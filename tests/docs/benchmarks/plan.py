@@ -113,6 +113,7 @@ def measurements(smoke: bool) -> list[Measurement]:
             [[f"tests/bench/thousand --members {10 if smoke else size} --settle 10 --compare {REPETITIONS}"] for size in (150, 1000)],
         ),
         Measurement("services", 170, [[f"tests/system/services/run speed --repetitions {REPETITIONS}"]]),
+        Measurement("registration", 120, [[f"tests/system/services/run propagation --repetitions {REPETITIONS}"]]),
         Measurement("shards", 150, [[f"tests/system/shards/run speed --repetitions {REPETITIONS}"]]),
         Measurement(
             "simulated",

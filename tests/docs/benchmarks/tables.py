@@ -254,6 +254,7 @@ TABLES: dict[str, tuple[Callable[[Results], str], str]] = {
     "thousand": (thousand, "thousand"),
     "forming": (lambda results: repeated_report("tests/bench/thousand", results), "forming"),
     "services": (lambda results: repeated_report("tests/system/services/run", results), "services"),
+    "registration": (lambda results: repeated_report("tests/system/services/run", results), "registration"),
     "shards": (shards, "shards"),
     "phases": (phases, "simulated"),
     "idle-traffic": (idle_traffic, "simulated"),

@@ -12,7 +12,22 @@ from pathlib import Path
 from testbed.network import Network
 from testbed.report import Failure, check, failures, log
 
-from . import clients, fields, records, servers, speed, story
+from . import (
+    callers,
+    clients,
+    fields,
+    filters,
+    moving,
+    names,
+    programs,
+    propagation,
+    records,
+    servers,
+    speed,
+    spring,
+    story,
+    writes,
+)
 
 
 def main() -> int:
@@ -20,9 +35,18 @@ def main() -> int:
         "clients": clients.run,
         "fields": fields.run,
         "records": records.run,
+        "writes": writes.run,
+        "filters": filters.run,
+        "programs": programs.run,
+        "py-consul": programs.run_py_consul,
+        "spring": spring.run,
+        "callers": callers.run,
+        "names": names.run,
+        "moving": moving.run,
         "servers": servers.run,
         "story": story.run,
         "speed": lambda network: speed.run(network, options.repetitions),
+        "propagation": lambda network: propagation.run(network, options.repetitions),
     }
     parser = argparse.ArgumentParser(prog="tests/system/services/run")
     parser.add_argument("parts", nargs="*", metavar="PART")

@@ -164,8 +164,7 @@ class Clients:
         second.run(*cluster.members[second].command("drain", "--app=web", "--off"))
         self.expect_backends("it returns after the drain", [one, added])
 
-        # Until `restart_grace` after its start, the cluster refuses to return an empty list.
-        eventually(lambda: cluster.get(self.host, "health/service/unknown") == [], "an empty list")
+        cluster.await_empty_lists(self.host)
         cluster.kill_backend(one)
         cluster.kill_backend(added)
         self.expect_backends("the last backend leaves", [])
@@ -191,7 +190,7 @@ class Clients:
         many = {f"192.0.2.{number}" for number in range(1, 31)}
         large = [{"name": f"large-{n}", "service": "large", "address": address} for n, address in enumerate(many)]
         cluster.register(second, [{"port": 8080, "check": "none", **one} for one in [{"name": "web"}, *large]])
-        eventually(lambda: cluster.get(first, "health/service/unknown") == [], "an empty list")
+        cluster.await_empty_lists(first)
         eventually(lambda: len(cluster.get(first, "health/service/large?passing")) == len(many), "the endpoints")
         settings = resolver.write("unbound.conf", UNBOUND.format(resolver=resolver.address, agent=first.address))
         resolver.start("unbound", "unbound", "-d", "-c", settings)

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any
 
 from testbed.agent import Agent, new_key
-from testbed.http import Server
-from testbed.network import Host
+from testbed.http import Response, Server
+from testbed.network import SUBNET, Host
 from testbed.processes import Process, terminate
 from testbed.report import Failure
 from testbed.schedule import pause
@@ -22,6 +22,7 @@ from .queries import CONSUL_PORT, DNS_PORT, MUSTER_PORT, resolve
 DATACENTER = "dc1"
 DRAIN_SECONDS = 2
 FILLER_PORT = 9000
+STATES = ["passing", "warning", "critical"]
 
 
 @dataclass
@@ -104,6 +105,36 @@ class Cluster(ABC):
         """Reads a route of Consul's API."""
         return Server(host.address, CONSUL_PORT).get(f"/v1/{route}")
 
+    def send(self, host: Host, route: str, body: object = None, method: str = "PUT") -> Response:
+        """Sends a request to Consul's API from the agent's own host. A string is sent as it is."""
+        text = body if body is None or isinstance(body, str) else json.dumps(body)
+        with host.entered():
+            return Server("127.0.0.1", CONSUL_PORT).request(method, f"/v1/{route}", text)
+
+    def put(self, host: Host, route: str, body: object = None) -> None:
+        """A write below `agent/` that must succeed."""
+        response = self.send(host, f"agent/{route}", body)
+        if response.status != 200:
+            raise Failure(f"{self.title} refused {route}: {response.text}")
+
+    def await_empty_lists(self, host: Host) -> None:
+        """A new Muster cluster refuses to return an empty list until `restart_grace` has passed."""
+        eventually(lambda: self.get(host, "health/service/unknown") == [], "an empty list")
+
+    def await_states(self, observer: Host, service: str, wanted: list[str]) -> list[Any]:
+        """Waits until the worst checks of the endpoints, in the order of their IDs, have these states."""
+        found: list[Any] = []
+
+        def states() -> list[str]:
+            return [max((check["Status"] for check in one["Checks"]), key=STATES.index) for one in found]
+
+        def has_arrived() -> bool:
+            found[:] = sorted(self.get(observer, f"health/service/{service}"), key=lambda one: one["Service"]["ID"])
+            return states() == wanted
+
+        eventually(has_arrived, lambda: f"{service} to be {wanted} in {self.title}, not {states()}")
+        return [one["Service"] for one in found]
+
     def is_everywhere(self, service: str) -> bool:
         return len(self.get(self.hosts[0], f"health/service/{service}?passing")) == len(self.hosts)
 
@@ -131,6 +162,9 @@ class Muster(Cluster):
             f"--http=0.0.0.0:{MUSTER_PORT}",
             f"--dns=0.0.0.0:{self.dns_port}",
             f"--consul-http=0.0.0.0:{CONSUL_PORT}",
+            "--consul-write-from=127.0.0.0/8",
+            # This includes the hosts, but not the test itself.
+            f"--consul-write-from={SUBNET}.0/25",
         ]
         agent = self.members[host] = Agent.on(host, self.key, self.seeds, *flags)
         agent.spawn()
@@ -202,7 +236,10 @@ class Consul(Cluster):
         if host in self.seeds:
             settings |= {"server": True, "bootstrap_expect": len(self.seeds)}
         path = host.write("consul.json", json.dumps(settings))
-        self.agents[host] = host.start("agent", "consul", "agent", f"-config-file={path}")
+        self.agents[host] = host.start("agent", "consul", "agent", f"-config-file={path}", *self.flags(host))
+
+    def flags(self, host: Host) -> list[str]:
+        return []
 
     def is_complete(self, host: Host) -> bool:
         alive = [member for member in self.get(host, "agent/members") if member["Status"] == 1]
@@ -210,12 +247,6 @@ class Consul(Cluster):
             return False
         passing = [check for check in self.get(host, "health/state/passing") if check["CheckID"] == "serfHealth"]
         return len(passing) == len(self.hosts) and len(self.get(host, "status/peers")) == len(self.seeds)
-
-    def put(self, host: Host, route: str, body: object = None) -> None:
-        text = None if body is None else json.dumps(body)
-        response = Server(host.address, CONSUL_PORT).request("PUT", f"/v1/agent/service/{route}", text)
-        if response.status != 200:
-            raise Failure(f"Consul refused {route}: {response.text}")
 
     def start_backend(self, endpoint: Endpoint) -> None:
         is_registered = endpoint.name in self.backends
@@ -231,7 +262,7 @@ class Consul(Cluster):
             "Meta": endpoint.meta,
             "Check": {"HTTP": f"http://{endpoint.host.address}:{endpoint.port}{endpoint.check}", "Interval": "1s"},
         }
-        self.put(endpoint.host, "register", service)
+        self.put(endpoint.host, "service/register", service)
 
     def register(self, host: Host, services: list[dict[str, Any]]) -> None:
         """Supports the default check and `"none"`."""
@@ -240,16 +271,16 @@ class Consul(Cluster):
             body |= {"ID": service["name"], "Name": service.get("service", service["name"])}
             if service.get("check") != "none":
                 body["Check"] = {"TCP": f"{host.address}:{service['port']}", "Interval": "1s"}
-            self.put(host, "register", body)
+            self.put(host, "service/register", body)
 
     def drain_and_restart(self, endpoint: Endpoint) -> None:
-        self.put(endpoint.host, f"maintenance/{endpoint.app}?enable=true")
+        self.put(endpoint.host, f"service/maintenance/{endpoint.app}?enable=true")
         pause(DRAIN_SECONDS)
         terminate(self.backends[endpoint.name])
         self.start_backend(endpoint)
         backend = Server(endpoint.host.address, endpoint.port)
         eventually(lambda: backend.request("GET", "/").status == 200, "the restarted backend")
-        self.put(endpoint.host, f"maintenance/{endpoint.app}?enable=false")
+        self.put(endpoint.host, f"service/maintenance/{endpoint.app}?enable=false")
 
     def backend_pid(self, endpoint: Endpoint) -> int:
         return self.backends[endpoint.name].pid

@@ -146,8 +146,7 @@ def collect(cluster: Cluster) -> dict[str, Any]:
     eventually(lambda: states() == ["critical", *["passing"] * 5], f"the results of {cluster.title}'s checks")
     Server(second.address, busy.port).request("PUT", "/status/429")
     eventually(lambda: states() == ["critical", *["passing"] * 4, "warning"], f"a warning in {cluster.title}")
-    # A new Muster cluster refuses to return an empty list until `restart_grace` has passed.
-    eventually(lambda: cluster.get(second, "health/service/unknown") == [], "an empty list")
+    cluster.await_empty_lists(second)
     documents = {route: fetch(cluster, route) for route in ROUTES}
     for name, value in [("current", documents["agent/service/web"]["body"]["ContentHash"]), ("other", "1")]:
         began = time.monotonic()

@@ -63,8 +63,8 @@ HTTP = [
         Match("missing", r"^agent/health/service/.*\.Definition\.\w+$"),
     ),
     Rule(
-        "No tagged addresses of a service",
-        "An endpoint has one address. Consul repeats it here, and omits the field for services without their own.",
+        "A service has only the tagged addresses that it registers",
+        "Consul repeats its IP address there.",
         Match("missing", r"(\.Service\.?|\.db\.|\.Services\[db\]\.|^agent/service/db \.body\.)TaggedAddresses$"),
     ),
     Rule(
@@ -90,6 +90,55 @@ HTTP = [
         "The headers `Cross-Origin-Resource-Policy` and `X-Content-Type-Options`",
         "They keep web pages from reading a response through a browser.",
         Match("extra", r" \.headers\.(Cross-Origin-Resource-Policy|X-Content-Type-Options)$"),
+    ),
+]
+
+WRITES = [
+    Rule("The values of indexes", "They are local to each agent.", Match("value", r"\.(Create|Modify)Index$")),
+    Rule(
+        "The text of an error, except that of a heartbeat",
+        "It names the field and the next step. Clients match the error of a heartbeat.",
+        Match("value", r"^(invalid/\d+|unknown/[26]) \.text$"),
+    ),
+    Rule(
+        "A check of an unknown service gets status 404, not 500",
+        "A retry cannot succeed.",
+        Match("value", r"^unknown/6 \.status$", "^404$"),
+    ),
+    Rule(
+        "A port may be a string",
+        "Requests and files have one format.",
+        Match("value", r"^quoted-port/2 \.(status|text)$", '^(200|"")$'),
+    ),
+    Rule(
+        "A service has only the tagged addresses that it registers",
+        "Consul repeats its IP address there.",
+        Match("missing", r"^address/\d \.services\.web\.TaggedAddresses$"),
+    ),
+    Rule(
+        "A check has the current tags of its service",
+        "Consul keeps those from the registration of the check.",
+        Match("value", r"^separate/5 .*\.ServiceTags$", r'^\["active"\]$'),
+    ),
+]
+
+FILTERS = [
+    Rule(
+        "`matches` is refused",
+        "Muster has no regular expressions.",
+        Match("value", r" matches .* \.status$", "^400$"),
+        Match("missing", r" matches .* \.selected$"),
+    ),
+    # If Muster refused a valid expression, `selected` would be missing too.
+    Rule(
+        "An invalid expression gets status 400, not 500",
+        "A retry cannot succeed.",
+        Match("value", r" \.status$", "^400$"),
+    ),
+    Rule(
+        "`catalog/services` applies the filter",
+        "Consul 1.7 ignores it.",
+        Match("value", r"^catalog/services\?.* \.selected$", '^"web"$'),
     ),
 ]
 

@@ -5,12 +5,12 @@ from pathlib import Path
 
 from testbed.report import Failure
 
-PAGE = Path(__file__).resolve().parents[4] / "docs/services.md"
+DOCS = Path(__file__).resolve().parents[4] / "docs"
 
 
-def code_block(containing: str) -> str:
-    blocks: list[str] = re.findall(r"^```\w*\n(.*?)^```$", PAGE.read_text(), re.MULTILINE | re.DOTALL)
+def code_block(containing: str, page: str = "services.md") -> str:
+    blocks: list[str] = re.findall(r"^```\w*\n(.*?)^```$", (DOCS / page).read_text(), re.MULTILINE | re.DOTALL)
     found = [block for block in blocks if containing in block]
     if len(found) != 1:
-        raise Failure(f"{PAGE} has {len(found)} code blocks with {containing!r}, not one")
+        raise Failure(f"{page} has {len(found)} code blocks with {containing!r}, not one")
     return found[0]
