@@ -3,6 +3,7 @@
 import os
 import random
 import time
+from concurrent.futures import ThreadPoolExecutor
 from statistics import median, quantiles
 
 from testbed.network import Network
@@ -27,6 +28,11 @@ WRITES = {
 def measure(cluster: Cluster, samples: dict[str, list[float]]) -> None:
     host, observer = cluster.hosts[3:]
     cluster.await_empty_lists(observer)
+
+    def write(route: str, body: object) -> float:
+        cluster.put(host, route, body)
+        return time.monotonic()
+
     for name in (f"web-{number}" for number in range(SERVICES)):
         endpoint = Endpoint(host, name, name)
         definition = {"Name": name, "Port": endpoint.port, "Check": {"TTL": "10m", "Status": "passing"}}
@@ -34,9 +40,11 @@ def measure(cluster: Cluster, samples: dict[str, list[float]]) -> None:
             # A write arrives at a random point of the gossip interval.
             pause(random.uniform(0.2, 0.6))
             started = time.monotonic()
-            cluster.put(host, route.format(name), definition if is_listed else None)
-            eventually(lambda: cluster.is_listed(endpoint, observer) == is_listed, f"{route} of {name}", 60, POLL)
-            samples.setdefault(label, []).append(time.monotonic() - started)
+            with ThreadPoolExecutor(1) as writer:
+                answered = writer.submit(write, route.format(name), definition if is_listed else None)
+                eventually(lambda: cluster.is_listed(endpoint, observer) == is_listed, f"{route} of {name}", 60, POLL)
+                samples.setdefault(f"{label} reaches DNS on another host", []).append(time.monotonic() - started)
+            samples.setdefault(f"{label} is acknowledged", []).append(answered.result() - started)
 
 
 def run(network: Network, repetitions: int) -> None:
@@ -56,5 +64,5 @@ def run(network: Network, repetitions: int) -> None:
         "and read. Figures are medians, with the 90th percentile in parentheses. "
         f"Repetitions: {repetitions}, with {SERVICES} services in each."
     )
-    rows = [[f"{label} reaches DNS on another host", *(cell(it[label]) for it in results.values())] for label in WRITES]
+    rows = [[label, *(cell(it[label]) for it in results.values())] for label in results[SYSTEMS[0]]]
     table("Propagation", note, ["", *(system.title for system in results)], rows)
